@@ -48,7 +48,7 @@ export class Violated extends Error {
 /** A cluster for one bench; afterwards all that it did is examined, if it was traced. */
 export async function withQuorate<T>(
   { isTraced }: Settings,
-  options: Pick<QuorateOptions, 'nodes' | 'durability'>,
+  options: Pick<QuorateOptions, 'nodes' | 'durability' | 'more'>,
   use: (running: RunningQuorate) => Promise<T>,
 ): Promise<T> {
   if (options.durability === 'disk') demandDisk();

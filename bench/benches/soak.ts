@@ -2,11 +2,11 @@ import { readdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/observe/explain.ts';
-import { endingEarly } from '../during.ts';
-import type { RunningQuorate } from '../load/quorate.ts';
+import { during, endingEarly } from '../during.ts';
 import { rssOf } from '../load/usage.ts';
 import type { LineOf } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
+import { Certificates } from '../soak/certificates.ts';
 import { faults, type Stage } from '../soak/faults.ts';
 import { Traffic } from '../soak/traffic.ts';
 import { trendOf } from '../soak/trend.ts';
@@ -29,13 +29,21 @@ export const soak: Bench = {
   goal: 'hours at a constant rate, with faults: whether memory, descriptors, disk or latency grow',
   seconds: 4 * 3_600,
   run: (settings, report) =>
-    withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, (running) =>
-      endingEarly((interrupted) => last(running, settings, report, interrupted)),
+    during(
+      Certificates.make(),
+      (certificates) => certificates.remove(),
+      (certificates) =>
+        withQuorate(
+          settings,
+          { nodes: settings.nodes, durability: 'disk', more: certificates.flags },
+          ({ cluster }) =>
+            endingEarly((interrupted) => last({ cluster, certificates }, settings, report, interrupted)),
+        ),
     ),
 };
 
 async function last(
-  { cluster }: RunningQuorate,
+  { cluster, certificates }: Pick<Stage, 'cluster' | 'certificates'>,
   { seconds, seed, rate, isBrief }: Settings,
   report: Report,
   interrupted: AbortSignal,
@@ -69,7 +77,7 @@ async function last(
       const victim = others[Math.floor(count / faults.length) % others.length] ?? elder;
       if (fault === undefined) return;
       struck.push(fault.name);
-      await fault.strike({ cluster, serving, elder, victim } satisfies Stage);
+      await fault.strike({ cluster, certificates, serving, elder, victim });
       for (const node of cluster.nodes) await node.ready();
     }
   };

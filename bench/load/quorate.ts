@@ -11,6 +11,8 @@ export interface QuorateOptions {
   readonly durability: Durability;
   /** Nodes write traces, and what clients were told is kept: `examine` holds all of it against the specification. */
   readonly isTraced?: boolean;
+  /** Further options of each node. */
+  readonly more?: readonly string[];
 }
 
 /** Where nodes speak the Redis protocol, each on the port that it has for HTTP on 127.0.0.1. */
@@ -137,10 +139,11 @@ const GUARANTEES: Readonly<Record<Durability, string>> = {
   process: 'linearizable; a majority has written it, not flushed',
 };
 
-export function quorate({ nodes, durability, isTraced = false }: QuorateOptions) {
+export function quorate({ nodes, durability, isTraced = false, more = [] }: QuorateOptions) {
   const flags = (port: number) => [
     ...['--durability', durability, '--log-level', 'warn'],
     ...['--redis', `${REDIS_HOST}:${port}`],
+    ...more,
   ];
   return {
     name: durability === 'disk' ? 'Quorate' : `Quorate, durability ${durability}`,

@@ -2,13 +2,14 @@
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually, type NodeProcess, type ProcessCluster } from '../../spec/cluster/processes.ts';
-import { quorate } from '../../spec/commands/quorate.ts';
+import { type Certificates, operate } from './certificates.ts';
 
 /** Milliseconds for which a node is down, or stopped, or one more than usual. */
 const FOR_MS = 5_000;
 
 export interface Stage {
   readonly cluster: ProcessCluster;
+  readonly certificates: Certificates;
   /** The nodes that clients ask. A fault may take one out, and puts it back. */
   readonly serving: Set<NodeProcess>;
   /** Never restarted: what leaks shows there. */
@@ -43,7 +44,8 @@ const stopped = (name: string, which: (stage: Stage) => NodeProcess): Fault => (
 
 const lost: Fault = {
   name: 'a lost disk',
-  async strike({ cluster, serving, elder, victim }) {
+  async strike(stage) {
+    const { cluster, serving, victim } = stage;
     // What it answered 202 would be lost with its disk, so it has nothing left to count.
     serving.delete(victim);
     await pause(FOR_MS);
@@ -54,8 +56,8 @@ const lost: Fault = {
     await victim.end('SIGKILL');
     await cluster.lose(victim);
     await victim.start();
-    await members(elder, 'replace', victim.node, victim.node);
-    await members(elder, 'forget', victim.node);
+    await members(stage, 'replace', victim.node, victim.node);
+    await members(stage, 'forget', victim.node);
     await victim.ready();
     serving.add(victim);
   },
@@ -63,14 +65,15 @@ const lost: Fault = {
 
 const changed: Fault = {
   name: 'a node added and removed',
-  async strike({ cluster, serving, elder }) {
+  async strike(stage) {
+    const { cluster, serving } = stage;
     const [added] = await cluster.add(1);
     if (added === undefined) throw new RangeError('no node was added');
-    await members(elder, 'add', added.node);
+    await members(stage, 'add', added.node);
     serving.add(added);
     await pause(FOR_MS);
     serving.delete(added);
-    await members(elder, 'remove', added.node);
+    await members(stage, 'remove', added.node);
     const code = await added.ended();
     if (code !== 0) throw new Error(`the removed node ended with ${code}\n${added.log}`);
     await rm(cluster.home(added), { recursive: true });
@@ -83,11 +86,10 @@ export const faults: readonly Fault[] = [
   stopped('SIGSTOP', ({ victim }) => victim),
   lost,
   changed,
+  { name: 'certificates renewed', strike: ({ cluster, certificates }) => certificates.renew(cluster.nodes) },
   stopped('SIGSTOP of the oldest process', ({ elder }) => elder),
 ];
 
-/** As an operator does it. */
-async function members(node: NodeProcess, ...args: readonly string[]): Promise<void> {
-  const { code, errors } = await quorate('members', ...args, '--node', node.node);
-  if (code !== 0) throw new Error(`quorate members ${args.join(' ')}: ${errors}`);
+function members({ elder, certificates }: Stage, ...args: readonly string[]): Promise<void> {
+  return operate('members', ...args, '--node', elder.node, '--tls-ca', certificates.authority);
 }

@@ -66,7 +66,7 @@ export class NodeProcess {
   readonly id: string;
   readonly node: string;
   /** `https:` if it speaks TLS only. */
-  protocol: 'http:' | 'https:' = 'http:';
+  protocol: 'http:' | 'https:';
   /** Flags of the next start, beside those of all. */
   more: readonly string[] = [];
   readonly #port: number;
@@ -83,6 +83,7 @@ export class NodeProcess {
     this.program = program;
     this.id = id;
     this.node = port === 7777 ? '127.0.0.1' : `127.0.0.1:${port}`;
+    this.protocol = flags.includes('--tls-cert') ? 'https:' : 'http:';
     this.#port = port;
     this.#data = data;
     this.#flags = ['--listen', `127.0.0.1:${port}`, ...flags];

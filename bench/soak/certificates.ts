@@ -1,0 +1,64 @@
+/** The certificates of a soak, made and renewed as an operator does it. */
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { connect, setDefaultCACertificates } from 'node:tls';
+import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
+import { quorate } from '../../spec/commands/quorate.ts';
+
+const HOST = '127.0.0.1';
+
+/** Runs `quorate`, and throws if it fails. */
+export async function operate(...args: readonly string[]): Promise<void> {
+  const { code, errors } = await quorate(...args);
+  if (code !== 0) throw new Error(`quorate ${args.join(' ')}: ${errors}`);
+}
+
+export class Certificates {
+  readonly authority: string;
+  /** The options of a node. */
+  readonly flags: readonly string[];
+  readonly #directory: string;
+  readonly #certificate: string;
+
+  private constructor(directory: string) {
+    this.#directory = directory;
+    this.#certificate = join(directory, `${HOST}.pem`);
+    this.authority = join(directory, 'ca.pem');
+    const key = join(directory, `${HOST}-key.pem`);
+    this.flags = ['--tls-cert', this.#certificate, '--tls-key', key, '--tls-ca', this.authority];
+  }
+
+  /** From now on this process trusts the new authority, and no other. */
+  static async make(): Promise<Certificates> {
+    const made = new Certificates(await mkdtemp(join(tmpdir(), 'quorate-certs-')));
+    await operate('certs', '--dir', made.#directory, HOST);
+    setDefaultCACertificates([await readFile(made.authority, 'utf8')]);
+    return made;
+  }
+
+  /** Resolves when each node shows the new certificate. */
+  async renew(nodes: readonly NodeProcess[]): Promise<void> {
+    await operate('certs', '--dir', this.#directory, '--renew', HOST);
+    const { serialNumber } = new X509Certificate(await readFile(this.#certificate));
+    for (const node of nodes) {
+      await eventually(`node ${node.id} shows the new certificate`, async () =>
+        (await serialNumberOf(node)) === serialNumber ? true : null,
+      );
+    }
+  }
+
+  remove(): Promise<void> {
+    return rm(this.#directory, { recursive: true });
+  }
+}
+
+async function serialNumberOf({ url }: NodeProcess): Promise<string> {
+  const socket = connect({ host: HOST, port: Number(new URL(url).port) });
+  await once(socket, 'secureConnect');
+  const { serialNumber } = socket.getPeerCertificate();
+  socket.destroy();
+  return serialNumber;
+}
