@@ -10,6 +10,7 @@ import {
 import type { PeerMessage } from '../../src/runtime/ports.ts';
 import { learn } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
+import { TestNode } from './test-node.ts';
 
 /** More counters than two pages tell of. */
 const MANY = Array.from({ length: 2 * CHANGES_A_PAGE + 10 }, (_, i) => `counter-${i}`);
@@ -121,3 +122,17 @@ for (const [what, isIt, ticks] of [
     t.is(testCluster.testNode('b').disk.changes.size, MANY.length);
   });
 }
+
+test('a page that was asked for twice is followed by one question, not two', (t) => {
+  const node = new TestNode().connect();
+  const page = (since: number) =>
+    ({ type: 'changed', identity: 'disk of b', since, until: since + 1, more: true, changes: [] }) as const;
+  node.frames.length = 0;
+  node.loop.receive('b', [page(0), page(1), page(0), page(1)]);
+  node.quiet();
+  const sent = node.frames.flatMap(({ messages }) => messages);
+  t.deepEqual(
+    sent.flatMap((message) => (message.type === 'changes' ? [message.since] : [])),
+    [1, 2],
+  );
+});

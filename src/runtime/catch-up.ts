@@ -177,9 +177,12 @@ export class CatchUp {
   }
 
   #changed(from: NodeName, { identity, since, until, more, changes }: Changed): void {
+    const known = this.#peers.get(from)?.since ?? 0;
     // This page answers a question from before a restart. That process may have known more than it made
     // durable.
-    if (since > (this.#peers.get(from)?.since ?? 0)) return;
+    if (since > known) return;
+    // This page was asked for twice. To go on from both answers would double all later pages (RFC 1123, 4.2.3.1).
+    if (since < known && more) return;
     const missing = new Map<string, VoteId>();
     for (const { counter, chosen } of changes) {
       if (this.#knows(counter, chosen)) continue;
