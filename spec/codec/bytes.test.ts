@@ -9,7 +9,7 @@ type Field =
   | { readonly type: 'natural'; readonly value: number }
   | { readonly type: 'integer'; readonly value: bigint }
   | { readonly type: 'text'; readonly value: string }
-  | { readonly type: 'bytes'; readonly value: Buffer }
+  | { readonly type: 'bytes'; readonly value: string }
   | { readonly type: 'optional'; readonly value: number | null }
   | { readonly type: 'list'; readonly value: readonly number[] };
 
@@ -24,7 +24,7 @@ const field: fc.Arbitrary<Field> = fc.oneof(
   fc.record({ type: fc.constant<'text'>('text'), value: text }),
   fc.record({
     type: fc.constant<'bytes'>('bytes'),
-    value: fc.uint8Array({ maxLength: 70_000 }).map((bytes) => Buffer.from(bytes)),
+    value: fc.uint8Array({ maxLength: 70_000 }).map((bytes) => Buffer.from(bytes).toString('latin1')),
   }),
   fc.record({ type: fc.constant<'optional'>('optional'), value: fc.option(natural, { nil: null }) }),
   fc.record({ type: fc.constant<'list'>('list'), value: fc.array(natural) }),
@@ -81,7 +81,7 @@ test('wherever the memory of a writer ends, nothing is lost', (t) => {
     { type: 'natural', value: Number.MAX_SAFE_INTEGER },
     { type: 'text', value: 'a'.repeat(64) },
     { type: 'text', value: 'ä'.repeat(60) },
-    { type: 'bytes', value: Buffer.alloc(60, 7) },
+    { type: 'bytes', value: '\x07'.repeat(60) },
   ] as const) {
     for (let header = ROOM - 130; header <= ROOM; header += 1) {
       const to = new ByteWriter().begin(header);
@@ -93,7 +93,7 @@ test('wherever the memory of a writer ends, nothing is lost', (t) => {
 
 test('a writer does not keep the memory of what was large', (t) => {
   const to = new ByteWriter().begin();
-  to.bytes(Buffer.alloc(1_000_000));
+  to.bytes('\0'.repeat(1_000_000));
   to.begin().natural(1);
   t.is(to.written.buffer.byteLength, ROOM);
 });

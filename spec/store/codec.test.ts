@@ -26,7 +26,7 @@ function roundTrip<V>(title: string, format: RecordFormat<V>, values: fc.Arbitra
       fc.property(values, fc.string(), (value, key) => {
         const record = encodeRecord(key, encodeContent(format, value));
         t.deepEqual(
-          decodeRecord('file', key, record, (from) => format.decode(from)),
+          decodeRecord('file', key, record.toString('latin1'), (from) => format.decode(from)),
           value,
         );
       }),
@@ -84,7 +84,7 @@ test('a chosen that is the vote costs no second state, and is the same object ag
 
 const record = encodeRecord('registers/hits', encodeContent(counterOf, { register: chosen(5), change: 1 }));
 const decode = (key: string, bytes: Buffer) =>
-  decodeRecord('quorate.mdb', key, bytes, (from) => counterOf.decode(from));
+  decodeRecord('quorate.mdb', key, bytes.toString('latin1'), (from) => counterOf.decode(from));
 
 test('any flipped bit is found, and the error names file and key', (t) => {
   for (let bit = 0; bit < record.length * 8; bit += 1) {
@@ -121,7 +121,7 @@ for (const [what, content, cause] of [
   ],
 ] as const) {
   test(`a whole record ${what} is found, and the cause tells what is wrong with it`, (t) => {
-    const other = encodeRecord('registers/hits', content);
+    const other = encodeRecord('registers/hits', content.toString('latin1'));
     const error = t.throws(() => decode('registers/hits', other), { instanceOf: CorruptStoreError });
     t.regex(String(error.cause), cause);
   });

@@ -1,6 +1,12 @@
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { apply, type Database, openDatabase, takeOver } from '../../src/store/database.ts';
+import {
+  apply,
+  CHECKPOINTED_AT_ONCE,
+  type Database,
+  openDatabase,
+  takeOver,
+} from '../../src/store/database.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 type Change = readonly [number, string | null];
@@ -29,7 +35,7 @@ test('what was put and removed since the last takeover is not checkpointed over'
     [2, 'b'],
     [3, 'a'],
   ]);
-  t.is(database.changes.checkpoint().length, 2);
+  t.is([...database.changes.checkpoint()].length, 2);
   await database.root.close();
 });
 
@@ -71,7 +77,7 @@ test('what a takeover that was cut off has left is removed when its journal is r
 
 test('each transaction of a takeover has time of its own; one that takes too long ends it', async (t) => {
   const database = (await place(t))();
-  const many = Array.from({ length: 1_500 }, (_, index): Change => [index + 1, 'a']);
+  const many = Array.from({ length: 2 * CHECKPOINTED_AT_ONCE + 1 }, (_, index): Change => [index + 1, 'a']);
   change(database, ...many);
   let transactions = 0;
   await takeOver(database, 1, (transaction) => {
@@ -83,5 +89,26 @@ test('each transaction of a takeover has time of its own; one that takes too lon
   const late = takeOver(database, 2, () => Promise.reject(new Error('too late')));
   await t.throwsAsync(late, { message: 'too late' });
   t.is(all(database).length, 1_500, 'what is not checkpointed over is read all the same');
+  await database.root.close();
+});
+
+test('LMDB gives back names of any bytes and records of any length', async (t) => {
+  const database = (await place(t))();
+  const { allPending } = database;
+  const names = ['\0', '\0\0', '\x04', 'a', 'ä'.repeat(256), '\uffff', '😀'.repeat(128)];
+  const records = names.map((name, at) => {
+    const open = { number: { incarnation: 1, sequence: 1 }, amount: 255n << BigInt(10 ** at) };
+    return [name, { sealed: null, open }] as const;
+  });
+  apply(
+    database,
+    records.toReversed().map(([name, pending]) => allPending.put(name, pending)),
+  );
+  await takeOver(database, 1);
+  t.deepEqual(allPending.entries({ after: null, limit: Infinity }), records);
+  for (const [at, [name, pending]] of records.entries()) {
+    t.deepEqual(allPending.read(name), pending);
+    t.deepEqual(allPending.keys({ after: name, limit: Infinity }), names.slice(at + 1));
+  }
   await database.root.close();
 });

@@ -20,6 +20,8 @@ const SMALL_INTEGERS = 2n ** 52n;
 const ROOM = 65_536;
 /** UTF-16 units up to which copying one by one is faster than Buffer.write. */
 const SHORT_TEXT = 64;
+/** The same for characters that are bytes. */
+const FEW_CHARACTERS = 16;
 
 const conversion = new DataView(new ArrayBuffer(8));
 
@@ -60,6 +62,11 @@ export class ByteWriter {
     return copy;
   }
 
+  /** The same with a character for each byte. A string is cheaper to make and to keep than a Buffer. */
+  toString(): string {
+    return this.#bytes.toString('latin1', 0, this.#length);
+  }
+
   /** From 0 to 2^53 - 1. */
   natural(value: number): void {
     if (!(value >= 0 && Number.isSafeInteger(value)))
@@ -97,9 +104,10 @@ export class ByteWriter {
     this.#copy(bytes);
   }
 
-  bytes(bytes: Uint8Array): void {
+  /** `bytes` has a character for each byte. */
+  bytes(bytes: string): void {
     this.natural(bytes.length);
-    this.#copy(bytes);
+    this.characters(bytes);
   }
 
   text(text: string): void {
@@ -114,7 +122,8 @@ export class ByteWriter {
   /** A byte for each character, all of them below 256. The reader has to know how many there are. */
   characters(text: string): void {
     this.#makeRoom(text.length);
-    for (let at = 0; at < text.length; at += 1) this.#bytes[this.#length + at] = text.charCodeAt(at);
+    if (text.length > FEW_CHARACTERS) this.#bytes.write(text, this.#length, 'latin1');
+    else for (let at = 0; at < text.length; at += 1) this.#bytes[this.#length + at] = text.charCodeAt(at);
     this.#length += text.length;
   }
 
@@ -196,21 +205,23 @@ export class ByteReader {
     return isNegative ? -value : value;
   }
 
-  /** A view of the bytes, not a copy. */
-  bytes(what: string): Buffer {
-    return this.#take(this.natural(what), what);
+  /** A character for each byte. */
+  bytes(what: string): string {
+    return this.characters(this.natural(what), what);
   }
 
   text(what: string, maxBytes = Number.POSITIVE_INFINITY): string {
     const length = this.natural(what);
     if (length > maxBytes) throw new MalformedError(what, `at most ${maxBytes} bytes`, length);
-    const bytes = this.#take(length, what);
-    if (!isUtf8(bytes)) throw new MalformedError(what, 'UTF-8', bytes.toString('hex'));
-    return bytes.toString();
+    const start = this.#skip(length, what);
+    const text = this.#bytes.toString('utf8', start, this.#at);
+    // Bytes that are no UTF-8 become this character.
+    if (!text.includes('\ufffd') || isUtf8(this.#bytes.subarray(start, this.#at))) return text;
+    throw new MalformedError(what, 'UTF-8', this.#bytes.toString('hex', start, this.#at));
   }
 
   characters(count: number, what: string): string {
-    return this.#take(count, what).toString('latin1');
+    return this.#bytes.toString('latin1', this.#skip(count, what), this.#at);
   }
 
   optional<T>(what: string, read: () => T): T | null {
@@ -248,11 +259,14 @@ export class ByteReader {
   }
 
   #take(length: number, what: string): Buffer {
-    const end = this.#at + length;
-    if (end > this.#bytes.length) throw this.#ended(what);
-    const bytes = this.#bytes.subarray(this.#at, end);
-    this.#at = end;
-    return bytes;
+    return this.#bytes.subarray(this.#skip(length, what), this.#at);
+  }
+
+  /** Returns where the skipped bytes begin. */
+  #skip(length: number, what: string): number {
+    if (this.#at + length > this.#bytes.length) throw this.#ended(what);
+    this.#at += length;
+    return this.#at - length;
   }
 
   #ended(what: string): MalformedError {

@@ -14,42 +14,49 @@ const CHECKSUM_BYTES = 4;
 
 const writer = new ByteWriter();
 
-/** Returns a copy, because the content stays in memory until LMDB has it. */
-export function encodeContent<V>({ encode }: RecordFormat<V>, value: V): Buffer {
+/** A character for each byte. Many thousands stay in memory until LMDB has them, and Buffers cost more. */
+export type Bytes = string;
+
+export function encodeContent<V>({ encode }: RecordFormat<V>, value: V): Bytes {
   const to = writer.begin();
   encode(to, value);
-  return to.copied();
+  return to.toString();
 }
 
-export function encodeRecord(key: string, content: Buffer): Buffer {
+export function encodeRecord(key: string, content: Bytes): Buffer {
   const record = Buffer.allocUnsafe(CHECKSUM_BYTES + content.length);
-  record.writeUInt32LE(checksum(key, content), 0);
-  record.set(content, CHECKSUM_BYTES);
+  record.writeUInt32LE(crc32(bytesOf(content), crc32(key)), 0);
+  record.write(content, CHECKSUM_BYTES, 'latin1');
   return record;
 }
 
+/** The checksum includes the key, so a record that is found under another key counts as damaged. */
 export function decodeRecord<T>(
   file: string,
   key: string,
-  record: Buffer,
+  record: Bytes,
   decode: (from: ByteReader) => T,
 ): T {
   if (record.length <= CHECKSUM_BYTES) throw new CorruptStoreError(file, key, 'it is too short');
-  // First copied into Node's pool: to take a part of a small buffer with memory of its own costs more.
-  const content = Buffer.from(record).subarray(CHECKSUM_BYTES);
-  if (record.readUInt32LE(0) !== checksum(key, content)) {
+  const content = bytesOf(record.slice(CHECKSUM_BYTES));
+  let checksum = 0;
+  for (let at = 0; at < CHECKSUM_BYTES; at += 1) checksum |= record.charCodeAt(at) << (8 * at);
+  if (checksum >>> 0 !== crc32(content, crc32(key)))
     throw new CorruptStoreError(file, key, 'its checksum does not match');
-  }
-  return decodeContent(file, key, content, decode);
+  return decoded(file, key, content, decode);
 }
 
 /** Decodes content without a checksum: it never left memory, or the journal has checked it. */
 export function decodeContent<T>(
   file: string,
   key: string,
-  content: Buffer,
+  content: Bytes,
   decode: (from: ByteReader) => T,
 ): T {
+  return decoded(file, key, bytesOf(content), decode);
+}
+
+function decoded<T>(file: string, key: string, content: Buffer, decode: (from: ByteReader) => T): T {
   try {
     const from = new ByteReader(content);
     const value = decode(from);
@@ -60,9 +67,14 @@ export function decodeContent<T>(
   }
 }
 
-/** Includes the key, so that a record found under another key counts as damaged. */
-function checksum(key: string, content: Uint8Array): number {
-  return crc32(content, crc32(key));
+/** One buffer for each length that is usual for a record. */
+const buffers = Array.from({ length: 256 }, (_, length) => Buffer.allocUnsafe(length));
+
+/** Valid until the next call. */
+function bytesOf(content: Bytes): Buffer {
+  const bytes = buffers[content.length] ?? Buffer.allocUnsafe(content.length);
+  bytes.write(content, 'latin1');
+  return bytes;
 }
 
 export interface RecordFormat<V> {

@@ -1,6 +1,6 @@
 /** The LMDB database of a store: its tables, and durable transactions. */
 import { setImmediate } from 'node:timers/promises';
-import { type Key, type Database as LmdbTable, open, type RootDatabase } from 'lmdb';
+import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../user-limits.ts';
 import {
   changeRecords,
@@ -31,7 +31,7 @@ export const GENERATION = 'generation';
  */
 const MAP_BYTES = 2 ** 32;
 /** Records per transaction of a takeover. It blocks the main thread, so keep it short. */
-const CHECKPOINTED_AT_ONCE = 512;
+export const CHECKPOINTED_AT_ONCE = 1_024;
 
 /** `readAt`: only reads, through this link to the file, beside which LMDB makes its lock file. */
 export function openDatabase(file: string, durability: Durability, readAt: string | null = null) {
@@ -49,27 +49,19 @@ export function openDatabase(file: string, durability: Durability, readAt: strin
       ...(isAddressSpaceLimited() ? {} : { mapSize: MAP_BYTES }),
     });
     root = opened;
-    const tableOf = (name: string, keyEncoding: 'binary' | 'ordered-binary') => {
-      const table: LmdbTable<Buffer, Key> | undefined = opened.openDB(name, { encoding, keyEncoding });
-      // Only a file that must not change can lack one.
-      if (table === undefined) throw new StoreError(`it has no table ${name}`);
-      return table;
-    };
-    const byName = (name: string) => tableOf(name, 'binary');
-    const byNumber = (name: string) => tableOf(name, 'ordered-binary');
     const places = new NodeDictionary();
     const registers = counterRecords(places);
     return {
       root: opened,
       /** The dictionary that the registers use for the names of nodes. */
       places,
-      registers: new Table(file, 'registers', byName('registers'), nameKeys, registers),
-      nodes: new Table(file, 'nodes', byNumber('nodes'), numberKeys, placeRecords),
-      changes: new Table(file, 'changes', byNumber('changes'), numberKeys, changeRecords),
-      allPending: new Table(file, 'allPending', byName('allPending'), nameKeys, pendingRecords),
-      meta: new Table(file, 'meta', byName('meta'), nameKeys, nodeRecords),
+      registers: new Table(file, 'registers', opened, nameKeys, registers),
+      nodes: new Table(file, 'nodes', opened, numberKeys, placeRecords),
+      changes: new Table(file, 'changes', opened, numberKeys, changeRecords),
+      allPending: new Table(file, 'allPending', opened, nameKeys, pendingRecords),
+      meta: new Table(file, 'meta', opened, nameKeys, nodeRecords),
       /** How far LMDB has taken over the journal. Never in the journal itself. */
-      progress: new Table(file, 'progress', byName('progress'), nameKeys, progressRecords),
+      progress: new Table(file, 'progress', opened, nameKeys, progressRecords),
     };
   } catch (cause) {
     void root?.close();
@@ -96,10 +88,15 @@ export async function takeOver(
 ): Promise<void> {
   const { root, registers, nodes, changes, allPending, meta, progress } = database;
   const tables = [registers, nodes, changes, allPending, meta];
-  const puts = tables.flatMap((table) => table.checkpoint());
-  while (puts.length > 0) await timed(commit(root, puts.splice(0, CHECKPOINTED_AT_ONCE)));
+  const checkpoints = tables.map((table) => table.checkpoint());
+  const puts: (() => void)[] = [];
+  for (const checkpoint of checkpoints) {
+    for (const put of checkpoint)
+      if (puts.push(put) === CHECKPOINTED_AT_ONCE) await timed(commit(root, puts.splice(0)));
+  }
+  if (puts.length > 0) await timed(commit(root, puts));
   progress.apply(progress.put(GENERATION, generation));
-  await timed(commit(root, progress.checkpoint()));
+  await timed(commit(root, [...progress.checkpoint()]));
   for (const table of [...tables, progress]) table.checkpointed();
 }
 

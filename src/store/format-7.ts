@@ -74,11 +74,9 @@ async function renameTables(file: string): Promise<void> {
   const database = openDatabase(file, 'disk');
   try {
     const { root, nodes, allPending, meta } = database;
-    const byName = { encoding: 'binary', keyEncoding: 'binary' } as const;
-    const byNumber = { encoding: 'binary', keyEncoding: 'ordered-binary' } as const;
-    const actors = new Table(file, 'actors', root.openDB('actors', byNumber), numberKeys, placeRecords);
-    const backlogs = new Table(file, 'backlogs', root.openDB('backlogs', byName), nameKeys, pendingRecords);
-    const formerMeta = new Table(file, 'meta', root.openDB('meta', byName), nameKeys, formerNodeRecords);
+    const actors = new Table(file, 'actors', root, numberKeys, placeRecords);
+    const backlogs = new Table(file, 'backlogs', root, nameKeys, pendingRecords);
+    const formerMeta = new Table(file, 'meta', root, nameKeys, formerNodeRecords);
     for (const [place, node] of actors.entries(ALL)) {
       nodes.apply(nodes.put(place, node));
       actors.apply(actors.remove(place));
@@ -95,7 +93,7 @@ async function renameTables(file: string): Promise<void> {
     const tables = [nodes, actors, allPending, backlogs, meta, formerMeta];
     await commit(
       root,
-      tables.flatMap((table) => table.checkpoint()),
+      tables.flatMap((table) => [...table.checkpoint()]),
     );
   } finally {
     await database.root.close();

@@ -1,5 +1,7 @@
+import type { Bytes } from './codec.ts';
+
 /** Null marks a removed record. */
-type Content = Buffer | null;
+type Content = Bytes | null;
 
 /** What a memtable or LMDB has of a key. */
 export interface Found<K> {
@@ -36,15 +38,14 @@ export class Memtable<K> {
   set(key: K, content: Content): void {
     const { size } = this.#contents;
     this.#contents.set(key, content);
-    if (this.#contents.size > size) this.#added.push(key);
+    if (this.#contents.size === size) return;
+    // Changes, and the counters that a node carries over, come in order.
+    const last = this.#sorted.at(-1);
+    (last === undefined || this.#compare(last, key) < 0 ? this.#sorted : this.#added).push(key);
   }
 
   delete(key: K): boolean {
     return this.#contents.delete(key);
-  }
-
-  [Symbol.iterator](): Iterator<[K, Content]> {
-    return this.#contents[Symbol.iterator]();
   }
 
   /** In the order of keys, behind `after`. */
@@ -61,7 +62,8 @@ export class Memtable<K> {
     const added = this.#added;
     this.#added = [];
     if (added.length > FEW) {
-      const present = this.#sorted.concat(added).filter((key) => this.#contents.has(key));
+      const all = this.#sorted.concat(added);
+      const present = all.length === this.size ? all : all.filter((key) => this.#contents.has(key));
       this.#sorted = present.sort(this.#compare);
     } else for (const key of added) this.#sorted.splice(this.#placeBehind(key), 0, key);
   }

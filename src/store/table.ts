@@ -2,18 +2,25 @@
  * One table of the store: typed keys and checksummed records. Operations that only the journal has so far are
  * in memory and hide LMDB's.
  */
-import type { Database, Key } from 'lmdb';
+import type { Database, RootDatabase, RootDatabaseOptions } from 'lmdb';
 import { compareNames } from '../counter/name-order.ts';
-import { decodeContent, decodeRecord, encodeContent, encodeRecord, type RecordFormat } from './codec.ts';
-import { CorruptStoreError } from './errors.ts';
+import {
+  type Bytes,
+  decodeContent,
+  decodeRecord,
+  encodeContent,
+  encodeRecord,
+  type RecordFormat,
+} from './codec.ts';
+import { CorruptStoreError, StoreError } from './errors.ts';
 import { type Found, Memtable } from './memtable.ts';
 import { expectName } from './name.ts';
 
 export interface KeyFormat<K> {
   /** Throws if `key` is invalid. */
   check(key: K): void;
-  encode(key: K): Key;
-  decode(stored: Key): K;
+  /** How LMDB stores the keys. */
+  readonly encoding: Pick<RootDatabaseOptions, 'keyEncoding' | 'keyEncoder'>;
   /** The order that LMDB uses. */
   compare(a: K, b: K): number;
   /** True if no key is ever put a second time. */
@@ -23,10 +30,16 @@ export interface KeyFormat<K> {
 /** Ordered by their bytes in UTF-8. */
 export const nameKeys: KeyFormat<string> = {
   check: expectName,
-  encode: (name) => Buffer.from(expectName(name)),
-  decode: (stored) => {
-    if (Buffer.isBuffer(stored)) return stored.toString();
-    throw new TypeError(`expected the bytes of a name as a key, found ${String(stored)}`);
+  // Strings all the way: with `keyEncoding: 'binary'`, lmdb-js makes a Buffer of each key.
+  encoding: {
+    keyEncoder: {
+      writeKey(name: string, to: Buffer, start: number) {
+        // As the encoders of lmdb-js do: it then takes a new buffer.
+        if (start + 3 * name.length > to.length) throw new RangeError('no room for the key');
+        return start + to.write(name, start);
+      },
+      readKey: (from: Buffer, start: number, end: number) => from.toString('utf8', start, end),
+    },
   },
   compare: compareNames,
   arePutOnce: false,
@@ -34,8 +47,7 @@ export const nameKeys: KeyFormat<string> = {
 
 export const numberKeys: KeyFormat<number> = {
   check: () => {},
-  encode: (number) => number,
-  decode: Number,
+  encoding: { keyEncoding: 'ordered-binary' },
   compare: (a, b) => a - b,
   arePutOnce: true,
 };
@@ -52,13 +64,20 @@ export interface Operation {
   readonly table: string;
   readonly key: string | number;
   /** Null removes the record. */
-  readonly content: Buffer | null;
+  readonly content: Bytes | null;
 }
+
+/** `bytes` is memory that LMDB uses again. For a large record, lmdb-js 3.5.6 passes no Buffer (read.js, getMMapBuffer). */
+const RECORDS = {
+  encode: (record: Buffer) => record,
+  decode: (bytes: Uint8Array): Bytes =>
+    (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes)).toString('latin1', 0, bytes.length),
+};
 
 export class Table<K extends string | number, V> {
   readonly name: string;
   readonly #file: string;
-  readonly #database: Database<Buffer, Key>;
+  readonly #database: Database<Bytes | Buffer, K>;
   readonly #keys: KeyFormat<K>;
   readonly #records: RecordFormat<V>;
   /** Operations since the last checkpoint. */
@@ -71,16 +90,13 @@ export class Table<K extends string | number, V> {
    */
   #hasCheckpointed = false;
 
-  constructor(
-    file: string,
-    name: string,
-    database: Database<Buffer, Key>,
-    keys: KeyFormat<K>,
-    records: RecordFormat<V>,
-  ) {
+  constructor(file: string, name: string, root: RootDatabase, keys: KeyFormat<K>, records: RecordFormat<V>) {
     this.#file = file;
     this.name = name;
-    this.#database = database;
+    const options = { ...keys.encoding, encoder: RECORDS, name };
+    this.#database = root.openDB(options);
+    // Only a file that must not change can lack one.
+    if (this.#database === undefined) throw new StoreError(`it has no table ${name}`);
     this.#keys = keys;
     this.#records = records;
     this.#recent = new Memtable(keys.compare);
@@ -104,16 +120,18 @@ export class Table<K extends string | number, V> {
     this.#recent.set(key as K, content);
   }
 
-  /** Returns the puts that LMDB must do now. Call it only after the last takeover has ended. */
-  checkpoint(): (() => void)[] {
+  /**
+   * Returns the puts that LMDB must do now. Call it only after the last takeover has ended. They are in the order
+   * of keys, so that each transaction rewrites few pages.
+   */
+  checkpoint(): IteratorObject<() => void> {
     this.#checkpoint = this.#recent;
     this.#recent = new Memtable(this.#keys.compare);
     this.#hasCheckpointed = true;
-    return [...this.#checkpoint].map(([key, content]) => () => {
-      const stored = this.#keys.encode(key);
-      if (content !== null) void this.#database.put(stored, encodeRecord(this.#label(key), content));
+    return this.#checkpoint.from(null).map(({ key, content }) => () => {
+      if (content !== null) void this.#database.put(key, encodeRecord(this.#label(key), content));
       // Unlike put, remove returns a promise of its own, which rejects along with the transaction's.
-      else void this.#database.remove(stored).catch(() => {});
+      else void this.#database.remove(key).catch(() => {});
     });
   }
 
@@ -126,17 +144,14 @@ export class Table<K extends string | number, V> {
     const recent = this.#recent.get(key);
     const content = recent === undefined ? this.#checkpoint.get(key) : recent;
     if (content !== undefined) return this.#decode({ key, content, isRecord: false });
-    const stored = this.#keys.encode(key);
-    const record = this.#ask(this.#label(key), () => this.#database.get(stored));
+    this.#keys.check(key);
+    const record = this.#ask(this.#label(key), () => this.#database.get(key) as Bytes | undefined);
     return record === undefined ? null : this.#decode({ key, content: record, isRecord: true });
   }
 
   /** In the order of keys. */
   entries(range: Range<K>): [K, V][] {
-    return this.#page(range).flatMap((found) => {
-      const value = this.#decode(found);
-      return value === null ? [] : [[found.key, value]];
-    });
+    return this.#page(range).map((found) => [found.key, this.#decode(found) as V]);
   }
 
   /** In order. */
@@ -147,7 +162,7 @@ export class Table<K extends string | number, V> {
   /** The last key in LMDB. Call it while the memtables are empty. */
   lastKey(): K | null {
     return this.#ask(this.name, () => {
-      for (const stored of this.#database.getKeys({ reverse: true })) return this.#keys.decode(stored);
+      for (const key of this.#database.getKeys({ reverse: true })) return key;
       return null;
     });
   }
@@ -199,10 +214,11 @@ export class Table<K extends string | number, V> {
   }
 
   *#stored(after: K | null): Iterable<Found<K>> {
-    const start = after === null ? {} : { start: this.#keys.encode(after), exclusiveStart: true };
+    // Without `start`, lmdb-js 3.5.6 leaves out keys that begin with a byte below 5.
+    const start = { start: (after ?? undefined) as K, exclusiveStart: after !== null };
     try {
       for (const { key, value } of this.#database.getRange(start)) {
-        yield { key: this.#keys.decode(key), content: value, isRecord: true };
+        yield { key, content: value as Bytes, isRecord: true };
       }
     } catch (cause) {
       throw new CorruptStoreError(this.#file, this.name, 'LMDB cannot read it', { cause });
