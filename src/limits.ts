@@ -206,8 +206,8 @@ export const CATCH_UP_ADAPTIVE_TIMEOUT = ticks(2_000);
 export const SUCCESSION_REPEATS_AFTER = ticks(500);
 /** Ticks after which a node takes up a proposal that its driver has left behind. Up to half as much is added. */
 export const SUCCESSION_DOUBT_AFTER = ticks(2_000);
-/** Counters in a page while a node carries all of them over. Reading a page blocks the loop for a millisecond. */
-export const COUNTERS_A_PAGE = 128;
+/** Counters in a page while a node carries all of them over. Reading a page blocks the loop for some 2 ms. */
+export const COUNTERS_A_PAGE = 1_024;
 /** Counters that one request can read. Each node reads them at once, in some 4 ms. */
 export const COUNTERS_A_READ = 1_024;
 /** Counters that one request can import. Their increments wait at the node until they are counted. */
@@ -222,8 +222,8 @@ export const MAX_IMPORTS = 1_000;
 export const PAGES_AT_ONCE = 16;
 /** Bytes of states in such a page, about. A frame may have MAX_OUTBOX_BYTES. */
 export const BYTES_A_PAGE = 1_048_576;
-/** Ticks between two pages while clients wait. With 1,000,000 counters, this makes 80 s. */
-export const PAUSE_FOR_CLIENTS = 4;
+/** Ticks from one page to the next, so that clients keep most of the processors: 1,000,000 counters in 20 s. */
+export const PAGE_EVERY = 2;
 /** Ticks after which a node asks again for a page. */
 export const SWEEP_REPEATS_AFTER = ticks(500);
 /** Ticks between two notices of how far a node has come after a change. */
@@ -245,6 +245,8 @@ export const WATCH_EVERY = ticks(100);
 export const STREAM_BEAT_MS = 15_000;
 /** Counters in one answer that lists them. */
 export const COUNTERS_A_LIST = 1_000;
+/** Counters that a list or a sum reads before other requests have their turn. */
+export const LISTED_A_TURN = 128;
 /** Requests for lists and sums that a node works on at once. A sum of 60,000 counters takes 0.3 s. */
 export const LISTS_AT_ONCE = 128;
 /** Counters in one request that adds to many. */

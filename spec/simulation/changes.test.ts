@@ -71,7 +71,7 @@ const FOUND = [
 
 for (const [title, { seed, areBounded }] of FOUND) {
   test.serial(title, (t) => {
-    t.notThrows(() => run({ ...drawChangingPlan(seed), areBounded }));
+    t.notThrows(() => run({ ...drawChangingPlan(seed), areBounded, pageSize: 1_000 }));
   });
 }
 

@@ -43,7 +43,7 @@ interface Asked {
   readonly nodes: readonly NodeName[];
 }
 
-export interface ClusterOptions extends Pick<HostOptions, 'minority' | 'hotCounters'> {
+export interface ClusterOptions extends Pick<HostOptions, 'minority' | 'hotCounters' | 'pageSize'> {
   /** These are not started, or not told of the cluster, before their step `configure`. */
   readonly late: ReadonlySet<NodeName>;
   /** Consistent reads ask for all counters at once, as an export does. */

@@ -25,7 +25,7 @@ export type DiskFault = 'write error' | 'full' | 'unreadable';
 /** What a node does at which something can be made to happen to it, just then. */
 export type Moment = `sends ${string}` | 'begins a flush' | 'ends a flush';
 
-export interface HostOptions extends Pick<LoopOptions, 'minority' | 'hotCounters'> {
+export interface HostOptions extends Pick<LoopOptions, 'minority' | 'hotCounters' | 'pageSize'> {
   readonly send: (host: Host, life: Life, ...message: Parameters<LoopOptions['transport']['send']>) => void;
   /** The process ended, with these operations of clients under way. */
   readonly ended: (operations: Iterable<Operation>) => void;

@@ -66,6 +66,7 @@ function planOf(seed: number, random: SeededRandom, drawn: Drawn): Plan {
     hotCounters: random.pick([0, 1, 1_000]),
     ...drawn,
     areBounded: random.chance(0.5),
+    pageSize: random.pick([1, 2, 1_000]),
     steps: drawn.steps.filter(({ at }) => at < FAULTS_FOR).sort((a, b) => a.at - b.at),
   };
 }

@@ -4,7 +4,7 @@ import type { Client } from '../api/access.ts';
 import { quote } from '../api/quote.ts';
 import type { CounterService, ListOutcome } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { COUNTERS_A_LIST, COUNTERS_A_PAGE, LISTS_AT_ONCE, MAX_NAME_BYTES } from '../limits.ts';
+import { COUNTERS_A_LIST, LISTED_A_TURN, LISTS_AT_ONCE, MAX_NAME_BYTES } from '../limits.ts';
 import { demand, type Gate } from './access.ts';
 import { type Answer, refusal, respond } from './answer.ts';
 import { HttpProblem } from './errors.ts';
@@ -48,7 +48,7 @@ async function* pagesOf(
   let last: string | null = startOf(prefix, after);
   while (last !== null) {
     await turns.next();
-    const page = service.list(last === '' ? null : last, COUNTERS_A_PAGE);
+    const page = service.list(last === '' ? null : last, LISTED_A_TURN);
     if (page.type === 'unavailable') {
       yield page;
       return;

@@ -4,7 +4,15 @@ import { DOUBT_AFTER, EVICTIONS_A_TURN } from '../limits.ts';
 import { compareVotes, epochOf } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Flushes } from './flushes.ts';
-import type { Chosen, CounterRegister, CounterWrite, NamedRegister, Store, StoredCounter } from './ports.ts';
+import type {
+  Adopted,
+  Chosen,
+  CounterRegister,
+  CounterWrite,
+  NamedRegister,
+  Store,
+  StoredCounter,
+} from './ports.ts';
 
 /** A counter in memory. Each group of fields belongs to one file. */
 export interface Entry {
@@ -53,7 +61,7 @@ export class Counters {
   readonly #isSwept: (counter: string) => boolean;
   readonly #most: number;
   /** Registers that are being written, of counters that are not in memory. */
-  readonly #adopted = new Map<string, StoredCounter>();
+  #adopted = new Map<string, StoredCounter>();
   /** In the order in which `evict` looked at them, the longest ago first. */
   readonly #entries = new Map<string, Entry>();
 
@@ -166,13 +174,13 @@ export class Counters {
     return this.#adopted.has(name);
   }
 
-  /** Stores registers that another node has sent. Those of counters in memory are left out. */
-  adopt(registers: ReadonlyMap<string, CounterRegister>, flushes: Flushes, done: () => void): void {
+  /** Stores registers that another node has sent, of counters that are not in memory. */
+  adopt(adopted: readonly Adopted[], flushes: Flushes, done: () => void): void {
     const writes: CounterWrite[] = [];
-    for (const [counter, register] of registers) {
-      const { change: previousChange, pending, register: former } = this.load(counter);
+    for (const { counter, register, former } of adopted) {
+      const { change: previousChange, pending } = former;
       // Peers have heard of the earlier chosen vote. The counters that a new node is given are no news to them.
-      const isNews = previousChange > 0 && compareVotes(register.chosen, former.chosen) > 0;
+      const isNews = previousChange > 0 && compareVotes(register.chosen, former.register.chosen) > 0;
       const change = isNews ? flushes.nextChange() : previousChange;
       writes.push({ counter, register, change, previousChange });
       this.#adopted.set(counter, { register, change, pending });
@@ -185,6 +193,8 @@ export class Counters {
         if (entry !== null && compareVotes(entry.durable.register.vote, register.vote) < 0)
           entry.durable = { register, pending: entry.durable.pending };
       }
+      // The former tables of a Map keep what was deleted until V8's next full collection.
+      this.#adopted = new Map(this.#adopted);
       done();
     });
   }

@@ -36,6 +36,7 @@ export interface LoopOptions
   /** This node was removed from the cluster, and nothing of it is left to count. */
   readonly left?: () => void;
   readonly hotCounters?: number;
+  readonly pageSize?: number;
   readonly tracing?: Tracing | undefined;
 }
 
@@ -85,61 +86,54 @@ export class Loop {
       },
     });
     const { flushes } = this.#turns;
-    this.#members = new Members({
-      membership,
+    const shared = {
+      store,
       environment: this.#environment,
-      send: (to, message) => this.#turns.send(to, message),
+      turns: this.#turns,
+      send: (to: NodeName, message: PeerMessage) => this.#turns.send(to, message),
+      whenDurable: (run: () => void) => flushes.after(() => this.#turns.attempt(run)),
+      isWhole: () => this.#members.isWhole,
+      read: (counter: string, done: Done) => this.read(counter, false, done),
+    };
+    this.#members = new Members({
+      ...shared,
+      membership,
       remember: (changed, when) => flushes.remember(changed, when),
-      whenDurable: (run) => flushes.after(() => this.#turns.attempt(run)),
       entered: (isNewEpoch) => this.#entered(isNewEpoch),
       hasPending: () =>
         store.allPending(null, 1).length > 0 ||
         this.#counters.all().some(({ counter }) => counter.isCounting),
       left: () => options.left?.(),
-      registers: (after, limit) => this.#counters.page(after, limit),
+      registers: (after, limit) => store.registers(after, limit),
       size: () => store.size(),
-      register: (counter) => this.#counters.register(counter),
+      pageSize: options.pageSize,
+      load: (counter) => this.#counters.load(counter),
       isCarriedOver: (counter) => this.#counters.isCarriedOver(counter),
-      isInMemory: (counter) => this.#counters.peek(counter) !== null,
+      inMemory: (counter) => this.#counters.peek(counter)?.counter.register ?? null,
       carryOver: (counter) => this.#turns.put(this.#turns.load(counter), { type: 'carryOver' }),
       store: (registers, done) => this.#counters.adopt(registers, flushes, done),
     });
     this.#catchUp = new CatchUp({
+      ...shared,
       peers: membership.peers,
-      store,
-      environment: this.#environment,
-      send: (to, message) => this.#turns.send(to, message),
       remember: (peers, when) => this.#members.rememberPeers(peers, when),
       hurry: () => flushes.hurryAll(),
-      whenDurable: (run) => flushes.after(() => this.#turns.attempt(run)),
       notice: (from, counter, { ballot, slot }) => {
         const message = { type: 'chosen', ballot, slot } as const;
         this.#turns.put(this.#counters.get(counter), { type: 'message', from, message });
       },
       chosen: (counter) => this.#counters.chosen(counter),
-      isWhole: () => this.#members.isWhole,
     });
-    this.#values = new Values({
-      environment: this.#environment,
-      counters: this.#counters,
-      turns: this.#turns,
-      tracing: options.tracing,
-      read: (counter, done) => this.read(counter, false, done),
-    });
+    this.#values = new Values({ ...shared, counters: this.#counters, tracing: options.tracing });
     this.#pages = new PageReader({
       ...options,
-      store,
-      environment: this.#environment,
-      isWhole: () => this.#members.isWhole,
+      ...shared,
       load: (counter) => this.#counters.peek(counter)?.durable ?? store.load(counter),
-      send: (to, message) => this.#turns.send(to, message),
       later: (run) => {
         this.#turns.schedule();
         options.schedule(() => this.#turns.attempt(run));
       },
-      read: (counter, done) => this.read(counter, false, done),
     });
-    const shared = { environment: this.#environment, turns: this.#turns };
     this.#imports = new Imports({ ...shared, members: this.#members, requests: this.#requests });
     this.#resubmission = new Resubmission(store, this.#environment, (counter) => this.#turns.load(counter));
     options.tracing?.entered(this.#environment);

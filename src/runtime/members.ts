@@ -21,7 +21,7 @@ import { Sweep, type SweepMessage, type SweepOptions } from './sweep.ts';
 interface MembersOptions
   extends Pick<
     SweepOptions,
-    'registers' | 'size' | 'register' | 'isCarriedOver' | 'isInMemory' | 'carryOver' | 'store'
+    'registers' | 'size' | 'pageSize' | 'load' | 'isCarriedOver' | 'inMemory' | 'carryOver' | 'store'
   > {
   readonly membership: Membership;
   readonly environment: NodeEnvironment;

@@ -9,7 +9,7 @@ import type { NodeName, VoteId } from '../paxos/ballot.ts';
 import type { Message, Register } from '../paxos/message.ts';
 import type { PageMessage } from './page-reader.ts';
 import type { SuccessionMessage } from './succession.ts';
-import type { SweptCounter } from './sweep.ts';
+import type { SweptCounter } from './swept-page.ts';
 
 export type { Pending, RecordedBatch } from '../counter/origin.ts';
 
@@ -27,6 +27,11 @@ export interface StoredCounter {
 export interface NamedRegister {
   readonly counter: string;
   readonly register: CounterRegister;
+}
+
+/** A register with the vote that another node has sent, in place of `former`. */
+export interface Adopted extends NamedRegister {
+  readonly former: StoredCounter;
 }
 
 /** The last change of a counter's chosen vote at this node. */

@@ -1,31 +1,13 @@
 import { compareNames } from '../counter/name-order.ts';
-import type { CounterState } from '../counter/state.ts';
-import { BYTES_A_PAGE, COUNTERS_A_PAGE, PAUSE_FOR_CLIENTS, SWEEP_REPEATS_AFTER } from '../limits.ts';
-import {
-  compareVotes,
-  highestBallot,
-  type NodeName,
-  startOf,
-  type Vote,
-  type VoteId,
-} from '../paxos/ballot.ts';
+import { COUNTERS_A_PAGE, PAGE_EVERY, SWEEP_REPEATS_AFTER } from '../limits.ts';
+import { compareBallots, compareVotes, highestBallot, type NodeName, startOf } from '../paxos/ballot.ts';
 import { isMajority, majority } from '../paxos/environment.ts';
-import type { CounterRegister, MemberMessage, NamedRegister } from './ports.ts';
+import type { Adopted, CounterRegister, MemberMessage, NamedRegister, StoredCounter } from './ports.ts';
+import { merged, pageOf, type SweptCounter } from './swept-page.ts';
 
 export type SweepMessage = Extract<MemberMessage, { readonly type: 'sweep' | 'swept' }>;
-const SMALL_TOTAL = 2n ** 64n;
 
 type Page = Extract<MemberMessage, { readonly type: 'swept' }>;
-
-/** What a page tells of one counter. */
-export interface SweptCounter {
-  readonly counter: string;
-  readonly vote: VoteId;
-  /** The state of `vote`, if the page was asked for with states. */
-  readonly state: CounterState | null;
-  /** Whether the sender knows `vote` to be chosen. */
-  readonly isChosen: boolean;
-}
 
 export interface SweepOptions {
   readonly environment: {
@@ -35,23 +17,27 @@ export interface SweepOptions {
     readonly nodes: readonly NodeName[];
     readonly before: readonly NodeName[];
     readonly isVoter: boolean;
-    readonly inCompany: boolean;
     isLinked(node: NodeName): boolean;
   };
   /** The last counter that was carried over when the node started, or when the epoch began. */
   readonly cursor: string | null;
   readonly send: (to: NodeName, message: SweepMessage) => void;
-  /** The counters after the name `after` in byte order, at most `limit`. */
+  /** Calls `run` when all present changes are durable. */
+  readonly whenDurable: (run: () => void) => void;
+  /** The durable counters after the name `after` in byte order, at most `limit`. */
   readonly registers: (after: string | null, limit: number) => readonly NamedRegister[];
   /** About how many counters there are. */
   readonly size: () => number;
-  readonly register: (counter: string) => CounterRegister;
+  /** Counters in a page. */
+  readonly pageSize?: number | undefined;
+  /** Reads a counter that is not in memory. */
+  readonly load: (counter: string) => StoredCounter;
   readonly isCarriedOver: (counter: string) => boolean;
-  readonly isInMemory: (counter: string) => boolean;
+  readonly inMemory: (counter: string) => CounterRegister | null;
   /** Has the counter carried over by itself. */
   readonly carryOver: (counter: string) => void;
   /** Makes registers durable of counters that are not in memory, then calls `done`. */
-  readonly store: (registers: ReadonlyMap<string, CounterRegister>, done: () => void) => void;
+  readonly store: (adopted: readonly Adopted[], done: () => void) => void;
   /** All counters up to `cursor` are carried over. Null: all there are. */
   readonly advanced: (cursor: string | null) => void;
 }
@@ -64,17 +50,22 @@ export class Sweep {
   readonly #options: SweepOptions;
   #cursor: string | null;
   /** The pages after the cursor, by the node that sent them. */
-  readonly #pages = new Map<NodeName, Page>();
+  #pages = new Map<NodeName, Page>();
   /** Counters up to `until` that are carried over one by one. */
   #missing: string[] = [];
   #until: string | null | undefined;
   #isStoring = false;
+  /** All votes of earlier epochs are durable. */
+  #isClosed = false;
+  /** A node that had carried the last page over. It is likely to be enough for this one, too. */
+  #ahead: NodeName | null = null;
   /** Some counters of the page are in memory. */
   #isUnwritten = false;
   /** The counters in the pages so far, and all that another node has. */
   #passed = 0;
   #total = 0;
   #askAgainAt = 0;
+  #nextPageAt = 0;
   /** The nodes that were asked first for this page have not answered in time. */
   #isAskedAgain = false;
   #isAsked = false;
@@ -102,10 +93,14 @@ export class Sweep {
 
   receive(from: NodeName, message: SweepMessage): void {
     if (message.epoch !== this.#options.environment.epoch) return;
-    if (message.type === 'sweep') this.#answer(from, message.after, message.withStates);
+    if (message.type === 'sweep') this.#answer(from, message);
     else if (message.after === this.#cursor && this.#until === undefined) {
       this.#pages.set(from, message);
-      this.#merge(true);
+      if (from === this.#ahead && !message.isCarriedOver) {
+        this.#ahead = null;
+        this.#isAsked = false;
+        this.#ask();
+      } else this.#merge();
     }
   }
 
@@ -117,7 +112,7 @@ export class Sweep {
   tick(): void {
     const { isVoter, now } = this.#options.environment;
     if (this.isDone || !isVoter) return;
-    if (this.#until !== undefined) this.#review(true);
+    if (this.#until !== undefined) this.#review();
     else if (now >= this.#askAgainAt) this.#ask();
   }
 
@@ -125,17 +120,19 @@ export class Sweep {
     const { environment, send } = this.#options;
     const { self, before, nodes, now, epoch } = environment;
     this.#askAgainAt = now + SWEEP_REPEATS_AFTER;
+    this.#nextPageAt = now + PAGE_EVERY;
     const after = this.#cursor ?? '';
-    if (before.includes(self)) this.#pages.set(self, this.#page(after, false));
+    if (before.includes(self) && !this.#pages.has(self)) this.#pages.set(self, this.#page(after, false));
     // Each node begins with another one.
     const place = before.indexOf(self) + 1;
-    const inTurn = [...before.slice(place), ...before.slice(0, place), ...nodes];
+    const inTurn = [this.#ahead ?? self, ...before.slice(place), ...before.slice(0, place), ...nodes];
     const others = new Set(inTurn.filter((node) => node !== self));
     this.#isAskedAgain = this.#isAsked;
     this.#isAsked = true;
-    let withStates = this.#lacksStates;
+    let withStates = this.#lacksStates && (this.#isAskedAgain || !this.#hasStates);
     // Each page costs its sender time, so a majority is asked first. If a node does not answer, all are.
-    let missing = this.#isAskedAgain ? Infinity : majority(before.length) - this.#pages.size;
+    const enough = this.#ahead === null ? majority(before.length) - this.#pages.size : 1;
+    let missing = this.#isAskedAgain ? Infinity : enough;
     for (const node of others) {
       // A node that has told its page may have carried it over since. Then this page is enough alone.
       if (!environment.isLinked(node) || (this.#pages.has(node) && !this.#isAskedAgain)) continue;
@@ -144,33 +141,27 @@ export class Sweep {
       // One copy of the states is enough.
       withStates &&= this.#isAskedAgain;
     }
-    // One page a tick, if no other node is needed: clients wait for the same loop.
-    this.#merge(false);
+    this.#merge();
   }
 
-  #answer(to: NodeName, after: string, withStates: boolean): void {
+  #answer(to: NodeName, question: SweepMessage & { readonly type: 'sweep' }): void {
+    if (!this.#isClosed) {
+      // Pages are read from the store. This node may have voted for its own proposal while it closed the last epoch.
+      this.#options.whenDurable(() => {
+        this.#isClosed = true;
+        this.receive(to, question);
+      });
+      return;
+    }
     const { self, before, isVoter } = this.#options.environment;
-    const page = this.#page(after, withStates);
+    const page = this.#page(question.after, question.withStates);
     if (before.includes(self) || (isVoter && page.isCarriedOver)) this.#options.send(to, page);
   }
 
   #page(after: string, withStates: boolean): Page {
-    const { environment, registers, size } = this.#options;
-    const found = registers(after === '' ? null : after, COUNTERS_A_PAGE);
-    const counters: SweptCounter[] = [];
-    let until = found.length < COUNTERS_A_PAGE ? null : (found.at(-1)?.counter ?? null);
-    let room = BYTES_A_PAGE;
-    for (const { counter, register } of found) {
-      const { vote, chosen } = register;
-      if (vote === null) continue;
-      const { ballot, slot, state } = vote;
-      const isChosen = compareVotes(vote, chosen) === 0;
-      counters.push({ counter, vote: { ballot, slot }, state: withStates ? state : null, isChosen });
-      room -= withStates ? weightOf(state) : 0;
-      if (room > 0) continue;
-      until = counter;
-      break;
-    }
+    const { environment, registers, size, pageSize = COUNTERS_A_PAGE } = this.#options;
+    const found = registers(after === '' ? null : after, pageSize);
+    const { counters, until } = pageOf(found, pageSize, withStates);
     const isCarriedOver = environment.isVoter && (until === null ? this.isDone : this.includes(until));
     return {
       type: 'swept',
@@ -184,72 +175,70 @@ export class Sweep {
   }
 
   /** Takes the highest vote of each counter, if a majority of the former voters or one that is done has told it. */
-  #merge(goesOn: boolean): void {
+  #merge(): void {
     const { self, before } = this.#options.environment;
-    const done = [...this.#pages.values()].find(({ isCarriedOver }) => isCarriedOver);
+    const [ahead = null, done] = [...this.#pages].find(([, page]) => page.isCarriedOver) ?? [];
     if (done === undefined && !isMajority(before, [...this.#pages.keys()])) return;
     const pages = [...this.#pages.values()];
     // To ask for each state alone takes longer than to wait for the page that has them.
-    if (this.#lacksStates && !this.#isAskedAgain && !pages.some(hasStates)) return;
+    if (this.#lacksStates && !this.#isAskedAgain && !this.#hasStates) return;
     const needed = done === undefined ? pages : [done];
     const until = this.#earliest(needed.map((page) => page.until));
-    const isWithin = (counter: string) => until === null || compareNames(counter, until) <= 0;
-    const highest = new Map<string, SweptCounter>();
-    for (const { counters } of pages) {
-      for (const swept of counters) {
-        const known = highest.get(swept.counter);
-        const order = known === undefined ? 1 : compareVotes(swept.vote, known.vote);
-        const isBetter = order > 0 || (order === 0 && (swept.isChosen || known?.state === null));
-        if (isBetter && isWithin(swept.counter)) {
-          const state = swept.state ?? (order === 0 ? (known?.state ?? null) : null);
-          const isChosen = swept.isChosen || (order === 0 && known?.isChosen === true);
-          highest.set(swept.counter, { ...swept, state, isChosen });
-        }
-      }
-    }
-    this.#passed += highest.size;
+    const highest = pages.map(({ counters }) => counters).reduce(merged);
+    const end =
+      highest.findLastIndex(({ counter }) => until === null || compareNames(counter, until) <= 0) + 1;
+    this.#passed += end;
     this.#total = Math.max(...pages.map(({ size }) => size));
     const own = this.#pages.get(self)?.counters ?? [];
-    this.#pages.clear();
+    // Not `clear()`: V8 would keep the pages in the Map's former table until its next full collection.
+    this.#pages = new Map();
     this.#until = until;
-    this.#take(highest, new Map(own.map(({ counter, vote }) => [counter, vote])));
-    this.#review(goesOn);
+    this.#ahead = before.includes(ahead ?? '') ? ahead : null;
+    this.#take(highest.slice(0, end), own);
+    this.#review();
   }
 
-  /** `held`: votes that this node has. Most are the highest, and need not be read again. */
-  #take(highest: ReadonlyMap<string, SweptCounter>, held: ReadonlyMap<string, VoteId>): void {
-    const { environment, register, isCarriedOver, isInMemory, carryOver } = this.#options;
-    const registers = new Map<string, CounterRegister>();
+  /** `held`: votes that this node has, in the same order. Most are the highest, and need not be read again. */
+  #take(highest: readonly SweptCounter[], held: readonly SweptCounter[]): void {
+    const { environment, load, inMemory, carryOver } = this.#options;
+    const start = startOf(environment.epoch);
+    const adopted: Adopted[] = [];
     this.#lacksStates = false;
-    for (const [counter, { vote, state, isChosen }] of highest) {
-      this.#isUnwritten ||= isInMemory(counter);
-      if (compareVotes(held.get(counter) ?? null, vote) >= 0 || isCarriedOver(counter)) continue;
-      const own = register(counter);
-      if (compareVotes(own.vote, vote) >= 0) continue;
+    let at = 0;
+    for (const { counter, vote, state, isChosen } of highest) {
+      if (held[at]?.counter === counter && compareVotes(held[at++]?.vote ?? null, vote) >= 0) continue;
+      const hot = inMemory(counter);
+      this.#isUnwritten ||= hot !== null || state === null;
+      const former = hot === null ? load(counter) : null;
+      const own = hot ?? (former as StoredCounter).register;
+      if (compareBallots(own.promise, start) >= 0 || compareVotes(own.vote, vote) >= 0) continue;
       this.#lacksStates = true;
-      if (state === null || isInMemory(counter)) {
+      if (state === null || former === null) {
         this.#missing.push(counter);
         carryOver(counter);
         continue;
       }
-      const taken: Vote<CounterState> = { ...vote, state };
-      const promise = highestBallot(own.promise, startOf(environment.epoch), vote.ballot);
+      const taken = { ballot: vote.ballot, slot: vote.slot, state };
       const chosen = isChosen && compareVotes(vote, own.chosen) > 0 ? taken : own.chosen;
-      registers.set(counter, { promise, vote: taken, chosen });
+      adopted.push({
+        counter,
+        former,
+        register: { promise: highestBallot(start, vote.ballot), vote: taken, chosen },
+      });
     }
-    if (registers.size > 0) this.#store(registers);
+    if (adopted.length > 0) this.#store(adopted);
   }
 
-  #store(registers: ReadonlyMap<string, CounterRegister>): void {
+  #store(adopted: readonly Adopted[]): void {
     this.#isStoring = true;
-    this.#options.store(registers, () => {
+    this.#options.store(adopted, () => {
       this.#isStoring = false;
-      this.#review(true);
+      this.#review();
     });
   }
 
   /** Goes on to the next page once all of this one is carried over, durably. */
-  #review(goesOn: boolean): void {
+  #review(): void {
     if (this.#isStoring) return;
     const { isCarriedOver, advanced } = this.#options;
     this.#missing = this.#missing.filter((counter) => !isCarriedOver(counter));
@@ -257,7 +246,7 @@ export class Sweep {
     if (this.#isUnwritten) {
       // The store may not have what was carried over in memory. The pages that this node answers are read from there.
       this.#isUnwritten = false;
-      this.#store(new Map());
+      this.#store([]);
       return;
     }
     this.#cursor = this.#until;
@@ -265,9 +254,16 @@ export class Sweep {
     this.#isAsked = false;
     this.#isAskedAgain = false;
     advanced(this.#cursor);
-    const { now, inCompany } = this.#options.environment;
-    this.#askAgainAt = inCompany ? now + PAUSE_FOR_CLIENTS : 0;
-    if (!this.isDone && goesOn && !inCompany) this.#ask();
+    this.#askAgainAt = this.#nextPageAt;
+    if (!this.isDone && this.#options.environment.now >= this.#nextPageAt) this.#ask();
+  }
+
+  /** Whether another node has sent states, or none is needed to. */
+  get #hasStates(): boolean {
+    const { self, before } = this.#options.environment;
+    const has = ([node, { counters }]: [NodeName, Page]) =>
+      node === self ? before.length === 1 : counters.every(({ state }) => state !== null);
+    return [...this.#pages].some(has);
   }
 
   #earliest(names: readonly (string | null)[]): string | null {
@@ -276,14 +272,4 @@ export class Sweep {
       return compareNames(name, earliest) < 0 ? name : earliest;
     }, null);
   }
-}
-
-function hasStates({ counters }: Page): boolean {
-  return counters.every(({ state }) => state !== null);
-}
-
-/** About the bytes of an encoded state. Most totals take a few, but one may have thousands of digits. */
-function weightOf({ total, origins }: CounterState): number {
-  const digits = total < SMALL_TOTAL ? 8 : total.toString(16).length / 2;
-  return (origins.size + 1) * (digits + 8);
 }
