@@ -88,7 +88,7 @@ test('each transaction of a takeover has time of its own; one that takes too lon
   change(database, ...many);
   const late = takeOver(database, 2, () => Promise.reject(new Error('too late')));
   await t.throwsAsync(late, { message: 'too late' });
-  t.is(all(database).length, 1_500, 'what is not checkpointed over is read all the same');
+  t.is(all(database).length, many.length, 'what is not checkpointed over is read all the same');
   await database.root.close();
 });
 
