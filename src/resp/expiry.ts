@@ -1,6 +1,6 @@
 /** When keys expire, as commands say it. */
 import type { Step } from '../api/service.ts';
-import { MAX_WINDOW_MS } from '../limits.ts';
+import { MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
 import { CommandError, integerIn } from './arguments.ts';
 
 type Expiry = NonNullable<Step['expiry']>;
@@ -14,8 +14,8 @@ const UNITS: Readonly<Record<string, readonly ['in' | 'at', number]>> = {
   PXAT: ['at', 1],
 };
 
-/** Milliseconds since 1970: so that sums of times stay exact. */
-const LATEST = 2 ** 52;
+/** Milliseconds since 1970. Peers and the store decode no later time. */
+const LATEST = MAX_TIME_MS - 1;
 
 export function isExpiry(word: string): boolean {
   return Object.hasOwn(UNITS, word);

@@ -1,0 +1,45 @@
+import test from 'ava';
+import { ByteReader } from '../../src/codec/bytes.ts';
+import { NodeList } from '../../src/codec/node-list.ts';
+import { decodeState, encodeState } from '../../src/codec/protocol.ts';
+import { decodeStepBatch, encodeStepBatch } from '../../src/codec/steps.ts';
+import { apply, zero } from '../../src/counter/state.ts';
+import { digestOf, type Step } from '../../src/counter/steps.ts';
+import { MAX_TIME_MS, MAX_WINDOW_MS } from '../../src/limits.ts';
+import { written } from '../codec/written.ts';
+import { keyBorn } from '../counter/born.ts';
+import { command, serveResp } from './harness.ts';
+
+const EDGES = [0, MAX_WINDOW_MS, MAX_TIME_MS, 2 ** 53, 2 ** 63]
+  .flatMap((edge) => [BigInt(edge), BigInt(edge) / 1_000n, -BigInt(edge)])
+  .flatMap((edge) => [edge - 1n, edge, edge + 1n]);
+const COMMANDS = [
+  ...['EXPIRE', 'PEXPIRE', 'EXPIREAT', 'PEXPIREAT', 'SET', 'DECRBY'].map((name) => `${name} a`),
+  ...['EX', 'PX', 'EXAT', 'PXAT'].flatMap((unit) => [`SET a 1 ${unit}`, `INCREX a ${unit}`]),
+  ...['BYINT', 'LBOUND', 'UBOUND'].map((option) => `INCREX a SATURATE ${option}`),
+];
+
+test('peers and the store can decode each step that a command makes, and the state after it', async (t) => {
+  const steps: Step[] = [];
+  const { client } = await serveResp(t, {
+    step(_name, step, _key, done) {
+      steps.push(step);
+      done({ type: 'unknown' });
+    },
+  });
+  const lines = COMMANDS.flatMap((line) => EDGES.map((edge) => `${line} ${edge}`));
+  client.write([...lines, 'PING'].map(command).join(''));
+  await client.received('+PONG');
+  const [origin, number, now] = ['a', { incarnation: 1, sequence: 1 }, 1_798_000_000_000];
+  const nodes = new NodeList([origin]);
+  const existing = apply(zero, { origin, number, amount: 1n }, now);
+  for (const step of steps) {
+    const batch = { origin, number, steps: [step] };
+    const keyed = { origin, id: keyBorn(now, 1), number: 1, digest: digestOf(step), step };
+    const state = apply(apply(existing, keyed, now), batch, now);
+    t.notThrows(() => {
+      decodeStepBatch(new ByteReader(written((to) => encodeStepBatch(to, batch, nodes))), nodes);
+      decodeState(new ByteReader(written((to) => encodeState(to, state, nodes))), nodes);
+    });
+  }
+});
