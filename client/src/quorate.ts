@@ -54,7 +54,7 @@ export class Quorate {
     this.#timeoutMs = timeOf('timeout', timeout, MIN_TIMEOUT_MS, MAX_TIMEOUT_MS);
     const attemptMs = timeOf('attemptTimeout', attemptTimeout, 1, MAX_ATTEMPT_TIMEOUT_MS);
     // A browser's `fetch` has to be called as a function of its window.
-    const fetcher = options.fetch ?? ((...request: Parameters<typeof fetch>) => fetch(...request));
+    const fetcher = (...request: Parameters<typeof fetch>) => (options.fetch ?? fetch)(...request);
     this.#nodes = new Nodes(nodes, attemptMs, fetcher, token);
     this.#changes = new Changes(this.#nodes, this.#timeoutMs);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);

@@ -17,15 +17,17 @@ export async function* watch(
   timeoutMs: number,
   signal?: AbortSignal,
 ): AsyncGenerator<State, void, void> {
-  for (let last = -1; !signal?.aborted; await sleep(PAUSE_MS, signal)) {
+  for (let last: State = { slot: -1, value: 0n }; !signal?.aborted; await sleep(PAUSE_MS, signal)) {
     let isHeard = false;
     let reason = '';
     for await (const turn of nodes.turns(name, performance.now() + timeoutMs, signal)) {
       try {
         for await (const state of states(nodes, turn, path, signal)) {
           isHeard = true;
-          if (state.slot <= last) continue;
-          last = state.slot;
+          // The end of a window makes the value 0 without a new slot.
+          const hasEnded = state.slot === last.slot && state.value === 0n && last.value !== 0n;
+          if (state.slot <= last.slot && !hasEnded) continue;
+          last = state;
           yield state;
         }
       } catch (error) {

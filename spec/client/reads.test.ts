@@ -152,3 +152,21 @@ test('a watch of a node that knows no events says so', async (t) => {
   const message = /answered 200 and no events: 5$/;
   await t.throwsAsync(quorate.watch('seats').next(), { instanceOf: QuorateError, message });
 });
+
+test('a watch tells the end of a window, which has no slot of its own, once', async (t) => {
+  const events = ['1\ndata: 5', '1\ndata: 0', '1\ndata: 5', '1\ndata: 0', '2\ndata: 1'];
+  const quorate = await clientOf(t, telling('stays', ...events.map((event) => `id: ${event}\n\n`)));
+  const values: bigint[] = [];
+  for await (const { value, slot } of quorate.watch('calls')) {
+    values.push(value);
+    if (slot === 2) break;
+  }
+  t.deepEqual(values, [5n, 0n, 1n]);
+});
+
+test('a given fetch is not called as a method, which browsers refuse', async (t) => {
+  async function fetch(this: unknown) {
+    return Response.json({ value: this === undefined ? '1' : '0' });
+  }
+  t.is(await new Quorate({ nodes: ['http://a'], fetch }).value('a'), 1n);
+});
