@@ -98,6 +98,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   const handler = createHandler({
     service: metered(service, usage.http),
     gate: new Gate(access),
+    origins: settings.allowOrigins,
     usage,
     peerRoutes: addRoutes,
     agent: security.agent({ keepAlive: true }),
@@ -113,7 +114,14 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   const redis =
     settings.redis === undefined
       ? null
-      : createRespServer({ service: metered(service, usage.redis), access, clients, security, onError });
+      : createRespServer({
+          service: metered(service, usage.redis),
+          knownTotal: (counter) => service.knownTotal(counter),
+          access,
+          clients,
+          security,
+          onError,
+        });
   const server = createHttpServer(handler, {
     onError,
     upgrades: { wants: isCall, accept },

@@ -11,6 +11,8 @@ export interface Settings {
   readonly redis?: ListenAddress;
   /** The file of the tokens that clients have to show. Without it they need none. */
   readonly tokens?: string;
+  /** Of the web pages that may use counters. */
+  readonly allowOrigins?: readonly string[];
   /** The address of this node in the config, if it cannot find out itself. */
   readonly advertise?: Address;
   /** Parent of the data directories, one per id. */
@@ -74,6 +76,12 @@ export const settingOptions = (data?: string): readonly Option[] => [
   new Option('--tokens <file>', 'serves only clients with a token from this file: see `quorate tokens`')
     .env('QUORATE_TOKENS')
     .argParser(parsePath('file')),
+  new Option(
+    '--allow-origins <list>',
+    'lets web pages of these origins use counters, like https://shop.example',
+  )
+    .env('QUORATE_ALLOW_ORIGINS')
+    .argParser(parseOrigins),
   new Option('--advertise <address>', 'address of this node in the config, if it cannot find out itself')
     .env('QUORATE_ADVERTISE')
     .argParser(parseAddress),
@@ -166,6 +174,14 @@ export function parseAddress(text: string): Address {
   const parsed = parseNode(text);
   if (parsed.kind === 'node') return parsed.node;
   throw new InvalidArgumentError(`It ${parsed.reason}.`);
+}
+
+export function parseOrigins(text: string): string[] {
+  const origins = text.split(',');
+  if (origins.every((origin) => URL.parse(origin)?.origin === origin)) return origins;
+  throw new InvalidArgumentError(
+    'Expected origins without a path, like https://shop.example,http://localhost:3000.',
+  );
 }
 
 export function parsePath(what: string) {

@@ -104,7 +104,7 @@ test('whatever is repeated, late or with other content: a key and its number cou
   for (let seed = 0; seed < 1_000; seed += 1) t.notThrows(() => repeated(seed), `seed ${seed}`);
 });
 
-test('a state stays below 16 kB whatever 25 nodes are sent: numbers of 30 digits, windows and keys', (t) => {
+test('a state stays below 16 kB when 25 nodes are sent numbers of up to 30 digits, windows and keys', (t) => {
   const random = new SeededRandom(1);
   const limits = [1, 2, 3, 4].map((window) => ({ max: 10n ** 29n, window: MAX_WINDOW_MS - window }));
   const nodes = new NodeList(Array.from({ length: 25 }, (_, node) => uuidBorn(1_798_000_000_000, node)));

@@ -59,7 +59,7 @@ test('without a token that the node knows, a request is answered 401 and does no
       t.is(status, 401, what);
       t.regex(headers['www-authenticate'] ?? '', /^Basic .*, Bearer /, what);
       t.is(JSON.parse(text).type, '/problems/token-needed', what);
-      const isChange = method !== 'GET' && path.startsWith('/counter/');
+      const isChange = method !== 'GET' && path.startsWith('/counter');
       t.is(headers['counter-outcome'], isChange ? 'not-counted' : undefined, what);
     }
   }

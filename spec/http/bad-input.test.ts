@@ -233,7 +233,8 @@ test('the same problems are RFC 9457 problems for who asks for JSON', async (t) 
     });
     t.is(reply.headers['content-type'], 'application/problem+json', request);
     const { type, title, status: inBody, detail, ...rest } = JSON.parse(reply.text);
-    t.is(type, 'about:blank');
+    const isBadChange = status === 400 && reply.headers['counter-outcome'] !== undefined;
+    t.is(type, isBadChange ? '/problems/bad-request' : 'about:blank');
     t.is(typeof title, 'string');
     t.is(inBody, status);
     t.is(reply.status, status);

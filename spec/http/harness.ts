@@ -12,6 +12,7 @@ import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/handler.ts';
 import { createHttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
 import { stepsText } from '../../src/runtime/trace.ts';
+import { expectName } from '../../src/store/name.ts';
 
 /** A counter that does not exist is in slot 0. */
 export function readOutcome(value: bigint, slot: number, unheard: readonly string[] = []): Outcome {
@@ -26,6 +27,7 @@ export function readOutcome(value: bigint, slot: number, unheard: readonly strin
 export interface StubService extends CounterService {
   /** What was asked of it, in order. */
   readonly calls: string[];
+  knownTotal(counter: string): bigint;
 }
 
 export function stubService(overrides: Partial<CounterService> = {}): StubService {
@@ -63,11 +65,15 @@ export function stubService(overrides: Partial<CounterService> = {}): StubServic
       return () => {};
     },
     list(after, limit) {
+      if (after !== null) expectName(after);
       const names = [...counters.keys()]
         .sort(compareNames)
         .filter((name) => compareNames(name, after ?? '') > 0);
-      const values = names.slice(0, limit).map((name) => [name, look(name).value] as const);
-      return { type: 'list', values, next: names.length > limit ? (values.at(-1)?.[0] ?? null) : null };
+      const values = names
+        .slice(0, limit)
+        .filter((name) => look(name).windows?.exists ?? true)
+        .map((name) => [name, look(name).value] as const);
+      return { type: 'list', values, next: names.length > limit ? (names[limit - 1] ?? null) : null };
     },
     page(_, done) {
       const values = [...counters].map(([name, { value }]) => [name, value] as const);
@@ -82,6 +88,7 @@ export function stubService(overrides: Partial<CounterService> = {}): StubServic
   };
   return {
     calls,
+    knownTotal: (name) => look(name).value,
     self: service.self,
     get now() {
       return service.now;
@@ -131,17 +138,27 @@ export interface Served {
 }
 
 type ServeOptions = Partial<CounterService> &
-  Pick<AppOptions, 'gate' | 'peerRoutes' | 'bodyTimeoutMs'> &
+  Pick<AppOptions, 'gate' | 'origins' | 'peerRoutes' | 'bodyTimeoutMs'> &
   Pick<HttpServerOptions, 'headTimeoutMs' | 'upgrades' | 'clients' | 'security'>;
 
 export async function serve(t: ExecutionContext, options: ServeOptions = {}): Promise<Served> {
-  const { gate, peerRoutes, bodyTimeoutMs, headTimeoutMs, upgrades, clients, security, ...overrides } =
-    options;
+  const {
+    gate,
+    origins,
+    peerRoutes,
+    bodyTimeoutMs,
+    headTimeoutMs,
+    upgrades,
+    clients,
+    security,
+    ...overrides
+  } = options;
   const service = stubService(overrides);
   const errors: unknown[] = [];
   const onError = (error: unknown) => errors.push(error);
   const handler = createHandler({
     service,
+    origins,
     onError,
     ...(gate === undefined ? {} : { gate }),
     ...(peerRoutes === undefined ? {} : { peerRoutes }),

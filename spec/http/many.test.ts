@@ -226,3 +226,32 @@ test('however many sums are asked for at once, the node reads a page at a time, 
   t.is(statuses.filter((status) => status === 200).length, LISTS_AT_ONCE);
   t.is(new Set(pages).size, pages.length);
 });
+
+test('each name is found with itself as the prefix, whatever its length and its last character', async (t) => {
+  const { port } = await serve(t);
+  for (const name of ['😀', 'a😀', 'b\ue000', 'c\0', 'd\u{10000}', 'x'.repeat(512), 'é'.repeat(255)]) {
+    const sent = encodeURIComponent(name);
+    await ask(port, 'POST', `/counter/${sent}`, { body: '1' });
+    t.is((await ask(port, 'GET', `/counters?prefix=${sent}`)).text, `${sent} 1\n`);
+  }
+});
+
+test('a bound in a line of JSON is refused, not ignored', async (t) => {
+  const { port, service } = await serve(t);
+  const { status, text } = await ask(port, 'POST', '/counters', { body: '{"name":"a","amount":5,"max":1}' });
+  t.is(status, 400);
+  t.regex(text, /^line 1: unknown field "max"/);
+  t.deepEqual(service.calls, []);
+});
+
+test('Counter-Outcome tells what became of all lines', async (t) => {
+  const { port } = await serve(t, {
+    increment: (name, value, done) =>
+      done(
+        name === 'a' ? { type: 'counted', value, slot: 1 } : { type: 'unavailable', reason: 'no majority' },
+      ),
+  });
+  const outcomes = { 'a 1\na 2': 'counted', 'b 1': 'not-counted', 'a 1\nb 1': 'unknown', a: 'not-counted' };
+  for (const [body, outcome] of Object.entries(outcomes))
+    t.is((await ask(port, 'POST', '/counters', { body })).headers['counter-outcome'], outcome, body);
+});

@@ -49,14 +49,13 @@ const CLIENTS: Readonly<Record<string, string>> = {
     'Accept: text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2',
     'Connection: keep-alive',
   ),
-  "a browser's fetch": post(
+  'a program that poses as a browser': post(
     'c',
     '42',
     'Connection: keep-alive',
     'sec-ch-ua: "Chromium";v="130", "Not?A_Brand";v="99"',
     'sec-ch-ua-mobile: ?0',
     'Accept: */*',
-    'Origin: http://a',
     'Sec-Fetch-Site: cross-site',
     'Referer: http://a/',
     'Cookie: a=b; c=d',
@@ -182,6 +181,7 @@ for (const [what, text] of [
   ['a word awaited', post('c', '1', 'Expect: 100-continue')],
   ['a compressed body', post('c', '1', 'Content-Encoding: gzip')],
   ['a field that node:http takes for Connection', post('c', '1', 'Proxy-Connection: close')],
+  ['the origin of a web page', post('c', '1', 'Origin: http://a')],
   ['more than a head may have', post('c', '1', `User-Agent: ${'x'.repeat(16_384)}`)],
   ['a head that is too long and has no end', `POST /counter/c HTTP/1.1\r\nA: ${'x'.repeat(16_384)}`],
   ['too many fields', post('c', '1', ...Array.from({ length: 100 }, () => 'A: b'))],

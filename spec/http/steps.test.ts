@@ -86,6 +86,36 @@ test('without a majority it is 503, and says that nothing was counted; an unknow
   t.is(unknown.headers['counter-outcome'], 'unknown');
 });
 
+test('a sign is no digit', async (t) => {
+  const { port } = await serve(t);
+  const body = `-${'9'.repeat(30)}`;
+  t.like(await ask(port, 'POST', `/counter/c?min=${body}`, { body }), { status: 200, text: body });
+});
+
+test('each reason why a change fails has a type, whose text the node serves', async (t) => {
+  const { port } = await serve(t);
+  const cut = await serve(t, {
+    increment: (name, _amount, done) =>
+      done(name === 'a' ? { type: 'unavailable', reason: 'no majority' } : { type: 'unknown' }),
+  });
+  await ask(port, 'POST', '/counter/huge', { body: '9'.repeat(31) });
+  await ask(port, 'POST', '/counter/c?limit=9/1d&limit=9/2d&limit=9/3d&limit=9/4d', { body: '1' });
+  for (const [at, target, name] of [
+    [port, 'huge?min=0', 'value-too-large'],
+    [port, 'c?limit=9/5d', 'too-many-windows'],
+    [port, 'c?max=x', 'bad-request'],
+    [cut.port, 'a', 'unavailable'],
+    [cut.port, 'b', 'outcome-unknown'],
+  ] as const) {
+    const { text } = await ask(at, 'POST', `/counter/${target}`, {
+      body: '1',
+      headers: { Accept: 'application/json' },
+    });
+    t.is(JSON.parse(text).type, `/problems/${name}`);
+    t.is((await ask(port, 'GET', `/problems/${name}`)).status, 200);
+  }
+});
+
 for (const [query, body, says] of [
   ['max=x', '1', /^max must be an integer in decimal digits, like 42 or -42; got "x"; nothing was changed$/],
   ['max', '1', /^max must be an integer .*; got nothing/],
@@ -102,6 +132,7 @@ for (const [query, body, says] of [
   ['limit=x/1s', '1', /^limit must be a number and a time, like 100\/60s; got "x\/1s"/],
   ['limit=1/1s&limit=2/1000ms', '1', /^each limit needs a time of its own/],
   ['limit=1/1s&limit=1/2s&limit=1/3s&limit=1/4s&limit=1/5s', '1', /^limit may be given 4 times; got 5/],
+  ['max=9&window=1m&limit=5/1d', '1', /^a limit may not be longer than window/],
   ['maximum=1', '1', /^unknown query parameter "maximum"; there are min, max, saturate, window, limit/],
 ] as const) {
   test(`?${query.slice(0, 60)} with ${JSON.stringify(body)} is 400 and changes nothing`, async (t) => {

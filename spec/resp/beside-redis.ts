@@ -14,6 +14,7 @@ const COMMANDS = [
   ...['GET $key', 'MGET $key $key', 'EXISTS $key $key', 'TYPE $key', 'STRLEN $key', 'TTL $key'],
   'SET $key $number [NX|XX] [GET] [EX 100|KEEPTTL]',
   ...['GETSET $key $number', 'GETDEL $key', 'DEL $key $key', 'UNLINK $key', 'PERSIST $key'],
+  ...['SETNX $key $number', 'SETEX $key 100 $number', 'GETEX $key [EX 100|PERSIST]'],
   'EXPIRE $key 50|200|0|-5 [NX|XX|GT|LT]',
   ...['ECHO a', 'INCR', 'DISCARD', 'EXEC', 'EXEC'],
 ];

@@ -1,7 +1,8 @@
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import type { Outcome } from '../../src/api/service.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
-import { heldIncrements, readOutcome } from '../http/harness.ts';
+import { uuidBorn } from '../counter/born.ts';
+import { heldIncrements, readOutcome, stubService } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 test('commands that come together are answered in order, and equal increments are one', async (t) => {
@@ -145,4 +146,54 @@ test('a client for which there is no room is told so', async (t) => {
   const other = await connect();
   await other.closed();
   t.is(await other.received(''), '-ERR max number of clients reached\r\n');
+});
+
+/** Answers changes in a later turn, as a cluster does. `rounds`: how many changes were under way together. */
+async function serveInRounds(t: ExecutionContext) {
+  const counters = stubService();
+  const rounds: number[] = [];
+  const held: (() => void)[] = [];
+  const release = () => rounds.push(held.splice(0).map((answer) => answer()).length);
+  const hold = (answer: () => void) => held.push(answer) === 1 && setImmediate(release);
+  const { client } = await serveResp(t, {
+    ...counters,
+    increment: (...asked) => hold(() => counters.increment(...asked)),
+    step: (...asked) => hold(() => counters.step(...asked)),
+  });
+  return { client, rounds };
+}
+
+test('a client that closes its half is also served the commands that had to wait', async (t) => {
+  const { client } = await serveInRounds(t);
+  client.write(`${'INCR a\r\nGET a\r\n'.repeat(50)}INCR cut`);
+  client.endWriting();
+  await client.closed();
+  t.regex(replies(await client.received('')), / :50 \$2 50$/);
+});
+
+test('SCAN and DBSIZE wait for the changes before them', async (t) => {
+  const { client } = await serveInRounds(t);
+  client.write(['INCR a', 'SCAN 0', 'INCR b', 'DBSIZE', 'PING'].map(command).join(''));
+  t.is(replies(await client.received('+PONG')), ':1 *2 $1 0 *1 $1 a :1 :2 +PONG');
+});
+
+test('a command with a key waits for commands without one, and for earlier numbers of its key', async (t) => {
+  const { client, rounds } = await serveInRounds(t);
+  const keyed = (key: number, number: number) => `INCREX a IDMP ${uuidBorn(1, key)} ${number}`;
+  client.write(['SET a 1', keyed(1, 1), keyed(2, 1), keyed(1, 2), 'DEL a', 'PING'].map(command).join(''));
+  await client.received('+PONG');
+  t.deepEqual(rounds, [1, 2, 1, 1]);
+});
+
+test("a pipeline of INCRBY and EXPIRE in turn, as Envoy's rate limiter sends it, takes two rounds", async (t) => {
+  const { client, rounds } = await serveInRounds(t);
+  client.write((command('INCRBY a 2') + command('EXPIRE a 60')).repeat(3) + command('TTL a'));
+  t.is(replies(await client.received(':60\r\n')), ':2 :1 :4 :1 :6 :1 :60');
+  t.deepEqual(rounds, [1, 5]);
+});
+
+test('an argument that is longer than it says is not cut and counted', async (t) => {
+  const { client } = await serveResp(t);
+  client.write('*3\r\n$6\r\nINCRBY\r\n$1\r\na\r\n$1\r\n500\r\n');
+  t.is(await client.received('\r\n'), '-ERR Protocol error: invalid CRLF in request\r\n');
 });

@@ -26,7 +26,14 @@ export async function serveResp(
   const service = stubService(overrides);
   const errors: unknown[] = [];
   const onError = (error: unknown) => errors.push(error);
-  const server = createRespServer({ service, access, clients: new Clients(limits), security, onError });
+  const server = createRespServer({
+    service,
+    knownTotal: service.knownTotal,
+    access,
+    clients: new Clients(limits),
+    security,
+    onError,
+  });
   const { port } = await server.listen(0, '127.0.0.1');
   t.teardown(() => server.stop(0));
   const connect = () => connectRaw(t, port);

@@ -6,6 +6,7 @@ import type { ConfigOutcome, CounterService, Outcome, Readiness, Unavailable } f
 import { totalAt } from '../counter/state.ts';
 import { LINGER_MS } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
+import { typeOf } from './problems.ts';
 
 export type Headers = Readonly<Record<string, string>>;
 
@@ -205,12 +206,21 @@ export function countedAnswer(name: string, self: NodeName | null, value: bigint
 /** The node refused to work on the request. That says nothing of earlier requests with the same key. */
 const NOT_TRIED = [401, 403, 408, 503];
 
+/** Of failed changes that have no more exact type, by their status. */
+const TYPES: Readonly<Record<number, string>> = {
+  400: typeOf('bad-request'),
+  503: typeOf('unavailable'),
+  [OUTCOME_UNKNOWN]: typeOf('outcome-unknown'),
+};
+
 /** An answer to a change of a counter says in each case what became of the change: `isKeyed`, of all requests with its key. */
 export function toChange(answer: Answer, isKeyed = false): Answer {
   if (answer.headers['Counter-Outcome'] !== undefined) return answer;
   const isUnknown = answer.status === OUTCOME_UNKNOWN || (isKeyed && NOT_TRIED.includes(answer.status));
   const outcome = isUnknown ? 'unknown' : 'not-counted';
-  return { ...answer, headers: { ...answer.headers, 'Counter-Outcome': outcome } };
+  const type = answer.json.type === 'about:blank' ? TYPES[answer.status] : undefined;
+  const json = type === undefined ? answer.json : { ...answer.json, type };
+  return { ...answer, json, headers: { ...answer.headers, 'Counter-Outcome': outcome } };
 }
 
 function valueAnswer(name: string, value: bigint, slot: number, headers: Headers): Answer {

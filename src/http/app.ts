@@ -20,6 +20,7 @@ import { mountExport } from './export-routes.ts';
 import { mountHealth } from './health-routes.ts';
 import { mountImport } from './import-routes.ts';
 import { lister, mountLists } from './list-routes.ts';
+import { allowOrigins } from './origins.ts';
 import { mountStatus } from './status-routes.ts';
 import { refuseParameters, targetOf } from './target.ts';
 
@@ -27,6 +28,8 @@ export interface AppOptions {
   readonly service: CounterService;
   /** Who may do what: everybody everything if not given. */
   readonly gate?: Gate;
+  /** Of the web pages that may use counters. */
+  readonly origins?: readonly string[] | undefined;
   /** What clients have asked so far. */
   readonly usage?: Usage;
   /** Mounts what lies under `/peer/`. */
@@ -41,6 +44,7 @@ export interface AppOptions {
 export function createApp({
   service,
   gate = new Gate(NO_TOKENS),
+  origins = [],
   usage = new Usage(),
   peerRoutes,
   onError,
@@ -67,6 +71,7 @@ export function createApp({
     if (!isDisconnect(error)) onError(error);
   });
   app.use(answerErrors(onError));
+  app.use(allowOrigins(origins));
   app.use(admit(gate));
   app.use(dashboard({ service, usage, answerList, gate, agent }));
   app.use(routeByPathAsSent);

@@ -53,10 +53,14 @@ function fromJson(line: string): Addition {
   } catch (cause) {
     throw new HttpProblem(400, `${expected}; got ${quote(line)}`, { cause });
   }
-  const { name, amount } = value as { readonly name?: unknown; readonly amount?: unknown };
+  const { name, amount, ...others } = value as { readonly name?: unknown; readonly amount?: unknown };
   const isWhole = typeof amount === 'string' || Number.isSafeInteger(amount);
   if (typeof name !== 'string' || name === '' || !name.isWellFormed() || !isWhole)
     throw new HttpProblem(400, `${expected}; got ${quote(line)}`);
+  // To ignore a bound would count too much.
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined)
+    throw new HttpProblem(400, `unknown field ${quote(unknown)}; there are name, amount`);
   return { name: decodeName(encodeURIComponent(name)), amount: parseAmount(String(amount)) };
 }
 
@@ -93,9 +97,10 @@ function batchAnswer(changes: readonly Change[], answers: readonly Answer[]): An
     const told = outcome === 'counted' || outcome === 'recorded' ? text : `${outcome} ${text}`.trim();
     return { text: `${encodeURIComponent(name)} ${told}\n`, json: { name, outcome, ...json } };
   });
+  const [first = 'unknown', ...others] = new Set(lines.map(({ json }) => json.outcome));
   return {
     status: 200,
-    headers: {},
+    headers: { 'Counter-Outcome': others.length === 0 ? first : 'unknown' },
     text: lines.map(({ text }) => text).join(''),
     json: { counters: lines.map(({ json }) => json) },
   };

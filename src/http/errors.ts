@@ -48,9 +48,11 @@ export function isRead(method: string | undefined): boolean {
   return method === 'GET' || method === 'HEAD' || method === 'OPTIONS';
 }
 
+export const OF_COUNTERS = /^\/counter(?:\/|s(?:\?|$))/;
+
 /** A refused change of a counter also gets its `Counter-Outcome`. */
 export function withOutcome({ method, headers }: IncomingMessage, path: string, answer: Answer): Answer {
-  return isRead(method) || !path.startsWith('/counter/') ? answer : toChange(answer, hasKey(headers));
+  return isRead(method) || !OF_COUNTERS.test(path) ? answer : toChange(answer, hasKey(headers));
 }
 
 export function answerErrors(onError: OnError): Middleware {

@@ -62,9 +62,13 @@ async function* pagesOf(
 /** A name before all that begin with `prefix` and follow `after`, with few others in between. */
 function startOf(prefix: string, after: string): string {
   if (compareNames(after, prefix) >= 0) return after;
-  const last = prefix.charCodeAt(prefix.length - 1);
-  const rest = prefix.slice(0, -1);
-  return last > 1 && last < 0xd800 ? `${rest}${String.fromCharCode(last - 1)}\u{10ffff}` : rest;
+  const characters = [...prefix];
+  const last = characters.pop()?.codePointAt(0) ?? 0;
+  const rest = characters.join('');
+  if (last === 0) return rest;
+  const near = `${rest}${String.fromCodePoint(last - 1)}\u{10ffff}`;
+  // The store takes only what can be a name.
+  return near.isWellFormed() && Buffer.byteLength(near) <= MAX_NAME_BYTES ? near : rest;
 }
 
 async function sum(service: CounterService, turns: Turns, request: ListRequest): Promise<Answer> {

@@ -34,7 +34,7 @@ const BEGINNINGS = ['POST /counter/', 'GET /counter/'];
 
 /** A request with one of these is left to node:http. */
 const FOREIGN =
-  /^(?:transfer-encoding|content-encoding|expect|proxy-connection):|^accept:[^\r]*text\/event-stream/im;
+  /^(?:transfer-encoding|content-encoding|expect|origin|proxy-connection):|^accept:[^\r]*text\/event-stream/im;
 /** The fields that change how a request is answered. node:http and the routes ignore all others, too. */
 const MEANINGFUL =
   /^(host|content-length|connection|accept|authorization|(?:x-)?idempotency-key):[\t ]*([^\r]*)/gim;

@@ -10,6 +10,20 @@ export const PROBLEMS = {
   'out-of-bounds':
     'The result would have been above max or below min. Nothing was changed. The answer has the present value ' +
     'and the bounds. Send a smaller amount, or add "saturate" to take what the bound leaves room for.',
+  'too-many-windows':
+    'The counter has no room for a limit with another time. Nothing was changed. Send the same times in all requests to a ' +
+    'counter, or wait until a window ends.',
+  'value-too-large':
+    'Plain increments have made the counter too large for bounds and keys. Nothing was changed. Add without them, or reset ' +
+    'the counter.',
+  'bad-request':
+    'The request is malformed. Nothing was changed. The "detail" of the answer says what was expected.',
+  unavailable:
+    'The node cannot make the change now, for example without a majority. This request changed nothing. Send it again, to ' +
+    'any node. If it has an Idempotency-Key, keep that.',
+  'outcome-unknown':
+    'The change counts once or not at all, perhaps later. If the request has an Idempotency-Key, send it again to learn ' +
+    'the outcome. Without a key, a repeat can count twice.',
   'key-ahead':
     'The Idempotency-Key was made more than ten seconds ahead of the clock of the node. This request changed nothing. Make a ' +
     'new key with the "time" of the answer, and set the clock of the client.',

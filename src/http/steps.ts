@@ -48,13 +48,17 @@ function boundsOf(query: string): Bounds {
   if (saturates && parameters.get('saturate') !== '') throw bad('saturate takes no value');
   if (saturates && min === null && max === null) throw bad('saturate needs min or max: the bound to stop at');
   const window = only(parameters, 'window');
+  const time = window === null ? null : duration('window', window);
+  const limits = limitsOf(parameters.getAll('limit'));
+  if (time !== null && limits.some((limit) => limit.window > time))
+    throw bad('a limit may not be longer than window, whose end also ends all limits: use limit for both');
   return {
     type: 'add',
     min,
     max,
     saturates,
-    limits: limitsOf(parameters.getAll('limit')),
-    expiry: window === null ? null : { type: 'in', time: duration('window', window), keepsFirst: true },
+    limits,
+    expiry: time === null ? null : { type: 'in', time, keepsFirst: true },
     only: [],
   };
 }
@@ -76,10 +80,9 @@ function integer(what: string, text: string): bigint {
     const got = text === '' ? 'nothing' : quote(Buffer.from(text, 'latin1').toString());
     throw bad(`${what} must be an integer in decimal digits, like 42 or -42; got ${got}`);
   }
-  if (digits.length > MAX_STEP_DIGITS)
-    throw bad(
-      `${what} may have at most ${MAX_STEP_DIGITS} digits with a bound or a key; this has ${digits.length}`,
-    );
+  const { length } = digits.replace(/^[+-]/, '');
+  if (length > MAX_STEP_DIGITS)
+    throw bad(`${what} may have at most ${MAX_STEP_DIGITS} digits with a bound or a key; this has ${length}`);
   return BigInt(digits.startsWith('+') ? digits.slice(1) : digits);
 }
 
@@ -153,6 +156,11 @@ export function resetAnswer(name: string, here: Here, outcome: Outcome): Answer 
   return countedAnswer(name, here.self, -result.applied, outcome.slot);
 }
 
+const TYPES: Partial<Record<Refusal, string>> = {
+  'too large': typeOf('value-too-large'),
+  'too many windows': typeOf('too-many-windows'),
+};
+
 function refusalOf(
   name: string,
   step: Add,
@@ -163,7 +171,7 @@ function refusalOf(
   const detail = `${reasons[reason](step, value)}; nothing was changed`;
   const wait: Headers = retryAt === null ? {} : { 'Retry-After': String(secondsOf(retryAt - now)) };
   const answer = problem(409, detail, { 'Counter-Outcome': 'refused', ...wait });
-  const type = retryAt === null ? typeOf('out-of-bounds') : QUOTA_EXCEEDED;
+  const type = TYPES[reason] ?? (retryAt === null ? typeOf('out-of-bounds') : QUOTA_EXCEEDED);
   const bounds = { ...(min === null ? {} : { min: `${min}` }), ...(max === null ? {} : { max: `${max}` }) };
   const known = reason === 'too large' ? {} : { value: `${value.total}` };
   return { ...answer, json: { ...answer.json, type, name, ...known, ...bounds } };

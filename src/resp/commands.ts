@@ -4,7 +4,7 @@ import { MAX_TRANSACTION } from '../limits.ts';
 import { CommandError } from './arguments.ts';
 import { COUNTER_COMMANDS } from './counter-commands.ts';
 import { asStep, type Prepared, replyTo } from './operation.ts';
-import { array, error, OK, QUEUED } from './reply.ts';
+import { array, error, OK, QUEUED, simple } from './reply.ts';
 import { type Host, isAuthenticated, SERVER_COMMANDS } from './server-commands.ts';
 import type { Session } from './session.ts';
 import { COMMANDS, SUBCOMMANDS } from './table.ts';
@@ -66,11 +66,26 @@ function checkCount(name: string, arity: number, count: number): void {
 
 function found(name: string, args: readonly string[], session: Session, host: Host): Prepared {
   const ofCounters = COUNTER_COMMANDS[name];
-  if (ofCounters !== undefined) return ofCounters(args, session.version, host.service);
-  const subcommand = `${name}|${args[1]?.toUpperCase()}`;
-  checkCount(subcommand, SUBCOMMANDS[subcommand] ?? -1, args.length);
+  if (ofCounters !== undefined) return ofCounters(args, session.version, host);
+  const [, word] = args;
+  if (word !== undefined && WITH_SUBCOMMANDS.has(name)) {
+    if (word.toUpperCase() === 'HELP') return help(name);
+    const subcommand = `${name}|${word.toUpperCase()}`;
+    const arity = SUBCOMMANDS[subcommand];
+    if (arity === undefined)
+      throw new CommandError(`ERR unknown subcommand '${word.slice(0, 128)}'. Try ${name} HELP.`);
+    checkCount(subcommand, arity, args.length);
+  }
   const run = SERVER_COMMANDS[name];
-  return { operations: [], join: () => attempt(() => run?.(args, session, host) ?? '') };
+  const readsAll = name === 'SCAN' || name === 'DBSIZE';
+  return { operations: [], readsAll, join: () => attempt(() => run?.(args, session, host) ?? '') };
+}
+
+const WITH_SUBCOMMANDS = new Set(Object.keys(SUBCOMMANDS).map((both) => both.split('|')[0]));
+
+function help(name: string): Prepared {
+  const known = Object.keys(SUBCOMMANDS).filter((both) => both.startsWith(`${name}|`));
+  return at(array([...known, `${name}|HELP`].map((both) => simple(both.replace('|', ' ')))));
 }
 
 function attempt(run: () => string): string {

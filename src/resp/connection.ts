@@ -3,7 +3,15 @@ import type { CounterService } from '../api/service.ts';
 import { LINGER_MS, MAX_COMMAND_BYTES, MAX_PIPELINED, TCP_KEEP_ALIVE_MS } from '../limits.ts';
 import { receive } from '../net/sockets.ts';
 import { prepare } from './commands.ts';
-import { addRepeatedly, carryOut, type Operation, type Prepared, replyTo, type Told } from './operation.ts';
+import {
+  addRepeatedly,
+  asStep,
+  carryOut,
+  type Operation,
+  type Prepared,
+  replyTo,
+  type Told,
+} from './operation.ts';
 import { type ParsedCommand, ProtocolError, parseCommand } from './parser.ts';
 import { error } from './reply.ts';
 import type { Host } from './server-commands.ts';
@@ -22,6 +30,8 @@ interface ConnectionOptions extends Host {
 /** One command's reply; null until it is known. */
 interface Waiting {
   reply: string | null;
+  /** The idempotency key of the command, with its counter. */
+  readonly key: string | null;
 }
 
 /**
@@ -37,12 +47,14 @@ export class Connection {
   #waiting: Waiting[] = [];
   /** How many of `#waiting` have left. */
   #left = 0;
-  #kind: Operation['type'] = 'read';
+  #kind: Operation['type'] | 'keyed' = 'read';
   #replies = '';
   /** Whether `#replies` leave at the end of this turn. */
   #isLeaving = false;
   #timer: NodeJS.Timeout | null = null;
-  /** The client sends nothing more, or nothing more is served. */
+  /** The client has closed its half. The commands that it has sent are still served. */
+  #hasSentAll = false;
+  /** Nothing more is served. */
   #hasEnded = false;
 
   constructor(socket: Socket, options: ConnectionOptions) {
@@ -54,7 +66,11 @@ export class Connection {
       this.#received += bytes.toString('latin1');
       this.#serve();
     });
-    socket.on('end', this.end).on('drain', () => this.#serve());
+    socket.on('drain', () => this.#serve());
+    socket.on('end', () => {
+      this.#hasSentAll = true;
+      this.#serve();
+    });
     socket.on('close', () => {
       this.#hasEnded = true;
       this.#received = '';
@@ -108,6 +124,7 @@ export class Connection {
     if (this.#received.length > MAX_COMMAND_BYTES) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
     this.#reply();
+    if (this.#hasSentAll && !this.isBusy && !this.#isFull) this.end();
   }
 
   get #isFull(): boolean {
@@ -118,18 +135,25 @@ export class Connection {
   #begin({ args, end }: ParsedCommand, at: number): number | null {
     if (args.length === 0) return end;
     const { transaction } = this.#session;
-    const prepared = prepare(args, this.#session, this.#options);
-    const [first] = prepared.operations;
-    if (first !== undefined && first.type !== this.#kind) {
-      if (this.isBusy) {
-        // EXEC is asked again.
-        this.#session.transaction = transaction;
-        return null;
-      }
-      this.#kind = first.type;
+    let prepared = prepare(args, this.#session, this.#options);
+    let [first] = prepared.operations;
+    // Behind steps an increment is a step, too, and need not wait. Rate limiters send INCR and EXPIRE in turn.
+    if (this.#kind === 'step' && first?.type === 'add' && this.isBusy) {
+      first = asStep(first);
+      prepared = { operations: [first] };
     }
+    const key = first?.type === 'step' && first.key !== null ? first.key.id + first.counter : null;
+    const kind = key === null ? (first?.type ?? this.#kind) : 'keyed';
+    // The next number of a key would take the place of the answer to the number before.
+    const isKeyBusy = key !== null && this.#waiting.some((one) => one.key === key);
+    if (this.isBusy && (kind !== this.#kind || isKeyBusy || prepared.readsAll)) {
+      // EXEC is asked again.
+      this.#session.transaction = transaction;
+      return null;
+    }
+    this.#kind = kind;
     if (first?.type === 'add') return this.#add(first, at, end);
-    this.#carryOut(prepared);
+    this.#carryOut(prepared, this.#expect(key));
     this.#hasEnded = this.#session.isOver;
     return end;
   }
@@ -156,9 +180,8 @@ export class Connection {
     return next;
   }
 
-  #carryOut(prepared: Prepared): void {
+  #carryOut(prepared: Prepared, waiting: Waiting): void {
     const { operations } = prepared;
-    const waiting = this.#expect();
     const all: Told[] = [];
     let missing = operations.length;
     if (missing === 0) waiting.reply = replyTo(prepared, all);
@@ -173,8 +196,8 @@ export class Connection {
     });
   }
 
-  #expect(): Waiting {
-    const waiting: Waiting = { reply: null };
+  #expect(key: string | null = null): Waiting {
+    const waiting: Waiting = { reply: null, key };
     if (this.#waiting.push(waiting) === 1) this.#options.busy(this.#socket);
     return waiting;
   }
@@ -205,6 +228,6 @@ export class Connection {
     this.#left = 0;
     if (!this.isBusy) this.#options.idle(socket);
     if (this.#received !== '') this.#serve();
-    else if (this.#hasEnded && !this.isBusy) this.#close();
+    else if ((this.#hasEnded || this.#hasSentAll) && !this.isBusy) this.#close();
   };
 }

@@ -2,14 +2,15 @@
 
 import { keyId } from '../api/keys.ts';
 import { nameOf } from '../api/names.ts';
-import type { CounterService, Key, Step, StepResult } from '../api/service.ts';
+import type { Key, Step, StepResult } from '../api/service.ts';
 import { RESET } from '../counter/steps.ts';
-import { CommandError, HIGHEST, integerIn, LOWEST, Options, SYNTAX } from './arguments.ts';
+import { CommandError, integerIn, LOWEST, Options, SYNTAX } from './arguments.ts';
 import { expiryOf, isExpiry, NEVER } from './expiry.ts';
-import { ADD, type Add, type Operation, type Prepared, together } from './operation.ts';
+import { ADD, type Add, bounded, type Operation, type Prepared, together } from './operation.ts';
 import { array, bulk, error, integer, nothing, OK, simple, type Version } from './reply.ts';
+import type { Host } from './server-commands.ts';
 
-type Prepare = (args: readonly string[], version: Version, here: Pick<CounterService, 'now'>) => Prepared;
+type Prepare = (args: readonly string[], version: Version, host: Host) => Prepared;
 
 const OVERFLOW = error('ERR increment or decrement would overflow');
 
@@ -23,13 +24,15 @@ function step(name: string, asked: Step, reply: Operation['reply'], key: Key | n
 
 const total = ({ type, value }: StepResult) => (type === 'counted' ? integer(value.total) : OVERFLOW);
 
-/** Increments of so few digits do not need to be checked for an overflow of 64 bits. */
-const SMALL = 10n ** 15n;
+/** A small increment of a total that is far from 2^63 needs no bound, and so can be summed up with others. */
+const SMALL = 10n ** 12n;
+const FAR_FROM_OVERFLOW = 2n ** 62n;
 
-function add(key: string, amount: bigint): Prepared {
-  if (amount >= 0n && amount < SMALL)
-    return { operations: [{ type: 'add', counter: nameOf(key), amount, reply: total }] };
-  return step(key, { ...ADD, amount, min: LOWEST, max: HIGHEST }, total);
+function add(key: string, amount: bigint, { knownTotal }: Host): Prepared {
+  const counter = nameOf(key);
+  if (amount >= 0n && amount < SMALL && knownTotal(counter) < FAR_FROM_OVERFLOW)
+    return { operations: [{ type: 'add', counter, amount, reply: total }] };
+  return step(key, bounded(amount), total);
 }
 
 function valueIn(version: Version): (result: StepResult) => string {
@@ -65,7 +68,8 @@ const set: Prepare = (args, version) => {
   while (options.areLeft) {
     const word = options.word();
     if (word === 'GET') getsFormer = true;
-    else if ((word === 'NX' || word === 'XX') && only.length === 0) only = [CONDITIONS[word]];
+    else if ((word === 'NX' || word === 'XX') && only.every((one) => one === CONDITIONS[word]))
+      only = [CONDITIONS[word]];
     else if (expiry !== NEVER) throw new CommandError(SYNTAX);
     else if (word === 'KEEPTTL') expiry = null;
     else if (isExpiry(word)) expiry = expiryOf(word, options.value(), 'set');
@@ -75,6 +79,13 @@ const set: Prepare = (args, version) => {
   if (getsFormer) return step(key, asked, valueIn(version));
   return step(key, asked, ({ type }) => (type === 'counted' ? OK : nothing(version)));
 };
+
+function setExpiring(command: string, unit: string): Prepare {
+  return ([, key = '', time = '', value]) => {
+    const expiry = expiryOf(unit, time, command);
+    return step(key, { type: 'set', total: counterValue(value), expiry, only: [] }, () => OK);
+  };
+}
 
 function counterValue(text: string | undefined): bigint {
   return integerIn(text, 'value is not an integer or out of range: this database has only counters');
@@ -93,13 +104,14 @@ function keyIn(uuid: string, text: string, now: number): Key {
 }
 
 /**
- * https://redis.io/docs/latest/commands/increx/, and IDMP as Redis 8.6 has it for XADD: a producer and a number. The command
- * counts once, however often the client sends it.
+ * https://redis.io/docs/latest/commands/increx/, with NX and XX of Valkey 9.2. IDMP is as Redis 8.6 has it for XADD: a
+ * producer and a number. The command counts once, however often the client sends it.
  */
-const increx: Prepare = (args, _, { now }) => {
+const increx: Prepare = (args, _, { service: { now } }) => {
   const options = new Options(args, 2);
-  let asked: Add = { ...ADD, amount: 1n, min: LOWEST, max: HIGHEST };
+  let asked: Add = bounded(1n);
   let key: Key | null = null;
+  const number = (what: string) => integerIn(options.value(), `${what} is not an integer or out of range`);
   const seen = new Set<string>();
   const once = (kind: string) => {
     if (seen.has(kind)) throw new CommandError(SYNTAX);
@@ -108,10 +120,12 @@ const increx: Prepare = (args, _, { now }) => {
   while (options.areLeft) {
     const word = options.word();
     const isExpiring = word === 'PERSIST' || isExpiry(word);
-    once(isExpiring ? 'expiry' : word);
-    if (word === 'BYINT') asked = { ...asked, amount: integerIn(options.value()) };
-    else if (word === 'LBOUND') asked = { ...asked, min: integerIn(options.value()) };
-    else if (word === 'UBOUND') asked = { ...asked, max: integerIn(options.value()) };
+    const isCondition = word === 'NX' || word === 'XX';
+    once(isExpiring ? 'expiry' : isCondition ? 'condition' : word);
+    if (word === 'BYINT') asked = { ...asked, amount: number('Increment') };
+    else if (word === 'LBOUND') asked = { ...asked, min: number(word) };
+    else if (word === 'UBOUND') asked = { ...asked, max: number(word) };
+    else if (isCondition) asked = { ...asked, only: [CONDITIONS[word]] };
     else if (word === 'SATURATE') asked = { ...asked, saturates: true };
     else if (word === 'IDMP') key = keyIn(options.value(), options.value(), now);
     else if (word === 'PERSIST') asked = { ...asked, expiry: NEVER };
@@ -122,8 +136,8 @@ const increx: Prepare = (args, _, { now }) => {
   if (min !== null && max !== null && min > max)
     throw new CommandError("ERR LBOUND can't be greater than UBOUND");
   if (seen.has('ENX')) {
-    if (expiry === null || expiry.type === 'never')
-      throw new CommandError('ERR ENX flag requires an expiration');
+    if (expiry?.type === 'never') throw new CommandError(SYNTAX);
+    if (expiry === null) throw new CommandError('ERR ENX flag requires an expiration');
     asked = { ...asked, expiry: { ...expiry, keepsFirst: true } };
   }
   const reply = (result: StepResult) => {
@@ -147,11 +161,13 @@ function expire(command: string, unit: string): Prepare {
   return (args) => {
     const [, key = '', time = ''] = args;
     const words = args.slice(3).map((word) => word.toUpperCase());
-    const unknown = words.find((word) => EXPIRES_IF[word] === undefined);
+    const unknown = args.slice(3).find((word) => !/^(?:NX|XX|GT|LT)$/i.test(word));
     if (unknown !== undefined) throw new CommandError(`ERR Unsupported option ${unknown}`);
     const only = EXPIRES_IF[[...new Set(words)].sort((a) => (a === 'XX' ? -1 : 1)).join(' ')];
-    if (only === undefined)
-      throw new CommandError('ERR NX and XX, GT or LT options at the same time are not compatible');
+    if (only === undefined) {
+      const which = words.includes('NX') ? 'NX and XX, GT or LT' : 'GT and LT';
+      throw new CommandError(`ERR ${which} options at the same time are not compatible`);
+    }
     const expiry = expiryOf(unit, time, command, false);
     // A time that is over deletes the key.
     const isOver = expiry.type !== 'never' && expiry.time <= 0;
@@ -162,6 +178,18 @@ function expire(command: string, unit: string): Prepare {
 
 const persist: Prepare = ([, key = '']) => step(key, { ...ADD, expiry: NEVER, only: ['ending'] }, isDone);
 
+const getex: Prepare = (args, version) => {
+  const options = new Options(args, 2);
+  let expiry: Step['expiry'] = null;
+  while (options.areLeft) {
+    const word = options.word();
+    if (word === 'PERSIST' && (expiry === null || expiry === NEVER)) expiry = NEVER;
+    else if (isExpiry(word) && expiry === null) expiry = expiryOf(word, options.value(), 'getex');
+    else throw new CommandError(SYNTAX);
+  }
+  return step(args[1] ?? '', { ...ADD, expiry, only: ['existing'] }, valueIn(version));
+};
+
 const remove: Prepare = ([, ...keys]) => ({
   operations: keys.flatMap((key) => step(key, RESET, existed).operations),
   join: sum,
@@ -169,13 +197,13 @@ const remove: Prepare = ([, ...keys]) => ({
 
 /** By the name of the command. */
 export const COUNTER_COMMANDS: Readonly<Record<string, Prepare>> = {
-  INCR: ([, key = '']) => add(key, 1n),
-  INCRBY: ([, key = '', amount]) => add(key, integerIn(amount)),
-  DECR: ([, key = '']) => add(key, -1n),
-  DECRBY([, key = '', text]) {
+  INCR: ([, key = ''], _, host) => add(key, 1n, host),
+  INCRBY: ([, key = '', amount], _, host) => add(key, integerIn(amount), host),
+  DECR: ([, key = ''], _, host) => add(key, -1n, host),
+  DECRBY([, key = '', text], _, host) {
     const amount = integerIn(text);
     if (amount === LOWEST) throw new CommandError('ERR decrement would overflow');
-    return add(key, -amount);
+    return add(key, -amount, host);
   },
   INCREX: increx,
   GET: ([, key = ''], version) => ({ operations: [read(key, valueIn(version))] }),
@@ -191,10 +219,15 @@ export const COUNTER_COMMANDS: Readonly<Record<string, Prepare>> = {
     operations: [read(key, ({ before }) => integer(before === null ? 0 : `${before}`.length))],
   }),
   SET: set,
+  SETNX: ([, key = '', value]) =>
+    step(key, { type: 'set', total: counterValue(value), expiry: NEVER, only: ['new'] }, isDone),
+  SETEX: setExpiring('setex', 'EX'),
+  PSETEX: setExpiring('psetex', 'PX'),
   GETSET([, key = '', value], version) {
     const asked: Step = { type: 'set', total: counterValue(value), expiry: NEVER, only: [] };
     return step(key, asked, valueIn(version));
   },
+  GETEX: getex,
   GETDEL: ([, key = ''], version) => step(key, RESET, valueIn(version)),
   DEL: remove,
   UNLINK: remove,

@@ -3,6 +3,7 @@ import type { CounterService, Key, KeyVerdict, Outcome, Step, StepResult } from 
 import { resultKept } from '../counter/keys.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
 import { NOTHING, valueAt } from '../counter/steps.ts';
+import { HIGHEST, LOWEST } from './arguments.ts';
 import { error, integer } from './reply.ts';
 
 export type Operation = {
@@ -28,6 +29,8 @@ export interface Prepared {
   readonly operations: readonly Operation[];
   /** One reply for the command. Missing if it has one operation, whose reply it is. */
   readonly join?: (told: readonly Told[]) => string;
+  /** The command reads all counters, so it waits for the commands before it. */
+  readonly readsAll?: boolean;
 }
 
 /** One reply of all, or the error if a counter has not answered. */
@@ -61,11 +64,15 @@ export const ADD: Add = {
   only: [],
 };
 
+/** Adds `amount` if the result has 64 bits. */
+export function bounded(amount: bigint): Add {
+  return { ...ADD, amount, min: LOWEST, max: HIGHEST };
+}
+
 /** In a transaction, reads and plain increments are steps, too: those of one counter take effect together. */
 export function asStep(operation: Operation): Operation {
   if (operation.type === 'step') return operation;
-  const step: Add =
-    operation.type === 'read' ? { ...ADD, only: ['existing'] } : { ...ADD, amount: operation.amount };
+  const step: Add = operation.type === 'read' ? { ...ADD, only: ['existing'] } : bounded(operation.amount);
   return { ...operation, type: 'step', step, key: null };
 }
 

@@ -41,6 +41,8 @@ function parseArray(text: string, at: number): ParsedCommand | null {
       throw new ProtocolError('invalid bulk length');
     end = begin + length + 2;
     if (end > text.length) return null;
+    if (text.charCodeAt(end - 2) !== CR || text.charCodeAt(end - 1) !== LF)
+      throw new ProtocolError('invalid CRLF in request');
     args.push(text.slice(begin, begin + length));
   }
   return { args, end };
@@ -56,6 +58,8 @@ function lengthIn(text: string, at: number, end: number): number | null {
 
 const HTTP = /^(?:[A-Z]+ .* HTTP\/1\.[01]|Host:.*)$/i;
 const ZERO = 0x30;
+const CR = 0x0d;
+const LF = 0x0a;
 
 /** A command as a person types it: words, or quoted strings. */
 function parseLine(text: string, at: number): ParsedCommand | null {

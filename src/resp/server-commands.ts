@@ -12,6 +12,8 @@ import { COMMANDS, type CommandInfo } from './table.ts';
 
 export interface Host {
   readonly service: CounterService;
+  /** The last total of a counter that this node has learned. It may be old. */
+  readonly knownTotal: (counter: string) => bigint;
   readonly access: Access;
   readonly cursors: Cursors;
   readonly port: number;
@@ -86,23 +88,16 @@ function client(args: readonly string[], session: Session): string {
       session.name = clientName(value);
       return OK;
     case 'GETNAME':
-      return bulk(session.name);
+      return session.name === '' ? nothing(session.version) : bulk(session.name);
     case 'ID':
       return integer(session.id);
-    case 'SETINFO':
-    case 'NO-EVICT':
-    case 'NO-TOUCH':
-      return OK;
     case 'TRACKING':
       if (value.toUpperCase() === 'OFF') return OK;
       throw new CommandError('ERR client-side caching is not supported: it would serve old values');
     default:
-      throw unknownSubcommand('CLIENT', what);
+      // SETINFO, NO-EVICT and NO-TOUCH change nothing here.
+      return OK;
   }
-}
-
-function unknownSubcommand(command: string, what: string): CommandError {
-  return new CommandError(`ERR unknown subcommand '${what.slice(0, 128)}'. Try ${command} HELP.`);
 }
 
 function command([, what = '', ...names]: readonly string[], { version }: Session): string {
@@ -121,10 +116,9 @@ function command([, what = '', ...names]: readonly string[], { version }: Sessio
           return info === undefined ? nothing(version) : infoOf([name, info]);
         }),
       );
-    case 'DOCS':
-      return map([], version);
     default:
-      throw unknownSubcommand('COMMAND', what);
+      // DOCS: there are none.
+      return map([], version);
   }
 }
 
@@ -149,8 +143,7 @@ const SETTINGS = {
   timeout: '0',
 };
 
-function config([, what = '', ...patterns]: readonly string[], { version }: Session): string {
-  if (what.toUpperCase() !== 'GET') throw unknownSubcommand('CONFIG', what);
+function config([, , ...patterns]: readonly string[], { version }: Session): string {
   const found = Object.entries(SETTINGS).filter(([name]) =>
     patterns.some((pattern) => matches(pattern.toLowerCase(), name)),
   );
@@ -194,6 +187,12 @@ function sizeOf(service: CounterService): number {
     if (page.type === 'page') size = page.size;
   });
   return size;
+}
+
+/** Exact while one page has all counters. The estimate includes deleted ones. */
+function size(_: readonly string[], __: Session, { service }: Host): string {
+  const page = service.list(null, COUNTERS_A_LIST);
+  return integer(page.type === 'list' && page.next === null ? page.values.length : sizeOf(service));
 }
 
 function scan(args: readonly string[], { client }: Session, { service, cursors }: Host): string {
@@ -266,16 +265,13 @@ export const SERVER_COMMANDS: Readonly<Record<string, Run>> = {
   CLIENT: client,
   COMMAND: command,
   CONFIG: config,
-  CLUSTER([, what = ''], { version }, { service }) {
-    const run = CLUSTER_COMMANDS[what.toUpperCase()];
-    if (run === undefined) throw unknownSubcommand('CLUSTER', what);
-    return run(service, version);
-  },
+  CLUSTER: ([, what = ''], { version }, { service }) =>
+    CLUSTER_COMMANDS[what.toUpperCase()]?.(service, version) ?? '',
   INFO: info,
   READONLY: reading(true),
   READWRITE: reading(false),
   SCAN: scan,
-  DBSIZE: (_, __, { service }) => integer(sizeOf(service)),
+  DBSIZE: size,
   TIME: time,
 };
 

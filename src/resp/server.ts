@@ -18,6 +18,7 @@ export interface RespServer {
 
 export interface RespServerOptions {
   readonly service: CounterService;
+  readonly knownTotal: (counter: string) => bigint;
   readonly access: Access;
   readonly clients: Clients;
   readonly security: Security;
@@ -29,6 +30,7 @@ const NO_TLS = error('ERR this port speaks TLS only');
 
 export function createRespServer({
   service,
+  knownTotal,
   access,
   clients,
   security,
@@ -38,6 +40,7 @@ export function createRespServer({
   let port = 0;
   const options = {
     service,
+    knownTotal,
     access,
     onError,
     cursors: new Cursors(),

@@ -162,7 +162,7 @@ export class Loop {
     this.#turns.schedule();
   }
 
-  get counters(): Pick<Counters, 'size' | 'led'> {
+  get counters(): Pick<Counters, 'size' | 'led' | 'chosen'> {
     return this.#counters;
   }
 

@@ -119,6 +119,16 @@ export class Service implements CounterService {
     this.#ask(done, (loop, told) => loop.value(counter, told));
   }
 
+  /** The last total that this node has learned, without waiting for its disk. It is a hint, and no answer for a client. */
+  knownTotal(counter: string): bigint {
+    try {
+      return this.#node.loop?.counters.chosen(counter)?.state.total ?? 0n;
+    } catch {
+      // The change that follows reads the same record, and reports the failure.
+      return 0n;
+    }
+  }
+
   consistentValue(counter: string, { all }: { readonly all: boolean }, done: Done): void {
     this.#ask(done, (loop, told) => loop.read(counter, all, told));
   }

@@ -5,10 +5,11 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { GlideClusterClient, Logger } from '@valkey/valkey-glide';
 import test from 'ava';
-import { Cluster } from 'ioredis';
+import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
 import type { NodeProcess } from '../../cluster/processes.ts';
 import { eventually } from '../../cluster/processes.ts';
+import { uuidBorn } from '../../counter/born.ts';
 import { RedisCluster } from '../nodes.ts';
 
 const run = promisify(execFile);
@@ -92,6 +93,29 @@ for (const [name, { needs, command }] of Object.entries(CLIENTS)) {
     t.log(`answered: ${answered}, counted: ${counted}`);
   });
 }
+
+test.serial(
+  'ioredis repeats commands by itself when its node is killed, and with IDMP each counts once',
+  async (t) => {
+    await killed?.start();
+    await killed?.ready();
+    killed = cluster.nodes[0]?.process ?? null;
+    const [workers, each] = [50, 6];
+    const client = new Redis(cluster.port, '127.0.0.1').on('error', () => {});
+    t.teardown(() => client.disconnect());
+    const values: number[] = [];
+    const work = async (key: string) => {
+      for (let number = 1; number <= each; number += 1) {
+        const send = () => client.call('INCREX', 'exact', 'IDMP', key, number).catch(() => null);
+        const [value] = (await eventually('an answer', send)) as [number];
+        if (values.push(value) === 2.5 * workers) await killed?.end('SIGKILL');
+      }
+    };
+    await Promise.all(Array.from({ length: workers }, (_, worker) => work(uuidBorn(Date.now(), worker))));
+    t.is(new Set(values).size, workers * each);
+    t.is(await client.get('exact'), `${workers * each}`);
+  },
+);
 
 test.serial('clients in cluster mode go on at another node when theirs is killed', async (t) => {
   await killed?.start();

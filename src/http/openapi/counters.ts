@@ -63,9 +63,9 @@ const bounds = [
   {
     name: 'window',
     in: 'query',
-    description: `The time from the first change until the value is 0 again. At most \`${LONGEST}\`.`,
+    description: `The time from the first change until the value is 0 again. At most \`${LONGEST}\`, and no shorter than a \`limit\`.`,
     schema: { type: 'string', pattern: `^${DURATION}$` },
-    example: '60s',
+    example: '30d',
   },
   {
     name: 'limit',

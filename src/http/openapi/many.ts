@@ -20,13 +20,14 @@ const BUG_IN_CHANGE = refused(
   520,
   'A bug: please report it. The request may have taken effect or not.',
   'internal error; it is unknown whether the request took effect',
+  { headers: ['Counter-Outcome?'] },
 );
 
 const addMany = {
   operationId: 'addMany',
   summary: 'Add to many counters',
   description: `Not a transaction: each counter answers for itself. An Idempotency-Key holds for each counter. The lines of one
-counter are then added up first.`,
+counter are then added up first. Counter-Outcome is that of all lines, or unknown if they differ.`,
   parameters: [idempotencyKey],
   requestBody: {
     required: true,
@@ -39,6 +40,7 @@ counter are then added up first.`,
   responses: {
     ...WITH_BODY,
     200: answer('A line for each line: the new value, or the outcome and the reason.', {
+      headers: ['Counter-Outcome'],
       text: 'apples 5\nshop%2Fpears not-counted this node has too many waiting requests; try again later\n',
       json: { counters: [{ name: 'apples', outcome: 'counted', value: '5', slot: 1 }] },
       schema: object({ counters: { type: 'array', items: schema('Line') } }),
@@ -47,6 +49,7 @@ counter are then added up first.`,
       400,
       'A line is malformed. Nothing was changed.',
       'line 2: expected a name and a number, like "apples 5"; got "pears"; nothing was changed',
+      { headers: ['Counter-Outcome'] },
     ),
     520: BUG_IN_CHANGE,
   },

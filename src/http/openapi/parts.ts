@@ -6,7 +6,7 @@ import {
   MAX_URL_BYTES,
   REQUEST_TIMEOUT_MS,
 } from '../../limits.ts';
-import { problem } from '../answer.ts';
+import { problem, toChange } from '../answer.ts';
 import { PROBLEMS, type ProblemName, QUOTA_EXCEEDED, typeOf } from '../problems.ts';
 
 type Json = Readonly<Record<string, unknown>>;
@@ -126,7 +126,8 @@ export function refused(
   detail: string,
   { headers = [], fields = {} }: Refused = {},
 ): Json {
-  const { text, json } = problem(status, detail);
+  const plain = problem(status, detail);
+  const { text, json } = headers.includes('Counter-Outcome') ? toChange(plain) : plain;
   return {
     description,
     headers: headersOf(headers),

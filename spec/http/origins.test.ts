@@ -1,0 +1,29 @@
+import test from 'ava';
+import { parseOrigins } from '../../src/settings.ts';
+import { ask, serve } from './harness.ts';
+
+const SHOP = 'https://shop.example';
+const ALLOWED = 'access-control-allow-origin';
+
+test('a page of an allowed origin may send keys and tokens, and read answers and refusals', async (t) => {
+  const { port } = await serve(t, { origins: [SHOP] });
+  const headers = { Origin: SHOP };
+  const asked = await ask(port, 'OPTIONS', '/counter/a?max=1', { headers });
+  t.like(asked, { status: 204, headers: { [ALLOWED]: SHOP } });
+  t.is(asked.headers['access-control-allow-headers'], 'Authorization, Content-Type, Idempotency-Key');
+  for (const body of ['1', '1', 'x']) {
+    const answer = await ask(port, 'POST', '/counter/a?max=1', { body, headers });
+    t.like(answer.headers, { [ALLOWED]: SHOP, 'access-control-expose-headers': '*' });
+  }
+});
+
+test('other origins, and paths that are not of counters, stay closed to pages', async (t) => {
+  const { port } = await serve(t, { origins: [SHOP] });
+  for (const [path, Origin] of Object.entries({ '/counter/a': `${SHOP}.evil`, '/config': SHOP }))
+    t.is((await ask(port, 'GET', path, { headers: { Origin } })).headers[ALLOWED], undefined);
+});
+
+test('origins are written as browsers send them', (t) => {
+  t.deepEqual(parseOrigins(`${SHOP},http://localhost:3000`), [SHOP, 'http://localhost:3000']);
+  for (const text of ['', '*', 'null', 'shop.example', `${SHOP}/cart`]) t.throws(() => parseOrigins(text));
+});
