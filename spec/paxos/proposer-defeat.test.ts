@@ -9,14 +9,14 @@ test('a nack with a higher ballot ends the ballot at once, in phase 1 and in pha
   t.deepEqual(preparing.nack('1.a', '2.c'), ['to c: submit a1, leader 2.c']);
   t.deepEqual(preparing.promise('b', '1.a'), [], 'a majority that comes late comes too late');
 
-  const accepting = Proposing.holding(null, 'b', 'c');
+  const accepting = Proposing.leading(null, 'b', 'c');
   t.deepEqual(accepting.nack('1.a', '2.c'), ['to c: submit b1, leader 2.c']);
   accepting.accepted('a', '1.a/1');
   t.deepEqual(accepting.accepted('b', '1.a/1'), []);
 });
 
 test('it never proposes in an ended ballot again', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('a2');
   proposing.nack('1.a', '2.c');
   t.false(proposing.proposer.engaged);
@@ -30,7 +30,7 @@ for (const [refused, promised] of [
   ['0.a', '2.c'],
 ] as const) {
   test(`a nack of ${refused} with the promise ${promised} does not end the ballot 1.a`, (t) => {
-    const proposing = Proposing.holding('a1', 'b', 'c');
+    const proposing = Proposing.leading('a1', 'b', 'c');
     proposing.submit('a2');
     const { known } = proposing;
     const { highest } = known;
@@ -42,10 +42,10 @@ for (const [refused, promised] of [
 }
 
 test('waiting batches and reads go to the new leader if it is alive', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('a2');
   proposing.submit('b1');
-  proposing.carry('c', 7);
+  proposing.piggyback('c', 7);
   t.deepEqual(proposing.nack('1.a', '2.c'), [
     'to c: submit a2, leader 2.c',
     'to c: submit b1, leader 2.c',
@@ -55,23 +55,23 @@ test('waiting batches and reads go to the new leader if it is alive', (t) => {
 });
 
 test('reads that ride on the accept that was refused ride on', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
-  proposing.carry('b', 3);
+  const proposing = Proposing.leading('a1', 'b', 'c');
+  proposing.piggyback('b', 3);
   t.deepEqual(proposing.nack('1.a', '2.c'), ['to c: piggybackedRead round 1.3 of b at 9.z/9, leader 2.c']);
 });
 
 test('of two reads of one reader, the later round rides on', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
-  proposing.carry('b', 3);
-  proposing.carry('b', 4);
+  const proposing = Proposing.leading('a1', 'b', 'c');
+  proposing.piggyback('b', 3);
+  proposing.piggyback('b', 4);
   t.deepEqual(proposing.nack('1.a', '2.c'), ['to c: piggybackedRead round 1.4 of b at 9.z/9, leader 2.c']);
 });
 
 test('if the new leader is not alive: phase 1 again after a pause, with all that waited', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('a2');
   proposing.submit('b1');
-  proposing.carry('b', 3);
+  proposing.piggyback('b', 3);
   proposing.world.alive.delete('c');
   t.deepEqual(proposing.nack('1.a', '2.c'), []);
   const pause = proposing.proposer.alarm ?? 0;
@@ -132,7 +132,7 @@ test('a chosen vote makes the next pause short again', (t) => {
 });
 
 test('who pauses without work is not woken for it', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.world.alive.delete('c');
   proposing.nack('1.a', '2.c');
   t.is(proposing.proposer.alarm, null);
@@ -140,7 +140,7 @@ test('who pauses without work is not woken for it', (t) => {
 });
 
 test('who hears of a higher ballot proposes nothing new, and lets the accept under way end', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('a2');
   proposing.see('2.c');
   t.true(proposing.proposer.engaged);
@@ -157,7 +157,7 @@ test('who hears of a higher ballot proposes nothing new, and lets the accept und
 });
 
 test('who holds an overtaken ballot and has nothing under way does not take work on as its own', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   t.true(proposing.proposer.engaged);
   proposing.see('2.c');
   t.false(proposing.proposer.engaged);
@@ -165,7 +165,7 @@ test('who holds an overtaken ballot and has nothing under way does not take work
 });
 
 test('whatever an accept’s outcome was, its batches stay waiting until a chosen state counts them', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('b1');
   proposing.world.alive.delete('c');
   proposing.nack('1.a', '2.c');

@@ -124,10 +124,10 @@ test('without a majority alive it begins no ballot; with one again it does', (t)
   t.deepEqual(proposing.liveness('a', 'c'), ['to a: prepare 1.a']);
 });
 
-test('a carry is reason enough for a ballot; nothing waiting is none', (t) => {
+test('a piggybacked read is reason enough for a ballot; nothing waiting is none', (t) => {
   const proposing = new Proposing('a', 'b', 'c');
   t.deepEqual(proposing.tickAt(1), []);
   t.false(proposing.proposer.busy);
-  t.deepEqual(proposing.carry('b', 7), ['to a: prepare 1.a']);
+  t.deepEqual(proposing.piggyback('b', 7), ['to a: prepare 1.a']);
   t.true(proposing.proposer.busy);
 });

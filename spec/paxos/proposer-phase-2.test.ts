@@ -6,7 +6,7 @@ import { Proposing } from './proposing.ts';
 const accepts = (vote: string) => ['a', 'b', 'c'].map((to) => `to ${to}: accept ${vote}`);
 
 test('phase 1 once per ballot: the next batches go into accepts of the same ballot, slot after slot', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   t.deepEqual(proposing.submit('b1'), accepts('1.a/2 = [a1 b1]'));
   proposing.accepted('b', '1.a/2');
   proposing.accepted('c', '1.a/2');
@@ -14,7 +14,7 @@ test('phase 1 once per ballot: the next batches go into accepts of the same ball
 });
 
 test('one accept is under way per counter; batches that arrive meanwhile go into the next, one per origin', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   t.deepEqual(proposing.submit('a2'), accepts('1.a/2 = [a1 a2]'));
   for (const text of ['b1', 'c4', 'c3', 'b1', 'b2']) t.deepEqual(proposing.submit(text), []);
   t.deepEqual(proposing.accepted('a', '1.a/2'), []);
@@ -28,7 +28,7 @@ test('one accept is under way per counter; batches that arrive meanwhile go into
 });
 
 test('a (ballot, slot) never carries two different states: it is sent again as it was', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('a2');
   proposing.submit('b1');
   proposing.accepted('a', '1.a/2');
@@ -40,7 +40,7 @@ test('a (ballot, slot) never carries two different states: it is sent again as i
 });
 
 test('its own vote is not asked for again: it counts when it is durable', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('a2');
   t.deepEqual(proposing.tickAt(20), ['to b: accept 1.a/2 = [a1 a2]', 'to c: accept 1.a/2 = [a1 a2]']);
   t.deepEqual(proposing.accepted('b', '1.a/2'), [], 'a and b are a majority, but a has not told');
@@ -48,7 +48,7 @@ test('its own vote is not asked for again: it counts when it is durable', (t) =>
 });
 
 test('fewer than a majority have not chosen it', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c', 'd', 'e');
+  const proposing = Proposing.leading('a1', 'b', 'c', 'd', 'e');
   proposing.submit('a2');
   for (const from of ['b', 'b', 'z', 'c']) t.deepEqual(proposing.accepted(from, '1.a/2'), []);
   t.is(proposing.accepted('e', '1.a/2').length, 6);
@@ -56,14 +56,14 @@ test('fewer than a majority have not chosen it', (t) => {
 
 for (const id of ['1.a/1', '1.a/3', '2.a/2', '1.b/2']) {
   test(`accepted ${id} is no answer to the accept of 1.a/2`, (t) => {
-    const proposing = Proposing.holding('a1', 'b', 'c');
+    const proposing = Proposing.leading('a1', 'b', 'c');
     proposing.submit('a2');
     for (const from of ['a', 'b', 'c']) t.deepEqual(proposing.accepted(from, id), []);
   });
 }
 
 test('accepted by a majority: each origin is told its own batch, all nodes that the vote is chosen', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('c1');
   proposing.accepted('c', '1.a/2');
   proposing.submit('b1');
@@ -82,7 +82,7 @@ test('accepted by a majority: each origin is told its own batch, all nodes that 
 });
 
 test('an accepted that comes after a majority changes nothing', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('a2');
   proposing.accepted('a', '1.a/2');
   proposing.accepted('b', '1.a/2');
@@ -91,7 +91,7 @@ test('an accepted that comes after a majority changes nothing', (t) => {
 });
 
 test('a batch that a chosen state counts already needs no accept: its origin is told again', (t) => {
-  const proposing = Proposing.holding('b1', 'b', 'c');
+  const proposing = Proposing.leading('b1', 'b', 'c');
   t.deepEqual(proposing.submit('b1'), ['to b: counted as number 1, slot 1']);
   proposing.known.chosen = vote('1.a/1 b1');
   t.deepEqual(
@@ -103,7 +103,7 @@ test('a batch that a chosen state counts already needs no accept: its origin is 
 });
 
 test('of a batch below one that is counted, the result is not known any more: it is forgotten in silence', (t) => {
-  const proposing = Proposing.holding('b2', 'b', 'c');
+  const proposing = Proposing.leading('b2', 'b', 'c');
   t.deepEqual(proposing.submit('b1'), []);
   t.false(proposing.proposer.busy);
 });
@@ -140,10 +140,10 @@ test('a lower chosen does not make the base known to be chosen', (t) => {
 });
 
 test('a read rides on the accept under way, if that is not below what it heard of', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('a2');
-  t.deepEqual(proposing.carry('b', 3, '1.a/2'), []);
-  t.deepEqual(proposing.carry('c', 7, '1.a/1'), []);
+  t.deepEqual(proposing.piggyback('b', 3, '1.a/2'), []);
+  t.deepEqual(proposing.piggyback('c', 7, '1.a/1'), []);
   proposing.accepted('a', '1.a/2');
   t.deepEqual(proposing.accepted('b', '1.a/2'), [
     'to a: counted as number 2, slot 2',
@@ -156,14 +156,14 @@ test('a read rides on the accept under way, if that is not below what it heard o
 });
 
 test('a read that heard of a higher vote rides on the next accept that starts after it arrived', (t) => {
-  const proposing = Proposing.holding('a1', 'b', 'c');
+  const proposing = Proposing.leading('a1', 'b', 'c');
   proposing.submit('a2');
-  t.deepEqual(proposing.carry('c', 7), []);
+  t.deepEqual(proposing.piggyback('c', 7), []);
   proposing.accepted('a', '1.a/2');
   const effects = proposing.accepted('b', '1.a/2');
   t.false(effects.some((line) => line.includes('piggybackedReply')));
   t.deepEqual(effects.slice(4), accepts('1.a/3 = [a1 a2]'));
-  t.deepEqual(proposing.carry('b', 9), []);
+  t.deepEqual(proposing.piggyback('b', 9), []);
   proposing.accepted('a', '1.a/3');
   t.deepEqual(proposing.accepted('b', '1.a/3'), [
     'to c: piggybackedReply round 1.7: 1.a/3 = [a1 a2]',
@@ -176,14 +176,14 @@ test('a read that heard of a higher vote rides on the next accept that starts af
 
 test('a read of a counter that nobody has counted in carries the zero state on', (t) => {
   const proposing = new Proposing('a', 'b', 'c');
-  proposing.carry('c', 7);
+  proposing.piggyback('c', 7);
   proposing.promise('a', '1.a');
   t.deepEqual(proposing.promise('b', '1.a'), accepts('1.a/1 = []'));
 });
 
 /** Of a, which asks b before the others. */
 function thrifty(...others: string[]): Proposing {
-  const proposing = Proposing.holding('a1', ...others);
+  const proposing = Proposing.leading('a1', ...others);
   proposing.world.quorum = ['a', 'b'];
   proposing.world.hedge = 5;
   return proposing;

@@ -26,7 +26,7 @@ export class Proposing {
   }
 
   /** `highest`: what the read heard of. */
-  carry(reader: string, sequence: number, highest = '9.z/9'): string[] {
+  piggyback(reader: string, sequence: number, highest = '9.z/9'): string[] {
     const { ballot, slot } = vote(highest);
     return this.#step({
       type: 'piggybackedRead',
@@ -62,7 +62,7 @@ export class Proposing {
   }
 
   /** Holds the counter in ballot 1.a: with the first of its notes accepted by all, if it is given. */
-  static holding(text: string | null, ...nodes: string[]): Proposing {
+  static leading(text: string | null, ...nodes: string[]): Proposing {
     const proposing = new Proposing('a', ...nodes);
     proposing.submit(text ?? 'b1');
     for (const node of ['a', ...nodes]) proposing.promise(node, '1.a');

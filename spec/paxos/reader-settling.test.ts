@@ -20,14 +20,14 @@ test('a write under way or left behind: an accept of the leader is asked to carr
     ['to a: piggybackedRead round 1.1 of a at 1.b/2, leader none'],
     'who routes it knows the leader',
   );
-  t.deepEqual(reading.carried('1.b/3 a1 b1 c1'), ['reply 1: read 1.b/3 = [a1 b1 c1], not heard: c']);
-  t.deepEqual(reading.carried('1.b/3 a1 b1 c1'), [], 'once');
+  t.deepEqual(reading.piggybackedReply('1.b/3 a1 b1 c1'), ['reply 1: read 1.b/3 = [a1 b1 c1], not heard: c']);
+  t.deepEqual(reading.piggybackedReply('1.b/3 a1 b1 c1'), [], 'once');
 });
 
 test('a chosen vote below the highest of the answers is no answer, whoever carries it', (t) => {
   const { reading } = undecided();
-  t.deepEqual(reading.carried('1.b/1 a1'), []);
-  t.deepEqual(reading.carried('1.b/2 a1 b1'), ['reply 1: read 1.b/2 = [a1 b1], not heard: c']);
+  t.deepEqual(reading.piggybackedReply('1.b/1 a1'), []);
+  t.deepEqual(reading.piggybackedReply('1.b/2 a1 b1'), ['reply 1: read 1.b/2 = [a1 b1], not heard: c']);
 });
 
 test('a vote at or above the highest of the answers that becomes known to be chosen here settles it', (t) => {

@@ -55,7 +55,7 @@ export class Reading {
     });
   }
 
-  carried(own: string, sequence = 1): string[] {
+  piggybackedReply(own: string, sequence = 1): string[] {
     return this.step({ type: 'piggybackedReply', round: this.#round(sequence), vote: vote(own) });
   }
 

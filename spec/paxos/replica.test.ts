@@ -58,7 +58,7 @@ class Replicating {
   }
 
   /** A read at `reader` that heard of `highest`. */
-  carry(reader: string, highest: string, leader: string): string[] {
+  piggyback(reader: string, highest: string, leader: string): string[] {
     const { ballot: of, slot } = vote(highest);
     const round = { incarnation: 1, sequence: 5 };
     const carry = { reader, round, highest: { ballot: of, slot } };
@@ -227,18 +227,18 @@ test('who sends work on says which ballot it knows, so that work never goes in a
 
 test('a read is carried where a batch would go', (t) => {
   const replicating = new Replicating({ promise: '3.c' });
-  t.deepEqual(replicating.carry('b', '1.b/2', '1.a'), [
+  t.deepEqual(replicating.piggyback('b', '1.b/2', '1.a'), [
     'to c: piggybackedRead round 1.5 of b at 1.b/2, leader 3.c',
   ]);
-  t.deepEqual(replicating.carry('b', '1.b/2', '3.c'), ['to a: prepare 4.a']);
+  t.deepEqual(replicating.piggyback('b', '1.b/2', '3.c'), ['to a: prepare 4.a']);
 });
 
 test('whoever knows a chosen at or above what a read heard of answers it, and nobody else', (t) => {
   const replicating = new Replicating({ promise: '3.c', vote: '2.c/5', chosen: '2.c/4 c1' });
   const answer = ['to b: piggybackedReply round 1.5: 2.c/4 = [c1]'];
-  t.deepEqual(replicating.carry('b', '1.b/9', '1.b'), answer);
-  t.deepEqual(replicating.carry('b', '2.c/4', '3.c'), answer);
-  t.deepEqual(replicating.carry('b', '2.c/5', '1.b'), [
+  t.deepEqual(replicating.piggyback('b', '1.b/9', '1.b'), answer);
+  t.deepEqual(replicating.piggyback('b', '2.c/4', '3.c'), answer);
+  t.deepEqual(replicating.piggyback('b', '2.c/5', '1.b'), [
     'to c: piggybackedRead round 1.5 of b at 2.c/5, leader 3.c',
   ]);
 });

@@ -15,7 +15,7 @@ test('with room for one counter, all of them count right, and memory stays bound
       testCluster.quiet();
     }
     testCluster.tick(CHOSEN_FLUSH_AFTER);
-    for (const { loop } of testCluster.desks.values()) t.is(loop.counters.size, 1, `round ${round}`);
+    for (const { loop } of testCluster.nodes.values()) t.is(loop.counters.size, 1, `round ${round}`);
   }
   const testNode = testCluster.testNode('b');
   for (const counter of COUNTERS) {

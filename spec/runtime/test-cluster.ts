@@ -6,7 +6,7 @@ import { MemoryDisk } from '../store/memory-store.ts';
 import { instanceOn, TestNode, type TestNodeOptions } from './test-node.ts';
 
 export class TestCluster {
-  readonly desks = new Map<NodeName, TestNode>();
+  readonly nodes = new Map<NodeName, TestNode>();
   /** What was sent, and lost only if `isLost` says so. */
   readonly sent: { readonly from: NodeName; readonly to: NodeName; readonly message: PeerMessage }[] = [];
   isLost: (from: NodeName, to: NodeName, message: PeerMessage) => boolean = () => false;
@@ -20,7 +20,7 @@ export class TestCluster {
   ) {
     for (const self of nodes) {
       const disk = disks[self] ?? new MemoryDisk(`disk of ${self}`);
-      this.desks.set(self, new TestNode({ ...options, self, nodes, disk }));
+      this.nodes.set(self, new TestNode({ ...options, self, nodes, disk }));
     }
   }
 
@@ -29,14 +29,14 @@ export class TestCluster {
     const { loop } = this.testNode(node);
     loop.propose({ voters: nodes.map((one) => ({ address: one, id: one })), drained: [] });
     this.quiet();
-    for (const self of nodes.filter((one) => !this.desks.has(one))) {
+    for (const self of nodes.filter((one) => !this.nodes.has(one))) {
       const membership = invited(self, self, loop.members.membership);
-      this.desks.set(self, new TestNode({ self, membership, disk: new MemoryDisk(`disk of ${self}`) }));
+      this.nodes.set(self, new TestNode({ self, membership, disk: new MemoryDisk(`disk of ${self}`) }));
     }
   }
 
   testNode(node: NodeName): TestNode {
-    const testNode = this.desks.get(node);
+    const testNode = this.nodes.get(node);
     if (testNode === undefined) throw new RangeError(`there is no ${node}`);
     return testNode;
   }
@@ -51,7 +51,7 @@ export class TestCluster {
   }
 
   connectAll(): void {
-    const nodes = [...this.desks.keys()];
+    const nodes = [...this.nodes.keys()];
     const pairs = nodes.flatMap((a, i) => nodes.slice(i + 1).map((b) => [a, b] as const));
     this.connect(...pairs.filter(([a, b]) => !this.#links.has(`${a} ${b}`)));
   }
@@ -65,7 +65,7 @@ export class TestCluster {
 
   tick(times: number): void {
     for (let i = 0; i < times; i += 1) {
-      for (const testNode of this.desks.values()) testNode.loop.tick();
+      for (const testNode of this.nodes.values()) testNode.loop.tick();
       this.quiet();
     }
   }
@@ -74,7 +74,7 @@ export class TestCluster {
   quiet(): void {
     for (let isQuiet = false; !isQuiet; ) {
       isQuiet = true;
-      for (const [from, testNode] of this.desks) {
+      for (const [from, testNode] of this.nodes) {
         if (testNode.isWriting || testNode.hasWork) isQuiet = false;
         testNode.quiet();
         for (const { to, messages } of testNode.frames.splice(0)) {

@@ -170,8 +170,8 @@ function afterPowerCut(): TestCluster {
   before.connectAll();
   before.testNode('a').increment('hits', 5);
   before.quiet();
-  const disks = Object.fromEntries([...before.desks].map(([node, { disk }]) => [node, disk]));
-  for (const { store } of before.desks.values()) store.kill();
+  const disks = Object.fromEntries([...before.nodes].map(([node, { disk }]) => [node, disk]));
+  for (const { store } of before.nodes.values()) store.kill();
   return new TestCluster(['a', 'b', 'c'], {}, disks);
 }
 

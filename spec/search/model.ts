@@ -65,7 +65,7 @@ interface Remembered {
 }
 
 interface Phase {
-  readonly name: 'idle' | 'pausing' | 'preparing' | 'holding';
+  readonly name: 'idle' | 'pausing' | 'preparing' | 'leading';
   readonly ballot?: unknown;
   readonly latest?: unknown;
   readonly accepting?: unknown;
@@ -101,7 +101,7 @@ function remembered(text: string): string {
   const { _open, _underWay, _replica } = counter._origin;
   const { _known, _proposer } = _replica;
   const { name, ballot, latest, accepting } = _proposer._phase;
-  const phase = name === 'pausing' ? 'idle' : name === 'holding' && accepting !== null ? 'accepting' : name;
+  const phase = name === 'pausing' ? 'idle' : name === 'leading' && accepting !== null ? 'accepting' : name;
   const sealed = _underWay && [_underWay.number, _underWay.amount];
   const { incarnation, sequence } = counter._environment;
   const { chosen } = _known._learner;

@@ -148,7 +148,7 @@ export class SearchedNode {
     for (const effect of this.counter.step(input)) {
       if (effect.type === 'observe') continue;
       if (effect.type === 'persist') this.#persist(effect.what, effect.when);
-      else if (effect.leaves !== 'after the flush' || !this.#hold(effect)) this.#carryOut(effect, inbox);
+      else if (effect.leaves !== 'after the flush' || !this.#lead(effect)) this.#carryOut(effect, inbox);
     }
   }
 
@@ -159,7 +159,7 @@ export class SearchedNode {
     if (when === 'now') this.isNeeded = true;
   }
 
-  #hold(effect: Leaving): boolean {
+  #lead(effect: Leaving): boolean {
     if (this.unwritten === 'now') this.held.push(effect);
     else if (this.flush !== null) this.flush.held.push(effect);
     else return false;

@@ -143,7 +143,7 @@ ProposerPromised(a, quorum, batches) ==
             vote == VoteAfter(base, memory[a].ballot, batches)
             isNews == vote.state # base.state \/ ~SameVote(chosen, base) \/ Carries
         IN /\ isNews => vote.slot <= MaxSlot
-           /\ memory' = [memory EXCEPT ![a].phase = IF isNews THEN "accepting" ELSE "holding",
+           /\ memory' = [memory EXCEPT ![a].phase = IF isNews THEN "accepting" ELSE "leading",
                                        ![a].latest = IF isNews THEN vote ELSE base]
            /\ sent' = IF isNews THEN [sent EXCEPT !.accept = @ \cup {vote}] ELSE sent
      /\ UNCHANGED <<disk, increments, reads, shown>>
@@ -152,7 +152,7 @@ ProposerPromised(a, quorum, batches) ==
 ProposerSubmitted(a, batches) ==
   LET latest == memory[a].latest
       vote == VoteAfter(latest, memory[a].ballot, batches)
-  IN /\ memory[a].phase = "holding"
+  IN /\ memory[a].phase = "leading"
      /\ disk[a].promise = memory[a].ballot
      /\ latest.slot < MaxSlot
      /\ IsOnePerOrigin(batches)
@@ -205,7 +205,7 @@ ProposerAccepted(a) ==
   LET vote == memory[a].latest
   IN /\ memory[a].phase = "accepting"
      /\ Majority(Accepters(vote))
-     /\ Learn(a, Higher(memory[a].chosen, vote), "holding")
+     /\ Learn(a, Higher(memory[a].chosen, vote), "leading")
      /\ sent' = [sent EXCEPT !.chosen = @ \cup {vote}]
      /\ UNCHANGED reads
 
@@ -389,7 +389,7 @@ Steps(nodes) ==
   \/ \E a \in In("idle", nodes) : ProposerPrepare(a)
   \/ \E a \in In("preparing", nodes) : \E quorum \in FirstMajorities(a) : \E batches \in SUBSET sent.submit :
        ProposerPromised(a, quorum, batches)
-  \/ \E a \in In("holding", nodes) : \E batches \in SUBSET sent.submit : ProposerSubmitted(a, batches)
+  \/ \E a \in In("leading", nodes) : \E batches \in SUBSET sent.submit : ProposerSubmitted(a, batches)
   \/ \E a \in In("accepting", nodes) : ProposerAccepted(a)
   \/ \E a \in (nodes \cap Proposers) \ In("idle", nodes) :
        \E c \in {d \in Nodes : BallotBelow(memory[a].ballot, disk[d].promise)} : ProposerRefused(a, c)

@@ -179,8 +179,8 @@ function violation(error: unknown, event: Placed | null, traced: Traced | null):
 }
 
 function stateWords({ chosen, sites }: CounterSpec): string[] {
-  const ballot = ({ holding }: Site) =>
-    holding === null ? 'none' : `${ballotText(holding.ballot)}${holding.isElected ? ', elected' : ''}`;
+  const ballot = ({ leading }: Site) =>
+    leading === null ? 'none' : `${ballotText(leading.ballot)}${leading.isElected ? ', elected' : ''}`;
   return [
     `highest chosen: ${chosen === null ? 'none' : `${chosen.name}#${chosen.digest} = ${chosen.state?.total ?? '?'}`}`,
     ...[...sites.values()].map(

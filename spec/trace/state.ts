@@ -45,7 +45,7 @@ export interface Disk {
 }
 
 /** A ballot that its proposer has not given up. */
-export interface Holding {
+export interface Leading {
   readonly ballot: Ballot;
   /** What each acceptor reported to have voted for. */
   readonly promises: Map<NodeName, Voted | null>;
@@ -94,7 +94,7 @@ export interface Site {
   prepared: Ballot | null;
   /** The highest of those that its own acceptor has promised, durably: only then others hear of it. */
   ownPromise: Ballot | null;
-  holding: Holding | null;
+  leading: Leading | null;
   /** The highest ballot that it has told anybody to have promised. */
   promised: Ballot | null;
   /** The highest vote that it has told anybody to have accepted. */
@@ -169,7 +169,7 @@ export class CounterSpec {
       maybe: null,
       prepared: null,
       ownPromise: null,
-      holding: null,
+      leading: null,
       promised: null,
       accepted: null,
       chosen: null,
@@ -306,10 +306,10 @@ export class CounterSpec {
   /** What is below the highest chosen vote, and on no disk, nobody needs but who lags far behind. */
   #forget(): void {
     const needed = new Set<string>();
-    for (const { disk, pending, maybe, chosen, holding } of this.sites.values()) {
+    for (const { disk, pending, maybe, chosen, leading } of this.sites.values()) {
       for (const one of [disk, pending, maybe])
         needed.add(one?.vote?.name ?? '').add(one?.chosen?.name ?? '');
-      needed.add(chosen?.name ?? '').add(holding?.latest?.name ?? '');
+      needed.add(chosen?.name ?? '').add(leading?.latest?.name ?? '');
     }
     for (const proposal of this.proposals.values()) {
       if (this.proposals.size <= PROPOSALS / 2) return;

@@ -12,7 +12,7 @@ import {
 import { link, startNode, tick, turn, until } from './nodes.ts';
 import { type RawServer, serve } from './raw.ts';
 
-interface Pupil extends RawServer {
+interface Peer extends RawServer {
   readonly told: unknown[];
 }
 
@@ -20,7 +20,7 @@ const OLD = '/config';
 const NEW = '/peer/configuration';
 
 /** A peer without a config: it refuses links, and answers each telling as told, or not at all. */
-async function pupil(host: string, path: string, answer: (response: ServerResponse) => void): Promise<Pupil> {
+async function peerAt(host: string, path: string, answer: (response: ServerResponse) => void): Promise<Peer> {
   const told: unknown[] = [];
   const server = await serve(host, {
     asked(request, response) {
@@ -51,7 +51,7 @@ async function turns(times: number): Promise<void> {
 
 test('a peer whose link stays down is told the config, whichever of the two dials', async (t) => {
   const ok = (response: ServerResponse) => void response.writeHead(204).end();
-  const [lower, higher] = await Promise.all([pupil('127.0.0.1', OLD, ok), pupil('127.0.0.3', NEW, ok)]);
+  const [lower, higher] = await Promise.all([peerAt('127.0.0.1', OLD, ok), peerAt('127.0.0.3', NEW, ok)]);
   const b = await startNode('127.0.0.2');
   const nodes = [lower.node, b.node, higher.node];
   b.configure(nodes);
@@ -86,7 +86,7 @@ test('a peer whose link stays down is told the config, whichever of the two dial
 });
 
 test('one telling at a time, and none that is under way outlives close()', async (t) => {
-  const mute = await pupil('127.0.0.3', NEW, () => {});
+  const mute = await peerAt('127.0.0.3', NEW, () => {});
   const b = await startNode('127.0.0.2');
   b.configure([b.node, mute.node]);
   tick(ticks(GOSSIP_AFTER_MS) + 1, b);
@@ -144,7 +144,7 @@ test('an invitation that is none is answered with what is wrong', async (t) => {
 
 test('an empty node at the address of a removed one is told nothing, nor is an old one a later config', async (t) => {
   const ok = (response: ServerResponse) => void response.writeHead(204).end();
-  const [removed, old] = await Promise.all([pupil('127.0.0.1', NEW, ok), pupil('127.0.0.3', OLD, ok)]);
+  const [removed, old] = await Promise.all([peerAt('127.0.0.1', NEW, ok), peerAt('127.0.0.3', OLD, ok)]);
   const b = await startNode('127.0.0.2');
   b.configure([removed.node, b.node, old.node]);
   b.configuration = { ...firstConfiguration([b.node, old.node]), epoch: 2 };

@@ -74,7 +74,7 @@ export type Message<T extends Shape> =
   /** `leader` is the highest ballot that the sender knows. It grows with each hop, so work never circles. */
   | { readonly type: 'submit'; readonly leader: Ballot | null; readonly command: T['command'] }
   | { readonly type: 'counted'; readonly slot: number; readonly outcome: T['outcome'] }
-  | ({ readonly type: 'piggybackedRead'; readonly leader: Ballot | null } & Carry)
+  | ({ readonly type: 'piggybackedRead'; readonly leader: Ballot | null } & PiggybackedRead)
   | { readonly type: 'piggybackedReply'; readonly round: RoundId; readonly vote: VoteOf<T> }
   | { readonly type: 'read'; readonly epoch: number; readonly round: RoundId }
   | ({ readonly type: 'readReply'; readonly round: RoundId } & Answer<T>)
@@ -89,7 +89,7 @@ export type Message<T extends Shape> =
     };
 
 /** A read that waits for a chosen vote at or above `highest`, the highest vote that its round found. */
-export interface Carry {
+export interface PiggybackedRead {
   readonly reader: NodeName;
   readonly round: RoundId;
   readonly highest: VoteId;

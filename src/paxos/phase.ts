@@ -1,5 +1,5 @@
 import type { Ballot, NodeName } from './ballot.ts';
-import type { Carry, Shape, VoteOf } from './message.ts';
+import type { PiggybackedRead, Shape, VoteOf } from './message.ts';
 
 export interface Promised<T extends Shape> {
   readonly vote: VoteOf<T> | null;
@@ -12,7 +12,7 @@ export interface Accepting<T extends Shape> {
   asked: readonly NodeName[];
   readonly accepted: NodeName[];
   /** Reads that get this vote once it is chosen, at most one per reader. */
-  riders: readonly Carry[];
+  reads: readonly PiggybackedRead[];
   resendAt: number;
 }
 
@@ -27,7 +27,7 @@ export type Phase<T extends Shape> =
       resendAt: number;
     }
   | {
-      readonly name: 'holding';
+      readonly name: 'leading';
       readonly ballot: Ballot;
       /** The last vote proposed in this ballot; at first the base. */
       latest: VoteOf<T> | null;

@@ -18,16 +18,16 @@ import {
   majorityAlive,
 } from './environment.ts';
 import { DistinguishedLearner } from './learner.ts';
-import type { Carry, Message, Shape, VoteOf } from './message.ts';
+import type { Message, PiggybackedRead, Shape, VoteOf } from './message.ts';
 import type { Accepting, Phase, Promised } from './phase.ts';
-import { Waiting, withCarry } from './waiting.ts';
+import { Waiting, withRead } from './waiting.ts';
 
 export type ProposerInput<T extends Shape> =
   | ({ readonly type: 'promise'; readonly from: NodeName; readonly ballot: Ballot } & Promised<T>)
   | { readonly type: 'accepted'; readonly from: NodeName; readonly ballot: Ballot; readonly slot: number }
   | { readonly type: 'nack'; readonly ballot: Ballot; readonly promised: Ballot }
   | { readonly type: 'command'; readonly command: T['command'] }
-  | ({ readonly type: 'piggybackedRead' } & Carry)
+  | ({ readonly type: 'piggybackedRead' } & PiggybackedRead)
   | { readonly type: 'tick' }
   | { readonly type: 'liveness' }
   | { readonly type: 'epoch' };
@@ -36,9 +36,9 @@ export type ProposerInput<T extends Shape> =
  * Runs phase 1 once per ballot, then phase 2 as long as the ballot lasts (Paxos Made Simple, section 3). Each
  * accept contains every waiting command, one per origin. One accept is under way at a time.
  *
- *   idle ──> preparing ──> holding ──> pausing ──> preparing …
+ *   idle ──> preparing ──> leading ──> pausing ──> preparing …
  *
- * A higher ballot ends `preparing` and `holding`. If its node is alive, the waiting commands go there, and
+ * A higher ballot ends `preparing` and `leading`. If its node is alive, the waiting commands go there, and
  * this proposer is `idle`. Otherwise it pauses and tries again.
  */
 export class Proposer<T extends Shape> {
@@ -62,7 +62,7 @@ export class Proposer<T extends Shape> {
   get engaged(): boolean {
     const phase = this.#phase;
     if (phase.name === 'preparing') return true;
-    return phase.name === 'holding' && (phase.accepting !== null || !this.#isOvertaken(phase.ballot));
+    return phase.name === 'leading' && (phase.accepting !== null || !this.#isOvertaken(phase.ballot));
   }
 
   get busy(): boolean {
@@ -87,7 +87,7 @@ export class Proposer<T extends Shape> {
   }
 
   #accepting(): Accepting<T> | null {
-    return this.#phase.name === 'holding' ? this.#phase.accepting : null;
+    return this.#phase.name === 'leading' ? this.#phase.accepting : null;
   }
 
   step(input: ProposerInput<T>): Effect<T>[] {
@@ -103,7 +103,7 @@ export class Proposer<T extends Shape> {
         this.#waiting.submit(input.command);
         return this.#advance();
       case 'piggybackedRead':
-        return this.#carry(input);
+        return this.#piggyback(input);
       case 'tick':
         return [...this.#resend(false), ...this.#resume(), ...this.#learner.tick(this.#known.chosen)];
       case 'liveness':
@@ -112,7 +112,7 @@ export class Proposer<T extends Shape> {
         this.#phase = { name: 'idle' };
         this.#defeats = 0;
         // Their readers begin new rounds.
-        this.#waiting.takeCarries();
+        this.#waiting.takeReads();
         this.#waiting.keep((command) => this.#environment.isVoter && this.#isListed(command));
         return this.#resume();
     }
@@ -126,12 +126,12 @@ export class Proposer<T extends Shape> {
   }
 
   /** The accept under way answers the read, unless its vote is below `highest`: then the next one does. */
-  #carry({ reader, round, highest }: Carry) {
+  #piggyback({ reader, round, highest }: PiggybackedRead) {
     const accepting = this.#accepting();
-    const rides = accepting !== null && compareVotes(accepting.vote, highest) >= 0;
-    const carry = { reader, round, highest };
-    if (rides) accepting.riders = withCarry(accepting.riders, carry);
-    else this.#waiting.carry(carry);
+    const isAnswered = accepting !== null && compareVotes(accepting.vote, highest) >= 0;
+    const read = { reader, round, highest };
+    if (isAnswered) accepting.reads = withRead(accepting.reads, read);
+    else this.#waiting.piggyback(read);
     return this.#advance();
   }
 
@@ -145,11 +145,11 @@ export class Proposer<T extends Shape> {
   /** Starts the next phase or the next accept, if something waits for it. */
   #advance(): Effect<T>[] {
     const phase = this.#phase;
-    if (phase.name === 'holding' && phase.accepting === null) {
+    if (phase.name === 'leading' && phase.accepting === null) {
       if (this.#isOvertaken(phase.ballot)) return this.#end();
       return this.#waiting.isEmpty ? [] : this.#accept(phase);
     }
-    if (phase.name === 'preparing' || phase.name === 'holding' || this.#waiting.isEmpty) return [];
+    if (phase.name === 'preparing' || phase.name === 'leading' || this.#waiting.isEmpty) return [];
     if (phase.name === 'pausing' && this.#environment.now < phase.until) return [];
     return majorityAlive(this.#environment) ? this.#prepare() : [];
   }
@@ -173,11 +173,11 @@ export class Proposer<T extends Shape> {
     const promisedBy = [...phase.promises.keys()];
     if (!isMajority(nodes, promisedBy))
       return from === self ? this.#toOthers({ type: 'prepare', ballot }, promisedBy) : [];
-    return this.#hold(ballot, phase.promises);
+    return this.#lead(ballot, phase.promises);
   }
 
   /** Phase 1 is won: the highest vote among the promises of a majority is the base. */
-  #hold(ballot: Ballot, promises: ReadonlyMap<NodeName, Promised<T>>) {
+  #lead(ballot: Ballot, promises: ReadonlyMap<NodeName, Promised<T>>) {
     const promised = [...promises.keys()];
     const base = highestVote([...promises.values()].map(({ vote }) => vote));
     const chosen = highestVote([...promises.values()].map((one) => one.chosen));
@@ -189,18 +189,18 @@ export class Proposer<T extends Shape> {
       );
     }
     const latestIsChosen = base === null || compareVotes(chosen, base) === 0;
-    const holding = { ballot, latest: base, latestIsChosen, accepting: null };
-    this.#phase = { name: 'holding', ...holding, promised };
+    const leading = { ballot, latest: base, latestIsChosen, accepting: null };
+    this.#phase = { name: 'leading', ...leading, promised };
     return this.#advance();
   }
 
   /** Phase 2: proposes the latest state with every waiting command applied. */
-  #accept(phase: Phase<T> & { name: 'holding' }) {
+  #accept(phase: Phase<T> & { name: 'leading' }) {
     const { ballot, latest } = phase;
     const { nodes, quorum, now, time, hedge, isTraced, gone } = this.#environment;
     const base = this.#machine.without(latest?.state ?? this.#machine.zero, gone);
     const { state, declined } = this.#waiting.applied(base, latest?.slot ?? 0, time);
-    const nothingNew = state === base && phase.latestIsChosen && !this.#waiting.hasCarries;
+    const nothingNew = state === base && phase.latestIsChosen && !this.#waiting.hasReads;
     if (nothingNew && latest !== null)
       return joined(declined, this.#waiting.countedAgain(latest, this.#known.chosen));
     const vote: VoteOf<T> = { ballot, slot: (latest?.slot ?? 0) + 1, state };
@@ -210,7 +210,7 @@ export class Proposer<T extends Shape> {
     // in Egalitarian Parliaments, 2013). If an answer is late, it goes to all nodes ("hedged" in Dean and
     // Barroso, The Tail at Scale, 2013).
     const resendAt = quorum.length < nodes.length ? now + hedge : this.#resendTime();
-    phase.accepting = { vote, asked: quorum, accepted: [], riders: this.#waiting.takeCarries(), resendAt };
+    phase.accepting = { vote, asked: quorum, accepted: [], reads: this.#waiting.takeReads(), resendAt };
     const { promised } = phase;
     phase.promised = null;
     const isNew = (command: T['command']) => !this.#machine.counts(base, command);
@@ -222,8 +222,8 @@ export class Proposer<T extends Shape> {
 
   #accepted(from: NodeName, ballot: Ballot, slot: number): Effect<T>[] {
     const phase = this.#phase;
-    if (phase.name !== 'holding' || phase.accepting === null) return [];
-    const { vote, asked, accepted, riders } = phase.accepting;
+    if (phase.name !== 'leading' || phase.accepting === null) return [];
+    const { vote, asked, accepted, reads } = phase.accepting;
     if (compareVotes(vote, { ballot, slot }) !== 0) return [];
     if (!accepted.includes(from)) accepted.push(from);
     if (!isMajority(this.#environment.nodes, accepted)) return [];
@@ -233,7 +233,7 @@ export class Proposer<T extends Shape> {
     const counted = this.#waiting.counted(vote);
     const origins = counted.map(({ to }) => to);
     const effects: Effect<T>[] = counted;
-    for (const { reader, round } of riders) {
+    for (const { reader, round } of reads) {
       effects.push(send(reader, { type: 'piggybackedReply', round, vote }));
     }
     effects.push(...this.#learner.chosen(vote, { asked, accepted, origins }));
@@ -242,7 +242,7 @@ export class Proposer<T extends Shape> {
 
   #refused(ballot: Ballot, promised: Ballot): Effect<T>[] {
     const phase = this.#phase;
-    if (phase.name !== 'preparing' && phase.name !== 'holding') return [];
+    if (phase.name !== 'preparing' && phase.name !== 'leading') return [];
     // A doubled message causes a nack that names this very ballot. A late one names an earlier ballot.
     if (compareBallots(ballot, phase.ballot) !== 0 || compareBallots(promised, ballot) <= 0) return [];
     return this.#end();
@@ -251,7 +251,7 @@ export class Proposer<T extends Shape> {
   /** Gives up this ballot for good. Waiting commands go to the new leader if it is alive. */
   #end(): Effect<T>[] {
     const accepting = this.#accepting();
-    if (accepting !== null) this.#waiting.carryAgain(accepting.riders);
+    if (accepting !== null) this.#waiting.piggybackAgain(accepting.reads);
     const leader = this.#liveLeader();
     if (leader === null) {
       this.#phase = {

@@ -226,7 +226,7 @@ export class Reader<T extends Shape> {
     }
     const chosen = this.#known.chosen;
     if (chosen !== null && this.#isSettledBy(round, chosen)) return this.#settle(round, chosen);
-    return this.#carry(round, verdict.vote);
+    return this.#piggyback(round, verdict.vote);
   }
 
   /**
@@ -238,7 +238,7 @@ export class Reader<T extends Shape> {
   }
 
   /** Asks the leader to answer with its next accept. If that has failed, phase 1 here replaces it. */
-  #carry(round: Round<T>, { ballot, slot }: VoteId): Effect<T, ReadReply<T>>[] {
+  #piggyback(round: Round<T>, { ballot, slot }: VoteId): Effect<T, ReadReply<T>>[] {
     const { self } = this.#environment;
     const leader = round.tries === 0 ? null : this.#known.highest;
     round.wakeAt =

@@ -4,7 +4,7 @@ import { CarryOver, type Question } from './carry-over.ts';
 import { type Effect, joined, persist, send } from './effects.ts';
 import { type Environment, earlier, type Known, type Machine } from './environment.ts';
 import { Learner } from './learner.ts';
-import type { Carry, Message, Register, RoundId, Shape, VoteOf } from './message.ts';
+import type { Message, PiggybackedRead, Register, RoundId, Shape, VoteOf } from './message.ts';
 import { Proposer, type ProposerInput } from './proposer.ts';
 import { Reader, type ReaderInput, type ReadReply } from './reader.ts';
 
@@ -155,7 +155,7 @@ export class Replica<T extends Shape> {
       case 'submit':
         return this.#route(message.leader, { type: 'command', command: message.command });
       case 'piggybackedRead':
-        return this.#carry(message.leader, message);
+        return this.#piggyback(message.leader, message);
       case 'piggybackedReply':
         return [...this.#learn(message.vote), ...this.step(message)];
       case 'read':
@@ -243,7 +243,7 @@ export class Replica<T extends Shape> {
   }
 
   /** Answers the read if this node knows a chosen vote that is high enough. Otherwise the leader has to. */
-  #carry(sender: Ballot | null, { reader, round, highest }: Carry): Effect<T>[] {
+  #piggyback(sender: Ballot | null, { reader, round, highest }: PiggybackedRead): Effect<T>[] {
     const { chosen } = this;
     return chosen !== null && compareVotes(chosen, highest) >= 0
       ? [send(reader, { type: 'piggybackedReply', round, vote: chosen })]

@@ -1,7 +1,7 @@
 import { type Ballot, compareVotes } from './ballot.ts';
 import { type Effect, send } from './effects.ts';
 import type { Machine } from './environment.ts';
-import type { Carry, Shape, VoteOf } from './message.ts';
+import type { PiggybackedRead, Shape, VoteOf } from './message.ts';
 
 /** The queue of a proposer: commands that no chosen state counts yet, and reads for the next accept. */
 export class Waiting<T extends Shape> {
@@ -9,22 +9,22 @@ export class Waiting<T extends Shape> {
   /** One per lane. A command stays until a chosen state counts it, even if an accept fails. */
   #commands: T['command'][] = [];
   /** One per reader. */
-  #carries: readonly Carry[] = [];
+  #reads: readonly PiggybackedRead[] = [];
 
   constructor(machine: Machine<T>) {
     this.#machine = machine;
   }
 
   get isEmpty(): boolean {
-    return this.#commands.length === 0 && this.#carries.length === 0;
+    return this.#commands.length === 0 && this.#reads.length === 0;
   }
 
   get commands(): readonly T['command'][] {
     return this.#commands;
   }
 
-  get hasCarries(): boolean {
-    return this.#carries.length > 0;
+  get hasReads(): boolean {
+    return this.#reads.length > 0;
   }
 
   /** Adds `command`. Only the latest command of each lane is kept. */
@@ -41,20 +41,20 @@ export class Waiting<T extends Shape> {
     this.#commands = this.#commands.filter(isKept);
   }
 
-  carry(carry: Carry): void {
-    this.#carries = withCarry(this.#carries, carry);
+  piggyback(read: PiggybackedRead): void {
+    this.#reads = withRead(this.#reads, read);
   }
 
   /** Takes back the reads of a failed accept. A later read of the same reader replaces an earlier one. */
-  carryAgain(riders: readonly Carry[]): void {
-    this.#carries = this.#carries.reduce(withCarry, riders);
+  piggybackAgain(reads: readonly PiggybackedRead[]): void {
+    this.#reads = this.#reads.reduce(withRead, reads);
   }
 
   /** Removes the waiting reads and returns them, for an accept that will answer them. */
-  takeCarries(): readonly Carry[] {
-    const riders = this.#carries;
-    this.#carries = [];
-    return riders;
+  takeReads(): readonly PiggybackedRead[] {
+    const reads = this.#reads;
+    this.#reads = [];
+    return reads;
   }
 
   /**
@@ -104,15 +104,18 @@ export class Waiting<T extends Shape> {
   /** Sends all commands and reads to another leader, and removes them here. */
   handOver(leader: Ballot): Effect<T>[] {
     const commands = this.#commands.map((command) => send(leader.node, { type: 'submit', leader, command }));
-    const carries = this.takeCarries().map((carry) =>
-      send(leader.node, { type: 'piggybackedRead', leader, ...carry }),
+    const reads = this.takeReads().map((read) =>
+      send(leader.node, { type: 'piggybackedRead', leader, ...read }),
     );
     this.#commands = [];
-    return [...commands, ...carries];
+    return [...commands, ...reads];
   }
 }
 
-/** Adds `carry`, which replaces an earlier one of the same reader. */
-export function withCarry(carries: readonly Carry[], carry: Carry): readonly Carry[] {
-  return [...carries.filter(({ reader }) => reader !== carry.reader), carry];
+/** Adds `read`, which replaces an earlier one of the same reader. */
+export function withRead(
+  reads: readonly PiggybackedRead[],
+  read: PiggybackedRead,
+): readonly PiggybackedRead[] {
+  return [...reads.filter(({ reader }) => reader !== read.reader), read];
 }

@@ -91,12 +91,12 @@ export const replicaAccounts: Accounts = {
     isAsked(spec, line);
   },
 
-  counted(spec, { holding, account }, line) {
+  counted(spec, { leading, account }, line) {
     spec.site(line.to).account.counted.add(numberOf(line.batch), null);
-    agree(holding !== null, 'a leader tells what is counted', () => 'it has prepared no ballot in this life');
-    const { latest } = holding;
+    agree(leading !== null, 'a leader tells what is counted', () => 'it has prepared no ballot in this life');
+    const { latest } = leading;
     // Who has nothing to add to its base tells without an accept, and so without having told who elected it.
-    if (!holding.isElected || latest === null) return;
+    if (!leading.isElected || latest === null) return;
     agree(
       line.slot === latest.slot,
       'the slot is that of its last accept, or of its base',

@@ -29,9 +29,9 @@ export const acceptorRules: Rules<
     reports(spec, site, vote);
     if (chosen !== null) spec.chosenProposal(chosen);
     site.promised = ballot;
-    const { holding } = spec.site(ballot.node);
-    if (holding !== null && compareBallots(holding.ballot, ballot) === 0 && !holding.isElected) {
-      holding.promises.set(line.node, vote);
+    const { leading } = spec.site(ballot.node);
+    if (leading !== null && compareBallots(leading.ballot, ballot) === 0 && !leading.isElected) {
+      leading.promises.set(line.node, vote);
     }
   },
 

@@ -21,7 +21,7 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
     become(spec, site, read);
     site.maybe = null;
     // What a proposer, and a learner, had in memory is gone.
-    site.holding = null;
+    site.leading = null;
     site.chosen = read.chosen;
     // A ballot that its own acceptor had not promised durably was never heard of.
     if (compareBallots(site.prepared, read.promise) > 0) site.prepared = site.ownPromise;

@@ -17,7 +17,7 @@ import {
 import { ballotText, digest, numberText } from '../../../src/runtime/trace.ts';
 import { amountOf, ballotOf, numberOf, type Part, sentOf, useOf, votedOf, votedOrNone } from '../names.ts';
 import { demand, Refusal } from '../refusal.ts';
-import { type CounterSpec, type Holding, isForgotten, type Site } from '../state.ts';
+import { type CounterSpec, isForgotten, type Leading, type Site } from '../state.ts';
 import { isOfItsEpoch } from './acceptor.ts';
 import type { Rules } from './rule.ts';
 import { stepsSealed } from './steps.ts';
@@ -38,16 +38,16 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
       () => `it has promised ${site.disk.promise === null ? 'none' : ballotText(site.disk.promise)}`,
     );
     site.prepared = ballot;
-    site.holding = { ballot, promises: new Map(), isElected: false, latest: null };
+    site.leading = { ballot, promises: new Map(), isElected: false, latest: null };
   },
 
   elected(spec, site, line) {
-    const holding = holdingOf(site, line.ballot);
+    const leading = holdingOf(site, line.ballot);
     const base = votedOrNone(line.base);
-    demand(!holding.isElected, 'a ballot is elected once', () => `${line.ballot} was`);
-    isMajority(spec, line.promised, holding.ballot);
+    demand(!leading.isElected, 'a ballot is elected once', () => `${line.ballot} was`);
+    isMajority(spec, line.promised, leading.ballot);
     const votes = line.promised.map((node) => {
-      const vote = holding.promises.get(node);
+      const vote = leading.promises.get(node);
       if (vote !== undefined) return vote;
       throw new Refusal('who elected has promised', `${node} has not promised ${line.ballot}`);
     });
@@ -58,26 +58,26 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
       () => `that is ${highest?.name ?? 'none'}`,
     );
     const { chosen } = spec;
-    const isOlder = chosen !== null && compareBallots(chosen.ballot, holding.ballot) < 0;
+    const isOlder = chosen !== null && compareBallots(chosen.ballot, leading.ballot) < 0;
     demand(
       !isOlder || compareVotes(base, chosen) >= 0,
       'the base counts what is chosen in lower ballots',
       () => `${chosen?.name} is chosen`,
     );
-    holding.isElected = true;
-    holding.latest = highest;
+    leading.isElected = true;
+    leading.latest = highest;
   },
 
   accept(spec, site, line) {
     const vote = votedOf(line.vote);
-    const holding = holdingOf(site, ballotText(vote.ballot));
-    const { latest } = holding;
+    const leading = holdingOf(site, ballotText(vote.ballot));
+    const { latest } = leading;
     demand(
       !spec.proposals.has(vote.name),
       'a (ballot, slot) is proposed once',
       () => `${vote.name} was proposed before`,
     );
-    demand(holding.isElected, 'a majority has elected it', () => `${ballotText(vote.ballot)} is not elected`);
+    demand(leading.isElected, 'a majority has elected it', () => `${ballotText(vote.ballot)} is not elected`);
     demand(
       vote.slot === (latest?.slot ?? 0) + 1,
       'slot = last slot + 1',
@@ -128,17 +128,17 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
       accepted: new Set(),
       isChosen: false,
     });
-    holding.latest = vote;
+    leading.latest = vote;
   },
 
   chosen(spec, site, line) {
     const vote = votedOf(line.vote);
     const proposal = spec.proposal(vote);
-    const { holding } = site;
+    const { leading } = site;
     demand(
-      holding !== null && holding.latest?.name === vote.name,
+      leading !== null && leading.latest?.name === vote.name,
       'the accept is under way here',
-      () => `under way is ${holding?.latest?.name ?? 'none'}`,
+      () => `under way is ${leading?.latest?.name ?? 'none'}`,
     );
     isMajority(spec, line.accepted, vote.ballot);
     for (const node of line.accepted) {
@@ -156,13 +156,13 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
   },
 };
 
-function holdingOf({ holding }: Site, ballot: string): Holding {
+function holdingOf({ leading }: Site, ballot: string): Leading {
   demand(
-    holding !== null && ballotText(holding.ballot) === ballot,
+    leading !== null && ballotText(leading.ballot) === ballot,
     'the ballot is its own, and not given up',
     () => `${ballot} is not what it prepared last in this life`,
   );
-  return holding;
+  return leading;
 }
 
 /** Of the voters of the ballot's epoch. */
