@@ -166,7 +166,7 @@ export const PREFERRED_LEADER_RESTS = ticks(10_000);
 export const WATERMARK_PAUSE = ticks(50);
 
 /** Counters kept in memory while idle. Each takes some 2 kB. */
-export const HOT_COUNTERS = 10_000;
+export const HOT_COUNTERS = 12_000;
 /** Counters examined for eviction per turn. */
 export const EVICTIONS_A_TURN = 256;
 /** Requests that may wait at one node. It refuses more as overloaded. */

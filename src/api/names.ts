@@ -14,7 +14,7 @@ export class InvalidName extends Error {
 }
 
 /** Names that were asked for lately, by a hash of theirs. */
-const lately = new Array<string>(16_384).fill('');
+const lately = new Array<string>(65_536).fill('');
 /** Characters of a name up to which it is kept there. */
 const SHORT_NAME = 64;
 const ASCII = /^[\0-\x7f]*$/;

@@ -87,7 +87,7 @@ export class DistinguishedLearner<T extends Shape> {
           effects.push(send(node, { type: 'learn', chosen: vote }, 'at leisure'));
       }
     }
-    this.#untold = untold;
+    if (untold.length > 0 || this.#untold.length > 0) this.#untold = untold;
     return effects;
   }
 
