@@ -1,9 +1,11 @@
 import { configOf } from '../../spec/cluster/processes.ts';
+import { quorate } from '../../spec/commands/quorate.ts';
 import { closedLoop } from '../load/closed-loop.ts';
 import { Increments } from '../load/increments.ts';
 import { type Measured, merge, perSecond } from '../load/measured.ts';
-import { cpuOf, rssOf } from '../load/usage.ts';
-import { type Bench, verified, withQuorate } from './bench.ts';
+import type { RunningQuorate } from '../load/quorate.ts';
+import { cpuOf, peakRssOf } from '../load/usage.ts';
+import { type Bench, Violated, verified, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
 /** Counters that are written all the time. */
@@ -48,7 +50,7 @@ export const join: Bench = {
       while (whole === 0) parts.push(await closedLoop(some.workers, { seconds: 1, warmUp: 0, cpu }));
       await joining;
       const during = merge(parts);
-      const memory = Math.max(...running.pids.map(rssOf)) / MB;
+      const memory = Math.max(...running.pids.map(peakRssOf)) / MB;
 
       const params = { counters, clients: CLIENTS };
       report.measurement(`${name}: increments before`, before, params);
@@ -57,8 +59,20 @@ export const join: Bench = {
       report.atLeast(0.7, `${name}: increments while it joins, of those before`, {
         value: perSecond(during) / perSecond(before),
       });
-      report.atMost(400, `${name}: memory of the largest node, MB`, memory);
+      report.atMost(400, `${name}: peak memory of the largest node, MB`, memory);
+      report.progress.show(`${name}: export`);
+      report.atMost(60, `${name}: quorate export, s`, await exportSeconds(running, counters + SOME));
       for (const load of [some, all]) await verified(load, report);
     });
   },
 };
+
+async function exportSeconds(running: RunningQuorate, counters: number): Promise<number> {
+  await Promise.all(running.cluster.nodes.map((node) => node.ready()));
+  const since = performance.now();
+  const { output, errors } = await quorate('export', '--node', running.node(0).node);
+  const seconds = (performance.now() - since) / 1_000;
+  const found = output.split('"value"').length - 1;
+  if (found !== counters) throw new Violated(`the export has ${found} of ${counters} counters: ${errors}`);
+  return seconds;
+}

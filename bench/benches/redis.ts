@@ -97,14 +97,11 @@ async function manyCounters(run: Run): Promise<void> {
     { name: 'Redis protocol', on: running.resp },
     { name: 'HTTP', on: running },
   ];
-  const pairs: { readonly some: Increments; readonly many: Increments }[] = [];
+  // One protocol after the other: the counters of both would push each other out of memory.
   for (const { name, on } of protocols) {
     const some = await open(name, on, SOME, settings);
-    pairs.push({ some, many: await open(name, on, MANY, settings) });
-  }
-  const loads = pairs.flatMap(({ some, many }) => [some, many]);
-  const measured = await inTurns('many counters', loads, run);
-  for (const { some, many } of pairs) {
+    const many = await open(name, on, MANY, settings);
+    const measured = await inTurns('many counters', [some, many], run);
     const ratio = ratioOf(perSecond, measured(many), measured(some));
     report.atLeast(0.9, `increments a second of ${many.name}, of ${inWords(SOME)}`, ratio);
     report.atMost(10, `p99 in ms of ${many.name}`, p99(measured(many)));

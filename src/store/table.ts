@@ -67,11 +67,10 @@ export interface Operation {
   readonly content: Bytes | null;
 }
 
-/** `bytes` is memory that LMDB uses again. For a large record, lmdb-js 3.5.6 passes no Buffer (read.js, getMMapBuffer). */
+/** `bytes` is memory that LMDB uses again, with the `length` of this record. */
 const RECORDS = {
   encode: (record: Buffer) => record,
-  decode: (bytes: Uint8Array): Bytes =>
-    (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes)).toString('latin1', 0, bytes.length),
+  decode: (bytes: Buffer): Bytes => bytes.toString('latin1', 0, bytes.length),
 };
 
 export class Table<K extends string | number, V> {
