@@ -20,7 +20,9 @@ export const MAX_TIME_MS = 2 ** 52;
 /** Windows of different lengths that a counter can have at a time. The state keeps them once for each node. */
 export const MAX_WINDOWS = 4;
 /** Bytes of the idempotency keys in a state. With 25 nodes, totals and windows take up to 4,300 more. */
-export const KEYS_BYTES = 12_000;
+export const KEYS_BYTES = 11_600;
+/** The same at least, however much room long totals take. */
+export const MIN_KEYS_BYTES = 1_000;
 /** Requests with keys that one node has under way for a counter. The others wait. */
 export const KEYS_AT_ONCE = 256;
 /** Milliseconds for which a key is kept at least after its birth and after its last use. */

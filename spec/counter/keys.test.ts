@@ -104,19 +104,19 @@ test('whatever is repeated, late or with other content: a key and its number cou
   for (let seed = 0; seed < 1_000; seed += 1) t.notThrows(() => repeated(seed), `seed ${seed}`);
 });
 
-test('a state stays below 16 kB when 25 nodes are sent numbers of up to 30 digits, windows and keys', (t) => {
+test('a state stays below 16 kB when 25 nodes are sent the longest numbers, windows and keys', (t) => {
   const random = new SeededRandom(1);
   const limits = [1, 2, 3, 4].map((window) => ({ max: 10n ** 29n, window: MAX_WINDOW_MS - window }));
   const nodes = new NodeList(Array.from({ length: 25 }, (_, node) => uuidBorn(1_798_000_000_000, node)));
   let state: CounterState = zero;
   let largest = 0;
   const now = 1_798_000_000_000;
-  for (let round = 0; round < 4_000; round += 1) {
+  for (let round = 0; round < 5_000; round += 1) {
     const number = { incarnation: 1, sequence: round + 1 };
     const origin = uuidBorn(now, round % 25);
     const step = { ...add(10n ** 28n + BigInt(round)), limits, expiry: window(MAX_WINDOW_MS) };
     const kind = random.below(12);
-    if (kind < 1) state = apply(state, { origin, number, amount: 10n ** 28n }, now);
+    if (kind < 1) state = apply(state, { origin, number, amount: 10n ** (round < 3_000 ? 28n : 999n) }, now);
     else if (kind < 4) state = apply(state, { origin, number, steps: [step] }, now);
     else if (kind < 5 && round % 100 === 0) state = apply(state, { origin, number, steps: [RESET] }, now);
     else {
@@ -127,5 +127,28 @@ test('a state stays below 16 kB when 25 nodes are sent numbers of up to 30 digit
     largest = Math.max(largest, bytes.length);
   }
   t.log(`${largest} bytes`);
-  t.true(largest > 10_000 && largest < 16_384, `${largest}`);
+  t.true(largest > 10_000 && largest < 16_000, `${largest}`);
+});
+
+test('a key that gives way to long totals does not count again', (t) => {
+  const now = 1_000_000;
+  const step = add(1n);
+  const commands = Array.from({ length: 400 }, (_, at) => ({
+    origin: 'a',
+    id: keyBorn(now + at, at),
+    number: 1,
+    digest: digestOf(step),
+    step,
+  }));
+  const repeat = (from: CounterState) =>
+    commands.reduce((state, command) => apply(state, command, now), from);
+  const number = { incarnation: 1, sequence: 1 };
+  let state = repeat(zero);
+  t.is(state.total, 400n);
+  for (const origin of 'abcdefgh') state = apply(state, { origin, number, amount: 10n ** 999n }, now);
+  t.true((state.steps?.keys.kept.length ?? Infinity) < 400);
+  state = apply(state, { origin: 'a', number, steps: [RESET] }, now);
+  for (const origin of 'abcdefgh')
+    state = apply(state, { origin, number: { ...number, sequence: 2 }, amount: 0n }, now);
+  t.is(repeat(state).total, 0n);
 });

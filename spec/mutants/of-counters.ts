@@ -132,7 +132,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     name: 'page that answers an earlier life taken',
     breaks: 'Learning and catching up',
     file: 'runtime/catch-up.ts',
-    from: 'if (since > (this.#peers.get(from)?.since ?? 0)) return;',
+    from: 'if (since > known) return;',
     to: '',
     seed: 1_698,
     caughtBy: 'caught up',

@@ -5,7 +5,7 @@
  * request. The state of a counter remembers the last number of each key. It forgets old keys, and refuses all that were born
  * no later than one that it has forgotten.
  */
-import { KEY_LIVES_MS, KEYS_BYTES } from '../limits.ts';
+import { KEY_LIVES_MS, KEYS_BYTES, MIN_KEYS_BYTES } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { type Step, type StepResult, TOO_LARGE, take, type Value } from './steps.ts';
 
@@ -96,6 +96,18 @@ export function takeKeyed(
     value,
     isCounted: type === 'counted',
   };
+}
+
+/** The bytes for keys in a state with these totals. Only plain increments make totals long enough to matter. */
+export function roomBeside(totals: readonly bigint[]): number {
+  let room = KEYS_BYTES;
+  for (const total of totals) if (total >= TOO_LARGE) room -= sizeOf(total);
+  return Math.max(MIN_KEYS_BYTES, room);
+}
+
+/** Forgets the oldest keys, even young ones, until the others fit. A repeat with a forgotten key is refused. */
+export function fitted(keys: Keys, room: number): Keys {
+  return withRoom(keys, room, Infinity) ?? keys;
 }
 
 /** Forgets old keys until the others take at most `most` bytes. Returns null if too few are old. */

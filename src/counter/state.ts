@@ -1,6 +1,6 @@
 import type { NodeName } from '../paxos/ballot.ts';
-import { type KeyedStep, type Keys, NO_KEYS, takeKeyed, verdictOn } from './keys.ts';
-import { type Step, takeAll, type Value, valueAt } from './steps.ts';
+import { fitted, type KeyedStep, type Keys, NO_KEYS, roomBeside, takeKeyed, verdictOn } from './keys.ts';
+import { type Step, TOO_LARGE, takeAll, type Value, valueAt } from './steps.ts';
 
 /** Identifies a batch of one origin. It always grows, even across restarts: each incarnation is higher. */
 export interface BatchNumber {
@@ -129,24 +129,42 @@ function added(state: CounterState, { origin, number, amount }: Batch): CounterS
   const origins = state.origins.with(origin, { number, total });
   return state.steps === undefined
     ? { total, origins }
-    : { total, origins, steps: { ...state.steps, exists: true } };
+    : bounded({ total, origins, steps: { ...state.steps, exists: true } }, total);
 }
 
 /** A refused step is part of the state, too. */
 function taken(state: CounterState, { origin, number, steps }: StepBatch, time: number): CounterState {
-  const before = valueIn(state);
-  const { total, ...records } = takeAll(before, steps, time).value;
+  const given = valueIn(state);
+  const {
+    value: { total, ...records },
+    results,
+  } = takeAll(given, steps, time);
+  // Such a refusal does not tell the total, so a short total with the same results will do. A step with a condition
+  // may be a read, which does tell it.
+  const isUntold = results.every(({ type }, at) => type === 'too large' && steps[at]?.only.length === 0);
+  const before = isUntold ? { ...given, total: TOO_LARGE } : given;
   const others = state.steps?.batches.filter((one) => one.origin !== origin) ?? [];
   const batches = [...others, { origin, number, before, time }];
   const { keys = NO_KEYS } = state.steps ?? {};
-  return { total, origins: state.origins, steps: { ...records, batches, keys } };
+  return bounded({ total, origins: state.origins, steps: { ...records, batches, keys } }, before.total);
+}
+
+/** `state` has just got `total`. If that is long, keys give way to it. */
+function bounded(state: Required<CounterState>, total: bigint): CounterState {
+  if (total < TOO_LARGE) return state;
+  return { ...state, steps: { ...state.steps, keys: fitted(state.steps.keys, roomForKeys(state)) } };
+}
+
+function roomForKeys({ total, origins, steps }: CounterState): number {
+  const befores = steps?.batches.map(({ before }) => before.total) ?? [];
+  return roomBeside([total, ...origins.counted.map((counted) => counted.total), ...befores]);
 }
 
 /** Returns `before` if the key has to wait for room. `state`: the same, without the windows that have ended. */
 function keyed(before: CounterState, state: CounterState, command: KeyedStep, time: number): CounterState {
   const { origins, steps } = state;
   const { batches = [], keys = NO_KEYS } = steps ?? {};
-  const taken = takeKeyed(keys, valueIn(state), command, time);
+  const taken = takeKeyed(keys, valueIn(state), command, time, roomForKeys(state));
   if (taken === null) return before;
   const { total, ...value } = taken.value;
   return { total, origins, steps: { ...value, batches, keys: taken.keys } };

@@ -141,6 +141,7 @@ const increx: Prepare = (args, _, { service: { now } }) => {
     asked = { ...asked, expiry: { ...expiry, keepsFirst: true } };
   }
   const reply = (result: StepResult) => {
+    if (result.type === 'too large') return OVERFLOW;
     const applied = result.type === 'counted' ? result.applied : 0n;
     return array([integer(result.value.total), integer(applied)]);
   };
