@@ -19,6 +19,8 @@ export class Client {
   readonly name: string;
   /** Null once the token is gone. They can change while connections and streams have this client. */
   rights: Rights | null;
+  /** Lists and sums under way. */
+  lists = 0;
   readonly #services = new WeakMap<CounterService, CounterService>();
 
   constructor(name: string, rights: Rights) {

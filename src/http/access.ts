@@ -31,7 +31,9 @@ export class Gate {
   clientOf(authorization: string | undefined, reads: boolean): Client {
     const { anybody } = this.#access;
     if (anybody !== null) return anybody;
-    const { client, isBasic } = this.#known(authorization ?? '');
+    const known = this.#known(authorization ?? '');
+    if (known === null) throw unknown(!authorization);
+    const { client, isBasic } = known;
     // Browsers send these by themselves, also with a request that a page from elsewhere has made up.
     if (isBasic && !reads)
       throw forbidden(
@@ -44,7 +46,12 @@ export class Gate {
     return this.clientOf(headers.authorization, isRead(method));
   }
 
-  #known(authorization: string): Known {
+  /** The name of the token. Null if this node does not know it, or asks for none. */
+  tokenIn(authorization: string): string | null {
+    return this.#access.anybody === null ? (this.#known(authorization)?.client.name ?? null) : null;
+  }
+
+  #known(authorization: string): Known | null {
     const lately = this.#lately.get(authorization);
     if (lately !== undefined && lately.client.rights !== null) return lately;
     const [, secret] = BEARER.exec(authorization) ?? [];
@@ -52,7 +59,7 @@ export class Gate {
     const [, name = null, password = null] =
       /^([^:]*):(.*)$/s.exec(Buffer.from(encoded ?? '', 'base64').toString()) ?? [];
     const client = this.#access.clientWith(secret ?? password ?? '', name === '' ? null : name);
-    if (client === null) throw unknown(authorization === '');
+    if (client === null) return null;
     if (this.#lately.size >= MOST_KEPT) this.#lately.clear();
     const known = { client, isBasic: secret === undefined };
     this.#lately.set(authorization, known);

@@ -10,6 +10,7 @@ import type { PlainRequest } from './plain-request.ts';
 
 export interface Handler {
   readonly serve: RequestListener;
+  readonly tokenIn: Gate['tokenIn'];
   /** Never throws. */
   readonly answer: (request: PlainRequest, done: Done) => void;
 }
@@ -18,6 +19,7 @@ export function createHandler(options: AppOptions): Handler {
   const { service, gate = new Gate(NO_TOKENS), onError } = options;
   return {
     serve: createApp({ ...options, gate }).callback(),
+    tokenIn: (authorization) => gate.tokenIn(authorization),
     answer({ type, segment, query, fields, body }, done) {
       try {
         const client = gate.clientOf(fields.headers.authorization, type !== 'increment');

@@ -1,6 +1,6 @@
 /** Many counters at once: lists and sums of what this node knows. */
 import type Router from '@koa/router';
-import type { Client } from '../api/access.ts';
+import { type Client, NO_TOKENS } from '../api/access.ts';
 import { quote } from '../api/quote.ts';
 import type { CounterService, ListOutcome } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
@@ -117,11 +117,17 @@ export function lister(service: CounterService): Lister {
       const reason = `this node makes ${LISTS_AT_ONCE} lists and sums for other clients; try again later`;
       return refusal({ type: 'unavailable', reason }, {});
     }
+    if (client !== NO_TOKENS.anybody && client.lists >= LISTS_AT_ONCE / 2) {
+      const reason = `the token ${quote(client.name)} has ${client.lists} lists and sums under way; try again later`;
+      return refusal({ type: 'unavailable', reason }, {});
+    }
     turns.underWay += 1;
+    client.lists += 1;
     try {
       return await (request.isSum ? sum : list)(service, turns, request);
     } finally {
       turns.underWay -= 1;
+      client.lists -= 1;
     }
   };
 }

@@ -13,6 +13,8 @@ import { PlainParser, type PlainRequest } from './plain-request.ts';
 export interface PlainConnectionsOptions {
   /** Never throws. */
   readonly answer: (request: PlainRequest, done: Done) => void;
+  /** Called when a connection shows another token. With false, the request is left to node:http. */
+  readonly claim?: (socket: Socket, authorization: string | undefined) => boolean;
   /** The socket is paused. Its next bytes are the request that is left to node:http. */
   readonly handOver: (socket: Socket) => void;
   /** Called when a connection has a request under way, and when it has none any more. */
@@ -81,6 +83,8 @@ class PlainConnection {
   /** The client sends nothing more. */
   #hasEnded = false;
   #hasAnswered = false;
+  /** Those of the last request. */
+  #fields: PlainRequest['fields'] | null = null;
   /** Milliseconds since it was accepted, last answered, or began a request. */
   #silence = 0;
   readonly #left = () => this.#all.settle(1);
@@ -122,7 +126,7 @@ class PlainConnection {
         this.#cut = Buffer.from(bytes.subarray(at));
         return;
       }
-      if (request === null) {
+      if (request === null || !this.#claim(request)) {
         this.#putBack(bytes.subarray(at));
         break;
       }
@@ -131,6 +135,14 @@ class PlainConnection {
     }
     this.#cut = null;
   };
+
+  #claim({ fields }: PlainRequest): boolean {
+    const { authorization } = fields.headers;
+    const isSame = authorization === this.#fields?.headers.authorization;
+    if (!isSame && this.#all.options.claim?.(this.#socket, authorization) === false) return false;
+    this.#fields = fields;
+    return true;
+  }
 
   #isFull(): boolean {
     return this.#waiting.length >= MAX_PIPELINED || this.#socket.writableNeedDrain;

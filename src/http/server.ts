@@ -53,6 +53,10 @@ const FULL = problem(503, 'too many clients are connected to this node, and none
   'Retry-After': '1',
 });
 
+const TOKEN_FULL = problem(503, 'this token has half of the connections of this node, and none is idle', {
+  'Retry-After': '1',
+});
+
 function refuseRequest(request: IncomingMessage, response: ServerResponse, answer: Answer): void {
   send(request, response, withOutcome(request, request.url ?? '', answer), 'text');
 }
@@ -105,6 +109,7 @@ export function createHttpServer(
   server.on('connection', (accepted: Socket) => door.enter(accepted));
   const plain = new PlainConnections({
     answer: handler.answer,
+    claim,
     handOver,
     busy: (socket) => clients.busy(socket),
     idle: (socket) => clients.idle(socket),
@@ -142,6 +147,11 @@ export function createHttpServer(
     }
   }
 
+  function claim(socket: Socket, authorization: string | undefined): boolean {
+    const token = authorization === undefined ? null : handler.tokenIn(authorization);
+    return token === null || clients.claim(socket, token);
+  }
+
   function handOver(socket: Socket): void {
     for (const connect of connectHttp) connect.call(server, socket);
     socket.resume();
@@ -150,11 +160,12 @@ export function createHttpServer(
   function serve(...[request, response]: Parameters<RequestListener>): void {
     if (!track(request.socket, response)) return;
     const isSpare = spare.has(request.socket);
-    if (isSpare) response.shouldKeepAlive = false;
+    const hasRoom = !isSpare && claim(request.socket, request.headers.authorization);
+    if (!hasRoom) response.shouldKeepAlive = false;
     if (request.headers.host === undefined && request.httpVersion === '1.1') {
       refuseRequest(request, response, problem(400, 'a request of HTTP/1.1 must have a Host header'));
-    } else if (isSpare && request.url?.startsWith('/counter/') === true) {
-      refuseRequest(request, response, FULL);
+    } else if (!hasRoom && request.url?.startsWith('/counter') === true) {
+      refuseRequest(request, response, isSpare ? FULL : TOKEN_FULL);
     } else {
       handler.serve(request, response);
     }

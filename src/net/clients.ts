@@ -1,6 +1,9 @@
 /**
  * How many clients may be connected: each takes a descriptor, and the node's files and links need some, too. When there are as many,
- * the connection that has been idle for longest makes room for a new one, so that whoever leaks connections loses those.
+ * the connection that has been idle for longest makes room for a new one, so a client that leaks connections loses those.
+ *
+ * A connection belongs to the machine that it comes from, until it shows a token. A token has at most half of the connections. A
+ * machine can have all, since it may be a proxy, but it has to give half of them up when other machines need them.
  */
 import type { Socket } from 'node:net';
 import { IDLE_AFTER_MS, SPARE_CONNECTIONS } from '../limits.ts';
@@ -16,9 +19,18 @@ export const UNLIMITED: ClientsOptions = { limit: Infinity, full: () => {} };
 
 const RELAXED = 0.9;
 
+/** The connections of one machine or one token. */
+interface Share {
+  readonly owner: string;
+  readonly sockets: Set<Socket>;
+}
+
 export class Clients {
   readonly #options: ClientsOptions;
-  readonly #connected = new Set<Socket>();
+  readonly #connected = new Map<Socket, Share>();
+  readonly #shares = new Map<string, Share>();
+  /** The machine that has more than half of the connections. */
+  #greedy: Share | null = null;
   /** Those without a request under way, the longest idle first, each with the time since when. */
   readonly #idle = new Map<Socket, number>();
   #isFull = false;
@@ -34,12 +46,25 @@ export class Clients {
       this.#isFull = true;
       full();
     }
-    while (this.#connected.size >= limit) if (!this.#closeLongestIdle()) break;
-    const hasRoom = this.#connected.size < limit;
-    if (this.#connected.size < limit + SPARE_CONNECTIONS) this.#connected.add(socket);
+    const owner = socket.remoteAddress ?? '';
+    const hasRoom = this.#makeRoom(owner);
+    if (this.#connected.size < limit + SPARE_CONNECTIONS) this.#give(socket, owner);
     else socket.destroy();
     this.idle(socket);
     return hasRoom;
+  }
+
+  /** The connection has shown the token with that name. False if the token has its half, and none of these is idle. */
+  claim(socket: Socket, token: string): boolean {
+    const owner = `token ${token}`;
+    const former = this.#connected.get(socket);
+    if (former === undefined || former.owner === owner) return true;
+    const share = this.#shares.get(owner);
+    if (share !== undefined && share.sockets.size >= this.#half && !this.#closeLongestIdle(share))
+      return false;
+    this.#release(socket);
+    this.#give(socket, owner);
+    return true;
   }
 
   /** It has a request under way. */
@@ -53,18 +78,56 @@ export class Clients {
 
   /** It is closed, or a link from now on. */
   leave(socket: Socket): void {
-    this.#connected.delete(socket);
+    this.#release(socket);
     this.#idle.delete(socket);
     if (this.#connected.size < RELAXED * this.#options.limit) this.#isFull = false;
   }
 
-  #closeLongestIdle(): boolean {
-    const [longest] = this.#idle;
-    if (longest === undefined) return false;
-    const [socket, since] = longest;
-    if (performance.now() - since < IDLE_AFTER_MS) return false;
+  get #half(): number {
+    return Math.ceil(this.#options.limit / 2);
+  }
+
+  #give(socket: Socket, owner: string): void {
+    const share = this.#shares.get(owner) ?? { owner, sockets: new Set() };
+    this.#shares.set(owner, share);
+    this.#connected.set(socket, share);
+    if (share.sockets.add(socket).size > this.#half) this.#greedy = share;
+  }
+
+  #release(socket: Socket): void {
+    const share = this.#connected.get(socket);
+    if (share === undefined) return;
+    this.#connected.delete(socket);
+    share.sockets.delete(socket);
+    if (share.sockets.size === 0) this.#shares.delete(share.owner);
+    if (share === this.#greedy && share.sockets.size <= this.#half) this.#greedy = null;
+  }
+
+  #makeRoom(owner: string): boolean {
+    const { limit } = this.#options;
+    while (this.#connected.size >= limit) if (!this.#closeLongestIdle(this.#greedy)) break;
+    if (this.#connected.size < limit) return true;
+    if (this.#greedy === null || this.#greedy.owner === owner) return false;
+    // Spare connections are used first: the outcome of a request that is cut is unknown.
+    const [oldest] = this.#greedy.sockets;
+    if (oldest !== undefined && this.#connected.size >= limit + SPARE_CONNECTIONS) this.#close(oldest);
+    return true;
+  }
+
+  /** Takes a connection of `share`; with null, any. */
+  #closeLongestIdle(share: Share | null): boolean {
+    const latest = performance.now() - IDLE_AFTER_MS;
+    for (const [socket, since] of this.#idle) {
+      if (since > latest) break;
+      if (share !== null && !share.sockets.has(socket)) continue;
+      this.#close(socket);
+      return true;
+    }
+    return false;
+  }
+
+  #close(socket: Socket): void {
     this.leave(socket);
     socket.destroy();
-    return true;
   }
 }

@@ -5,6 +5,7 @@ import type { CounterService } from '../api/service.ts';
 import type { Clients } from '../net/clients.ts';
 import { Door } from '../net/door.ts';
 import type { Security } from '../net/security.ts';
+import { CommandError } from './arguments.ts';
 import { Connection } from './connection.ts';
 import { Cursors } from './cursors.ts';
 import { error } from './reply.ts';
@@ -51,9 +52,18 @@ export function createRespServer({
     busy: (socket: Socket) => clients.busy(socket),
     idle: (socket: Socket) => clients.idle(socket),
   };
+  /** AUTH fails if the token has all connections that it may have. */
+  const accessOf = (socket: Socket): Access => ({
+    anybody: access.anybody,
+    clientWith(secret, name) {
+      const client = access.clientWith(secret, name);
+      if (client === null || client === access.anybody || clients.claim(socket, client.name)) return client;
+      throw new CommandError('ERR max number of clients reached for this token');
+    },
+  });
   const serve = (socket: Socket) => {
     const hasRoom = clients.enter(socket);
-    if (hasRoom) connections.set(socket, new Connection(socket, options));
+    if (hasRoom) connections.set(socket, new Connection(socket, { ...options, access: accessOf(socket) }));
     else socket.on('error', () => {}).end(FULL);
     socket.once('close', () => {
       connections.delete(socket);

@@ -1,0 +1,96 @@
+/** One token or one machine cannot take all connections of a node, nor all lists. */
+import type { Socket } from 'node:net';
+import { mock } from 'node:test';
+import test from 'ava';
+import { Gate } from '../../src/http/access.ts';
+import { IDLE_AFTER_MS, LISTS_AT_ONCE, SPARE_CONNECTIONS } from '../../src/limits.ts';
+import { Clients } from '../../src/net/clients.ts';
+import { OPEN } from '../../src/net/security.ts';
+import { ALL, tokensOf } from '../api/access.ts';
+import { ask, connectRaw, post, serve, TO_NODE_HTTP } from '../http/harness.ts';
+import { serveResp } from '../resp/harness.ts';
+
+/** Passes when a test says so. */
+let now = 0;
+test.before(() => {
+  mock.method(performance, 'now', () => now);
+});
+
+const limitOf = (limit: number) => ({ limit, full: () => {} });
+
+function arrive(clients: Clients, remoteAddress: string) {
+  const socket: Socket = {
+    remoteAddress,
+    destroyed: false,
+    destroy: () => Object.assign(socket, { destroyed: true }),
+  } as Socket;
+  return { socket, isServed: clients.enter(socket) };
+}
+
+test.serial('a machine that keeps all connections busy has to give half of them to others', (t) => {
+  const clients = new Clients(limitOf(100));
+  const greedy = Array.from({ length: 200 }, () => arrive(clients, 'greedy').socket);
+  for (const socket of greedy) clients.busy(socket);
+  const others = Array.from({ length: 50 }, () => arrive(clients, 'other'));
+  t.true(others.every(({ isServed }) => isServed));
+  t.is(greedy.filter(({ destroyed }) => !destroyed).length, 50 + SPARE_CONNECTIONS);
+  now += IDLE_AFTER_MS;
+  t.false(arrive(clients, 'greedy').isServed);
+  t.false(others.some(({ socket }) => socket.destroyed));
+});
+
+test.serial('a health check cuts no request of a proxy that has all connections', (t) => {
+  const clients = new Clients(limitOf(4));
+  const proxied = Array.from({ length: 4 }, () => arrive(clients, 'proxy').socket);
+  for (const socket of proxied) clients.busy(socket);
+  t.true(arrive(clients, 'probe').isServed);
+  t.false(proxied.some(({ destroyed }) => destroyed));
+});
+
+for (const [path, field] of [
+  ['the fast path', 'X: y'],
+  ['Koa', TO_NODE_HTTP],
+] as const) {
+  test.serial(`a token has half of the connections: ${path}`, async (t) => {
+    const { port } = await serve(t, { gate: new Gate(tokensOf(ALL)), clients: new Clients(limitOf(4)) });
+    const add = async (token: string, expected: RegExp) => {
+      const client = await connectRaw(t, port);
+      client.write(post('a', '1', field, `Authorization: Bearer ${token}`));
+      t.regex(await client.received(/\r\n\r\n./), expected);
+      return client;
+    };
+    const oldest = await add('adder', /^HTTP\/1.1 200/);
+    await add('adder', /^HTTP\/1.1 200/);
+    await (await add('adder', /^HTTP\/1.1 503.*not-counted.*this token has half/s)).closed();
+    await add('ops', /^HTTP\/1.1 200.*\n3$/s);
+    now += IDLE_AFTER_MS;
+    await add('adder', /^HTTP\/1.1 200/);
+    await oldest.closed();
+  });
+}
+
+test.serial('a token has half of the connections: Redis', async (t) => {
+  const { client, connect } = await serveResp(t, {}, limitOf(2), OPEN, tokensOf(ALL));
+  client.write('AUTH adder\r\nAUTH adder\r\n');
+  await client.received('+OK\r\n+OK');
+  const second = await connect();
+  second.write('AUTH adder\r\nINCR a\r\nAUTH ops\r\nPING\r\n');
+  t.regex(await second.received('PONG'), /^-ERR max number of clients reached.*-NOAUTH.*\+OK/s);
+});
+
+test.serial('a token has half of the lists and sums', async (t) => {
+  let isLast = false;
+  const { port } = await serve(t, {
+    gate: new Gate(tokensOf(ALL)),
+    list: () => ({ type: 'list', values: [['a', 1n]], next: isLast ? null : 'a' }),
+  });
+  const as = (token: string, query: string) =>
+    ask(port, 'GET', `/counters?${query}`, { headers: { authorization: `Bearer ${token}` } });
+  const sums = Array.from({ length: LISTS_AT_ONCE + 1 }, () => as('reader', 'sum'));
+  await Promise.race(sums);
+  const other = await as('ops', 'limit=1');
+  isLast = true;
+  await Promise.all(sums);
+  t.is(other.status, 200);
+  t.is((await as('reader', 'sum')).status, 200);
+});
