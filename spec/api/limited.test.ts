@@ -71,3 +71,10 @@ test('a token begins as many new counters in a minute as its limit says, and goe
   tokens.replace(listOf({ greedy: ALL }));
   t.is(add('c')?.type, 'counted');
 });
+
+test('increments that wait together for one new counter begin it once', (t) => {
+  const { as, tokens, waiting } = shared();
+  tokens.replace(listOf({ greedy: { ...ALL, newCounters: 2 } }));
+  for (const name of 'aaabac') as('greedy').increment(name, 1n, () => {});
+  t.is(waiting.length, 5);
+});

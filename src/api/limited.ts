@@ -11,7 +11,7 @@ export function limited(service: CounterService, client: Client): CounterService
   let underWay = 0;
   let watching = 0;
   /** New counters since then, in the time of `performance.now()`. */
-  let begun = 0;
+  let begun = new Set<string>();
   let since = -Infinity;
 
   const refusal = (what: string) =>
@@ -38,14 +38,14 @@ export function limited(service: CounterService, client: Client): CounterService
       return;
     }
     service.value(counter, (found) => {
-      const isNew = found.type === 'read' && found.vote === null;
       const now = performance.now();
-      if (now - since >= NEW_COUNTERS_WITHIN_MS) [begun, since] = [0, now];
-      if (isNew && begun >= most) {
-        done(refusal(`begun ${begun} counters within a minute`));
+      if (now - since >= NEW_COUNTERS_WITHIN_MS) [begun, since] = [new Set(), now];
+      const isNew = found.type === 'read' && found.vote === null && !begun.has(counter);
+      if (isNew && begun.size >= most) {
+        done(refusal(`begun ${begun.size} counters within a minute`));
         return;
       }
-      if (isNew) begun += 1;
+      if (isNew) begun.add(counter);
       request(done, ask);
     });
   }
