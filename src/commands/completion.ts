@@ -29,8 +29,12 @@ ${commands.map(([path, command]) => `    '${path}') words='${wordsOf(command).jo
 ${[...new Set(choices)].join('\n')}
     ${OF_COUNTERS.map((name) => `' ${name} ${name}'`).join(' | ')})
       if [[ $word != -* ]]; then
-        IFS=$'\\n'
-        words=$(quorate ls --limit 50 --timeout 500ms -- "$word" 2>/dev/null | sed -E 's/^ *-?[0-9]+  //')
+        # Names come from clients. compgen would run the commands in them.
+        COMPREPLY=()
+        while IFS= read -r i; do
+          COMPREPLY+=("$(printf %q "$i")")
+        done < <(quorate ls --limit 50 --timeout 500ms -- "\${word//\\\\/}" 2>/dev/null | sed -E 's/^ *-?[0-9]+  //')
+        return
       fi ;;
   esac
   COMPREPLY=($(compgen -W "$words" -- "$word"))
