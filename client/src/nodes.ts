@@ -44,6 +44,8 @@ interface Node {
 
 /** Errors of Node.js that come before a connection is there. */
 const NOT_CONNECTED = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT', 'bad port'];
+/** The client has refused the certificate of the node, and sent nothing. */
+const NOT_TRUSTED = /^CERT_|SELF_SIGNED_CERT|^UNABLE_TO_(?:GET_ISSUER|VERIFY_LEAF)|^ERR_TLS_CERT_ALTNAME/;
 
 export class Nodes {
   readonly #nodes: readonly Node[];
@@ -112,7 +114,7 @@ export class Nodes {
       const reason = controller.signal.aborted
         ? `${node.url} did not answer within ${Math.round(timeoutMs)} ms`
         : `${node.url} could not be reached: ${causeOf(error)}`;
-      const isSent = !NOT_CONNECTED.includes(causeOf(error));
+      const isSent = !isBeforeSending(error);
       return { status: 0, isSent, headers: new Headers(), text: '', members: {}, reason };
     } finally {
       clearTimeout(timer);
@@ -147,6 +149,14 @@ function hash(text: string): number {
   let value = 0x811c_9dc5;
   for (let at = 0; at < text.length; at += 1) value = Math.imul(value ^ text.charCodeAt(at), 0x0100_0193);
   return value >>> 0;
+}
+
+function isBeforeSending(error: unknown): boolean {
+  if (NOT_CONNECTED.includes(causeOf(error)) || NOT_TRUSTED.test(causeOf(error))) return true;
+  // EHOSTUNREACH can also end an open connection. A host with several addresses has an error for each.
+  type Cause = { readonly syscall?: string; readonly errors?: readonly Cause[] };
+  const { cause } = error as { readonly cause?: Cause };
+  return (cause?.errors?.at(-1) ?? cause)?.syscall === 'connect';
 }
 
 /** `fetch` of Node.js wraps the error that tells. */

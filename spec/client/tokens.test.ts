@@ -1,4 +1,5 @@
 import test from 'ava';
+import { Nodes } from '../../client/src/nodes.ts';
 import { NotCounted, Quorate, QuorateError, Unknown } from '../../client/src/quorate.ts';
 import { Gate } from '../../src/http/access.ts';
 import { tokensOf } from '../api/access.ts';
@@ -34,4 +35,22 @@ test('a change is in doubt if the token is taken back before its repeat', async 
     message: /knows? no such token|does not know/,
   });
   t.is(cluster.asked.length, 1);
+});
+
+test('a change is not in doubt if no connection was made, or the certificate was refused', async (t) => {
+  const unreachable = { code: 'ENETUNREACH', syscall: 'connect' };
+  const cases = [
+    [unreachable, false],
+    [{ code: 'ENETUNREACH', errors: [unreachable, unreachable] }, false],
+    [{ code: 'SELF_SIGNED_CERT_IN_CHAIN' }, false],
+    [{ code: 'CERT_HAS_EXPIRED' }, false],
+    [{ code: 'ERR_TLS_CERT_ALTNAME_INVALID' }, false],
+    [{ code: 'EHOSTUNREACH', syscall: 'read' }, true],
+    [{ code: 'ECONNRESET' }, true],
+  ] as const;
+  for (const [cause, isSent] of cases) {
+    const nodes = new Nodes([], 1_000, () => Promise.reject(new TypeError('fetch failed', { cause })));
+    const turn = { node: { url: 'https://a', restsUntil: 0 }, timeoutMs: 1_000 };
+    t.like(await nodes.ask(turn, { method: 'POST', path: '/', headers: {} }), { isSent }, cause.code);
+  }
 });
