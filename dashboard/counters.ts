@@ -35,6 +35,13 @@ const REFRESH_MS = 1_000;
 const MOST_POINTS = 1_200;
 /** More columns than these do not fit. */
 const COLUMNS = 5;
+const TOKEN_FIELD = {
+  name: 'token',
+  type: 'password',
+  pattern: '[ -~]*',
+  placeholder: 'Token',
+  'aria-label': 'Token',
+};
 
 export class Counters {
   readonly #place: Element;
@@ -45,6 +52,8 @@ export class Counters {
   #failure: string | null = null;
   #watched: Watched | null = null;
   #asked = 0;
+  /** The password that the browser has can only read. So the form asks for a token when the node wants one. */
+  #needsToken = false;
 
   constructor(place: Element) {
     this.#place = place;
@@ -109,7 +118,11 @@ export class Counters {
   #nothing(): Child {
     const name = this.#prefix;
     if (name === '')
-      return h('p', { class: 'empty' }, 'There are no counters yet. The first increment makes one.');
+      return h(
+        'p',
+        { class: 'empty' },
+        'There are no counters yet. Type a name into the search field to add to it.',
+      );
     return h(
       'p',
       { class: 'empty' },
@@ -212,8 +225,8 @@ export class Counters {
     const now = { at: performance.now(), value: Number(value ?? 0) };
     const submit = (event: SubmitEvent) => {
       event.preventDefault();
-      const amount = new FormData(event.currentTarget as HTMLFormElement).get('amount');
-      void this.#add(watched, `${amount}`);
+      const form = new FormData(event.currentTarget as HTMLFormElement);
+      void this.#add(watched, `${form.get('amount')}`, `${form.get('token') ?? ''}`);
     };
     return h(
       'section',
@@ -234,18 +247,25 @@ export class Counters {
         h('input', { name: 'amount', value: '1', inputmode: 'numeric', size: 8, 'aria-label': 'Amount' }),
         h('button', { type: 'submit', class: 'main' }, 'Add'),
         h('button', { type: 'button', onclick: () => this.#close() }, 'Close'),
+        this.#needsToken ? h('input', TOKEN_FIELD) : null,
         h('output', {}, outcome),
       ),
     );
   }
 
-  async #add(watched: Watched, amount: string): Promise<void> {
+  async #add(watched: Watched, amount: string, token: string): Promise<void> {
     try {
       const answer = await fetch(`/counter/${encodeURIComponent(watched.name)}`, {
         method: 'POST',
         body: amount,
+        credentials: token === '' ? 'same-origin' : 'omit',
+        headers: token === '' ? {} : { Authorization: `Bearer ${token}` },
       });
       watched.outcome = outcomeOf(answer.headers.get('Counter-Outcome'), (await answer.text()).trim());
+      if (answer.status === 401 || (answer.status === 403 && token === '')) {
+        this.#needsToken = true;
+        watched.outcome = 'Not counted: enter a token that may add.';
+      }
     } catch {
       watched.outcome = 'No answer: it counts once or not at all.';
     }

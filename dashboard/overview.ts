@@ -42,7 +42,7 @@ export function verdict(view: View | null, lostSince: number | null): Child {
 function linkTo(address: string): Child {
   const hasPort = /^\[.*\]:\d+$|^[^:]+:\d+$/.test(address);
   const host = hasPort || !address.includes(':') ? address : `[${address}]`;
-  return h('a', { href: `http://${hasPort ? host : `${host}:7777`}/` }, address);
+  return h('a', { href: `${location.protocol}//${hasPort ? host : `${host}:7777`}/` }, address);
 }
 
 const figure = (value: string, unit = '') => [h('b', {}, value), unit === '' ? null : h('small', {}, unit)];
