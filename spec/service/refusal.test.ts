@@ -14,6 +14,7 @@ const [SELF, PEER] = ['127.0.0.1:1', '127.0.0.2:1'];
 /** A node without a network, and what its links would ask it. */
 function serviceOn(t: ExecutionContext, disk: MemoryDisk, options: MemoryStoreOptions = {}) {
   const listeners: LinksListener[] = [];
+  const logged: string[] = [];
   const store = Object.assign(new MemoryStore(disk, options), { refusal: null, refuse: async () => {} });
   const links: Partial<Links> = {
     alive: () => new Set(),
@@ -35,7 +36,7 @@ function serviceOn(t: ExecutionContext, disk: MemoryDisk, options: MemoryStoreOp
     settings: settings as Settings,
     store,
     boot: 'c',
-    log: () => {},
+    log: (...line) => logged.push(JSON.stringify(line)),
     trace: null,
     failed: () => t.fail(),
     left: () => t.fail(),
@@ -45,7 +46,7 @@ function serviceOn(t: ExecutionContext, disk: MemoryDisk, options: MemoryStoreOp
       return links as Links;
     },
   });
-  return { service, store, listener: () => listeners[0] };
+  return { service, store, logged, listener: () => listeners[0] };
 }
 
 test('a node that is refused while it stores its config acknowledges nothing', async (t) => {
@@ -80,6 +81,20 @@ test('a node that the voters took in is not refused by a peer that has missed it
   // It runs on an old copy.
   const later = { id: 'own', identity: 'own', incarnation: 7, boot: 'later', since: 0 };
   t.is(listener()?.admit({ ...hello, known: later })?.status, 410);
+});
+
+test('a refusal holds if the disk does not take it, and the log says what to do', async (t) => {
+  const disk = new MemoryDisk('own');
+  disk.membership = firstMembership('own', SELF, [SELF, PEER]);
+  const { service, listener, store, logged } = serviceOn(t, disk);
+  store.refuse = () => Promise.reject(new Error('ENOSPC'));
+  await service.resume();
+  const hello = { ...instanceOn('peer'), cluster: '', id: 'peer', place: PEER, from: PEER, to: SELF };
+  const known = { ...instanceOn('the store before'), id: 'own', since: 0 };
+  t.is(listener()?.admit({ ...hello, known })?.status, 410);
+  await new Promise(setImmediate);
+  t.false(service.readiness().ready);
+  t.regex(logged.join('\n'), /refusal not stored.*ENOSPC.*free space/);
 });
 
 test('a node that is taken in again goes on with the numbers of its batches', async (t) => {

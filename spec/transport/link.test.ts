@@ -27,6 +27,7 @@ function slow(protocol = 10) {
       };
     },
   });
+  const logged: unknown[] = [];
   const closed = () => {};
   const channel = new Channel(output, { frame: () => {}, drained: () => {}, closed });
   const link = new Link({
@@ -35,13 +36,13 @@ function slow(protocol = 10) {
     listed: nodes,
     channel,
     pace: () => paceOf(3),
-    log: () => {},
+    log: (...line) => logged.push(line),
     time: () => 0,
     told: () => {},
     receive: () => {},
     closed,
   });
-  return { link, output, taken, take: () => takeNext() };
+  return { link, output, logged, taken, take: () => takeNext() };
 }
 
 /** Of 600,000 bytes. */
@@ -80,9 +81,10 @@ for (const protocol of [9, 10]) {
 }
 
 test('a message longer than any frame is dropped, and the link stays', (t) => {
-  const { link, taken, take } = slow();
+  const { link, taken, take, logged } = slow();
   const endless = 'x'.repeat(MAX_FRAME_BYTES);
   link.send([numbered(1), { type: 'changes', identity: endless, since: 1 }, numbered(2)]);
   take();
   t.deepEqual(taken, [numbered(1), numbered(2)]);
+  t.like(logged, [['error', 'message too long', { peer: 'b', type: 'changes' }]]);
 });

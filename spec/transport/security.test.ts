@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { connect, createServer } from 'node:net';
+import { connect, createServer, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
@@ -48,6 +48,10 @@ const ways: Readonly<Record<string, Given>> = {
 };
 
 for (const [what, given] of Object.entries(ways)) {
+  test.serial(`a node with ${what} refuses a caller that has proven nothing`, (t) => {
+    t.regex(String(securityOf(given).refusal(new Socket())), /^only for nodes: /);
+  });
+
   test.serial(`nodes with ${what} have a link, and ask each other`, async (t) => {
     const [first, second] = await pair(t, securityOf(given), securityOf(given));
     await until(() => first.links.alive().size + second.links.alive().size === 2);

@@ -12,7 +12,8 @@ import type { Settings } from '../settings.ts';
 import type { Answered } from '../transport/greeting.ts';
 import { clusterOf, FOREIGN, GONE, type Hello, type Refusal, TOO_EARLY } from '../transport/hello.ts';
 
-const DISK_ADVICE = 'The disk does not work. Replace it before this node is started again.';
+const DISK_ADVICE =
+  'Check that the disk works and has free space. Do what the line "refused" says before this node is started again.';
 const PROCESS_ADVICE =
   'After a power cut, a node with --durability process lacks its latest changes. It gets them from the others.';
 
