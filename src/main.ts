@@ -7,7 +7,7 @@ import { addOperatorCommands } from './commands/operator.ts';
 import { runNode, runProgram } from './commands/run.ts';
 import { addTokenCommands } from './commands/token-commands.ts';
 import { MAX_NODES } from './limits.ts';
-import { idArgument, isOpen, parseCount, type Settings, settingOptions } from './settings.ts';
+import { admitsAnyNode, idArgument, isOpen, parseCount, type Settings, settingOptions } from './settings.ts';
 
 const program = new Command('quorate')
   .description('A highly available, replicated database of counters.')
@@ -20,6 +20,9 @@ const TO_CLOSE =
   'Other machines can read and change all counters. Start the node with --tokens FILE, which `quorate tokens add` makes. ' +
   'Or let a firewall close the port.';
 
+const TO_ADMIT =
+  'Nodes need no token, so other machines can still change all counters. Start all nodes with --secret FILE or --tls-ca FILE.';
+
 const start = program
   .command('start')
   .description('Run one node. It serves counters once a node has received all addresses by POST /config.')
@@ -27,6 +30,7 @@ const start = program
   .action(async (id: string, options: Omit<Settings, 'id'>) => {
     const log = await runNode({ ...options, id });
     if (isOpen(options)) log('warn', 'open to everybody', { advice: TO_CLOSE });
+    else if (admitsAnyNode(options)) log('warn', 'any machine can be a node', { advice: TO_ADMIT });
   });
 for (const option of settingOptions('quorate-data')) start.addOption(option);
 

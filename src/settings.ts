@@ -50,7 +50,16 @@ export function isOpen({
   redis = listen,
   tokens,
 }: Pick<Settings, 'listen' | 'redis' | 'tokens'>): boolean {
-  return tokens === undefined && [listen, redis].some(({ host }) => !/^(?:127\.|::1$)/.test(host));
+  return tokens === undefined && [listen, redis].some(isReachable);
+}
+
+/** Whether other machines can pose as nodes, which need no token. */
+export function admitsAnyNode({ listen, secret, tlsCa }: Omit<Settings, 'id'>): boolean {
+  return secret === undefined && tlsCa === undefined && isReachable(listen);
+}
+
+function isReachable({ host }: ListenAddress): boolean {
+  return !/^(?:127\.|::1$)/.test(host);
 }
 
 const MIN_TIMEOUT_MS = 10;
