@@ -17,7 +17,8 @@ test('certs makes an authority and certificates, adds some later, and renews the
       ),
     );
 
-  await make([['10.0.0.1'], ['[fd00::1]:7778', 'node-2.example.com']]);
+  // Nodes on one machine share their files.
+  await make([['10.0.0.1'], ['10.0.0.1:7778'], ['[fd00::1]:7778', 'node-2.example.com']]);
   const before = await contents();
   t.deepEqual(Object.keys(before).sort(), [
     '10.0.0.1-key.pem',

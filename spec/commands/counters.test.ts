@@ -37,8 +37,9 @@ test.serial('counters are added to, read, listed and reset', async (t) => {
 });
 
 test.serial('the exit code tells whether an increment was counted', async (t) => {
-  const [refused, refusedCode] = await run('add', 'stock', '-1', '--min', '0');
+  const [refused, refusedCode] = await run('add', 'stock', '-1', '--min', '0', '--json');
   t.is(refusedCode, 2, refused);
+  t.like(JSON.parse(refused), { outcome: 'refused' });
   const [malformed, malformedCode] = await run('add', 'stock', 'many');
   t.regex(malformed, /Expected an integer of at most 30 digits, like 5/);
   t.is(malformedCode, 1);
@@ -61,8 +62,8 @@ test.serial('an increment whose answer is lost has an exit code of its own', asy
 });
 
 test.serial('an answer that nobody can read is a failure, unless its reader has enough', async (t) => {
-  await run('add', 'odd\u001b[31m\nname');
-  t.regex((await run('ls', 'odd'))[0], / {2}odd\\u001b\[31m\\nname$/);
+  await run('add', 'odd\u001b[31m\nname\u009b\u202e');
+  t.regex((await run('ls', 'odd'))[0], / {2}odd\\u001b\[31m\\nname\\u009b\\u202e$/);
   const script = (command: string) =>
     spawnSync('bash', ['--norc', '-c', command, process.execPath, LAUNCHER], {
       env: { ...process.env, QUORATE_NODE: node },
@@ -97,6 +98,12 @@ test.serial('status tells who is there, and ends with 1 if nothing is counted', 
   t.regex(unconfigured.output, /^This node has no config yet\. Tell it .*quorate members add/);
 });
 
+test.serial('status --watch prints JSON, too', async (t) => {
+  const watching = spawn(process.execPath, [LAUNCHER, 'status', '--watch', '--json', '--node', node]);
+  t.teardown(() => watching.kill('SIGKILL'));
+  t.regex(String((await once(watching.stdout, 'data'))[0]), /^\{"own":/);
+});
+
 test.serial('bench counts what it measures', async (t) => {
   const [told, code] = await run('bench', '--seconds', '1', '--clients', '4', '--counters', '3');
   t.is(code, 0, told);
@@ -107,7 +114,8 @@ test.serial('bench counts what it measures', async (t) => {
 });
 
 test.serial('bash completes commands, options and names of counters', async (t) => {
-  await run('add', 'shop/red apples');
+  for (const name of ['shop/red apples', 'shop/red$(echo run)'])
+    await fetch(`${url}/counter/${encodeURIComponent(name)}`, { method: 'POST', body: '1' });
   const bin = await mkdtemp(join(tmpdir(), 'quorate-completion-'));
   t.teardown(() => rm(bin, { recursive: true, force: true }));
   const program = `#!/bin/sh\nexec ${process.execPath} ${LAUNCHER} "$@"\n`;
@@ -125,7 +133,8 @@ test.serial('bash completes commands, options and names of counters', async (t) 
   t.deepEqual(complete('st'), ['start', 'status']);
   t.deepEqual(complete('members', 're'), ['remove', 'replace']);
   t.deepEqual(complete('start', '1', '--durability', ''), ['disk', 'process']);
-  t.deepEqual(complete('get', 'shop/red'), ['shop/red apples']);
+  // Any client can make up a name. The shell must not run it, neither now nor after Enter.
+  t.deepEqual(complete('get', 'shop/red'), ['shop/red\\ apples', 'shop/red\\$\\(echo\\ run\\)']);
   t.deepEqual(complete('get', 'x', '--l'), ['--local']);
 });
 

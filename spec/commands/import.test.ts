@@ -30,13 +30,14 @@ test.serial('an import that is cut off goes on where it was, and adds each value
   t.is(code, 0, errors);
   t.regex(errors, /2500 counters are imported/);
 
-  const again = await quorate('import', file, '--node', first.node);
+  const again = await quorate('import', file, '--json', '--node', first.node);
   t.is(again.errors, '2500 counters are imported. 2500 of them had been added before.\n');
+  t.deepEqual(JSON.parse(again.output), { counters: COUNTERS, before: COUNTERS });
   const elsewhere = await quorate('import', file, '--node', second.node);
   t.is(elsewhere.code, 1);
   t.true(elsewhere.errors.includes(`was imported through ${first.node}`), elsewhere.errors);
 
-  const { output } = await quorate('export', '--node', second.node);
+  const { output } = await quorate('export', '--json', '--node', second.node);
   const values = new Map(
     output
       .split('\n')

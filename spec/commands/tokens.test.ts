@@ -32,7 +32,7 @@ test('a token is made, shown and removed', async (t) => {
   const again = await tokens('add', 'shop');
   t.is(again.code, 1);
   t.regex(again.errors, /^quorate: two tokens have the name "shop"\n/);
-  t.is((await tokens('add', 'ops', '--admin')).code, 0);
+  t.regex((await tokens('add', 'ops', '--admin', '--json')).output, /^\{"name":"ops","token":"quorate_/);
   const { output } = await tokens('list');
   t.regex(
     output,
@@ -90,11 +90,13 @@ test.serial('a node with the file asks for tokens at each of its ports, and one 
   await client.received('+OK');
   const members = () => quorate('members', '--node', `127.0.0.1:${port}`);
   t.regex((await members()).errors, /needs a token: set QUORATE_TOKEN/);
+  t.regex((await quorate('welcome', '--node', `127.0.0.1:${port}`)).output, /QUORATE_TOKEN/);
   process.env.QUORATE_TOKEN = token;
   t.teardown(() => delete process.env.QUORATE_TOKEN);
   t.regex((await members()).output, /belongs to no cluster yet/);
 
   await Promise.all([node.end('SIGTERM'), open.end('SIGTERM')]);
   t.notRegex(node.log, /open to everybody/);
+  t.regex(node.log, /any machine can be a node.*--secret/);
   t.is(open.log.match(/open to everybody.*quorate tokens add/g)?.length, 1);
 });

@@ -11,6 +11,7 @@ export interface CertsOptions {
   readonly dir: string;
   /** Makes new certificates for the keys that are there. */
   readonly renew: boolean;
+  readonly json?: true;
 }
 
 /** 20 years. Before another authority takes over, each node and each client has to know it. */
@@ -23,9 +24,12 @@ const THIS_MACHINE = ['localhost', '127.0.0.1', '::1'];
 /** Each of `nodes` is a list of addresses of one node. The first one names its files. */
 export async function makeCertificates(
   nodes: readonly (readonly Address[])[],
-  { dir, renew }: CertsOptions,
+  { dir, renew, json }: CertsOptions,
 ): Promise<void> {
-  const wanted = nodes.map((addresses) => {
+  // Nodes on one machine share their files: a certificate names no port.
+  const machines = Map.groupBy(nodes, ([first = '']) => nodeEndpoint(first).host);
+  const wanted = [...machines.values()].map((together) => {
+    const addresses = together.flat();
     const hosts = addresses.map((address) => nodeEndpoint(address).host);
     const file = join(dir, `${hosts[0]?.replaceAll(':', '-')}`);
     return { address: addresses[0], hosts, certificate: `${file}.pem`, key: `${file}-key.pem` };
@@ -35,7 +39,7 @@ export async function makeCertificates(
     const advice = `quorate certs ${renew ? '' : '--renew '}${address}`;
     throw new Error(`${key} is ${renew ? 'missing' : 'there already'}: ${advice}`);
   }
-  const authority = await authorityIn(dir);
+  const authority = await authorityIn(dir, json ? console.error : console.log);
   for (const { address, hosts, certificate, key } of wanted) {
     if (!renew) await writeFile(key, newKey(), { flag: 'wx', mode: 0o600 });
     const former = await readFile(certificate, 'utf8').then(hostsOf, () => []);
@@ -44,19 +48,21 @@ export async function makeCertificates(
     // A running node may look at the file at any moment.
     await writeFile(`${certificate}.new`, made);
     await rename(`${certificate}.new`, certificate);
-    console.log(`${certificate}, ${key}: for ${address}, until ${endOf(made)}`);
+    const until = endOf(made);
+    if (json) console.log(JSON.stringify({ address, certificate, key, ca: join(dir, 'ca.pem'), until }));
+    else console.log(`${certificate}, ${key}: for ${address}, until ${until}`);
   }
 }
 
-async function authorityIn(dir: string): Promise<Identity> {
+async function authorityIn(dir: string, tell: (line: string) => void): Promise<Identity> {
   const [certificate, key] = [join(dir, 'ca.pem'), join(dir, 'ca-key.pem')];
   if (!existsSync(certificate) && !existsSync(key)) {
     const made = await newAuthority(AUTHORITY_DAYS);
     await mkdir(dir, { recursive: true, mode: 0o700 });
     await writeFile(key, made.key, { flag: 'wx', mode: 0o600 });
     await writeFile(certificate, made.certificate, { flag: 'wx' });
-    console.log(`${certificate}: the authority, for all nodes and clients, until ${endOf(made.certificate)}`);
-    console.log(`${key}: its key, for no node. Keep it safe: it makes nodes`);
+    tell(`${certificate}: the authority, for all nodes and clients, until ${endOf(made.certificate)}`);
+    tell(`${key}: its key, for no node. Keep it safe: it makes nodes`);
   }
   return { certificate: await readFile(certificate, 'utf8'), key: await readFile(key, 'utf8') };
 }

@@ -3,11 +3,10 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseCount, parseDuration } from '../settings.ts';
 import type { BenchOptions } from './bench.ts';
 import type { AddOptions, AskOptions, ListOptions } from './counters.ts';
-import { asking } from './operator.ts';
+import { asking, JSON_FLAG } from './operator.ts';
 import type { StatusOptions } from './status.ts';
 
 const NAME = 'of the counter, like shop/apples';
-const JSON_FLAG = ['--json', 'for scripts: print JSON'] as const;
 
 export function addCounterCommands(program: Command): void {
   repeating(program.command('add'))

@@ -1,5 +1,6 @@
 /** `quorate add`, `get`, `reset`, `ls` and `watch`. */
 import { OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
+import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { explain } from '../observe/explain.ts';
 import { token, urlOf } from './ask.ts';
@@ -82,7 +83,7 @@ export function watch(name: string, options: AskOptions): Promise<void> {
 
 /** Names come from clients, and could have codes for the terminal in them. */
 function shown(name: string): string {
-  return name.replace(/\p{C}/gu, (character) => JSON.stringify(character).slice(1, -1));
+  return name.replace(/\p{C}/gu, (character) => quote(character).slice(1, -1));
 }
 
 type Print = (text: string, content: object) => void;
@@ -107,7 +108,8 @@ async function ask(
   } catch (error) {
     const isRefused = error instanceof OutOfBounds;
     throw new Failure(
-      explain(error),
+      // The node's advice is for clients of HTTP.
+      explain(error).trim().replace('send "Authorization: Bearer TOKEN"', 'set QUORATE_TOKEN'),
       isRefused ? 'refused' : error instanceof Unknown ? 'unknown' : 'not changed',
     );
   } finally {

@@ -10,6 +10,7 @@ import { countersAre, Progress } from './progress.ts';
 export interface ExportOptions {
   readonly node: Address;
   readonly output?: string;
+  readonly json?: true;
   readonly local?: true;
   /** A data directory whose node does not run. */
   readonly data?: string;
@@ -55,6 +56,8 @@ export async function exportCounters(options: ExportOptions): Promise<void> {
   } finally {
     progress.end();
   }
+  if (options.json && output !== undefined)
+    console.log(JSON.stringify({ counters, output, unreachable: [...unheard] }));
   console.error(`${countersAre(counters)} exported.`);
   if (isAlone) console.error(`They are what ${data ?? node} alone knows, and may be old.`);
   if (unheard.size > 0)

@@ -2,10 +2,10 @@
 export const EXIT_CODES = { 'not changed': 1, refused: 2, unknown: 3 } as const;
 
 export class Failure extends Error {
-  readonly exitCode: number;
+  readonly kind: keyof typeof EXIT_CODES;
 
   constructor(message: string, kind: keyof typeof EXIT_CODES) {
     super(message);
-    this.exitCode = EXIT_CODES[kind];
+    this.kind = kind;
   }
 }

@@ -21,7 +21,7 @@ const PAGE_LENGTH = MAX_IMPORT_BODY / 4;
  * The node counts the lines that it has taken, by the content of the file. So this can be run again after any
  * failure, and goes on where it was.
  */
-export async function importCounters(file: string, node: Address): Promise<void> {
+export async function importCounters(file: string, node: Address, json = false): Promise<void> {
   await stayWith(file, node);
   const name = await digestOf(file);
   const send = async (from: number, counters: readonly Line[]) => {
@@ -44,6 +44,7 @@ export async function importCounters(file: string, node: Address): Promise<void>
   }
   const again = before === 0 ? '' : ` ${before} of them had been added before.`;
   console.error(`${countersAre(taken)} imported.${again}`);
+  if (json) console.log(JSON.stringify({ counters: taken, before }));
 }
 
 /** Another node would not know what this one has taken, and count it again. */

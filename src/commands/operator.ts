@@ -6,6 +6,8 @@ import type { CertsOptions } from './certs.ts';
 import type { ExportOptions } from './export.ts';
 import type { MembersOptions } from './members.ts';
 
+export const JSON_FLAG = ['--json', 'for scripts: print JSON'] as const;
+
 /** With the options of all commands that ask a node. */
 export const asking = (command: Command) =>
   command
@@ -64,12 +66,14 @@ export function addOperatorCommands(program: Command): void {
     .option('--output <file>', 'write to this file; without it to stdout')
     .option('--local', 'without a majority: what this node alone knows, which may be old')
     .option('--data <directory>', 'the same from a data directory whose node does not run')
+    .option('--json', 'for scripts: with --output, print the result as JSON')
     .action(async (options: ExportOptions) => (await import('./export.ts')).exportCounters(options));
   asking(program.command('import'))
     .description('Add the values of an export to the counters of a cluster, each once. It can be run again.')
     .argument('<file>', 'what `quorate export` has written')
-    .action(async (file: string, { node }: { node: Address }) =>
-      (await import('./import.ts')).importCounters(file, node),
+    .option(...JSON_FLAG)
+    .action(async (file: string, { node, json }: { node: Address; json?: true }) =>
+      (await import('./import.ts')).importCounters(file, node, json),
     );
 
   program
@@ -84,6 +88,7 @@ export function addOperatorCommands(program: Command): void {
     )
     .option('--dir <directory>', 'where the files are', 'certs')
     .option('--renew', 'make new certificates for nodes that have some, with the same keys', false)
+    .option(...JSON_FLAG)
     .action(async (nodes: Address[][], options: CertsOptions) =>
       (await import('./certs.ts')).makeCertificates(nodes, options),
     );

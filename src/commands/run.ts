@@ -18,9 +18,15 @@ const SYSTEMD_ADVICE =
   'This node serves, but systemd will end it, as it waits for a word. Install systemd-notify, or set Type=exec.';
 
 export function runProgram(program: Command): void {
+  let isJson = false;
+  program.hook('preAction', (_, command) => {
+    isJson = command.optsWithGlobals().json === true;
+  });
   program.parseAsync().catch((error: unknown) => {
     console.error(`${program.name()}: ${explain(error)}`);
-    process.exit(error instanceof Failure ? error.exitCode : 1);
+    const outcome = error instanceof Failure ? error.kind : 'not changed';
+    if (isJson) console.log(JSON.stringify({ outcome, error: explain(error) }));
+    process.exit(EXIT_CODES[outcome]);
   });
 }
 

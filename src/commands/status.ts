@@ -4,6 +4,7 @@ import { ago, count, time } from '../../dashboard/format.ts';
 import { Model, type NodeView, type Told, type View, verdictOn } from '../../dashboard/model.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { expect, NoAnswer, urlOf } from './ask.ts';
+import { endUnheard } from './run.ts';
 import { table } from './table.ts';
 
 export interface StatusOptions {
@@ -19,6 +20,7 @@ const LOOKS = 3;
 
 /** Resolves with the exit code: 1 if the node counts nothing now. */
 export async function showStatus({ node, json, watch }: StatusOptions): Promise<number> {
+  process.stdout.on('error', endUnheard);
   const model = new Model();
   const look = async () => {
     const { body } = await expect(node, '/dashboard/nodes');
@@ -35,7 +37,9 @@ export async function showStatus({ node, json, watch }: StatusOptions): Promise<
       console.log(json ? JSON.stringify(view.told) : inWords(view, node));
       return view.told.own.ready ? 0 : 1;
     }
-    if (watch && looks >= LOOKS) redraw(view === null ? `${node} does not answer.` : inWords(view, node));
+    if (json) console.log(JSON.stringify(view?.told ?? { error: `${node} does not answer` }));
+    else if (watch && looks >= LOOKS)
+      redraw(view === null ? `${node} does not answer.` : inWords(view, node));
     await pause(LOOK_MS);
   }
 }

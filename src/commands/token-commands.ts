@@ -1,10 +1,12 @@
 /** `quorate tokens`. It changes a file, and asks no node. */
-import { type Command, Option } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parsePath } from '../settings.ts';
+import { JSON_FLAG } from './operator.ts';
 import type { Rights } from './tokens.ts';
 
-interface FileOption {
+interface TokenOptions {
   readonly file: string;
+  readonly json?: true;
 }
 
 const fileOption = () =>
@@ -36,22 +38,30 @@ export function addTokenCommands(program: Command): void {
       [],
     )
     .option('--admin', 'may do everything', false)
-    .option('--new-counters <count>', 'begins at most so many counters in a minute, at each node', Number)
+    .option('--new-counters <count>', 'begins at most so many counters in a minute, at each node', parseMost)
     .addOption(fileOption())
-    .action(async (name: string, { file, ...rights }: FileOption & Rights) =>
-      (await import('./tokens.ts')).addToken(file, name, rights),
+    .option(...JSON_FLAG)
+    .action(async (name: string, { file, json, ...rights }: TokenOptions & Rights) =>
+      (await import('./tokens.ts')).addToken(file, name, rights, json),
     );
   tokens
     .command('list')
     .description('Show the tokens by their names.')
     .addOption(fileOption())
-    .action(async ({ file }: FileOption) => (await import('./tokens.ts')).listTokens(file));
+    .option(...JSON_FLAG)
+    .action(async ({ file, json }: TokenOptions) => (await import('./tokens.ts')).listTokens(file, json));
   tokens
     .command('remove')
     .description('Take a token back.')
     .argument('<name>')
     .addOption(fileOption())
-    .action(async (name: string, { file }: FileOption) =>
-      (await import('./tokens.ts')).removeToken(file, name),
+    .option(...JSON_FLAG)
+    .action(async (name: string, { file, json }: TokenOptions) =>
+      (await import('./tokens.ts')).removeToken(file, name, json),
     );
+}
+
+function parseMost(text: string): number {
+  if (/^\d{1,7}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('Expected a number from 0 to 9999999.');
 }

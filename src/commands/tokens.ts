@@ -7,14 +7,14 @@ import { table } from './table.ts';
 export type Rights = Pick<Token, 'read' | 'add' | 'admin' | 'newCounters'>;
 
 /** Prints the secret, which is nowhere else. */
-export async function addToken(file: string, name: string, rights: Rights): Promise<void> {
+export async function addToken(file: string, name: string, rights: Rights, json = false): Promise<void> {
   const secret = createSecret();
   await change(file, (tokens) => [...tokens, { name, sha256: hashOf(secret), ...rights }]);
-  console.log(secret);
+  console.log(json ? JSON.stringify({ name, token: secret }) : secret);
   console.error(`This is the token. It is not shown again: ${file} has only its hash.`);
 }
 
-export async function removeToken(file: string, name: string): Promise<void> {
+export async function removeToken(file: string, name: string, json = false): Promise<void> {
   await change(file, (tokens) => {
     const others = tokens.filter((token) => token.name !== name);
     if (others.length < tokens.length) return others;
@@ -23,10 +23,15 @@ export async function removeToken(file: string, name: string): Promise<void> {
       `${file} has no token ${name}. ${names === '' ? 'There is none.' : `There are ${names}.`}`,
     );
   });
+  if (json) console.log(JSON.stringify({ removed: name }));
 }
 
-export async function listTokens(file: string): Promise<void> {
+export async function listTokens(file: string, json = false): Promise<void> {
   const tokens = await tokensIn(file);
+  if (json) {
+    for (const { sha256: _, ...token } of tokens) console.log(JSON.stringify(token));
+    return;
+  }
   const rows = tokens.map(({ name, read, add, admin }) =>
     admin
       ? [name, 'everything', 'everything', 'yes']

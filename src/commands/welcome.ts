@@ -1,26 +1,11 @@
 /** `quorate` alone: what can be done next. */
 import type { Address } from '../cluster/configuration.ts';
-import { ask, urlOf } from './ask.ts';
+import { type Answer, ask, urlOf } from './ask.ts';
 import { table } from './table.ts';
 
 export async function welcome(node: Address, version: string): Promise<void> {
   const answer = await ask(node, '/config').catch(() => null);
-  const hasConfig = answer !== null && /"epoch": *[1-9]/.test(answer.body);
-  const next = hasConfig
-    ? [
-        ['quorate add apples 5', 'adds 5 to a counter, and prints its value'],
-        ['quorate status', 'shows the cluster'],
-        [urlOf(node, '/'), 'shows it in a browser'],
-      ]
-    : answer === null
-      ? [
-          ['quorate cluster', 'runs three nodes on this machine, to try things out'],
-          ['quorate start 1', 'runs one node, and keeps its data'],
-        ]
-      : [
-          [`quorate members add ${node}`, 'makes it a cluster of one node'],
-          ['quorate members add ADDRESS…', 'makes a cluster of several nodes that run'],
-        ];
+  const next = stepsAfter(answer, node);
   console.log(
     [
       `Quorate ${version}, a replicated database of counters.`,
@@ -29,4 +14,24 @@ export async function welcome(node: Address, version: string): Promise<void> {
       table([...next, ['quorate --help', 'lists all commands']].map((row) => ['', ...row])),
     ].join('\n'),
   );
+}
+
+function stepsAfter(answer: Answer | null, node: Address): string[][] {
+  if (answer === null)
+    return [
+      ['quorate cluster', 'runs three nodes on this machine, to try things out'],
+      ['quorate start 1', 'runs one node, and keeps its data'],
+    ];
+  if (answer.status === 401) return [['export QUORATE_TOKEN=…', 'the node asks for a token that it knows']];
+  if (answer.body.includes('TLS only')) return [['export QUORATE_TLS_CA=ca.pem', 'the node speaks TLS only']];
+  if (/"epoch": *0/.test(answer.body))
+    return [
+      [`quorate members add ${node}`, 'makes it a cluster of one node'],
+      ['quorate members add ADDRESS…', 'makes a cluster of several nodes that run'],
+    ];
+  return [
+    ['quorate add apples 5', 'adds 5 to a counter, and prints its value'],
+    ['quorate status', 'shows the cluster'],
+    [urlOf(node, '/'), 'shows it in a browser'],
+  ];
 }
