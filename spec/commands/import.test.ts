@@ -2,6 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
+import { importCounters } from '../../src/commands/import.ts';
 import { ProcessCluster } from '../cluster/processes.ts';
 import { serve } from '../http/harness.ts';
 import { quorate } from './quorate.ts';
@@ -51,14 +52,28 @@ test.serial('an import that is cut off goes on where it was, and adds each value
   );
 });
 
-test('a line that is no counter is named', async (t) => {
+test('a line that is no counter is named before anything is added', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-import-'));
   t.teardown(() => rm(directory, { recursive: true, force: true }));
   const { port, service } = await serve(t);
   const file = join(directory, 'counters.ndjson');
-  await writeFile(file, '{"name":"a","value":"1"}\n{"name":"b"}\n');
+  await writeFile(file, '{"name":"a","value":"1"}\n{"name":"b","value":"1.5"}\n');
   const { code, errors } = await quorate('import', file, '--node', `127.0.0.1:${port}`);
   t.is(code, 1);
   t.is(errors, `quorate: ${file}, line 2: expected {"name": "…", "value": "…"}\n`);
-  t.is(service.calls.length, 1);
+  t.deepEqual(service.calls, []);
+});
+
+test('an import that fails on its way does not claim that nothing was changed', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-import-'));
+  t.teardown(() => rm(directory, { recursive: true, force: true }));
+  const { port, service } = await serve(t);
+  const { import: take } = service;
+  service.import = (request, done) => {
+    if (request.counters.length > 0) throw new Error('broken');
+    take(request, done);
+  };
+  const file = join(directory, 'counters.ndjson');
+  await writeFile(file, '{"name":"a","value":"1"}\n');
+  t.like(await t.throwsAsync(importCounters(file, `127.0.0.1:${port}`)), { kind: 'unknown' });
 });

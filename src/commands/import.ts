@@ -3,13 +3,15 @@ import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { open, readFile, writeFile } from 'node:fs/promises';
 import { z } from 'zod';
+import { ImportLine } from '../api/import-line.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
+import { explain } from '../observe/explain.ts';
 import { insist } from './ask.ts';
+import { Failure } from './failure.ts';
 import { countersAre, Progress } from './progress.ts';
 
-const Line = z.object({ name: z.string(), value: z.string() });
-type Line = z.infer<typeof Line>;
+type Line = z.infer<typeof ImportLine>;
 /** The first line of an export that one node made alone. */
 const About = z.object({ consistency: z.string() });
 const Taken = z.object({ lines: z.int() });
@@ -22,6 +24,8 @@ const PAGE_LENGTH = MAX_IMPORT_BODY / 4;
  * failure, and goes on where it was.
  */
 export async function importCounters(file: string, node: Address, json = false): Promise<void> {
+  // Checks all lines first. A corrected file is another import, which would add the first lines again.
+  await pagesOf(file, Infinity).next();
   await stayWith(file, node);
   const name = await digestOf(file);
   const send = async (from: number, counters: readonly Line[]) => {
@@ -39,6 +43,9 @@ export async function importCounters(file: string, node: Address, json = false):
       if (taken !== expected)
         throw new Error(`${node} has taken ${taken} lines, not ${expected}: does this import run twice?`);
     }
+  } catch (error) {
+    const advice = 'A part may be imported. Run the command again: it adds each value once.';
+    throw new Failure(`${explain(error)}. ${advice}`, 'unknown');
   } finally {
     progress.end();
   }
@@ -92,7 +99,7 @@ function parse(text: string, place: string, isFirst: boolean): Line | null {
   try {
     json = JSON.parse(text);
   } catch {}
-  const line = Line.safeParse(json);
+  const line = ImportLine.safeParse(json);
   if (line.success) return line.data;
   if (isFirst && About.safeParse(json).success) return null;
   throw new Error(`${place}: expected {"name": "…", "value": "…"}`);

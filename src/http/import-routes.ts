@@ -1,31 +1,17 @@
 import type Router from '@koa/router';
 import { z } from 'zod';
+import { ImportLine } from '../api/import-line.ts';
 import type { CounterService, ImportOutcome, ImportRequest } from '../api/service.ts';
-import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY, MAX_IMPORT_DIGITS, MAX_NAME_BYTES } from '../limits.ts';
+import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
 import { refusal, respond } from './answer.ts';
 import { readBody } from './body.ts';
 import { parseJson } from './config-routes.ts';
 import { HttpProblem } from './errors.ts';
 
-const isName = (name: string) =>
-  name !== '' && Buffer.byteLength(name) <= MAX_NAME_BYTES && name.isWellFormed();
-
 const Import = z.object({
   import: z.string().regex(/^[\w-]{1,64}$/, 'expected 1 to 64 letters, digits, "-" or "_"'),
   from: z.int().min(0),
-  counters: z
-    .array(
-      z.object({
-        name: z.string().refine(isName, `expected the name of a counter, of 1 to ${MAX_NAME_BYTES} bytes`),
-        value: z
-          .string()
-          .regex(
-            new RegExp(`^-?\\d{1,${MAX_IMPORT_DIGITS}}$`),
-            `expected up to ${MAX_IMPORT_DIGITS} decimal digits`,
-          ),
-      }),
-    )
-    .max(COUNTERS_AN_IMPORT),
+  counters: z.array(ImportLine).max(COUNTERS_AN_IMPORT),
 });
 
 const EXPECTED =
