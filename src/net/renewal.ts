@@ -58,7 +58,7 @@ export class Renewal {
       if (reason === this.#problem && this.#warnings.isDue(reason))
         log('warn', 'credentials not exchanged', {
           reason,
-          advice: 'The node goes on with the former ones.',
+          advice: 'The node goes on with the former ones. Correct the files before it is started again.',
         });
       this.#problem = reason;
     }
@@ -70,7 +70,9 @@ export class Renewal {
       const [from, until] = [certificate.validFromDate, certificate.validToDate];
       const isSoon = until.getTime() - Date.now() < EXPIRES_SOON * (until.getTime() - from.getTime());
       if (!isSoon || !this.#warnings.isDue(`${file} ${certificate.fingerprint256}`)) continue;
-      const advice = 'Without a new one, the nodes and clients refuse each other from then on.';
+      const advice =
+        'Nodes and clients refuse it from then on. Replace the file; the node needs no restart. ' +
+        'For a node: quorate certs --renew ADDRESS';
       this.#options.log('warn', 'certificate expires', { file, until: until.toISOString(), advice });
     }
   }

@@ -29,6 +29,9 @@ export interface Opening {
   readonly signal: AbortSignal;
 }
 
+const CALLER_ADVICE =
+  'If this machine is yours, compare its certificates and its secret with those of this node.';
+
 export class Security {
   /** Holds for connections that are opened from now on. */
   credentials: Credentials;
@@ -100,7 +103,12 @@ export class Security {
     if (!this.#refusals.isDue(reason)) return reason;
     const problem = caller instanceof TLSSocket ? caller.authorizationError : null;
     const certificate = problem ? { certificate: String(problem) } : {};
-    this.#log('warn', 'caller refused', { from: caller.remoteAddress, reason, ...certificate });
+    this.#log('warn', 'caller refused', {
+      from: caller.remoteAddress,
+      reason,
+      ...certificate,
+      advice: CALLER_ADVICE,
+    });
     return reason;
   }
 }

@@ -34,6 +34,7 @@ export class ServingLog {
     if (isTold || (!ready && this.#looks < PATIENCE)) return;
     this.#told = this.#found;
     if (ready) this.#log('info', 'ready', { reason });
-    else this.#log('warn', 'not ready', { reason });
+    else
+      this.#log('warn', 'not ready', { reason, advice: 'See which nodes this one reaches: quorate status' });
   }
 }
