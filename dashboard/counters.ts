@@ -202,6 +202,7 @@ export class Counters {
     };
     this.#watched = watched;
     this.#show();
+    this.#place.querySelector('.watched')?.scrollIntoView({ block: 'nearest' });
   }
 
   #mark(watched: Watched): void {

@@ -88,6 +88,17 @@ async function look(site: Site, browser: Browser, { seconds, screenshots }: Opti
     await page.screenshot({ path: join(screenshots ?? '', `dashboard-${colorScheme}.png`) });
   }
   await page.setViewportSize(PHONE);
+  const long = 'z'.repeat(100);
+  await page.getByRole('searchbox').fill(long);
+  await page.getByRole('button', { name: 'Add to it' }).click();
+  await page.getByRole('textbox', { name: 'Amount' }).fill('9'.repeat(40));
+  await page.getByRole('button', { name: 'Add', exact: true }).click();
+  await page.getByRole('button', { name: long }).waitFor();
+  await page.evaluate('scrollTo(0, document.body.scrollHeight)');
+  const [drawing, table] = await Promise.all(
+    ['#drawing', '#nodes'].map((id) => page.locator(id).boundingBox()),
+  );
+  assert.ok(drawing && table && drawing.y + drawing.height <= table.y, 'the drawing covers the table');
   const overflow = await page.evaluate('document.documentElement.scrollWidth - innerWidth');
   assert.equal(overflow, 0, 'the page is wider than a phone');
   await page.setViewportSize(WIDE);
