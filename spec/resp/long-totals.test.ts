@@ -10,7 +10,9 @@ const LONG = 10n ** 40n + 7n;
 /** The reply as the origin works it out from the state, for a counter that HTTP has taken to LONG. */
 function replyTo(command: string): string | null {
   const batch = { origin: 'a', number: { incarnation: 1, sequence: 1 } };
-  const [operation] = COUNTER_COMMANDS[command]?.([command, 'a'], 2, {} as Host).operations.map(asStep) ?? [];
+  const [operation] =
+    COUNTER_COMMANDS[command]?.([command, 'a'], 2, { service: { now: 0 } } as Host).operations.map(asStep) ??
+    [];
   if (operation?.type !== 'step') return null;
   const state = apply(apply(zero, { ...batch, amount: LONG }, 0), { ...batch, steps: [operation.step] }, 0);
   const counted = lastSteps(state, 'a');
