@@ -46,10 +46,23 @@ test('the package has what a user needs, and nothing else', async (t) => {
   const files = await readdir(join(home, 'dist'));
   t.deepEqual(files.filter((name) => name !== 'assets').sort(), [
     'certificates.mjs',
+    'client',
     'licences.txt',
     'program.mjs',
     'quorate.mjs',
   ]);
+});
+
+test('a program imports the client from the package, with its types', async (t) => {
+  const script = `import { Quorate } from 'quorate'; console.log(Quorate.name);`;
+  t.is((await execute(process.execPath, ['--eval', script], { cwd: home })).stdout, 'Quorate\n');
+  t.regex(await readFile(join(home, manifest.types), 'utf8'), /class Quorate/);
+});
+
+test('a package that was packed before the build says so', async (t) => {
+  const launcher = join(directory, 'unbuilt/bin/quorate');
+  await cp(join(root, 'bin/quorate'), launcher);
+  await t.throwsAsync(execute(launcher), { code: 1, message: /Run `npm run release`/ });
 });
 
 test('a file that a module reads beside itself comes along in the bundle', async (t) => {
