@@ -10,4 +10,11 @@ export function membershipOf(self: NodeName, nodes: readonly NodeName[]): Member
 }
 
 /** What an environment says of a cluster whose nodes never changed. */
-export const FIRST_EPOCH = { epoch: 1, leavers: [], before: [], gone: [], isVoter: true } as const;
+export const FIRST_EPOCH = {
+  epoch: 1,
+  leavers: [],
+  drained: [],
+  before: [],
+  gone: [],
+  isVoter: true,
+} as const;

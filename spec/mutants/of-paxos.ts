@@ -215,7 +215,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     name: 'read that leaves out watermarks',
     breaks: 'consistent_value, 4',
     file: 'paxos/reader.ts',
-    from: '} else if (watermark !== null && !covers(state, node, watermark)) {',
+    from: '} else if (watermark !== null && !this.#machine.covers(state, node, watermark)) {',
     to: '} else if (false) {',
     seed: 5,
     caughtBy: 'recorded',

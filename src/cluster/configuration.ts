@@ -36,6 +36,7 @@ export interface View {
   readonly self: NodeName;
   readonly nodes: readonly NodeName[];
   readonly leavers: readonly NodeName[];
+  readonly drained?: readonly NodeName[];
   readonly before: readonly NodeName[];
   readonly gone: readonly NodeName[];
 }
@@ -56,7 +57,12 @@ export function nameOf(member: Member, stores: Stores): NodeName {
   return idOf(member, stores) ?? member.address;
 }
 
-export function viewOf(self: NodeName, configuration: Configuration, stores: Stores): View {
+export function viewOf(
+  self: NodeName,
+  configuration: Configuration,
+  stores: Stores,
+  drained: readonly NodeName[] = [],
+): View {
   const names = (members: readonly Member[]) => members.map((member) => interned(nameOf(member, stores)));
   const { epoch, voters, leavers, before, gone } = configuration;
   return {
@@ -64,6 +70,7 @@ export function viewOf(self: NodeName, configuration: Configuration, stores: Sto
     self: interned(self),
     nodes: names(voters),
     leavers: names(leavers),
+    drained,
     before: names(before),
     gone,
   };
@@ -98,7 +105,7 @@ export function nextConfiguration(
   const isListed = ({ address, id }: Member) =>
     voters.some((voter) => (id === null ? voter.address === address : voter.id === id));
   const removed = former.filter((member) => !isListed(member));
-  const isGone = ({ id }: Member) => id !== null && drained.includes(id);
+  const isGone = ({ id, address }: Member) => drained.includes(id ?? address);
   const gone = removed.filter(isGone).flatMap(({ id }) => (id === null ? [] : [id]));
   return {
     epoch: present.epoch + 1,

@@ -75,6 +75,10 @@ export class NodeEnvironment implements Environment, Minority {
     return this.#view.leavers;
   }
 
+  get drained(): readonly NodeName[] {
+    return this.#view.drained ?? [];
+  }
+
   get before(): readonly NodeName[] {
     return this.#view.before;
   }

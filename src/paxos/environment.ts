@@ -35,6 +35,8 @@ export interface Environment {
   readonly nodes: readonly NodeName[];
   /** Removed nodes that may still have pending commands. */
   readonly leavers: readonly NodeName[];
+  /** Leavers whose commands are all chosen. A read that begins after that needs no answer from them. */
+  readonly drained: readonly NodeName[];
   /** The voters of the epoch before. Empty in the first. */
   readonly before: readonly NodeName[];
   /** Removed nodes that have no commands any more. */

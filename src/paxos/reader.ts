@@ -50,6 +50,7 @@ interface Round<T extends Shape> {
   readonly began: RoundId;
   /** Whether every node has to answer. */
   readonly all: boolean;
+  readonly drained: readonly NodeName[];
   requests: Request[];
   readonly answers: Map<NodeName, Answer<T>>;
   /** When `settling`, the answers are in, and the reader waits for a chosen vote at or above `highest`. */
@@ -174,6 +175,7 @@ export class Reader<T extends Shape> {
       id,
       began: id,
       all,
+      drained: this.#environment.drained,
       requests: waiting.splice(0),
       answers: new Map(),
       stage: 'asking',
@@ -209,13 +211,12 @@ export class Reader<T extends Shape> {
   /** A majority is enough, but until `wakeAt` the round also waits for the other live nodes. */
   #evaluate(round: Round<T>): Effect<T, ReadReply<T>>[] {
     if (round.stage !== 'asking') return [];
-    const { nodes, leavers, now, epoch } = this.#environment;
+    const { nodes, now, epoch } = this.#environment;
     const isAwaited = (node: NodeName) =>
       round.all || (now < round.wakeAt && this.#environment.isLinked(node));
-    const awaited =
-      nodes.some((node) => !round.answers.has(node) && isAwaited(node)) ||
-      leavers.some((node) => !round.floor.has(node) && isAwaited(node));
-    if (awaited || round.answers.size < majority(nodes.length)) return [];
+    const awaited = nodes.some((node) => !round.answers.has(node) && isAwaited(node));
+    if (awaited || round.answers.size < majority(nodes.length) || this.#unheard(round).some(isAwaited))
+      return [];
     const verdict = judge(round.answers.values(), nodes.length, epoch);
     round.stage = 'settling';
     round.highest = verdict.vote;
@@ -253,10 +254,9 @@ export class Reader<T extends Shape> {
     const state = vote?.state ?? this.#machine.zero;
     const missing: Effect<T>[] = [];
     for (const [node, { chosen, watermark }] of round.floor) {
-      const { covers } = this.#machine;
       if (chosen !== null && compareVotes(vote, chosen) < 0) {
         missing.push(send(node, { type: 'fetch', ballot: chosen.ballot, slot: chosen.slot }));
-      } else if (watermark !== null && !covers(state, node, watermark)) {
+      } else if (watermark !== null && !this.#machine.covers(state, node, watermark)) {
         missing.push(send(node, { type: 'flushPending', watermark }));
       }
     }
@@ -306,7 +306,7 @@ export class Reader<T extends Shape> {
 
   #unheard(round: Round<T>): NodeName[] {
     const { nodes, leavers } = this.#environment;
-    return [...nodes, ...leavers].filter((node) => !round.floor.has(node));
+    return [...nodes, ...leavers].filter((node) => !round.floor.has(node) && !round.drained.includes(node));
   }
 
   #find(id: RoundId): Round<T> | null {

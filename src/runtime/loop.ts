@@ -67,7 +67,7 @@ export class Loop {
     this.#store = store;
     this.#environment = new NodeEnvironment({
       ...options,
-      view: viewOf(membership.self, membership.configuration, membership.stores),
+      view: viewOf(membership.self, membership.configuration, membership.stores, membership.drained),
       incarnation: store.incarnation,
       isTraced: options.tracing !== undefined,
       inCompany: () => this.#requests.areMany,

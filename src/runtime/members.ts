@@ -248,8 +248,8 @@ export class Members {
   }
 
   get #view(): View {
-    const { self, configuration, stores } = this.#membership;
-    return viewOf(self, configuration, stores);
+    const { self, configuration, stores, drained } = this.#membership;
+    return viewOf(self, configuration, stores, drained);
   }
 
   #toAll(message: MemberMessage): void {

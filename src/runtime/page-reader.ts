@@ -72,6 +72,8 @@ interface Round {
   readonly deadline: number;
   readonly done: (reply: PageReply) => void;
   readonly epoch: number;
+  /** The leavers that had drained when the round began. */
+  readonly drained: readonly NodeName[];
   /** Until then the round waits for all nodes that can be reached, then for a majority. */
   wakeAt: number;
   own: Page<Stored> | null;
@@ -138,9 +140,19 @@ export class PageReader {
   }
 
   #begin({ after, limit, done, deadline }: Pick<Round, 'after' | 'limit' | 'done' | 'deadline'>): void {
-    const { epoch, now, adaptiveTimeout } = this.#options.environment;
+    const { epoch, drained, now, adaptiveTimeout } = this.#options.environment;
     const wakeAt = now + adaptiveTimeout;
-    const round: Round = { after, limit, done, deadline, epoch, wakeAt, own: null, answers: new Map() };
+    const round: Round = {
+      after,
+      limit,
+      done,
+      deadline,
+      epoch,
+      drained,
+      wakeAt,
+      own: null,
+      answers: new Map(),
+    };
     this.#last += 1;
     this.#rounds.set(this.#last, round);
     this.#ask(this.#last, round);
@@ -186,9 +198,9 @@ export class PageReader {
   }
 
   /** The nodes that did not answer: voters, and removed nodes that may have pending increments. */
-  #unheard({ answers }: Round): NodeName[] {
+  #unheard({ answers, drained }: Round): NodeName[] {
     const { nodes, leavers } = this.#options.environment;
-    return [...nodes, ...leavers].filter((node) => !answers.has(node));
+    return [...nodes, ...leavers].filter((node) => !answers.has(node) && !drained.includes(node));
   }
 
   #settle(round: Round, own: Page<Stored>): void {

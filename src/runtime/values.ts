@@ -8,7 +8,7 @@ import type { Tracing } from './tracing.ts';
 import type { Turns } from './turns.ts';
 
 interface ValuesOptions {
-  readonly environment: Pick<Environment, 'epoch'>;
+  readonly environment: Pick<Environment, 'epoch'> & { readonly isVoter: boolean };
   readonly counters: Counters;
   readonly turns: Turns;
   readonly tracing: Tracing | undefined;
@@ -33,7 +33,11 @@ export class Values {
    */
   show(counter: string, done: Done): void {
     const { environment, turns, read } = this.#options;
-    if (environment.epoch > 1 && turns.attempt(() => this.#isUnknown(counter)) === true) {
+    // A removed node hears of no increments any more. The read refuses, and names the voters.
+    if (
+      environment.epoch > 1 &&
+      (!environment.isVoter || turns.attempt(() => this.#isUnknown(counter)) === true)
+    ) {
       // What the read has found is flushed first, too.
       read(counter, (reply) => (reply.type === 'read' ? this.#showKnown(counter, done) : done(reply)));
     } else this.#showKnown(counter, done);
