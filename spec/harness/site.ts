@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { chmod, cp, mkdir, mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { chmod, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -98,6 +98,21 @@ export class Site {
     await Promise.all(
       places.map((place) => rm(join(root, place, String(id)), { recursive: true, force: true })),
     );
+  }
+
+  /** The disk of one instance is put into another one. Neither runs. */
+  async moveDisk(from: Instance, to: Instance): Promise<void> {
+    const [source, target] = await Promise.all([this.#home(from), this.#home(to)]);
+    await this.lose(to);
+    await rename(source, target);
+  }
+
+  async #home({ id }: Instance): Promise<string> {
+    const root = join(this.#directory, 'site/challenge');
+    const places = (await readdir(root)).filter((name) => name.startsWith('quorate-'));
+    const home = places.map((place) => join(root, place, String(id))).find((path) => existsSync(path));
+    if (home === undefined) throw new Error(`instance ${id} has no data`);
+    return home;
   }
 
   async log(instance: Instance): Promise<string> {

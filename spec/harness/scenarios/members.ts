@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { InvariantViolation } from '../../history/operation.ts';
 import type { Instance } from '../instance.ts';
 import type { Stage } from '../stage.ts';
@@ -15,19 +16,22 @@ const LOAD = {
   mixes: [{ reads: 0.2, values: 0.1 }],
 };
 
-/** Has `driver` make these the nodes. All the time, clients of each node that stays are answered, and then all. */
+/** Has `driver` make these the nodes. All the time, clients of each node that stays are answered, and then all. `fault` comes first, and counts for the gaps. */
 async function change(
   stage: Stage,
   name: string,
   driver: Instance,
   members: readonly Instance[],
   limit = GAP_MS,
+  fault = async () => {},
 ): Promise<void> {
   const before = stage.members;
   const staying = before.filter((node) => members.includes(node) && node.isRunning);
   const sides = sidesOf(staying);
   stage.phase(name, { ...sides, all: [...new Set([...before, ...members])] });
-  for (const side of [...Object.keys(sides), 'all']) stage.demandServed(name, side, limit);
+  await fault();
+  const running = sidesOf(staying.filter((node) => node.isRunning));
+  for (const side of [...Object.keys(running), 'all']) stage.demandServed(name, side, limit);
   const began = performance.now();
   await accepted(driver, members);
   const took = performance.now() - began;
@@ -171,12 +175,65 @@ const twoChanges: Scenario = {
   },
 };
 
-/** What the node that drives a change has done when it is killed. */
-const STEPS = { ask: 30, decide: 60, close: 100, 'carry over': 200 };
+const move: Scenario = {
+  name: 'move',
+  goal: 'A node stops, and its disk is started at another address. The others find it there without a change of the nodes.',
+  nodes: 4,
+  spare: 1,
+  load: LOAD,
+  async run(stage) {
+    const [first, second, third, fourth] = stage.nodes as Four;
+    await fourth.end('SIGTERM');
+    stage.phase('calm');
+    await stage.during(2);
+    stage.phase('moving', sidesOf([first, second]));
+    await third.end('SIGTERM');
+    await stage.site.moveDisk(third, fourth);
+    await fourth.start();
+    stage.members = [first, second, fourth];
+    stage.phase('moved', sidesOf(stage.members));
+    await stage.during(3);
+    for (const { id } of [first, second]) stage.demandCounted('moving', `${id}`, GAP_MS);
+    for (const { id } of stage.members) stage.demandCounted('moved', `${id}`, GAP_MS);
+    expect((await epochAt(first)) === 1, 'a move has changed the epoch');
+    await stage.recover();
+  },
+};
+
+async function epochAt(node: Instance): Promise<number> {
+  return (JSON.parse((await node.ask('/config')).body) as { readonly epoch: number }).epoch;
+}
+
+const STEPS = ['ask', 'decide', 'close', 'carry over'] as const;
+/** Milliseconds in which a driver gets to the step where it is held. */
+const HELD_AFTER_MS = 100;
+
+/** Asks the first node for a change, and kills it in that step. The last two steps are short, and may be over by then. */
+async function killDriver(
+  stage: Stage,
+  step: (typeof STEPS)[number],
+  members: readonly Instance[],
+): Promise<void> {
+  const [first, second, , fourth] = stage.nodes as Four;
+  const epoch = await epochAt(first);
+  // The newcomer does not answer, or the promises do not arrive.
+  if (step === 'ask') fourth.pause();
+  if (step === 'decide') await stage.cut(stage.others(first), [first], 'drop');
+  let isAnswered = false;
+  const asked = post(first, members).then(() => {
+    isAnswered = true;
+  });
+  if (step === 'ask' || step === 'decide') await pause(HELD_AFTER_MS);
+  else while (!isAnswered && (await epochAt(step === 'close' ? first : second)) === epoch) await pause(1);
+  await first.end('SIGKILL');
+  fourth.resume();
+  await asked;
+  if (step === 'decide') await stage.site.network.heal([first.id]);
+}
 
 const driver: Scenario = {
   name: 'kill-driver',
-  goal: 'The node that drives a change is killed a moment after it was asked, each time a little later. Another one is asked for the same, and the change is made once.',
+  goal: 'The node that drives a change is killed while it asks, decides, closes and carries over. Another one is asked for the same, and the change is made once.',
   nodes: 4,
   spare: 1,
   load: LOAD,
@@ -185,13 +242,9 @@ const driver: Scenario = {
     stage.phase('calm');
     await stage.during(2);
     const three = [first, second, third];
-    for (const [step, after] of Object.entries(STEPS)) {
+    for (const step of STEPS) {
       const members = stage.members.length === 3 ? [...three, fourth] : three;
-      const asked = post(first, members);
-      await new Promise((resolve) => setTimeout(resolve, after));
-      await first.end('SIGKILL');
-      await asked;
-      await change(stage, step, second, members, GAP_AFTER_FAULT_MS);
+      await change(stage, step, second, members, GAP_AFTER_FAULT_MS, () => killDriver(stage, step, members));
       if (!members.includes(fourth)) {
         await leave(fourth);
         await stage.site.lose(fourth);
@@ -203,4 +256,4 @@ const driver: Scenario = {
   },
 };
 
-export const members: readonly Scenario[] = [grow, replace, away, twoChanges, driver];
+export const members: readonly Scenario[] = [grow, replace, move, away, twoChanges, driver];
