@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import { eventually, freePorts, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 import { quorate } from './quorate.ts';
 
 async function clusterOf(t: ExecutionContext, size: number) {
@@ -53,13 +53,14 @@ test.serial('members shows the nodes, adds one and removes another, which ends b
 test.serial(
   'a lost disk is replaced, and the lost node is forgotten by the command that was printed',
   async (t) => {
-    const { cluster, first, members } = await clusterOf(t, 3);
+    const { cluster, first } = await clusterOf(t, 3);
     const lost = cluster.nodes[2] as NodeProcess;
     t.is((await lost.ask('POST', '/counter/a', '5')).body, '5');
     await lost.end('SIGKILL');
     await cluster.lose(lost);
     await lost.start();
-    const replaced = await members('replace', lost.node, lost.node);
+    await eventually('it is refused', async () => lost.log.includes('"refused"') || null);
+    const replaced = await quorate('members', 'replace', lost.node, lost.node, '--node', lost.node);
     t.is(replaced.code, 0, replaced.errors);
     const [, command = ''] = /quorate (members forget .+)/.exec(replaced.output) ?? [];
     const forgotten = await quorate(...command.split(' '));

@@ -52,8 +52,11 @@ export function removeMembers(addresses: readonly Address[], options: MembersOpt
 }
 
 /** `next` may be `former`: then the node there has lost its disk. */
-export function replaceMember(former: Address, next: Address, options: MembersOptions): Promise<void> {
-  return change(options, (report) => {
+export async function replaceMember(former: Address, next: Address, options: MembersOptions): Promise<void> {
+  // An emptied node does not know its cluster. Its refusal ends with a node that does.
+  const { body } = await ask(options.node, '/readyz');
+  const [, node = options.node] = / --node (\S+)$/.exec(body.trim()) ?? [];
+  return change({ ...options, node }, (report) => {
     expectMember(report, former);
     return { actors: [...report.actors.filter((actor) => actor !== former && actor !== next), next] };
   });
@@ -78,6 +81,8 @@ export function forgetMembers(names: readonly string[], options: MembersOptions)
 
 function expectMember({ actors, leavers }: Report, address: Address): void {
   if ([...actors, ...leavers.map((leaver) => leaver.address)].includes(address)) return;
+  if (actors.length === 0)
+    throw new Error('The node that was asked belongs to no cluster: --node ADDRESS asks another one.');
   throw new Error(`${address} is no node of this cluster. Its nodes are ${actors.join(', ')}.`);
 }
 
@@ -94,7 +99,13 @@ async function change(options: MembersOptions, plan: (report: Report) => Change)
   const after = await follow(options.node, before, wanted);
   print(after, options);
   if (options.json) return;
-  for (const leaver of after.leavers) console.log(`\n${advice(leaver, after, options.node)}`);
+  for (const id of wanted.forget ?? [])
+    console.log(
+      `\n${shortened(id)} is forgotten. The increments that only it had (answered 202) are given up.`,
+    );
+  // The node that was asked may be a removed one.
+  const [node = options.node] = after.actors.includes(options.node) ? [] : after.actors;
+  for (const leaver of after.leavers) console.log(`\n${advice(leaver, after, node)}`);
 }
 
 async function follow(node: Address, before: Report, wanted: Change): Promise<Report> {
@@ -110,7 +121,7 @@ async function follow(node: Address, before: Report, wanted: Change): Promise<Re
     for (;;) {
       await Promise.race([answered, pause(POLL_MS)]);
       const hasAnswered = status !== null;
-      latest = await latestOf([node, ...latest.actors], latest);
+      latest = await latestOf([node, ...latest.actors, ...wanted.actors], latest);
       const isDone =
         status === 200 ? performance.now() > meetUntil || haveMet(latest) : isCarriedOver(latest);
       if (hasAnswered && isDone) return latest;
@@ -129,7 +140,7 @@ async function post(node: Address, wanted: Change): Promise<number> {
     throw error instanceof NoAnswer ? new Failure(`${error.message}. ${hint}`, 'unknown') : error;
   });
   if (status === 200 || status === 202) return status;
-  throw new Error(body.trim());
+  throw status === 520 ? new Failure(body.trim(), 'unknown') : new Error(body.trim());
 }
 
 /** The node that was asked may be among the removed ones, and end. Then the others tell how far the change is. */
