@@ -234,6 +234,12 @@ export const STATUS_EVERY = ticks(1_000);
 /** Milliseconds that a change of the nodes may take: until it is decided, and then until all hold the counters. */
 export const DECIDED_WITHIN_MS = 5_000;
 export const CARRIED_OVER_WITHIN_MS = 10_000;
+/** Both, and the questions to the listed nodes before. */
+export const HANDED_ON_WITHIN_MS = DECIDED_WITHIN_MS + CARRIED_OVER_WITHIN_MS + 3 * PEER_REQUEST_TIMEOUT_MS;
+/** Peers that are asked about a new process. Among up to 11 nodes, one of them is in each majority of the former process. */
+export const MAX_WITNESSES = 5;
+/** A witness that hangs delays the links of a restarted node by this. */
+export const WITNESS_WITHIN_MS = 500;
 /** Milliseconds between two looks at how far a change is. */
 export const DRIVER_POLL_MS = 20;
 

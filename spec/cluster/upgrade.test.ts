@@ -81,3 +81,22 @@ testWithFormer(
     t.is((await first.ask('POST', '/counter/c?max=4', '1')).body, '4');
   },
 );
+
+testWithFormer(
+  VERSION_0_2_0,
+  'a new node begins beside version 0.2.0, and stays after the upgrade',
+  async (t, code) => {
+    const cluster = await ProcessCluster.spawn(1, [], false, join(code, 'src/quorate.mjs'));
+    t.teardown(() => cluster.dispose());
+    await cluster.add(1);
+    const [old, fresh] = cluster.nodes as [NodeProcess, NodeProcess];
+    t.is((await fresh.ask('POST', '/config', cluster.config)).status, 200);
+    await fresh.ready();
+    t.is((await fresh.ask('POST', '/counter/c', '1')).body, '1');
+    await old.end('SIGTERM');
+    old.program = LAUNCHER;
+    await old.start();
+    await old.ready();
+    t.is((await old.ask('POST', '/counter/c', '1')).body, '2');
+  },
+);

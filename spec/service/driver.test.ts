@@ -11,14 +11,16 @@ async function change(
   addresses: readonly string[],
   act: () => void,
   old: readonly string[] = [],
+  greet = async () => {},
 ): Promise<ConfigOutcome> {
   const { loop } = cluster.testNode('a');
   const driver = new Driver({
     links: {
       identify: async (asked) => new Map(asked.map((address) => [address, address])),
       greetings: new Map(),
+      inquire: async () => null,
     },
-    greet: async () => {},
+    greet,
     loop: () => loop,
     outdated: (membership) => membersOf(membership).voters.filter(({ name }) => old.includes(name)),
   });
@@ -55,4 +57,17 @@ test('a node of an old version that is gone for good can be removed, and no othe
   const refused = await without('a', 'b', 'c');
   t.is(refused.type, 'unavailable');
   t.is((await without('a', 'b', 'd')).type, 'configured');
+});
+
+test('a change that is overtaken while its driver asks the nodes is refused, and is not made later', async (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c', 'd']);
+  cluster.connectAll();
+  const { loop } = cluster.testNode('b');
+  const overtake = async () => {
+    loop.propose({ voters: ['a', 'b', 'c'].map((id) => ({ address: id, id })), drained: [] });
+    cluster.tick(200);
+  };
+  t.is((await change(cluster, ['a', 'b'], () => {}, [], overtake)).type, 'conflict');
+  cluster.tick(200);
+  t.is(loop.members.membership.configuration.epoch, 2);
 });

@@ -12,7 +12,12 @@ import { MemoryDisk, MemoryStore, type MemoryStoreOptions } from '../store/memor
 const [SELF, PEER] = ['127.0.0.1:1', '127.0.0.2:1'];
 
 /** A node without a network, and what its links would ask it. */
-function serviceOn(t: ExecutionContext, disk: MemoryDisk, options: MemoryStoreOptions = {}) {
+function serviceOn(
+  t: ExecutionContext,
+  disk: MemoryDisk,
+  options: MemoryStoreOptions = {},
+  left: () => void = () => t.fail(),
+) {
   const listeners: LinksListener[] = [];
   const logged: string[] = [];
   const store = Object.assign(new MemoryStore(disk, options), { refusal: null, refuse: async () => {} });
@@ -39,7 +44,7 @@ function serviceOn(t: ExecutionContext, disk: MemoryDisk, options: MemoryStoreOp
     log: (...line) => logged.push(JSON.stringify(line)),
     trace: null,
     failed: () => t.fail(),
-    left: () => t.fail(),
+    left,
     listening: () => ({ host: '127.0.0.1', port: 1 }),
     createLinks: (listener) => {
       listeners.push(listener);
@@ -150,3 +155,19 @@ test('a removed node whose predecessor lost its disk is not taken for one that l
   // An emptied one is told that it is.
   t.is(listener()?.known(PEER, 'third')?.identity, 'second');
 });
+
+for (const hasLeft of [false, true]) {
+  test(`a node that ${hasLeft ? 'has left' : 'still looks for its address'} is not taken for one without a config`, async (t) => {
+    const disk = new MemoryDisk('own');
+    const first = firstMembership('own', PEER, [PEER]);
+    const voters = [{ address: PEER, id: 'own' }];
+    disk.membership = { ...first, hasLeft, configuration: { ...first.configuration, epoch: 2, voters } };
+    const { service } = serviceOn(t, disk, {}, () => {});
+    await service.resume();
+    const { reason } = service.readiness();
+    const { type } = await service.configure({ addresses: [SELF], forget: [], epoch: null });
+    t.is(disk.membership.configuration.epoch, 2);
+    t.is(type, 'unavailable');
+    t.notRegex(reason, /not configured/);
+  });
+}

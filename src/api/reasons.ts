@@ -71,6 +71,10 @@ export function unavailable(reason: string): Unavailable {
   return { type: 'unavailable', reason };
 }
 
+/** Ends the requests that wait when a node takes another first list. */
+export const LIST_CHANGED = new Error('this node has taken another list of nodes');
+
 export function storeFailed(error: Error): string {
+  if (error === LIST_CHANGED) return error.message;
   return `the store of this node has failed: ${explain(error)}`;
 }

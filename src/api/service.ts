@@ -80,11 +80,17 @@ export interface ImportRequest {
 export type ImportOutcome = { readonly type: 'imported'; readonly lines: number } | Unavailable;
 
 export type ConfigOutcome =
-  | { readonly type: 'configured'; readonly self: Address; readonly changed: boolean }
+  /** `note`: what became of the nodes that were to be forgotten. */
+  | {
+      readonly type: 'configured';
+      readonly self: Address;
+      readonly changed: boolean;
+      readonly note?: string | undefined;
+    }
   /** The nodes are decided, but do not hold all counters yet. */
   | { readonly type: 'changing'; readonly reason: string }
-  /** Another list is in force, or is being put into force. Nothing was changed by this one. */
-  | { readonly type: 'conflict'; readonly reason: string }
+  /** Another list is in force, or is being put into force. Nothing was changed by this one. `isPassing`: try again. */
+  | { readonly type: 'conflict'; readonly reason: string; readonly isPassing?: boolean }
   /** No address, or more than one, belongs to this node. Nothing was changed. */
   | { readonly type: 'unidentified'; readonly reason: string }
   /** The list may be put into force later, or never. */
@@ -105,6 +111,8 @@ export interface ConfigRequest {
   readonly forget: readonly string[];
   /** The change is made only in this epoch. */
   readonly epoch: number | null;
+  /** The operator's Authorization field. It goes with the request if that is handed on to another node. */
+  readonly authorization?: string;
 }
 
 /** The nodes of the cluster, and how far each has come with the last change. */

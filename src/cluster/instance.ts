@@ -25,6 +25,8 @@ export interface NodeInstance extends Instance {
 export interface RememberedInstance extends NodeInstance {
   /** The peer knows the changes of the node's chosen votes up to this number. They were durable there. */
   readonly since: number;
+  /** The `boot` of a second process that said hello while this one was running. */
+  readonly twin?: string | undefined;
 }
 
 /**
@@ -40,7 +42,10 @@ export function staleness({ since }: RememberedInstance, changes: number): strin
  * Why a node that runs as `said` must not act as the node that its peers remember as `known`. Null if it may.
  * The reason continues a sentence that begins with the node.
  */
-export function objection(known: Instance | null, said: Instance): string | null {
+export function objection(
+  known: (Instance & Pick<RememberedInstance, 'twin'>) | null,
+  said: Instance,
+): string | null {
   if (known === null) return null;
   if (known.identity !== said.identity) {
     return (
@@ -48,6 +53,8 @@ export function objection(known: Instance | null, said: Instance): string | null
       `(it had store ${known.identity}, now it has ${said.identity})`
     );
   }
+  if (known.twin === said.boot)
+    return `runs on a copy of the data of a node that is running (store ${said.identity})`;
   const isSame = known.incarnation === said.incarnation && known.boot === said.boot;
   if (isSame || said.incarnation > known.incarnation) return null;
   return (

@@ -127,3 +127,32 @@ export function addressesOf(membership: Membership): readonly Address[] {
   const { voters, leavers, before } = membersOf(membership);
   return [...new Set([...voters, ...leavers, ...before].map(({ address }) => address))];
 }
+
+/**
+ * The node that a hello to `address` is about: `id`, if the cluster knows that one. Without an `id` null if several
+ * belong there, since the disk of the first one was lost.
+ */
+export function nameAt(membership: Membership, address: Address, id: NodeName | null): NodeName | null {
+  if (id !== null && (memberNamed(membership, id) !== null || membership.configuration.gone.includes(id)))
+    return id;
+  const { voters, leavers, before } = membersOf(membership);
+  const members = [...leavers, ...before, ...voters].filter((member) => member.address === address);
+  const names = new Set(members.map(({ name }) => name));
+  return id === null && names.size > 1 ? null : ([...names].at(-1) ?? address);
+}
+
+/** Whether `news` is of the cluster of this node: it has the same first list, and knows this node or awaits it. */
+export function isOwnCluster({ self, place, cluster }: Membership, news: News): boolean {
+  if (cluster.length !== news.cluster.length || !cluster.every((one) => news.cluster.includes(one)))
+    return false;
+  const { voters, leavers, before } = membersOf(news);
+  const isAwaited = (name: NodeName) => name === place && news.stores[place] === undefined;
+  const names = [...voters, ...leavers, ...before].map(({ name }) => name);
+  return [...names, ...news.configuration.gone].some((name) => name === self || isAwaited(name));
+}
+
+/** Whether a node never knew a majority of its first list. Then no increment was counted with its help. */
+export function isUnmet({ configuration, stores }: Membership): boolean {
+  const heard = Object.values(stores).filter((ids) => ids.length > 0).length;
+  return configuration.epoch === 1 && 2 * heard <= configuration.voters.length;
+}

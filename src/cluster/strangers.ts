@@ -22,13 +22,14 @@ interface Speaker {
  */
 export function stranger(membership: Membership, { id, from, place }: Speaker): string | null {
   const { configuration, stores } = membership;
-  if (configuration.gone.includes(id)) return REMOVED;
   if (configuration.epoch === 1) {
     const others = (stores[place] ?? []).filter((store) => store !== id);
     return others.length === 0 ? null : lost(others.join(' and '), id);
   }
   const { voters, leavers, before } = membersOf(membership);
   if ([...voters, ...leavers, ...before].some(({ name }) => name === id)) return null;
+  // Not earlier: the voters may need the votes of a former voter, even if it was forgotten.
+  if (configuration.gone.includes(id)) return REMOVED;
   const known = voters.find(({ address, listed }) => address === from || listed === from);
   return known === undefined ? null : lost(known.name, id);
 }

@@ -162,9 +162,13 @@ export function outcomeAnswer(
 export function configAnswer(nodes: readonly NodeName[], outcome: ConfigOutcome): Answer {
   switch (outcome.type) {
     case 'configured': {
-      const { self, changed } = outcome;
-      const text = `configured${changed ? '' : ' already'}: this is ${self}, one of ${nodes.length}\n`;
-      return { status: 200, headers: byNode(self), text, json: { self, changed, nodes } };
+      const { self, changed, note } = outcome;
+      const role = nodes.includes(self) ? `one of ${nodes.length}` : 'which is removed';
+      const text = `configured${changed ? '' : ' already'}: this is ${self}, ${role}\n`;
+      const answer = { status: 200, headers: byNode(self), text, json: { self, changed, nodes } };
+      return note === undefined
+        ? answer
+        : { ...answer, text: `${text}${note}\n`, json: { ...answer.json, note } };
     }
     case 'changing':
       return {
@@ -174,7 +178,7 @@ export function configAnswer(nodes: readonly NodeName[], outcome: ConfigOutcome)
         json: { reason: outcome.reason, nodes },
       };
     case 'conflict':
-      return problem(409, outcome.reason);
+      return problem(409, outcome.reason, outcome.isPassing ? { 'Retry-After': RETRY_AFTER } : {});
     case 'undecided':
       return problem(OUTCOME_UNKNOWN, outcome.reason);
     case 'unidentified':

@@ -9,8 +9,8 @@ import { configAnswer, respond } from './answer.ts';
 import { readBody, textOf } from './body.ts';
 import { HttpProblem } from './errors.ts';
 
-/** Characters of an id or an address. */
-const MAX_FORGOTTEN_NAME = 64;
+/** Characters of an id, or of a host name with a port. */
+const MAX_FORGOTTEN_NAME = 260;
 
 const EXPECTED = 'expected a JSON object like {"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}';
 
@@ -115,7 +115,8 @@ function kindOf(input: unknown): string {
 export function mountConfig(router: Router, service: CounterService, bodyTimeoutMs: number): void {
   router.post('/config', async (ctx) => {
     const body = await readBody(ctx.req, ctx.res, { maxBytes: MAX_CONFIG_BODY, timeoutMs: bodyTimeoutMs });
-    const request = parseConfig(body);
+    const { authorization } = ctx.req.headers;
+    const request = { ...parseConfig(body), ...(authorization === undefined ? {} : { authorization }) };
     respond(ctx, configAnswer(request.addresses, await service.configure(request)));
   });
   router.get('/config', (ctx) => {

@@ -3,14 +3,15 @@
 import type { Address } from '../cluster/configuration.ts';
 import { type Instance, objection, staleness } from '../cluster/instance.ts';
 import { addressesOf, type Membership, memberNamed, membersOf } from '../cluster/membership.ts';
-import { stranger } from '../cluster/strangers.ts';
+import { REMOVED, stranger } from '../cluster/strangers.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
-import type { NodeName } from '../paxos/ballot.ts';
 import type { NodeStore, StoreRefusal } from '../runtime/ports.ts';
 import type { Settings } from '../settings.ts';
 import type { Answered } from '../transport/greeting.ts';
 import { clusterOf, FOREIGN, GONE, type Hello, type Refusal, TOO_EARLY } from '../transport/hello.ts';
+import { holdsVotes, logGivenUp } from './contents.ts';
+import type { Twins } from './twins.ts';
 
 const DISK_ADVICE =
   'Check that the disk works and has free space. Do what the line "refused" says before this node is started again.';
@@ -24,9 +25,9 @@ interface AdmissionOptions {
   readonly log: Log;
   /** Null before this node has a config. */
   readonly membership: () => Membership | null;
-  /** The last instance of a node that had a link; null if none had. */
-  readonly known: (peer: NodeName) => Instance | null;
-  readonly isLinked: (peer: NodeName) => boolean;
+  readonly twins: Pick<Twins, 'known' | 'isAlone'>;
+  /** A node says hello that was removed, and does not know it. */
+  readonly removed: (hello: Hello) => void;
   /** A node of the cluster says hello from another address than before. */
   readonly moved: (hello: Hello) => void;
   /** The cluster has refused this node, which must stop taking part. */
@@ -34,6 +35,8 @@ interface AdmissionOptions {
 }
 
 export class Admission {
+  /** Whether a refusal was lifted. The config from before it counts no more. */
+  isForgiven = false;
   readonly #options: AdmissionOptions;
   #refusal: StoreRefusal | null;
   #isLossLogged = false;
@@ -53,11 +56,21 @@ export class Admission {
 
   /**
    * Prepares for a config with `addresses`. A refusal by any other node no longer counts: it may come from
-   * another cluster, which knew a different node at this address.
+   * another cluster, which knew a different node at this address. A store that has voted stays refused.
    */
   async begin(addresses: readonly Address[]): Promise<void> {
     this.#addresses = addresses;
-    if (this.#refusal !== null && !addresses.includes(this.#refusal.by)) await this.forgive();
+    const refusal = this.#refusal;
+    if (refusal === null || addresses.includes(refusal.by)) return;
+    if (!refusal.isOldCopy && !holdsVotes(this.#options.store)) await this.forgive();
+  }
+
+  /** Stops voting under the present list, since `by` is about to add this node to its cluster. */
+  async reserve(by: Address): Promise<void> {
+    const reason = `${by} adds this node to its cluster. If that has failed, POST the list to ${by} again`;
+    this.#refusal = { by, reason };
+    this.#options.refused(reason);
+    await this.#options.store.refuse(this.#refusal);
   }
 
   /** The cluster takes this node in after all, as a new one. */
@@ -65,6 +78,7 @@ export class Admission {
     if (this.#refusal === null) return;
     await this.#options.store.refuse(null);
     this.#refusal = null;
+    this.isForgiven = true;
   }
 
   /**
@@ -74,11 +88,11 @@ export class Admission {
    */
   judge(hello: Hello): Refusal | null {
     if (this.#refusal !== null) return { status: GONE, reason: this.#refusal.reason };
-    const { known, isLinked, instance, membership, moved, store } = this.#options;
+    const { twins, instance, membership, moved, removed, store } = this.#options;
     const { from, id } = hello;
     const present = membership();
     const isOther = present !== null && hello.cluster !== clusterOf(present.cluster);
-    if (isOther && store.holdsCounters()) {
+    if (isOther && holdsVotes(store)) {
       const nodes = membersOf(present).voters.map(({ address }) => address);
       const reason = `${present.address} holds counters of another cluster, of ${nodes.join(', ')}`;
       return { status: FOREIGN, reason };
@@ -87,17 +101,19 @@ export class Admission {
     const peer = present === null ? null : memberNamed(present, id);
     const listed = present === null ? this.#addresses : addressesOf(present);
     if (isStranger === null && peer === null && listed?.includes(from) === false) return null;
-    const remembered = known(id);
-    const theirs = isStranger ?? objection(remembered, hello);
+    if (isStranger === REMOVED) removed(hello);
+    const theirs = isStranger ?? objection(twins.known(id), hello);
     if (theirs !== null) return { status: GONE, reason: `${from} ${theirs}` };
     const ours = this.#isAboutAnother(hello)
       ? null
       : (objection(hello.known, instance) ?? this.#staleness(hello));
     if (ours !== null) return { status: GONE, reason: this.#refuse(hello, ours) };
-    if (peer !== null && peer.address !== from) moved(hello);
-    if (isLinked(id) && remembered?.boot !== hello.boot) {
-      return { status: TOO_EARLY, reason: `another process with the store of ${from} is still connected` };
-    }
+    if (!twins.isAlone(hello))
+      return {
+        status: TOO_EARLY,
+        reason: `another process with the store of ${from} may still be connected`,
+      };
+    if (peer !== null && peer.address !== from && id !== present?.self) moved(hello);
     return null;
   }
 
@@ -126,7 +142,7 @@ export class Admission {
   }
 
   #refuse({ from: by, to, known }: Hello, cause: string): string {
-    const { store, log, refused } = this.#options;
+    const { store, log, refused, membership } = this.#options;
     const isOldCopy = known?.identity === store.identity;
     const empty = isOldCopy ? 'start it without data, and ' : '';
     // Both nodes log it.
@@ -140,6 +156,7 @@ export class Admission {
       log('error', 'refusal not stored', { reason: explain(error), advice: DISK_ADVICE });
     });
     refused(reason);
+    if (isOldCopy) logGivenUp(store, membership()?.self ?? store.identity, log);
     return reason;
   }
 }

@@ -1,11 +1,18 @@
 /** This node as a part of its cluster: its store, its links and, once it has a config, its loop. */
 
+import { LIST_CHANGED } from '../api/reasons.ts';
 import type { Readiness } from '../api/service.ts';
-import { normaliseNode } from '../cluster/addresses.ts';
 import { Clocks } from '../cluster/clocks.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance } from '../cluster/instance.ts';
-import { addressesOf, type Membership, memberNamed, membersOf, relocated } from '../cluster/membership.ts';
+import {
+  addressesOf,
+  type Membership,
+  memberNamed,
+  membersOf,
+  nameAt,
+  relocated,
+} from '../cluster/membership.ts';
 import { FLUSH_GROUP, FLUSH_GROUP_MS, ticks } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -15,11 +22,14 @@ import { Loop } from '../runtime/loop.ts';
 import type { NodeStore } from '../runtime/ports.ts';
 import { Tracing } from '../runtime/tracing.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
+import { INVITATION_PATH } from '../transport/gossip.ts';
 import type { Hello, LinkSettings } from '../transport/hello.ts';
 import type { Links, LinksListener } from '../transport/links.ts';
+import type { Asked } from '../transport/questions.ts';
 import { Admission, doubts } from './admission.ts';
-import { addressTowards, isHere, linkSettingsOf } from './identity.ts';
+import { isHere, linkSettingsOf, locate } from './identity.ts';
 import { Reachability, readinessOf } from './report.ts';
+import { Twins } from './twins.ts';
 
 const CLOCK_ADVICE = 'Set the clock of this machine. Until then, this node goes by the clocks of the others.';
 
@@ -38,11 +48,13 @@ export interface ClusterNodeOptions {
   readonly listening: () => ListenAddress;
   readonly createLinks: (listener: LinksListener) => Links;
   readonly invited: LinksListener['invited'];
+  readonly asked: Asked;
 }
 
 export class ClusterNode {
   readonly links: Links;
   readonly admission: Admission;
+  readonly twins: Twins;
   readonly reachability = new Reachability();
   readonly clocks: Clocks;
   readonly #options: ClusterNodeOptions;
@@ -63,14 +75,25 @@ export class ClusterNode {
     this.#options = options;
     const { identity, incarnation } = options.store;
     this.#instance = { identity, incarnation, boot: options.boot };
-    const known = (peer: NodeName) => this.#loop?.instanceOf(peer) ?? this.#membership?.peers[peer] ?? null;
+    const news = () => {
+      if (this.#membership === null) throw new Error('there is no config to tell');
+      const { cluster, configuration, stores, moves, drained } = this.#membership;
+      return { cluster, configuration, stores, moves, drained };
+    };
+    this.twins = new Twins({
+      links: () => this.links,
+      remembered: (peer) => this.#loop?.instanceOf(peer) ?? this.#membership?.peers[peer] ?? null,
+      addressOf: (peer) => this.addressOf(peer),
+      cleared: (hello) => this.#isStopping || this.admission.judge(hello),
+    });
     this.admission = new Admission({
       ...options,
       instance: this.#instance,
       durability: options.settings.durability,
       membership: () => this.#membership,
-      known,
-      isLinked: (peer) => this.links.alive().has(peer),
+      twins: this.twins,
+      removed: ({ from }) =>
+        void this.links.inquire(from, INVITATION_PATH, { json: { ...news(), address: from } }),
       moved: (hello) => void this.#moved(hello),
       refused: (reason) => this.#leave(reason),
     });
@@ -86,6 +109,7 @@ export class ClusterNode {
         this.reachability.servesRedis(peer, hello.redis);
         this.clocks.linkUp(peer, hello.time);
         this.#loop?.linkUp(peer, hello, hello.place);
+        this.twins.linkUp(hello);
       },
       down: (peer) => {
         this.reachability.down(peer);
@@ -95,15 +119,12 @@ export class ClusterNode {
       clocks: this.clocks,
       admit: (hello) => this.admission.judge(hello),
       known: (address, id) => {
-        const name = this.#nameAt(address, id);
-        const instance = name === null ? null : known(name);
-        return instance === null || name === null ? null : { ...instance, id: name };
+        const name = this.#membership === null ? null : nameAt(this.#membership, address, id);
+        return name === null ? null : this.twins.known(name);
       },
-      news: () => {
-        if (this.#membership === null) throw new Error('there is no config to tell');
-        const { cluster, configuration, stores, moves, drained } = this.#membership;
-        return { cluster, configuration, stores, moves, drained };
-      },
+      news,
+      id: () => (this.admission.refusal === null ? this.id : identity),
+      asked: options.asked,
       invited: options.invited,
     });
   }
@@ -163,25 +184,12 @@ export class ClusterNode {
   async locate(): Promise<void> {
     const membership = this.#membership;
     if (membership === null || this.#loop !== null || membership.hasLeft) return;
-    const address = await this.#locate(membership);
+    const { log, settings, listening } = this.#options;
+    const { advertise = null } = settings;
+    const address = await locate(membership, { advertise, listen: listening(), ask: this.links.whoAmI });
     if (this.admission.refusal !== null || this.#isStopping) return;
-    const { log } = this.#options;
     if (address !== membership.address) log('info', 'moved', { from: membership.address, to: address });
     this.#join(relocated(membership, address, this.#instance.incarnation));
-  }
-
-  async #locate(membership: Membership): Promise<Address> {
-    const { settings, listening } = this.#options;
-    if (settings.advertise !== undefined) return settings.advertise;
-    // Behind a port mapping, the address is none of this machine.
-    const found = await this.links.whoAmI([membership.address]);
-    if (found.length > 0) return membership.address;
-    const { port } = listening();
-    for (const peer of addressesOf(membership)) {
-      const host = peer === membership.address ? null : await addressTowards(peer);
-      if (host !== null) return normaliseNode({ host, port });
-    }
-    return membership.address;
   }
 
   /** Says hello to `addresses` as a node with that membership. Resolves with those that admit this node. */
@@ -194,6 +202,7 @@ export class ClusterNode {
     const former = this.#loop;
     this.#loop = null;
     if (former !== null) await new Promise<void>((resolve) => former.settle(resolve));
+    former?.abandon(LIST_CHANGED);
     this.#lastSequence = former?.lastSequence ?? this.#lastSequence;
     const write = { counters: [], allPending: [], membership };
     const error = await new Promise<Error | null>((resolve) => this.#options.store.write(write, resolve));
@@ -258,7 +267,8 @@ export class ClusterNode {
 
   /** The nodes of the cluster have changed, or more is known of them. */
   #entered(membership: Membership, isFirst: boolean): void {
-    const { epoch, voters } = membership.configuration;
+    const { epoch } = membership.configuration;
+    const { voters } = membersOf(membership);
     const isNews = isFirst || epoch !== this.#membership?.configuration.epoch;
     this.#membership = membership;
     const linkSettings = this.#settingsOf(membership);
@@ -273,19 +283,6 @@ export class ClusterNode {
 
   #settingsOf(membership: Membership): LinkSettings {
     return linkSettingsOf(membership, this.#instance, this.#options.settings);
-  }
-
-  /**
-   * The node that belongs to `address`: `id`, if that does. Without an `id` null if several do, since the disk of
-   * the first one was lost.
-   */
-  #nameAt(address: Address, id: NodeName | null): NodeName | null {
-    if (this.#membership === null) return address;
-    const { voters, leavers, before } = membersOf(this.#membership);
-    const members = [...leavers, ...before, ...voters].filter((member) => member.address === address);
-    const names = new Set(members.map(({ name }) => name));
-    if (id === null && names.size > 1) return null;
-    return id !== null && names.has(id) ? id : ([...names].at(-1) ?? address);
   }
 
   /** Asks who is at the address that a hello came with. A node that is there is reached there from now on. */

@@ -3,38 +3,23 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { unavailable } from '../api/reasons.ts';
 import type { ConfigOutcome, ConfigRequest } from '../api/service.ts';
-import { type Address, type Configuration, formerNode, type Member } from '../cluster/configuration.ts';
+import type { Address, Change, Member } from '../cluster/configuration.ts';
 import { type Known, type Membership, membersOf } from '../cluster/membership.ts';
-import { CARRIED_OVER_WITHIN_MS, DECIDED_WITHIN_MS, DRIVER_POLL_MS } from '../limits.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import { CARRIED_OVER_WITHIN_MS, DECIDED_WITHIN_MS, DRIVER_POLL_MS, GOSSIP_PAUSE_MS } from '../limits.ts';
 import { majority } from '../paxos/environment.ts';
 import type { Loop } from '../runtime/loop.ts';
-import type { Answered } from '../transport/greeting.ts';
-import { FORBIDDEN, GONE } from '../transport/hello.ts';
-import type { Links } from '../transport/links.ts';
+import { handOn, STILL_CHANGING } from './relay.ts';
+import { callRoll, conflict, type Found, isSame, type RollCallOptions, reserve } from './roll-call.ts';
 
-interface DriverOptions {
-  readonly links: Pick<Links, 'identify' | 'greetings'>;
-  /** Says hello to `addresses`. The answers are in `links.greetings`. */
-  readonly greet: (addresses: readonly Address[]) => Promise<unknown>;
+interface DriverOptions extends RollCallOptions {
   /** Null if this node has left the cluster meanwhile. */
   readonly loop: () => Loop | null;
   /** The voters that speak an older protocol. */
   readonly outdated: (membership: Membership) => readonly Known[];
 }
 
-/** Which nodes are at the listed addresses. */
-interface Found {
-  readonly members: readonly Member[];
-  /** How many of the nodes answered. */
-  readonly heard: number;
-  /** The listed addresses where a node answered that had no link yet. */
-  readonly awaited: readonly Address[];
-  /** Whether these are the present voters. */
-  readonly isPresent: boolean;
-  /** Whether some of the present voters are listed at new addresses. */
-  readonly hasMoved: boolean;
-}
+const CHANGING =
+  'the nodes are decided, and are taking over the counters: let removed nodes run until GET /config says 1 for all';
 
 export class Driver {
   readonly #options: DriverOptions;
@@ -47,29 +32,48 @@ export class Driver {
     const loop = this.#options.loop();
     if (loop === null) return unavailable('this node has left the cluster');
     const { membership } = loop.members;
-    const { configuration, self } = membership;
+    const { epoch } = membership.configuration;
     const { voters, leavers } = membersOf(membership);
-    if (request.epoch !== null && request.epoch !== configuration.epoch)
-      return conflict(`the epoch is ${configuration.epoch}, not ${request.epoch}; nothing was changed`);
-    if (!voters.some(({ name }) => name === self)) {
-      const nodes = voters.map(({ address }) => address).join(', ');
-      return unavailable(`this node was removed from the cluster; ask ${nodes}`);
+    if (request.epoch !== null && request.epoch !== epoch)
+      return conflict(`the epoch is ${epoch}, not ${request.epoch}; nothing was changed`);
+    const isVoter = voters.some(({ name }) => name === membership.self);
+    if (!isVoter || !loop.members.isWhole) {
+      const reached = voters.filter(({ name }) => loop.alive.has(name));
+      const to = wholeVoters(loop)[0] ?? (isVoter ? undefined : reached[0]);
+      if (to !== undefined) return handOn(this.#options.links.inquire, to.address, request);
+      if (!isVoter) return unavailable(`this node was removed from the cluster; ask ${listOf(voters)}`);
     }
-    const found = await this.#find(loop, voters, request.addresses);
-    if ('refusal' in found) return found.refusal;
+    const found = await callRoll(this.#options, loop, request.addresses);
+    if ('type' in found) return found;
     const { forget } = request;
-    const drained = leavers
-      .filter(({ name, address }) => forget.includes(name) || forget.includes(address))
-      .map(({ name }) => name);
-    if (found.isPresent && drained.length === 0) {
-      if (configuration.epoch === 1 && !found.hasMoved)
-        return { type: 'configured', self: membership.address, changed: false };
-      return this.#carryOver(loop, found.awaited, false);
+    const isListed = ({ id, address }: Known) =>
+      found.members.some((member) => (id === null ? member.address === address : member.id === id));
+    const forgotten = [...leavers, ...voters.filter((voter) => !isListed(voter))].filter(
+      ({ name, address }) => forget.includes(name) || forget.includes(address),
+    );
+    const note = forget.length === 0 ? undefined : noteOn(forgotten);
+    const changed = !found.isPresent || forgotten.length > 0;
+    if (changed) {
+      const drained = forgotten.map(({ name }) => name);
+      const refusal = await this.#decide(loop, epoch, found, { voters: found.members, drained });
+      if (refusal !== null) return refusal;
     }
-    const refusal = this.#refusal(loop, found) ?? this.#former(configuration, found, drained);
-    if (refusal !== null) return refusal;
-    const decided = await this.#decide(loop, configuration.epoch, found.members, drained);
-    return decided ?? this.#carryOver(loop, found.awaited, true);
+    const isFirst = epoch === 1 && !changed && !found.hasMoved;
+    if (isFirst || (await this.#carryOver(loop, found)))
+      return { type: 'configured', self: membership.address, changed, note };
+    return { type: 'changing', reason: note === undefined ? CHANGING : `${CHANGING}; ${note}` };
+  }
+
+  /** Whether the awaited nodes hold all counters in time, and all others that can be reached. */
+  async #carryOver(loop: Loop, { awaited }: Found): Promise<boolean> {
+    const missing = () => awaited.filter((address) => !isAlive(loop, address));
+    const isDone = () => isCarriedOver(loop) && missing().length === 0;
+    for (let waited = 0; waited < CARRIED_OVER_WITHIN_MS; waited += GOSSIP_PAUSE_MS) {
+      if (await until(isDone, GOSSIP_PAUSE_MS)) return true;
+      // A node that has moved may not have known its address at the first hello. No other node dials it there.
+      void this.#options.greet(missing());
+    }
+    return false;
   }
 
   /** Why there cannot be a change now; null if there can. */
@@ -87,92 +91,55 @@ export class Driver {
       return unavailable('no majority of the present nodes can be reached; nothing was changed');
     if (heard < majority(members.length))
       return unavailable('no majority of the listed nodes answers; nothing was changed');
-    if (loop.members.isWhole && isCarriedOver(loop)) return null;
-    return conflict('the nodes are still taking over the last change; GET /config tells how far it is');
-  }
-
-  #former(present: Configuration, { members: voters }: Found, drained: readonly NodeName[]) {
-    const former = formerNode(present, { voters, drained });
-    if (former === null) return null;
-    const reason = 'was removed from this cluster before: start it with an empty data directory';
-    return conflict(`${former.address} ${reason}; nothing was changed`);
-  }
-
-  /** Asks which node is at each listed address. One with a link is known, so the list in force is confirmed at once. */
-  async #find(
-    loop: Loop,
-    voters: readonly Known[],
-    addresses: readonly Address[],
-  ): Promise<Found | { readonly refusal: ConfigOutcome }> {
-    const { links, greet } = this.#options;
-    const { self, address: own } = loop.members.membership;
-    const present = new Map(voters.map((voter) => [voter.address, voter]));
-    const isKnown = (address: Address) => address === own || loop.alive.has(present.get(address)?.name ?? '');
-    const others = addresses.filter((address) => !isKnown(address));
-    const [ids] = await Promise.all([links.identify(others), greet(others)]);
-    const isSameList = isSame([...present.keys()], addresses);
-    const members: Member[] = [];
-    for (const address of addresses) {
-      const voter = present.get(address);
-      const id = address === own ? self : (ids.get(address) ?? voter?.id ?? null);
-      if (id === null && !isSameList) {
-        const said = links.greetings.get(address);
-        const isStranger = typeof said === 'object' && said.status === FORBIDDEN;
-        const reason = isStranger ? said.reason : `${address} does not answer: start a node there first`;
-        return { refusal: unavailable(`${reason}; nothing was changed`) };
-      }
-      // In the first epoch nodes may be listed that were never heard of.
-      const isNew = !voters.some(({ name }) => name === id) && (voter === undefined || voter.id !== null);
-      const answer = links.greetings.get(address);
-      if (isNew && !isFree(answer)) {
-        const said = typeof answer === 'object' ? `: ${answer.reason}` : '';
-        const reason = `${address} belongs to another cluster${said}; start it with an empty data directory`;
-        return { refusal: conflict(`${reason}; nothing was changed`) };
-      }
-      members.push({ address, id });
-    }
-    const awaited = others.filter((address) => ids.has(address));
-    const heard = addresses.length - others.length + awaited.length;
-    const isPresent = voters.every(({ id, address }) =>
-      members.some((member) => (id === null ? member.address === address : member.id === id)),
+    const { voters } = membersOf(membership);
+    if (loop.members.isWhole && wholeVoters(loop).length >= majority(voters.length)) return null;
+    const shares = voters.map(
+      ({ name, address }) => `${address} ${Math.floor(100 * loop.members.carriedOver(name))} %`,
     );
     return {
-      members,
-      heard,
-      awaited,
-      isPresent: isPresent && members.length === voters.length,
-      hasMoved: !isSameList,
+      type: 'conflict',
+      reason: `${STILL_CHANGING} (${shares.join(', ')}); nothing was changed`,
+      isPassing: true,
     };
   }
 
-  /** Has the present voters decide. Null if they took this list. */
-  async #decide(
-    loop: Loop,
-    epoch: number,
-    voters: readonly Member[],
-    drained: readonly NodeName[],
-  ): Promise<ConfigOutcome | null> {
-    loop.propose({ voters, drained });
-    const next = () => loop.members.membership.configuration;
-    const isDecided = await until(() => next().epoch > epoch, DECIDED_WITHIN_MS);
-    if (!isDecided) {
+  /** Has the voters of `epoch` decide. Null if they took this change. */
+  async #decide(loop: Loop, epoch: number, found: Found, change: Change): Promise<ConfigOutcome | null> {
+    // Another change can be decided during each question. A proposal after that would undo it.
+    const isDecided = () => loop.members.membership.configuration.epoch > epoch;
+    const { address } = loop.members.membership;
+    if (!isDecided()) {
+      const refusal = this.#refusal(loop, found) ?? (await reserve(this.#options, found.newcomers, address));
+      if (refusal !== null && !isDecided()) return refusal;
+    }
+    if (!isDecided()) loop.propose(change);
+    if (!(await until(isDecided, DECIDED_WITHIN_MS))) {
       loop.members.giveUp();
       const reason = 'the present nodes did not decide in time; the change may still happen, or not';
       return { type: 'undecided', reason: `${reason}: GET /config tells` };
     }
-    if (isSame(idsOf(next().voters), idsOf(voters))) return null;
-    const nodes = next().voters.map(({ address }) => address);
-    return conflict(`another change was decided first: the nodes are ${nodes.join(', ')}`);
+    const { voters, leavers } = membersOf(loop.members.membership);
+    const areForgotten = !leavers.some(({ name }) => change.drained.includes(name));
+    if (areForgotten && isSame(idsOf(voters), idsOf(change.voters))) return null;
+    return conflict(`another change was decided first: the nodes are ${listOf(voters)}`);
   }
+}
 
-  /** Waits until the `awaited` nodes hold all counters, and all others that can be reached. */
-  async #carryOver(loop: Loop, awaited: readonly Address[], changed: boolean): Promise<ConfigOutcome> {
-    const isDone = () => isCarriedOver(loop) && awaited.every((address) => isAlive(loop, address));
-    if (await until(isDone, CARRIED_OVER_WITHIN_MS))
-      return { type: 'configured', self: loop.members.membership.address, changed };
-    const reason = 'the nodes are decided, and are taking over the counters';
-    return { type: 'changing', reason: `${reason}: let removed nodes run until GET /config says 1 for all` };
-  }
+function noteOn(forgotten: readonly Known[]): string {
+  if (forgotten.length === 0)
+    return '"forget" names no removed node, or only nodes that are forgotten already';
+  return `the increments that only ${listOf(forgotten)} had (answered 202) are given up`;
+}
+
+function listOf(members: readonly Member[]): string {
+  return members.map(({ address }) => address).join(', ');
+}
+
+/** The voters that can be reached and hold all counters. */
+function wholeVoters({ members, alive }: Loop): Known[] {
+  return membersOf(members.membership).voters.filter(
+    ({ name }) => alive.has(name) && members.carriedOver(name) === 1,
+  );
 }
 
 function isAlive({ members, alive }: Loop, address: Address): boolean {
@@ -189,25 +156,8 @@ function isCarriedOver({ members, alive }: Loop): boolean {
   );
 }
 
-/** Whether the node that answered a hello so is in no cluster. One that is in a cluster answers with a hello. */
-function isFree(answer: Answered | undefined): boolean {
-  return (
-    answer === undefined ||
-    answer === 'unconfigured' ||
-    (typeof answer === 'object' && answer.status === GONE)
-  );
-}
-
-function conflict(reason: string): ConfigOutcome {
-  return { type: 'conflict', reason };
-}
-
 function idsOf(members: readonly Member[]): string[] {
   return members.map(({ address, id }) => id ?? address);
-}
-
-function isSame(some: readonly string[], others: readonly string[]): boolean {
-  return some.length === others.length && some.every((one) => others.includes(one));
 }
 
 async function until(isTrue: () => boolean, within: number): Promise<boolean> {

@@ -60,6 +60,22 @@ function interfaceAddresses(): string[] {
   );
 }
 
+/** Where a node is reached that has a config, and may have moved. */
+export async function locate(
+  membership: Membership,
+  { advertise, listen, ask }: IdentityOptions,
+): Promise<Address> {
+  if (advertise !== null) return advertise;
+  // Behind a port mapping, the address is none of this machine.
+  const found = await ask([membership.address]);
+  if (found.length > 0) return membership.address;
+  for (const peer of addressesOf(membership)) {
+    const host = peer === membership.address ? null : await addressTowards(peer);
+    if (host !== null) return normaliseNode({ host, port: listen.port });
+  }
+  return membership.address;
+}
+
 /** The address of this machine that packets to `peer` come from. None is sent. Null if there is no way to it. */
 export async function addressTowards(peer: Address): Promise<string | null> {
   const { host, port } = nodeEndpoint(peer);

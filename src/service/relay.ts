@@ -1,38 +1,57 @@
-/** Hands the list that was posted to a node without its store on to the node that refuses it. */
+/** Hands a posted list on to a node that can change the cluster. */
 import { z } from 'zod';
 import { unavailable } from '../api/reasons.ts';
 import type { ConfigOutcome, ConfigRequest } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { CARRIED_OVER_WITHIN_MS, DECIDED_WITHIN_MS } from '../limits.ts';
+import { HANDED_ON_WITHIN_MS } from '../limits.ts';
 import type { Inquire } from '../transport/inquiry.ts';
 
 const report = z.object({ actors: z.array(z.string()), epoch: z.int().min(1) });
 
+/** How the reason begins of a conflict that passes by itself. */
+export const STILL_CHANGING = 'the nodes are still taking over the last change';
+
 /**
- * Asks `to` to take this node in again, if `request` is the list that is in force there. Another list may come from an
- * old start script, and must undo no change: then the answer is `refusal`.
+ * Asks `to` to take this refused node in again, if `request` is the list that is in force there. Another list may come
+ * from an old start script, and must undo no change: then the answer is `refusal`.
  */
 export async function relay(
   inquire: Inquire,
   to: Address,
-  { addresses }: ConfigRequest,
+  request: ConfigRequest,
   refusal: ConfigOutcome,
 ): Promise<ConfigOutcome> {
-  const present = reportIn((await inquire(to, '/config'))?.body);
+  const { addresses, authorization } = request;
+  // The token goes only to a node that the operator has named.
+  if (!addresses.includes(to)) return refusal;
+  const present = reportIn((await inquire(to, '/config', { authorization }))?.body);
   const isInForce =
     present?.actors.length === addresses.length && present.actors.every((one) => addresses.includes(one));
   if (present === null || !isInForce) return refusal;
-  const timeoutMs = DECIDED_WITHIN_MS + CARRIED_OVER_WITHIN_MS;
-  const json = { actors: addresses, epoch: present.epoch };
-  const answer = await inquire(to, '/config', { json, timeoutMs });
-  const reason = answer === null ? `no answer from ${to}` : answer.body.trim();
+  return handOn(inquire, to, { ...request, epoch: request.epoch ?? present.epoch });
+}
+
+/** Posts the request to `to`, and reads the outcome from the text of its answer. */
+export async function handOn(inquire: Inquire, to: Address, request: ConfigRequest): Promise<ConfigOutcome> {
+  const { addresses: actors, forget, epoch, authorization } = request;
+  const json = { actors, forget, epoch };
+  const answer = await inquire(to, '/config', { json, authorization, timeoutMs: HANDED_ON_WITHIN_MS });
+  const reason =
+    answer?.body.trim() ?? `no answer from ${to}; the change may still happen, or not: GET /config tells`;
   switch (answer?.status) {
-    case 200:
-      return { type: 'configured', self: to, changed: true };
+    case 200: {
+      const [, note] = reason.split('\n');
+      return { type: 'configured', self: to, changed: !reason.startsWith('configured already'), note };
+    }
     case 202:
       return { type: 'changing', reason };
+    case 400:
+      return { type: 'unidentified', reason };
     case 409:
-      return { type: 'conflict', reason };
+      return { type: 'conflict', reason, isPassing: reason.startsWith(STILL_CHANGING) };
+    case 520:
+    case undefined:
+      return { type: 'undecided', reason };
     default:
       return unavailable(reason);
   }

@@ -37,6 +37,7 @@ import type { LoopReply } from '../runtime/requests.ts';
 import { storedPage, valuesAlone } from '../runtime/stored-page.ts';
 import type { Links } from '../transport/links.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
+import { logGivenUp } from './contents.ts';
 import { reportOf } from './report.ts';
 import { ServingLog } from './serving.ts';
 import { Setup } from './setup.ts';
@@ -58,10 +59,22 @@ export class Service implements CounterService {
   /** Null while this node stops. */
   #serving: ServingLog | null;
 
-  constructor(options: Omit<ClusterNodeOptions, 'invited'>) {
+  constructor(options: Omit<ClusterNodeOptions, 'invited' | 'asked'>) {
     this.#store = options.store;
     this.#setup = new Setup(() => this.#node, options);
-    this.#node = new ClusterNode({ ...options, invited: (invitation) => this.#setup.invited(invitation) });
+    this.#node = new ClusterNode({
+      ...options,
+      invited: (invitation) => this.#setup.invited(invitation),
+      asked: (question) =>
+        question.type === 'witness'
+          ? this.#node.twins.testify(question)
+          : this.#setup.standing(question.reservedBy),
+      left: () => {
+        logGivenUp(options.store, this.#node.id, options.log);
+        // The operator may still wait for this node's answer to the change that removed it.
+        void this.#setup.idle.then(options.left);
+      },
+    });
     this.#serving = new ServingLog(options.log, () => this.readiness());
     this.#reasons = {
       addressOf: (node) => this.#node.addressOf(node),
@@ -85,7 +98,7 @@ export class Service implements CounterService {
 
   /** To be called when the server listens. */
   listens(): Promise<void> {
-    return this.#node.locate();
+    return this.#setup.locate();
   }
 
   /** Call this every TICK_MS. */
@@ -215,7 +228,7 @@ export class Service implements CounterService {
 
   /** Why this node has no loop. */
   get #absence(): string {
-    return this.#node.admission.refusal?.reason ?? UNCONFIGURED;
+    return this.#node.admission.refusal?.reason ?? this.#setup.dormancy ?? UNCONFIGURED;
   }
 
   /** Makes the readiness check fail, so that load balancers send no more clients. */

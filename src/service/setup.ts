@@ -3,14 +3,30 @@
 import { storeFailed, unavailable } from '../api/reasons.ts';
 import type { ConfigOutcome, ConfigRequest } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { firstMembership, invited, type Membership } from '../cluster/membership.ts';
+import {
+  firstMembership,
+  invited,
+  isOwnCluster,
+  isUnmet,
+  type Membership,
+  membersOf,
+  type News,
+} from '../cluster/membership.ts';
+import { REMOVED } from '../cluster/strangers.ts';
+import { DECIDED_WITHIN_MS } from '../limits.ts';
 import type { NodeStore } from '../runtime/ports.ts';
 import type { Invitation } from '../transport/gossip.ts';
 import { FOREIGN, type Refusal } from '../transport/hello.ts';
+import { ID_PATH } from '../transport/peer-routes.ts';
+import type { Standing } from '../transport/questions.ts';
 import type { ClusterNode, ClusterNodeOptions } from './cluster-node.ts';
+import { holdsVotes } from './contents.ts';
 import { Driver } from './driver.ts';
 import { identify } from './identity.ts';
 import { relay } from './relay.ts';
+import { isSame } from './roll-call.ts';
+
+const HAS_CONFIG: Refusal = { status: 200, reason: 'this node has a config' };
 
 export class Setup {
   readonly #node: () => ClusterNode;
@@ -18,6 +34,8 @@ export class Setup {
   readonly #options: Pick<ClusterNodeOptions, 'settings' | 'listening'>;
   /** The last request. The next one waits for it. */
   #last: Promise<unknown> = Promise.resolve();
+  /** The node that is about to add this one to its cluster. For so long this node takes no first list. */
+  #reserved: { readonly by: Address; readonly until: number } | null = null;
 
   constructor(
     node: () => ClusterNode,
@@ -31,18 +49,68 @@ export class Setup {
   /** Takes the list as the first one, or changes the nodes of the cluster to it. */
   async configure(request: ConfigRequest): Promise<ConfigOutcome> {
     const asked = { ...request, addresses: [...request.addresses].sort() };
-    const outcome = await this.#inTurn(() => this.#configure(asked));
-    const { admission, links, membership } = this.#node();
-    if (admission.refusal === null || outcome.type !== 'conflict') return outcome;
+    let outcome = await this.#inTurn(() => this.#configure(asked));
+    const node = this.#node();
+    const { refusal } = node.admission;
     // Not in turn: that node is going to invite this one.
-    const relayed = await relay(links.inquire, admission.refusal.by, asked, outcome);
-    if (relayed.type !== 'configured') return relayed;
-    return { ...relayed, self: this.#node().membership?.address ?? membership?.address ?? relayed.self };
+    if (refusal !== null && outcome.type === 'conflict')
+      outcome = await relay(node.links.inquire, refusal.by, asked, outcome);
+    return outcome.type === 'configured'
+      ? { ...outcome, self: node.membership?.address ?? outcome.self }
+      : outcome;
   }
 
-  /** Another node tells this one, which has no config, that it belongs to its cluster. */
-  invited(invitation: Invitation): Promise<Refusal> {
-    return this.#inTurn(() => this.#invited(invitation));
+  /** Finds out where this node is reached. Lists and invitations wait for that. */
+  locate(): Promise<void> {
+    return this.#inTurn(() => this.#node().locate());
+  }
+
+  /** Why this node has a config but takes no part, though no peer refuses it. Null if that is not so. */
+  get dormancy(): string | null {
+    const { loop, membership, admission } = this.#node();
+    if (loop !== null || membership === null || admission.refusal !== null) return null;
+    if (membership.hasLeft) return `this node ${REMOVED}`;
+    return admission.isForgiven ? null : 'this node is starting, and finds out its address';
+  }
+
+  /** Resolves when the requests so far have their outcomes. */
+  get idle(): Promise<unknown> {
+    return this.#last;
+  }
+
+  /** Another node tells this one its configuration. This node may be new to it, or have missed a change. */
+  async invited(invitation: Invitation): Promise<Refusal> {
+    const { loop, id } = this.#node();
+    if (loop === null || !isOwnCluster(loop.members.membership, invitation))
+      return this.#inTurn(() => this.#invited(invitation));
+    const { configuration, stores, moves, drained } = invitation;
+    if (configuration.epoch > loop.members.membership.configuration.epoch)
+      loop.receive(id, [{ type: 'configuration', configuration, stores, moves, drained }]);
+    return HAS_CONFIG;
+  }
+
+  /** Tells the driver of a change whether this store can join its cluster. */
+  async standing(reservedBy: Address | null): Promise<Standing> {
+    const { loop, admission } = this.#node();
+    const obstacle = this.#obstacle();
+    if (reservedBy !== null && obstacle === null) {
+      this.#reserved = { by: reservedBy, until: performance.now() + DECIDED_WITHIN_MS };
+      if (loop !== null) await admission.reserve(reservedBy);
+    }
+    const address = loop?.members.membership.address ?? null;
+    return { address, obstacle, isOldCopy: admission.refusal?.isOldCopy === true };
+  }
+
+  /** Why this store cannot be a newcomer. Its votes would be taken for those of the cluster. */
+  #obstacle(): string | null {
+    const { loop, admission } = this.#node();
+    if (admission.refusal?.isOldCopy) return 'runs on an old copy of its data';
+    // A newcomer goes by the id of its store. A node that began beside version 0.2.0 has another one.
+    if (loop !== null && (!isUnmet(loop.members.membership) || this.#node().id !== this.#store.identity)) {
+      const nodes = membersOf(loop.members.membership).voters.map(({ address }) => address);
+      return `belongs to another cluster, of ${nodes.join(', ')}`;
+    }
+    return holdsVotes(this.#store) ? 'holds counters that were counted outside this cluster' : null;
   }
 
   #inTurn<T>(act: () => Promise<T>): Promise<T> {
@@ -55,6 +123,7 @@ export class Setup {
     const node = this.#node();
     const { addresses } = request;
     if (node.failure !== null) return unavailable(storeFailed(node.failure));
+    if (this.dormancy !== null) return unavailable(this.dormancy);
     if (!this.#isFree(addresses)) return this.#change(request);
     await node.admission.begin(addresses);
     if (node.admission.refusal !== null) return refused(node);
@@ -66,31 +135,35 @@ export class Setup {
     });
     if (identified.type === 'unidentified') return identified;
     const { self: address } = identified;
-    const membership = firstMembership(node.id, address, addresses);
+    let membership = firstMembership(node.id, address, addresses);
     // If the peers know this address with another store, this node was emptied and must not start anew.
     const others = addresses.filter((other) => other !== address);
     await node.greet(membership, others);
+    if (node.membership === null && (await hasOldVersion(node, others))) {
+      // Version 0.2.0 takes the address of a node for its id.
+      membership = firstMembership(address, address, addresses);
+      await node.greet(membership, others);
+    }
     if (node.admission.refusal !== null) return refused(node);
     const foreign = foreignNode(node, others);
     if (foreign !== null) return { type: 'conflict', reason: foreign };
+    if (this.#reserved !== null && performance.now() < this.#reserved.until) {
+      const reason = `${this.#reserved.by} is adding this node to its cluster; nothing was changed`;
+      return { type: 'conflict', reason, isPassing: true };
+    }
     // Counters may have arrived during the questions to other nodes.
     return this.#isFree(addresses) ? this.#take(membership) : this.#change(request);
   }
 
   /**
    * Whether this node may take that list as its first one: it has none yet, or nothing was ever counted with its help.
-   * Then it holds no counter, and never had a majority of its list.
+   * Then it holds no vote, and never had a majority of its list.
    */
   #isFree(addresses: readonly Address[]): boolean {
     const { loop } = this.#node();
     if (loop === null) return true;
-    const { configuration, stores } = loop.members.membership;
-    const { epoch, voters } = configuration;
-    const isPresent =
-      voters.length === addresses.length && voters.every((one) => addresses.includes(one.address));
-    const heard = Object.values(stores).filter((ids) => ids.length > 0).length;
-    const isEmpty = !this.#store.holdsCounters() && loop.counters.size === 0;
-    return !isPresent && isEmpty && epoch === 1 && 2 * heard <= voters.length;
+    const { membership } = loop.members;
+    return !isSame(membership.cluster, addresses) && isUnmet(membership) && !holdsVotes(this.#store);
   }
 
   #change(request: ConfigRequest): Promise<ConfigOutcome> {
@@ -108,12 +181,15 @@ export class Setup {
 
   async #invited({ address, ...news }: Invitation): Promise<Refusal> {
     const node = this.#node();
-    if (node.loop !== null) return { status: 200, reason: 'this node has a config' };
     const { epoch, voters } = news.configuration;
+    if (this.dormancy !== null) return HAS_CONFIG;
+    if (node.loop !== null && (epoch === 1 || !isUnmet(node.loop.members.membership))) return HAS_CONFIG;
     if (epoch > 1 && !voters.some(({ id }) => id === this.#store.identity))
       return { status: 409, reason: `${address} is another node in that config` };
     const { refusal } = node.admission;
     if (refusal?.isOldCopy) return { status: 409, reason: refusal.reason };
+    const obstacle = epoch === 1 || wasMember(node.membership, news) ? null : this.#obstacle();
+    if (obstacle !== null) return { status: 409, reason: `${address} ${obstacle}` };
     if (epoch > 1) await node.admission.forgive();
     const outcome =
       epoch === 1
@@ -130,6 +206,21 @@ export class Setup {
     if (node.admission.refusal !== null) return refused(node);
     return { type: 'configured', self: membership.address, changed: true };
   }
+}
+
+/** Whether the votes of this store were given in the cluster that `news` is of. */
+function wasMember(membership: Membership | null, news: News): boolean {
+  if (membership === null || !isOwnCluster(membership, news)) return false;
+  return (
+    membership.configuration.epoch > 1 || news.stores[membership.place]?.includes(membership.self) === true
+  );
+}
+
+/** Whether a node of version 0.2.0 has answered the hello. That version has no route for its id. */
+async function hasOldVersion({ links }: ClusterNode, addresses: readonly Address[]): Promise<boolean> {
+  const greeted = addresses.filter((address) => links.greetings.has(address));
+  const answers = await Promise.all(greeted.map((address) => links.inquire(address, ID_PATH)));
+  return answers.some((answer) => answer?.status === 404);
 }
 
 function refused({ admission }: ClusterNode): ConfigOutcome {

@@ -1,6 +1,6 @@
 /** Logs why a peer has no link: each reason once until the link is up. */
 import type { Address } from '../cluster/configuration.ts';
-import { UNCONFIGURED } from './hello.ts';
+import { TOO_EARLY, UNCONFIGURED } from './hello.ts';
 import type { LinkLog } from './link.ts';
 
 export interface Failure {
@@ -26,9 +26,10 @@ export class Failures {
     const said = `${status} ${reason}`;
     if (logged.has(said) || logged.size >= MAX_LOGGED) return;
     logged.add(said);
+    // Expected while a cluster is being set up, and when a node has just started.
+    const isExpected = status === UNCONFIGURED || status === TOO_EARLY;
     if (status === null) this.#log('debug', 'peer not reached', { peer, reason });
-    // Expected while a cluster is being set up.
-    else this.#log(status === UNCONFIGURED ? 'info' : 'warn', 'link refused', { peer, status, reason });
+    else this.#log(isExpected ? 'info' : 'warn', 'link refused', { peer, status, reason });
   }
 
   /** To be called when the peer has a link, or was removed. */

@@ -1,9 +1,9 @@
-/** Tells one peer the config if it has none. It says hello first, whenever the peer has no link. */
+/** Tells one peer the config if it has none, or may have an older one. It says hello first, whenever the peer has no link. */
 import type { Address } from '../cluster/configuration.ts';
-import type { News } from '../cluster/membership.ts';
+import { membersOf, type News } from '../cluster/membership.ts';
 import type { Failures } from './failures.ts';
 import type { Greet } from './greeting.ts';
-import { GONE } from './hello.ts';
+import { GONE, TOO_EARLY } from './hello.ts';
 import type { Inquire } from './inquiry.ts';
 import type { LinkLog } from './link.ts';
 import type { Pace } from './pace.ts';
@@ -64,19 +64,21 @@ export class ConfigGossip {
   async #greet(): Promise<void> {
     const { peer, greet, news, failures } = this.#options;
     const greeting = await greet(peer);
-    // A node that lost its store is refused until a configuration has the id of its new one.
-    const isReplaced =
-      typeof greeting === 'object' && greeting.status === GONE && news().configuration.epoch > 1;
-    if (greeting === 'unconfigured' || isReplaced) await this.#tell();
-    else if (typeof greeting === 'object') failures.note(peer, greeting);
+    if (greeting === 'unconfigured') {
+      // An empty node at the address of a removed one is no part of the cluster.
+      if (membersOf(news()).voters.some(({ address }) => address === peer)) await this.#tell();
+    } else if (typeof greeting === 'object') {
+      // The peer may be a new store that waits for a configuration with its id. Or it has missed the change that added this node.
+      const mayLackNews = greeting.status !== TOO_EARLY && news().configuration.epoch > 1;
+      if (!mayLackNews || greeting.status !== GONE) failures.note(peer, greeting);
+      if (mayLackNews) await this.#tell();
+    }
     this.#isUnderWay = false;
   }
 
   async #tell(): Promise<void> {
     const { peer, news, inquire, log, failures } = this.#options;
     const { configuration, ...others } = news();
-    // An empty node at the address of a removed one is no part of the cluster.
-    if (!configuration.voters.some(({ address }) => address === peer)) return;
     const invitation: Invitation = { address: peer, configuration, ...others };
     let answer = await inquire(peer, INVITATION_PATH, { json: invitation });
     if (answer?.status === NO_SUCH_PATH) {

@@ -47,7 +47,7 @@ export interface HeardHello extends Hello {
 export const UNCONFIGURED = 503;
 /** Status of a refusal: the peer was removed, or one of the two stores was lost or is an old copy. */
 export const GONE = 410;
-/** Status of a refusal: another process with the same store still has a link. */
+/** Status of a refusal: another process with the same store may still have a link. */
 export const TOO_EARLY = 425;
 
 /** Status of a refusal: the peer cannot prove to be a node of this cluster. */
@@ -134,10 +134,10 @@ const natural = z.int().min(0);
 /** Every version must be able to read this part. */
 const speaker = z.object({ protocols: z.tuple([natural, natural]) });
 
-const instance = z.object({ identity: z.string(), incarnation: natural, boot: z.string() });
+export const instanceSchema = z.object({ identity: z.string(), incarnation: natural, boot: z.string() });
 
 /** Unknown fields are ignored: later versions may add some. */
-const schema = instance.extend({
+const schema = instanceSchema.extend({
   cluster: z.string(),
   from: z.string(),
   to: z.string(),
@@ -146,7 +146,9 @@ const schema = instance.extend({
   place: addressSchema.optional(),
   time: natural.optional(),
   redis: addressSchema.optional(),
-  known: instance.extend({ id: idSchema.optional(), since: natural.default(0) }).nullable(),
+  known: instanceSchema
+    .extend({ id: idSchema.optional(), since: natural.default(0), twin: z.string().optional() })
+    .nullable(),
 });
 
 function malformed({ issues: [issue] }: z.ZodError): Refusal {
@@ -157,7 +159,7 @@ function malformed({ issues: [issue] }: z.ZodError): Refusal {
  * Checks a hello, on either side. `admit` runs before the comparison of clusters, because a node that lost
  * its disk may have been given another config.
  */
-export function judgeHello(settings: LinkSettings, said: Hello, admit: Admit): Refusal | null {
+export function judgeHello(settings: LinkSettings, said: HeardHello, admit: Admit): Refusal | null {
   if (said.to !== settings.self) {
     return { status: 409, reason: `the hello is for ${said.to}, but this node is ${settings.self}` };
   }
@@ -165,6 +167,12 @@ export function judgeHello(settings: LinkSettings, said: Hello, admit: Admit): R
   if (refusal !== null) return refusal;
   if (said.cluster !== clusterOf(settings.cluster)) {
     return { status: 409, reason: 'the first configs of the two nodes list different nodes' };
+  }
+  if (said.protocol === 9 && settings.id !== settings.place) {
+    const cause = `${said.from} runs version 0.2.0, and did not answer when ${settings.self} took its list`;
+    const advice =
+      'start the one that has no counters anew, with the later version and an empty data directory';
+    return { status: 409, reason: `${cause}: ${advice}` };
   }
   if (said.id !== settings.id || said.from === settings.self) return null;
   return { status: 409, reason: `${said.from} and ${settings.self} run on copies of the same data` };

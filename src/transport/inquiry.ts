@@ -18,6 +18,7 @@ export interface Inquiry {
   /** The body of a POST. Without it the request is a GET. */
   readonly json?: unknown;
   readonly hello?: string;
+  readonly authorization?: string | undefined;
   readonly timeoutMs?: number;
 }
 
@@ -39,12 +40,12 @@ export function createInquiries(security: Security = OPEN): Inquiries {
   const underWay = new Set<Promise<unknown>>();
 
   async function ask(node: Address, path: string, inquiry: Inquiry): Promise<Answered | null> {
-    const { json, hello, timeoutMs = PEER_REQUEST_TIMEOUT_MS } = inquiry;
+    const { json, hello, authorization, timeoutMs = PEER_REQUEST_TIMEOUT_MS } = inquiry;
     const tooLong = new AbortController();
     try {
       const request = got(peerUrl(node, path), {
         ...(json === undefined ? {} : { method: 'POST', json }),
-        ...(hello === undefined ? {} : { headers: { [HELLO_FIELD]: hello } }),
+        headers: { [HELLO_FIELD]: hello, authorization },
         retry: { limit: 0 },
         timeout: { request: timeoutMs },
         decompress: false,

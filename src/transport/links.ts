@@ -21,7 +21,8 @@ import { dials, type HeardHello, hello, LINK_PROTOCOL, type LinkSettings, UNCONF
 import { createInquiries, type Inquire } from './inquiry.ts';
 import { type Clock, Link, type LinkLog } from './link.ts';
 import { paceOf } from './pace.ts';
-import { addPeerRoutes, ID_PATH, type Invited } from './peer-routes.ts';
+import { addPeerRoutes, ID_PATH, type Invited, NONCE_PATH } from './peer-routes.ts';
+import type { Asked } from './questions.ts';
 
 /** Nodes go by their ids here. Only a hello names addresses. */
 export interface LinksListener extends Acquaintance {
@@ -33,6 +34,9 @@ export interface LinksListener extends Acquaintance {
   readonly news: () => News;
   /** A peer tells this node what its `news` says. */
   readonly invited: Invited;
+  readonly asked?: Asked;
+  /** The id of this node while it has no links, if that can be another one than at the start. */
+  readonly id?: () => NodeName;
 }
 
 export interface LinksOptions {
@@ -61,6 +65,8 @@ export interface Links extends Transport {
   configure(settings: LinkSettings): void;
   /** Tells the config at once to all peers without a link that have none. */
   invite(): void;
+  /** Closes the link to a node. A new one may open. */
+  drop(peer: NodeName, reason: string): void;
   /** Closes all links and opens no new ones. */
   leave(reason: string): void;
   /** Must be called every TICK_MS. */
@@ -191,8 +197,15 @@ export function createLinks(options: LinksOptions): Links {
 
   return {
     addRoutes(router) {
-      const { invited } = listener;
-      addPeerRoutes(router, { nonce, id: () => settings?.id ?? ownId, reception, security, invited });
+      const { invited, asked } = listener;
+      addPeerRoutes(router, {
+        nonce,
+        id: () => settings?.id ?? listener.id?.() ?? ownId,
+        reception,
+        security,
+        invited,
+        asked,
+      });
     },
     isCall: ({ url, headers }) => url === '/peer/link' && headers.upgrade === LINK_PROTOCOL,
     accept(request, socket, early) {
@@ -203,6 +216,7 @@ export function createLinks(options: LinksOptions): Links {
     alive: () => new Set(linked.keys()),
     greetings,
     leave,
+    drop: (peer, reason) => linked.get(peer)?.close(reason),
     async greet(own, addresses) {
       const answers = await Promise.all(addresses.map(greeterOf(own)));
       return addresses.filter((_, index) => answers[index] === 'admitted');
@@ -237,7 +251,7 @@ export function createLinks(options: LinksOptions): Links {
       }
     },
     async whoAmI(nodes) {
-      const answers = await Promise.all(nodes.map((node) => inquire(node, '/peer/nonce')));
+      const answers = await Promise.all(nodes.map((node) => inquire(node, NONCE_PATH)));
       return nodes.filter((_, index) => answers[index]?.status === 200 && answers[index]?.body === nonce);
     },
     async identify(nodes) {

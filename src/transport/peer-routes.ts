@@ -13,6 +13,7 @@ import type { Reception } from './accept.ts';
 import { INVITATION_PATH, type Invitation } from './gossip.ts';
 import { HELLO_PATH } from './greeting.ts';
 import { FORBIDDEN, HELLO_FIELD, LINK_PROTOCOL, type Refusal } from './hello.ts';
+import { type Asked, QUESTION_PATH, questionSchema } from './questions.ts';
 
 /** Takes an invitation to a cluster, or refuses it. `status` and `reason` are the answer. */
 export type Invited = (invitation: Invitation) => Promise<Refusal>;
@@ -30,13 +31,15 @@ interface PeerRoutesOptions {
   readonly reception: Reception;
   readonly security: Security;
   readonly invited: Invited;
+  readonly asked: Asked | undefined;
 }
 
+export const NONCE_PATH = '/peer/nonce';
 export const ID_PATH = '/peer/id';
 
 export function addPeerRoutes(
   router: Router,
-  { nonce, id, reception, security, invited }: PeerRoutesOptions,
+  { nonce, id, reception, security, invited, asked }: PeerRoutesOptions,
 ): void {
   router.use('/peer', (ctx, next) => {
     const refusal = security.refusal(ctx.req.socket);
@@ -51,7 +54,7 @@ export function addPeerRoutes(
     ctx.status = refusal?.status ?? 200;
     ctx.body = `${refusal?.reason ?? 'hello'}\n`;
   });
-  router.get('/peer/nonce', (ctx) => {
+  router.get(NONCE_PATH, (ctx) => {
     ctx.type = 'text/plain';
     ctx.body = nonce;
   });
@@ -65,14 +68,20 @@ export function addPeerRoutes(
     ctx.body = `expected the header Upgrade: ${LINK_PROTOCOL}, on a connection without unanswered requests\n`;
   });
   router.post(INVITATION_PATH, async (ctx) => {
-    const invitation = await invitationIn(ctx.req);
+    const invitation = await bodyOf(ctx.req, invitationSchema, 'configuration');
     const { status, reason } = 'status' in invitation ? invitation : await invited(invitation);
     ctx.status = status;
     ctx.body = `${reason}\n`;
   });
+  if (asked === undefined) return;
+  router.post(QUESTION_PATH, async (ctx) => {
+    const question = await bodyOf(ctx.req, questionSchema, 'question');
+    ctx.status = 'status' in question ? question.status : 200;
+    ctx.body = 'status' in question ? `${question.reason}\n` : await asked(question);
+  });
 }
 
-async function invitationIn(request: IncomingMessage): Promise<Invitation | Refusal> {
+async function bodyOf<T>(request: IncomingMessage, schema: z.ZodType<T>, what: string): Promise<T | Refusal> {
   // Without this field, a body could be endless.
   const length = Number(request.headers['content-length'] ?? Infinity);
   if (!(length <= MAX_INVITATION_BODY)) {
@@ -80,7 +89,7 @@ async function invitationIn(request: IncomingMessage): Promise<Invitation | Refu
   }
   try {
     const body = await text(addAbortSignal(AbortSignal.timeout(PEER_REQUEST_TIMEOUT_MS), request));
-    return parseJson(invitationSchema, 'configuration', body);
+    return parseJson(schema, what, body);
   } catch (error) {
     if (error instanceof MalformedError) return { status: 400, reason: error.message };
     return { status: 408, reason: 'the body did not arrive in time' };

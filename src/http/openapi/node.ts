@@ -60,7 +60,10 @@ const configure = {
       headers: ['Counter-Node'],
       text: 'configured: this is 10.0.0.1, one of 3\n',
       json: { self: '10.0.0.1', changed: true, nodes: NODES },
-      schema: object({ self: TEXT, changed: { type: 'boolean' }, nodes: ADDRESSES }),
+      schema: object(
+        { self: TEXT, changed: { type: 'boolean' }, nodes: ADDRESSES },
+        { note: { ...TEXT, description: 'What became of the nodes in `forget`.' } },
+      ),
     }),
     202: answer(
       'The nodes are decided, but do not hold all counters yet. Let removed nodes run until they do.',

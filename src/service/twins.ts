@@ -1,0 +1,132 @@
+/**
+ * Keeps a copied machine from voting beside its original (spec/tla/membership, Twins.tla). Before this node hears a new
+ * process of a known node, it asks its other peers whether they hear another one. After the link is up, it tells them.
+ */
+import type { Address } from '../cluster/configuration.ts';
+import type { Instance, RememberedInstance } from '../cluster/instance.ts';
+import type { PeerMemory } from '../cluster/membership.ts';
+import { MAX_WITNESSES, WITNESS_WITHIN_MS } from '../limits.ts';
+import type { NodeName } from '../paxos/ballot.ts';
+import type { Hello } from '../transport/hello.ts';
+import type { Links } from '../transport/links.ts';
+import { NONCE_PATH } from '../transport/peer-routes.ts';
+import { ask, type Question, type Testimony, testimonySchema } from '../transport/questions.ts';
+
+interface TwinsOptions {
+  readonly links: () => Pick<Links, 'alive' | 'inquire' | 'drop'>;
+  /** The last process of a node that had a link to this one. */
+  readonly remembered: (id: NodeName) => PeerMemory | null;
+  readonly addressOf: (id: NodeName) => Address;
+  /** The sender of `hello` had to wait, and has no twin. */
+  readonly cleared: (hello: Hello) => void;
+}
+
+interface Check {
+  /** The latest one of the process that is checked. */
+  hello: Hello;
+  result: Testimony['other'] | 'asking';
+}
+
+export class Twins {
+  readonly #options: TwinsOptions;
+  /** What peers remember of a node. */
+  readonly #told = new Map<NodeName, PeerMemory>();
+  readonly #checks = new Map<NodeName, Check>();
+
+  constructor(options: TwinsOptions) {
+    this.#options = options;
+  }
+
+  /** The latest process and the latest change of a node, as far as this node or one of its witnesses knows. */
+  known(id: NodeName): RememberedInstance | null {
+    const own = this.#options.remembered(id);
+    if (own === null) return null;
+    const known = { ...merged(own, this.#told.get(id)), id };
+    const check = this.#checks.get(id);
+    return check?.result === 'running' ? { ...known, twin: check.hello.boot } : known;
+  }
+
+  /** Whether the sender is the only process of its node. If that is not known yet, this begins to find out. */
+  isAlone(hello: Hello): boolean {
+    const { id, boot } = hello;
+    const known = this.known(id);
+    const isLinked = this.#hasOtherLink(id, boot);
+    if (!isLinked && (known === null || known.boot === boot)) return true;
+    const check = this.#checks.get(id);
+    if (check?.result === 'asking' || (check?.hello.boot === boot && check.result !== 'linked')) {
+      if (check.hello.boot === boot) check.hello = hello;
+      return check.result === 'none' && !isLinked;
+    }
+    if (this.#options.links().alive().size === 0) return true;
+    void this.#check({ hello, result: 'asking' });
+    return false;
+  }
+
+  linkUp(hello: Hello): void {
+    const check = this.#checks.get(hello.id);
+    if (check?.result !== 'none') return;
+    // If this is the former process again, the new one has to be checked anew.
+    this.#checks.delete(hello.id);
+    if (check.hello.boot === hello.boot) void this.#askWitnesses(hello, true);
+  }
+
+  async testify({
+    id,
+    instance,
+    isLinked,
+  }: Omit<Question & { type: 'witness' }, 'type'>): Promise<Testimony> {
+    const { links, addressOf, remembered } = this.#options;
+    if (isLinked) {
+      this.#learn(id, { ...instance, since: 0 });
+      if (this.known(id)?.boot === instance.boot && this.#hasOtherLink(id, instance.boot))
+        links().drop(id, 'a later process of this node has taken over');
+    }
+    if (!this.#hasOtherLink(id, instance.boot)) return { known: this.known(id), other: 'none' };
+    const answer = await links().inquire(addressOf(id), NONCE_PATH, { timeoutMs: WITNESS_WITHIN_MS / 2 });
+    const known = this.known(id);
+    if (!this.#hasOtherLink(id, instance.boot)) return { known, other: 'none' };
+    return { known, other: answer?.body === remembered(id)?.boot ? 'running' : 'linked' };
+  }
+
+  async #check(check: Check): Promise<void> {
+    const { hello } = check;
+    const { id } = hello;
+    this.#checks.set(id, check);
+    const [own, others] = await Promise.all([
+      this.testify({ id, instance: hello, isLinked: false }),
+      this.#askWitnesses(hello, false),
+    ]);
+    for (const { known } of others) if (known !== null) this.#learn(id, known);
+    const said = [own, ...others].map(({ other }) => other);
+    check.result = (['running', 'linked'] as const).find((other) => said.includes(other)) ?? 'none';
+    if (check.result === 'none') this.#options.cleared(check.hello);
+  }
+
+  async #askWitnesses({ id, identity, incarnation, boot }: Hello, isLinked: boolean): Promise<Testimony[]> {
+    const { links, addressOf } = this.#options;
+    const instance: Instance = { identity, incarnation, boot };
+    const question = { type: 'witness', id, instance, isLinked } as const;
+    const witnesses = [...links().alive()].filter((peer) => peer !== id).slice(0, MAX_WITNESSES);
+    const answers = await Promise.all(
+      witnesses.map((peer) =>
+        ask(links().inquire, addressOf(peer), question, testimonySchema, WITNESS_WITHIN_MS),
+      ),
+    );
+    return answers.filter((answer) => answer !== null);
+  }
+
+  #hasOtherLink(id: NodeName, boot: string): boolean {
+    const { links, remembered } = this.#options;
+    return links().alive().has(id) && remembered(id)?.boot !== boot;
+  }
+
+  #learn(id: NodeName, told: PeerMemory): void {
+    const own = this.#options.remembered(id);
+    if (own !== null) this.#told.set(id, merged(this.#told.get(id) ?? own, told));
+  }
+}
+
+function merged(own: PeerMemory, told: PeerMemory | undefined): PeerMemory {
+  if (told?.identity !== own.identity) return own;
+  return { ...(told.incarnation > own.incarnation ? told : own), since: Math.max(own.since, told.since) };
+}

@@ -1,0 +1,53 @@
+/** What nodes ask each other about stores and processes, outside the links. Versions up to 0.3.0 answer none of it. */
+import { z } from 'zod';
+import type { Address } from '../cluster/configuration.ts';
+import { addressSchema, idSchema, parseJson } from '../codec/configuration.ts';
+import { MalformedError } from '../codec/malformed.ts';
+import { PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
+import { instanceSchema } from './hello.ts';
+import type { Inquire } from './inquiry.ts';
+
+export const QUESTION_PATH = '/peer/question';
+
+export const questionSchema = z.discriminatedUnion('type', [
+  /** Can the receiver join a cluster? With `reservedBy`, it must stay able to: that node is about to propose it. */
+  z.object({ type: z.literal('standing'), reservedBy: addressSchema.nullable() }),
+  /** Does the receiver hear another process of the node `id`? With `isLinked`, it must hear no earlier one any more. */
+  z.object({ type: z.literal('witness'), id: idSchema, instance: instanceSchema, isLinked: z.boolean() }),
+]);
+export type Question = z.infer<typeof questionSchema>;
+
+export const standingSchema = z.object({
+  /** The address that the node goes by. Null if it takes no part in a cluster. */
+  address: addressSchema.nullable(),
+  /** Why the store cannot be a newcomer. It continues a sentence that begins with the node. */
+  obstacle: z.string().nullable(),
+  isOldCopy: z.boolean(),
+});
+export type Standing = z.infer<typeof standingSchema>;
+
+export const testimonySchema = z.object({
+  known: instanceSchema.extend({ since: z.int().min(0) }).nullable(),
+  /** Another process of that node: it has just answered, or it has a link that may be dead, or there is none. */
+  other: z.enum(['running', 'linked', 'none']),
+});
+export type Testimony = z.infer<typeof testimonySchema>;
+
+export type Asked = (question: Question) => Promise<Standing | Testimony>;
+
+/** Null if the node does not answer in time, or does not know the question. */
+export async function ask<T>(
+  inquire: Inquire,
+  node: Address,
+  question: Question,
+  schema: z.ZodType<T>,
+  timeoutMs = PEER_REQUEST_TIMEOUT_MS,
+): Promise<T | null> {
+  const answer = await inquire(node, QUESTION_PATH, { json: question, timeoutMs });
+  try {
+    return answer?.status === 200 ? parseJson(schema, 'answer', answer.body) : null;
+  } catch (error) {
+    if (error instanceof MalformedError) return null;
+    throw error;
+  }
+}
