@@ -88,7 +88,14 @@ export class Checker {
       if (refusal !== undefined) throw refusal;
       if (line === null) throw new Refusal('well formed', 'it is no event');
       if (line.event === 'started')
-        this.#epochs.enter(line.node, { epoch: 1, nodes: line.nodes, leavers: [], before: [], gone: [] });
+        this.#epochs.enter(line.node, {
+          epoch: 1,
+          nodes: line.nodes,
+          leavers: [],
+          drained: [],
+          before: [],
+          gone: [],
+        });
       else if (line.event === 'entered') this.#epochs.enter(line.node, line);
       if (isAboutCounter(line)) {
         this.#epochs.confirm(line.node);

@@ -54,6 +54,7 @@ export interface EpochText {
   readonly epoch: number;
   readonly nodes: readonly NodeName[];
   readonly leavers: readonly NodeName[];
+  readonly drained: readonly NodeName[];
   readonly before: readonly NodeName[];
   readonly gone: readonly NodeName[];
 }

@@ -95,8 +95,8 @@ export class Tracing {
   }
 
   /** A loop begins in the first epoch with the nodes that `started` names: of those it says nothing. */
-  entered({ epoch, nodes, leavers, before, gone }: EpochText): void {
-    const view = { epoch, nodes, leavers, before, gone };
+  entered({ epoch, nodes, leavers, drained, before, gone }: EpochText): void {
+    const view = { epoch, nodes, leavers, drained, before, gone };
     const text = JSON.stringify(view);
     const isNews = this.#view === null ? epoch > 1 : text !== this.#view;
     this.#view = text;

@@ -39,8 +39,8 @@ export const readerAccounts: Accounts = {
     const reading = line.round === null ? undefined : account.asked.find(numberOf(line.round));
     if (reading === undefined || line.round === null) return;
     reading.isOver = !rounds.has(line.round);
-    const { nodes, leavers } = spec.epochs.viewOf(line.node);
-    for (const node of [...nodes, ...leavers]) {
+    const { nodes, leavers, drained } = spec.epochs.viewOf(line.node);
+    for (const node of [...nodes, ...leavers.filter((leaver) => !drained.includes(leaver))]) {
       agree(
         line.unheard.includes(node) || reading.heard.has(node),
         'who was heard has answered',
