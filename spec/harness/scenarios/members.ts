@@ -8,12 +8,18 @@ import type { Scenario } from './scenario.ts';
 const GAP_MS = 600;
 /** The same while a node is down, or has just been started. */
 const GAP_AFTER_FAULT_MS = 1_000;
+/** Milliseconds for POST /config during a fault. The driver waits one second for a listed node that is cut off. */
+const ANSWERED_MS = 2_000;
 
 const LOAD = {
   clients: 64,
   counters: Array.from({ length: 100 }, (_, i) => `stock-${i}`),
   pace: 100,
-  mixes: [{ reads: 0.2, values: 0.1 }],
+  // A read waits while its node is cut off. Clients that only write go on there.
+  mixes: [
+    { reads: 0, values: 0.1 },
+    { reads: 0.4, values: 0.1 },
+  ],
 };
 
 /** Has `driver` make these the nodes. All the time, clients of each node that stays are answered, and then all. `fault` comes first, and counts for the gaps. */
@@ -35,7 +41,8 @@ async function change(
   const began = performance.now();
   await accepted(driver, members);
   const took = performance.now() - began;
-  stage.demands.push({ what: `${name}: POST /config`, limit: GAP_AFTER_FAULT_MS, measure: () => took });
+  const within = limit === GAP_MS ? GAP_AFTER_FAULT_MS : ANSWERED_MS;
+  stage.demands.push({ what: `${name}: POST /config`, limit: within, measure: () => took });
   stage.members = members;
   await stage.during(1);
   const after = `${name}, after`;
