@@ -44,7 +44,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'paxos/replica.ts',
     from: 'return epochOf(message.vote.ballot) === epoch ? this.#accept(from, message.vote) : [];',
     to: 'return this.#accept(from, message.vote);',
-    seed: 470,
+    seed: 935,
     caughtBy: 'chain',
   },
   {
@@ -130,8 +130,8 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'runtime/members.ts',
     from: 'if (isLeaver ? hasPending() : !gone.includes(self)) return;',
     to: 'if (!isLeaver && !gone.includes(self)) return;',
-    seed: 22,
-    caughtBy: 'converges',
+    seed: 10,
+    caughtBy: 'recorded',
   },
   {
     name: 'a removed node ends before a majority knows that it has drained',
@@ -139,7 +139,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'runtime/members.ts',
     from: 'const unaware = isLeaver ? nodes.filter((node) => !this.#confirmed.has(node)) : [];',
     to: 'const unaware: NodeName[] = [];',
-    seed: 10,
+    seed: 20,
     caughtBy: 'changed',
   },
   {
@@ -166,7 +166,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'paxos/reader.ts',
     from: 'epochOf(highest.ballot) === epoch &&',
     to: '',
-    seed: 14,
+    seed: 16,
     caughtBy: 'learned',
   },
   {

@@ -2,6 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import type { ConfigOutcome } from '../../src/api/service.ts';
 import { membersOf } from '../../src/cluster/membership.ts';
+import { configAnswer } from '../../src/http/answer.ts';
 import { Driver } from '../../src/service/driver.ts';
 import { TestCluster } from '../runtime/test-cluster.ts';
 
@@ -70,4 +71,17 @@ test('a change that is overtaken while its driver asks the nodes is refused, and
   t.is((await change(cluster, ['a', 'b'], () => {}, [], overtake)).type, 'conflict');
   cluster.tick(200);
   t.is(loop.members.membership.configuration.epoch, 2);
+});
+
+test('a change that comes before the last one is carried over is told the progress, and when to ask again', async (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c', 'd']);
+  cluster.connectAll();
+  const { loop } = cluster.testNode('a');
+  loop.propose({ voters: [{ address: 'a', id: 'a' }], drained: [] });
+  cluster.tick(200);
+  Object.defineProperty(loop.members, 'isWhole', { value: false });
+  loop.members.carriedOver = () => 0.5;
+  const { status, headers, text } = configAnswer([], await change(cluster, ['a', 'e'], () => {}));
+  t.like({ status, headers }, { status: 409, headers: { 'Retry-After': '1' } });
+  t.regex(text, /a 50 %/);
 });
