@@ -83,7 +83,7 @@ test('the text tells all private fields of the roles', async (t) => {
   for (const field of [
     '_phase',
     '_waiting',
-    '_carries',
+    '_reads',
     '_defeats',
     '_rounds',
     '_open',

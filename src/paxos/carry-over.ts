@@ -109,6 +109,12 @@ export class CarryOver<T extends Shape> {
     return this.isDone ? [this.#wake] : this.#ask();
   }
 
+  /** The epoch ends, and with it all questions. */
+  reset(): void {
+    this.#questions.clear();
+    this.#heard = null;
+  }
+
   /** Comes back to this node when the register is durable. */
   get #wake(): Effect<T> {
     const { self, epoch } = this.#environment;

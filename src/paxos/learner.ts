@@ -87,7 +87,7 @@ export class DistinguishedLearner<T extends Shape> {
           effects.push(send(node, { type: 'learn', chosen: vote }, 'at leisure'));
       }
     }
-    if (untold.length > 0 || this.#untold.length > 0) this.#untold = untold;
+    this.#untold = untold;
     return effects;
   }
 

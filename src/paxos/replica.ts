@@ -19,11 +19,8 @@ export class Replica<T extends Shape> {
   readonly #acceptor: Acceptor<T['state']>;
   readonly #learner: Learner<T['state']>;
   readonly #proposer: Proposer<T>;
-  readonly #machine: Machine<T>;
-  readonly #isSwept: () => boolean;
-  /** Null until they are needed. Most registers in memory are only written. */
-  #reader: Reader<T> | null = null;
-  #carrying: CarryOver<T> | null = null;
+  readonly #reader: Reader<T>;
+  readonly #carryOver: CarryOver<T>;
   readonly #known: Known<T>;
 
   /**
@@ -46,13 +43,8 @@ export class Replica<T extends Shape> {
     this.#known = new KnownHere(register.promise, this.#learner);
     this.#see(register.chosen?.ballot ?? null);
     this.#proposer = new Proposer(machine, environment, this.#known);
-    this.#machine = machine;
-    this.#isSwept = isSwept;
-  }
-
-  get #carryOver(): CarryOver<T> {
-    this.#carrying ??= new CarryOver(this.#environment, this.#acceptor, this.#durable, this.#isSwept);
-    return this.#carrying;
+    this.#reader = new Reader(machine, environment, this.#known);
+    this.#carryOver = new CarryOver(environment, this.#acceptor, durable, isSwept);
   }
 
   /** The part of this replica that has to be durable. */
@@ -79,11 +71,11 @@ export class Replica<T extends Shape> {
   }
 
   get isReading(): boolean {
-    return this.#reader?.busy === true;
+    return this.#reader.busy;
   }
 
   get isCarryingOver(): boolean {
-    return this.#carrying?.alarm != null;
+    return this.#carryOver.alarm !== null;
   }
 
   /** Whether this node holds all that was chosen in earlier epochs. */
@@ -93,24 +85,22 @@ export class Replica<T extends Shape> {
 
   /** The tick at which `tick` has something to do; null if it has nothing. */
   get alarm(): number | null {
-    return earlier(this.#carrying?.alarm ?? null, earlier(this.#proposer.alarm, this.#reader?.alarm ?? null));
+    return earlier(this.#carryOver.alarm, earlier(this.#proposer.alarm, this.#reader.alarm));
   }
 
-  /** A step of the reader. */
-  step(input: ReaderInput<T>): Effect<T, ReadReply<T>>[] {
-    if (input.type === 'read') this.#reader ??= new Reader(this.#machine, this.#environment, this.#known);
-    return this.#reader?.step(input) ?? [];
+  step(input: ReaderInput<T> & { type: 'read' | 'turn' }): Effect<T, ReadReply<T>>[] {
+    return this.#reader.step(input);
   }
 
   tick(): Effect<T, ReadReply<T>>[] {
-    const carryOver = this.#carrying?.tick() ?? [];
-    return [...carryOver, ...this.#proposer.step({ type: 'tick' }), ...this.step({ type: 'tick' })];
+    const carryOver = this.#carryOver.tick();
+    return [...carryOver, ...this.#proposer.step({ type: 'tick' }), ...this.#reader.step({ type: 'tick' })];
   }
 
   /** Another epoch has begun. Ballots and read rounds of the last one are over. */
   enterEpoch(): Effect<T, ReadReply<T>>[] {
-    this.#carrying = null;
-    return [...this.#proposer.step({ type: 'epoch' }), ...this.step({ type: 'epoch' })];
+    this.#carryOver.reset();
+    return [...this.#proposer.step({ type: 'epoch' }), ...this.#reader.step({ type: 'epoch' })];
   }
 
   carryOver(): Effect<T>[] {
@@ -118,7 +108,7 @@ export class Replica<T extends Shape> {
   }
 
   liveness(): Effect<T, ReadReply<T>>[] {
-    return [...this.#proposer.step({ type: 'liveness' }), ...this.step({ type: 'liveness' })];
+    return [...this.#proposer.step({ type: 'liveness' }), ...this.#reader.step({ type: 'liveness' })];
   }
 
   /**
@@ -157,13 +147,13 @@ export class Replica<T extends Shape> {
       case 'piggybackedRead':
         return this.#piggyback(message.leader, message);
       case 'piggybackedReply':
-        return [...this.#learn(message.vote), ...this.step(message)];
+        return [...this.#learn(message.vote), ...this.#reader.step(message)];
       case 'read':
         if (message.epoch !== epoch) return [];
         return this.#waits(from, message) ?? this.#answer(from, message.round);
       case 'readReply':
         this.#see(message.promised);
-        return this.step({ type: 'readReply', from, round: message.round, answer: message });
+        return this.#reader.step({ type: 'readReply', from, round: message.round, answer: message });
       case 'carryOver': {
         const { vote, isCarriedOver } = this.#carryOver.legacy;
         const { self, before } = this.#environment;
@@ -180,8 +170,7 @@ export class Replica<T extends Shape> {
 
   /** The effects of a question that has to wait until the register is carried over; null if it need not. */
   #waits(from: NodeName, question: Question<T>): Effect<T, ReadReply<T>>[] | null {
-    const { epoch, isVoter } = this.#environment;
-    if (epoch === 1 || !isVoter || this.#carryOver.answers(question)) return null;
+    if (!this.#environment.isVoter || this.#carryOver.answers(question)) return null;
     return [...this.#carryOver.wait(from, question), ...this.#finishCarryOver()];
   }
 
@@ -232,7 +221,9 @@ export class Replica<T extends Shape> {
 
   #learned(): Effect<T, ReadReply<T>>[] {
     const { chosen } = this;
-    return chosen === null ? [] : [persist('register', 'later'), ...this.step({ type: 'learned', chosen })];
+    return chosen === null
+      ? []
+      : [persist('register', 'later'), ...this.#reader.step({ type: 'learned', chosen })];
   }
 
   /** Answers with the durable register: a reader must not count a vote that a crash can take back. */

@@ -3,16 +3,13 @@ import { type Effect, send } from './effects.ts';
 import type { Machine } from './environment.ts';
 import type { PiggybackedRead, Shape, VoteOf } from './message.ts';
 
-/** Shared: an idle register would keep its own empty lists through garbage collections. */
-const NONE: readonly never[] = [];
-
 /** The queue of a proposer: commands that no chosen state counts yet, and reads for the next accept. */
 export class Waiting<T extends Shape> {
   readonly #machine: Machine<T>;
   /** One per lane. A command stays until a chosen state counts it, even if an accept fails. */
-  #commands: readonly T['command'][] = NONE;
+  #commands: T['command'][] = [];
   /** One per reader. */
-  #reads: readonly PiggybackedRead[] = NONE;
+  #reads: readonly PiggybackedRead[] = [];
 
   constructor(machine: Machine<T>) {
     this.#machine = machine;
@@ -35,8 +32,8 @@ export class Waiting<T extends Shape> {
     const at = this.#commands.findIndex((other) => this.#machine.areOfOneLane(command, other));
     // Not `[-1]`: V8 would look that up as a name.
     const other = at < 0 ? undefined : this.#commands[at];
-    if (other === undefined) this.#commands = [...this.#commands, command];
-    else if (this.#machine.isLater(command, other)) this.#commands = this.#commands.with(at, command);
+    if (other === undefined) this.#commands.push(command);
+    else if (this.#machine.isLater(command, other)) this.#commands[at] = command;
   }
 
   /** Removes the commands that are not `kept`. */
@@ -56,7 +53,7 @@ export class Waiting<T extends Shape> {
   /** Removes the waiting reads and returns them, for an accept that will answer them. */
   takeReads(): readonly PiggybackedRead[] {
     const reads = this.#reads;
-    this.#reads = NONE;
+    this.#reads = [];
     return reads;
   }
 
@@ -90,7 +87,7 @@ export class Waiting<T extends Shape> {
         if (outcome !== null) told.push(send(origin, { type: 'counted', slot: chosen.slot, outcome }));
       } else left.push(command);
     }
-    this.#commands = left.length === 0 ? NONE : left;
+    this.#commands = left;
     return told;
   }
 
