@@ -224,8 +224,11 @@ export const MAX_IMPORTS = 1_000;
 export const PAGES_AT_ONCE = 16;
 /** Bytes of states in such a page, about. A frame may have MAX_OUTBOX_BYTES. */
 export const BYTES_A_PAGE = 1_048_576;
-/** Ticks from one page to the next, so that clients keep most of the processors: 1,000,000 counters in 20 s. */
-export const PAGE_EVERY = 2;
+/** The pause after a page while clients count, in times of that page. New nodes come first: they lack the data. */
+export const PAUSES_OF_NEW_NODES = 1;
+export const PAUSES_OF_OLD_NODES = 6;
+/** Ticks between two pages of changes that a new node has carried over already. */
+export const KNOWN_CHANGES_PAUSE = ticks(100);
 /** Ticks after which a node asks again for a page. */
 export const SWEEP_REPEATS_AFTER = ticks(500);
 /** Ticks between two notices of how far a node has come after a change. */

@@ -114,3 +114,39 @@ test('a node asks no more others for a page than it needs, and all of them if th
   t.true(asked().includes('c'));
   t.true(cluster.testNode('a').loop.members.isWhole);
 });
+
+for (const leader of ['a', 'b', 'c']) {
+  test(`a new node gets the states in pages, also from a node that ${leader} did not ask to vote`, (t) => {
+    const cluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 0 });
+    cluster.connectAll();
+    cluster.testNode(leader).increment('apples', 1);
+    cluster.tick(CHOSEN_FLUSH_AFTER + 2);
+    // The old nodes stay behind, so each tells only what it has itself.
+    cluster.isLost = (_, to, { type }) => type === 'swept' && to !== 'd';
+    cluster.change('a', ['a', 'b', 'c', 'd']);
+    cluster.connectAll();
+    cluster.tick(4);
+    t.true(cluster.testNode('d').loop.members.isWhole);
+    t.is(cluster.testNode('d').disk.counters.get('apples')?.register.vote?.state.total, 1n);
+    t.false(cluster.sent.some(({ from, message }) => from === 'd' && message.type === 'counter'));
+  });
+}
+
+test('a node that stays pauses between pages only while clients count', (t) => {
+  const ticksUntilWhole = (isInUse: boolean) => {
+    const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 1 });
+    cluster.connectAll();
+    for (let at = 0; at < 50; at += 1) cluster.testNode('a').increment(`${at}`, 1);
+    cluster.quiet();
+    cluster.change('a', ['a', 'b']);
+    let ticks = 0;
+    for (; ticks < 1_000 && !cluster.testNode('a').loop.members.isWhole; ticks += 1) {
+      if (isInUse) cluster.testNode('b').increment('0', 1);
+      cluster.tick(1);
+    }
+    return ticks;
+  };
+  t.true(ticksUntilWhole(false) < 100);
+  const underLoad = ticksUntilWhole(true);
+  t.true(underLoad > 300 && underLoad < 1_000, `${underLoad}`);
+});

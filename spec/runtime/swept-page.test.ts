@@ -23,7 +23,7 @@ for (const [title, state] of Object.entries(LARGE)) {
   test(`a page of states ${title} ends before it is too long to be sent`, (t) => {
     const register = { promise: ballot, vote: { ballot, slot: 1, state }, chosen: null };
     const found = Array.from({ length: COUNTERS_A_PAGE }, (_, at) => ({ counter: `${at}`, register }));
-    const page = pageOf(found, COUNTERS_A_PAGE, true);
+    const page = pageOf(found, COUNTERS_A_PAGE, true, 2);
     const { length } = encodeOne({
       type: 'swept',
       epoch: 2,

@@ -24,6 +24,7 @@ export interface TestNodeOptions {
   readonly disk?: MemoryDisk;
   readonly minority?: 'accept' | 'refuse';
   readonly hotCounters?: number;
+  readonly pageSize?: number;
   readonly flushGroup?: number;
 }
 
@@ -56,6 +57,7 @@ export class TestNode {
       nodes = ['a', 'b', 'c'],
       minority = 'accept',
       hotCounters = 1_000,
+      pageSize = 1_000,
       flushGroup = FLUSH_GROUP,
     } = options;
     this.disk = options.disk ?? new MemoryDisk(`disk of ${self}`);
@@ -82,6 +84,7 @@ export class TestNode {
       readTimeout: READ_TIMEOUT,
       failed: (error) => this.failures.push(error),
       hotCounters,
+      pageSize,
       flushGroup,
     });
   }

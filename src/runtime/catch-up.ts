@@ -7,6 +7,7 @@ import {
   CATCH_UP_PAUSE,
   CHANGES_A_PAGE,
   CHOSEN_FLUSH_AFTER,
+  KNOWN_CHANGES_PAUSE,
 } from '../limits.ts';
 import { compareVotes, type NodeName, type VoteId } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
@@ -40,6 +41,8 @@ interface Page {
   readonly more: boolean;
   readonly missing: Map<string, VoteId>;
   ticksLeft: number;
+  /** Ticks until the next page may be asked for. */
+  pause: number;
 }
 
 /**
@@ -59,6 +62,8 @@ export class CatchUp {
   readonly #untold = new Set<NodeName>();
   /** The peers that had more than one page, when asked without a cut. */
   readonly #unfinished = new Set<NodeName>();
+  /** The peers that have had a link since this node was new. It has carried over nearly all of their changes. */
+  readonly #swept = new Set<NodeName>();
   #ticksSinceAsked = 0;
   /** Ticks until all chosen votes are written; 0 if that is not planned. */
   #hurryIn = 0;
@@ -93,6 +98,8 @@ export class CatchUp {
   linkDown(node: NodeName): void {
     this.#giveUp(node);
     this.#unfinished.delete(node);
+    // This node may miss news of a voter now, and any peer may have them.
+    if (this.#options.environment.nodes.includes(node)) this.#swept.clear();
     // Other nodes may miss messages of the lost peer, and will ask this node for them. So its chosen votes
     // have to be among the changes. One flush serves all links that are lost together.
     this.#hurryIn ||= CHOSEN_FLUSH_AFTER;
@@ -112,6 +119,7 @@ export class CatchUp {
   tick(): void {
     for (const [node, page] of this.#pages) {
       page.ticksLeft -= 1;
+      page.pause -= 1;
       if (page.ticksLeft > 0) this.#review(node, page);
       else {
         this.#giveUp(node);
@@ -159,8 +167,8 @@ export class CatchUp {
     if (memory === undefined) return;
     const { identity, since } = memory;
     // A new node gets most of it in larger pages while it carries the counters over.
-    if (since === 0 && !this.#options.isWhole()) return;
-    this.#options.send(node, { type: 'changes', identity, since });
+    if (since === 0 && !this.#options.isWhole()) this.#swept.add(node);
+    else this.#options.send(node, { type: 'changes', identity, since });
   }
 
   #answer(to: NodeName, since: number): void {
@@ -189,7 +197,8 @@ export class CatchUp {
       missing.set(counter, chosen);
       if (!this.#isFetched(counter, chosen)) this.#options.notice(from, counter, chosen);
     }
-    const page = { identity, until, more, missing, ticksLeft: CATCH_UP_ADAPTIVE_TIMEOUT };
+    const pause = more && missing.size === 0 && this.#swept.has(from) ? KNOWN_CHANGES_PAUSE : 0;
+    const page = { identity, until, more, missing, pause, ticksLeft: CATCH_UP_ADAPTIVE_TIMEOUT };
     this.#pages.set(from, page);
     this.#review(from, page);
   }
@@ -216,7 +225,7 @@ export class CatchUp {
   #review(from: NodeName, page: Page): void {
     for (const [counter, chosen] of page.missing)
       if (this.#knows(counter, chosen)) page.missing.delete(counter);
-    if (page.missing.size > 0) return;
+    if (page.missing.size > 0 || page.pause > 0) return;
     this.#pages.delete(from);
     const memory = this.#peers.get(from);
     if (memory?.identity !== page.identity) return;

@@ -5,7 +5,7 @@ import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { CounterInput, Recording } from '../counter/counter.ts';
 import type { Key } from '../counter/keys.ts';
 import type { Step } from '../counter/steps.ts';
-import { HOT_COUNTERS } from '../limits.ts';
+import { HOT_COUNTERS, TELL_PAUSE } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { CatchUp } from './catch-up.ts';
 import { Counters } from './counters.ts';
@@ -107,6 +107,7 @@ export class Loop {
       registers: (after, limit) => store.registers(after, limit),
       size: () => store.size(),
       pageSize: options.pageSize,
+      isInUse: () => this.#environment.now - this.#turns.steppedAt <= TELL_PAUSE,
       load: (counter) => this.#counters.load(counter),
       isCarriedOver: (counter) => this.#counters.isCarriedOver(counter),
       inMemory: (counter) => this.#counters.peek(counter)?.counter.register ?? null,

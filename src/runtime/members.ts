@@ -21,7 +21,15 @@ import { Sweep, type SweepMessage, type SweepOptions } from './sweep.ts';
 interface MembersOptions
   extends Pick<
     SweepOptions,
-    'registers' | 'size' | 'pageSize' | 'load' | 'isCarriedOver' | 'inMemory' | 'carryOver' | 'store'
+    | 'registers'
+    | 'size'
+    | 'pageSize'
+    | 'isInUse'
+    | 'load'
+    | 'isCarriedOver'
+    | 'inMemory'
+    | 'carryOver'
+    | 'store'
   > {
   readonly membership: Membership;
   readonly environment: NodeEnvironment;

@@ -1,5 +1,5 @@
 import { compareNames } from '../counter/name-order.ts';
-import { COUNTERS_A_PAGE, PAGE_EVERY, SWEEP_REPEATS_AFTER } from '../limits.ts';
+import { COUNTERS_A_PAGE, PAUSES_OF_NEW_NODES, PAUSES_OF_OLD_NODES, SWEEP_REPEATS_AFTER } from '../limits.ts';
 import { compareBallots, compareVotes, highestBallot, type NodeName, startOf } from '../paxos/ballot.ts';
 import { isMajority, majority } from '../paxos/environment.ts';
 import type { Adopted, CounterRegister, MemberMessage, NamedRegister, StoredCounter } from './ports.ts';
@@ -26,6 +26,8 @@ export interface SweepOptions {
   readonly whenDurable: (run: () => void) => void;
   /** The durable counters after the name `after` in byte order, at most `limit`. */
   readonly registers: (after: string | null, limit: number) => readonly NamedRegister[];
+  /** Whether clients of any node use counters now. */
+  readonly isInUse: () => boolean;
   /** About how many counters there are. */
   readonly size: () => number;
   /** Counters in a page. */
@@ -65,7 +67,7 @@ export class Sweep {
   #passed = 0;
   #total = 0;
   #askAgainAt = 0;
-  #nextPageAt = 0;
+  #askedAt = 0;
   /** The nodes that were asked first for this page have not answered in time. */
   #isAskedAgain = false;
   #isAsked = false;
@@ -120,7 +122,7 @@ export class Sweep {
     const { environment, send } = this.#options;
     const { self, before, nodes, now, epoch } = environment;
     this.#askAgainAt = now + SWEEP_REPEATS_AFTER;
-    this.#nextPageAt = now + PAGE_EVERY;
+    this.#askedAt = now;
     const after = this.#cursor ?? '';
     if (before.includes(self) && !this.#pages.has(self)) this.#pages.set(self, this.#page(after, false));
     // Each node begins with another one.
@@ -161,7 +163,7 @@ export class Sweep {
   #page(after: string, withStates: boolean): Page {
     const { environment, registers, size, pageSize = COUNTERS_A_PAGE } = this.#options;
     const found = registers(after === '' ? null : after, pageSize);
-    const { counters, until } = pageOf(found, pageSize, withStates);
+    const { counters, until } = pageOf(found, pageSize, withStates, environment.epoch);
     const isCarriedOver = environment.isVoter && (until === null ? this.isDone : this.includes(until));
     return {
       type: 'swept',
@@ -205,15 +207,19 @@ export class Sweep {
     const adopted: Adopted[] = [];
     this.#lacksStates = false;
     let at = 0;
-    for (const { counter, vote, state, isChosen } of highest) {
+    for (const { counter, vote, state: sent, isChosen } of highest) {
       if (held[at]?.counter === counter && compareVotes(held[at++]?.vote ?? null, vote) >= 0) continue;
       const hot = inMemory(counter);
-      this.#isUnwritten ||= hot !== null || state === null;
+      this.#isUnwritten ||= hot !== null;
       const former = hot === null ? load(counter) : null;
       const own = hot ?? (former as StoredCounter).register;
       if (compareBallots(own.promise, start) >= 0 || compareVotes(own.vote, vote) >= 0) continue;
-      this.#lacksStates = true;
+      // A node that was not asked to vote has usually learned the state.
+      const known = compareVotes(own.chosen, vote) === 0 ? own.chosen?.state : undefined;
+      const state = known ?? sent;
+      this.#lacksStates ||= known === undefined;
       if (state === null || former === null) {
+        this.#isUnwritten = true;
         this.#missing.push(counter);
         carryOver(counter);
         continue;
@@ -254,8 +260,15 @@ export class Sweep {
     this.#isAsked = false;
     this.#isAskedAgain = false;
     advanced(this.#cursor);
-    this.#askAgainAt = this.#nextPageAt;
-    if (!this.isDone && this.#options.environment.now >= this.#nextPageAt) this.#ask();
+    this.#askAgainAt = this.#options.environment.now + this.#pause;
+  }
+
+  /** Ticks that are left to clients. They grow with the time that the last page took, and so with the load. */
+  get #pause(): number {
+    const { environment, isInUse } = this.#options;
+    if (!isInUse()) return 0;
+    const factor = environment.before.includes(environment.self) ? PAUSES_OF_OLD_NODES : PAUSES_OF_NEW_NODES;
+    return Math.min(SWEEP_REPEATS_AFTER, 1 + factor * Math.max(1, environment.now - this.#askedAt));
   }
 
   /** Whether another node has sent states, or none is needed to. */

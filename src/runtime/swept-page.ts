@@ -2,7 +2,7 @@
 import { compareNames } from '../counter/name-order.ts';
 import type { CounterState } from '../counter/state.ts';
 import { BYTES_A_PAGE } from '../limits.ts';
-import { compareVotes, type VoteId } from '../paxos/ballot.ts';
+import { compareVotes, epochOf, type VoteId } from '../paxos/ballot.ts';
 import type { NamedRegister } from './ports.ts';
 
 const SMALL_TOTAL = 2n ** 64n;
@@ -20,12 +20,24 @@ export interface SweptCounter {
 }
 
 /** The votes in `found`, up to the name `until`. That is null if no counter follows. */
-export function pageOf(found: readonly NamedRegister[], pageSize: number, withStates: boolean) {
+export function pageOf(
+  found: readonly NamedRegister[],
+  pageSize: number,
+  withStates: boolean,
+  epoch: number,
+) {
   const counters: SweptCounter[] = [];
   let until = found.length < pageSize ? null : (found.at(-1)?.counter ?? null);
   let room = BYTES_A_PAGE;
   for (const { counter, register } of found) {
-    const { vote, chosen } = register;
+    const { chosen } = register;
+    // A node that was not asked to vote has the latest state only as a chosen vote. The receiver needs that state.
+    const isLearned =
+      withStates &&
+      chosen !== null &&
+      epochOf(chosen.ballot) < epoch &&
+      compareVotes(chosen, register.vote) > 0;
+    const vote = isLearned ? chosen : register.vote;
     if (vote === null) continue;
     const { ballot, slot, state } = vote;
     const isChosen = compareVotes(vote, chosen) === 0;

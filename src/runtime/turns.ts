@@ -27,6 +27,8 @@ interface TurnsOptions extends Pick<FlushesOptions, 'store' | 'delay' | 'flushGr
  */
 export class Turns {
   readonly flushes: Flushes;
+  /** The last tick in which a counter took a step. */
+  steppedAt = -Infinity;
   readonly #options: TurnsOptions;
   readonly #outgoing: Outgoing;
   readonly #alarms = new Alarms<Entry>();
@@ -117,6 +119,7 @@ export class Turns {
     if (this.#failure !== null) return;
     const { environment, counters, requests, tracing } = this.#options;
     while (this.#inbox.length > 0 || this.#touched.length > 0) {
+      this.steppedAt = environment.now;
       const inbox = this.#inbox;
       this.#inbox = [];
       for (const { entry, input } of inbox) {
