@@ -37,6 +37,7 @@ export class NodeEnvironment implements Environment, Minority {
   readonly commitTimeout: number;
   readonly alive = new Set<NodeName>();
   now = 0;
+  isVoter = false;
   readonly #adaptiveTimeout = new AdaptiveTimeout();
   readonly #options: NodeEnvironmentOptions;
   readonly #restUntil = new Map<NodeName, number>();
@@ -87,14 +88,11 @@ export class NodeEnvironment implements Environment, Minority {
     return this.#view.gone;
   }
 
-  get isVoter(): boolean {
-    return this.nodes.includes(this.self);
-  }
-
   /** Takes the nodes of another epoch, or names that were not known before. */
   enter(view: View): void {
     this.#view = view;
     const place = view.nodes.indexOf(this.self);
+    this.isVoter = place >= 0;
     this.#others = [...view.nodes.slice(place + 1), ...view.nodes.slice(0, Math.max(0, place))];
     this.#usualQuorum = this.#quorumOf(new Map());
     this.#review();

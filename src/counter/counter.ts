@@ -100,10 +100,10 @@ export class Counter {
 
   /** Whether increments or steps of this node are not known to be counted. */
   get isCounting(): boolean {
-    return this.#origin.busy || this.#isStepping;
+    return this.#origin.busy || this.#isStepping();
   }
 
-  get #isStepping(): boolean {
+  #isStepping(): boolean {
     return this.#steps?.busy === true || this.#keyed?.busy === true;
   }
 
@@ -118,7 +118,7 @@ export class Counter {
    */
   get isPinned(): boolean {
     if (majorityAlive(this.#environment)) return this.isBusy;
-    return this.#replica.isReading || !this.#origin.isOnRecord || this.#isStepping;
+    return this.#replica.isReading || !this.#origin.isOnRecord || this.#isStepping();
   }
 
   get alarm(): number | null {

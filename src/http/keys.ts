@@ -12,9 +12,10 @@ const EXAMPLE = '"0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d/1"';
 const KEY = /^("?)([0-9a-f-]{36})(?:\/([1-9][0-9]{0,14}))?\1$/i;
 
 /** Null if the request has none. */
-export function keyOf(headers: IncomingHttpHeaders, { now }: Here): Key | null {
+export function keyOf(headers: IncomingHttpHeaders, here: Here): Key | null {
   const text = headers['idempotency-key'] ?? headers['x-idempotency-key'];
   if (text === undefined) return null;
+  const { now } = here;
   const [, , uuid = '', number = 1] = KEY.exec(String(text).trim()) ?? [];
   const found = keyId(uuid, now);
   if ('id' in found) return { id: found.id, number: Number(number) };

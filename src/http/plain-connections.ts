@@ -4,6 +4,7 @@
  * connection to node:http, for good.
  */
 import type { Socket } from 'node:net';
+import { ownString } from '../api/names.ts';
 import { KEEP_ALIVE_GRACE_MS, KEEP_ALIVE_MS, MAX_PIPELINED } from '../limits.ts';
 import { receive, receiveNoMore } from '../net/sockets.ts';
 import { type Answer, bodyOf, contentType, type Done, type Form, reasonPhrase } from './answer.ts';
@@ -230,13 +231,17 @@ function ignore(): void {}
 const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${KEEP_ALIVE_MS / 1_000}\r\n\r\n`;
 const CLOSE = 'Connection: close\r\n\r\n';
 
+function startOf(status: number, form: Form): string {
+  return `HTTP/1.1 ${status} ${reasonPhrase(status)}\r\nContent-Type: ${contentType(status, form)}\r\nContent-Length: `;
+}
+
+const USUAL_START = ownString(startOf(200, 'text'));
+
 /** As node:http writes it. */
 function responseOf(answer: Answer, form: Form, isLast: boolean): string {
   const { status, headers } = answer;
   const body = bodyOf(answer, form);
-  let response =
-    `HTTP/1.1 ${status} ${reasonPhrase(status)}\r\nContent-Type: ${contentType(status, form)}\r\n` +
-    `Content-Length: ${Buffer.byteLength(body)}\r\nCache-Control: no-store\r\n`;
+  let response = `${status === 200 && form === 'text' ? USUAL_START : startOf(status, form)}${Buffer.byteLength(body)}\r\nCache-Control: no-store\r\n`;
   for (const name in headers) response += `${name}: ${headers[name]}\r\n`;
   return `${response}Date: ${httpDate()}\r\n${isLast ? CLOSE : KEEP_ALIVE}${body}`;
 }

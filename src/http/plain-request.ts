@@ -61,7 +61,10 @@ export class PlainParser {
 
   /** The request that begins at `at`. `cut`: its end has not arrived. Null: it is left to node:http. */
   parse(text: string, at: number): PlainRequest | 'cut' | null {
-    if (isCut(text, at)) return 'cut';
+    return this.#parse(text, at) ?? (isCut(text, at) ? 'cut' : null);
+  }
+
+  #parse(text: string, at: number): PlainRequest | 'cut' | null {
     REQUEST_LINE.lastIndex = at;
     const [line, method, segment, what, query = '', minor] = REQUEST_LINE.exec(text) ?? [];
     if (line === undefined || segment === undefined || line.length > MAX_URL_BYTES) return null;
@@ -84,7 +87,7 @@ export class PlainParser {
       query,
       fields,
       body: text.slice(bodyAt, end),
-      isLast: minor === '1' ? CLOSE.test(connection) : !KEEP_ALIVE.test(connection),
+      isLast: minor === '1' ? connection !== '' && CLOSE.test(connection) : !KEEP_ALIVE.test(connection),
       length: end - at,
     };
   }
@@ -102,7 +105,8 @@ export class PlainParser {
 
 function isSame({ before, key, after }: Known, text: string, at: number): boolean {
   const keyAt = at + before.length;
-  if (!text.startsWith(before, at) || !text.startsWith(after, keyAt + key)) return false;
+  // V8 runs `startsWith` a character at a time.
+  if (text.slice(at, keyAt) !== before || !text.startsWith(after, keyAt + key)) return false;
   return key === 0 || /^[!-~][\t -~]*$/.test(text.slice(keyAt, keyAt + key));
 }
 

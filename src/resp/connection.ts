@@ -79,7 +79,7 @@ export class Connection {
     socket.on('error', () => {});
   }
 
-  get #service(): CounterService {
+  #service(): CounterService {
     const { service } = this.#options;
     return this.#session.client?.use(service) ?? service;
   }
@@ -106,7 +106,7 @@ export class Connection {
   #serve(): void {
     let at = 0;
     try {
-      while (at < this.#received.length && !this.#isFull) {
+      while (at < this.#received.length && !this.#isFull()) {
         const command = parseCommand(this.#received, at);
         if (command === null) break;
         const end = this.#begin(command, at);
@@ -124,10 +124,10 @@ export class Connection {
     if (this.#received.length > MAX_COMMAND_BYTES) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
     this.#reply();
-    if (this.#hasSentAll && !this.isBusy && !this.#isFull) this.end();
+    if (this.#hasSentAll && !this.isBusy && !this.#isFull()) this.end();
   }
 
-  get #isFull(): boolean {
+  #isFull(): boolean {
     return this.#hasEnded || this.#waiting.length >= MAX_PIPELINED || this.#socket.writableNeedDrain;
   }
 
@@ -173,7 +173,7 @@ export class Connection {
       }
     }
     const waiting = this.#expect();
-    addRepeatedly(this.#service, operation, count, (replies) => {
+    addRepeatedly(this.#service(), operation, count, (replies) => {
       waiting.reply = replies;
       this.#reply();
     });
@@ -186,7 +186,7 @@ export class Connection {
     let missing = operations.length;
     if (missing === 0) waiting.reply = replyTo(prepared, all);
     operations.forEach((operation, place) => {
-      carryOut(this.#service, operation, this.#session.readsLocally, (told) => {
+      carryOut(this.#service(), operation, this.#session.readsLocally, (told) => {
         all[place] = told;
         missing -= 1;
         if (missing > 0) return;

@@ -74,7 +74,7 @@ export class Flushes {
   }
 
   get isIdle(): boolean {
-    return this.#running === null && !this.#isUnwritten;
+    return this.#running === null && !this.#isUnwritten();
   }
 
   persist(entry: Entry, what: 'register' | 'records', when: 'now' | 'later'): void {
@@ -191,7 +191,7 @@ export class Flushes {
   /** Calls `run` when all present changes are durable. */
   after(run: () => void): void {
     this.hurryAll();
-    const flush = this.#isUnwritten ? this.#next : this.#running;
+    const flush = this.#isUnwritten() ? this.#next : this.#running;
     if (flush === null) run();
     else flush.held.push({ run });
   }
@@ -236,7 +236,7 @@ export class Flushes {
     return true;
   }
 
-  get #isUnwritten(): boolean {
+  #isUnwritten(): boolean {
     const { entries, adopted, membership } = this.#next;
     if (entries.length > 0 || adopted.length > 0 || membership !== null) return true;
     return this.#later.size > 0 || this.#membership !== null || this.#ripening !== null;

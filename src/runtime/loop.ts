@@ -182,14 +182,14 @@ export class Loop {
 
   /** Reads the counters after the name `after`, at most `limit`, each as consistently as `read` does. */
   readPage(after: string | null, limit: number, done: (reply: PageReply) => void): void {
-    const refusal = this.#refusal;
+    const refusal = this.#refusal();
     if (refusal === null) this.#pages.read(after, limit, done);
     else done(refusal);
   }
 
   /** Adds a page of an import, unless this node has taken it before. */
   import(page: ImportPage, done: (reply: ImportReply) => void): void {
-    const refusal = this.#refusal;
+    const refusal = this.#refusal();
     if (refusal === null) this.#imports.take(page, done);
     else done(refusal);
   }
@@ -273,7 +273,7 @@ export class Loop {
   }
 
   #request(counter: string, done: Done, input: (request: number) => CounterInput): void {
-    const refusal = this.#refusal;
+    const refusal = this.#refusal();
     if (refusal !== null) {
       done(refusal);
       return;
@@ -284,7 +284,7 @@ export class Loop {
   }
 
   /** Why this node takes no requests now; null if it does. */
-  get #refusal(): Extract<LoopReply, { type: 'failed' | 'overloaded' | 'removed' }> | null {
+  #refusal(): Extract<LoopReply, { type: 'failed' | 'overloaded' | 'removed' }> | null {
     if (this.#turns.failure !== null) return { type: 'failed', error: this.#turns.failure };
     if (this.#requests.isFull) return { type: 'overloaded' };
     if (this.#environment.isVoter) return null;

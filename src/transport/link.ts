@@ -68,7 +68,7 @@ export class Link {
 
   constructor(options: LinkOptions) {
     this.#options = options;
-    this.#nodes = this.#isOld ? options.listed : this.#table;
+    this.#nodes = this.#isOld() ? options.listed : this.#table;
     this.#channel = options.channel;
     this.#hear = { clock: (heard) => options.clock?.hear(heard), time: options.told };
     this.#channel.handTo({
@@ -79,7 +79,7 @@ export class Link {
   }
 
   send(all: readonly PeerMessage[]): void {
-    const messages = this.#isOld ? all.filter(isOfProtocol9) : all;
+    const messages = this.#isOld() ? all.filter(isOfProtocol9) : all;
     if (!this.#channel.open || messages.length === 0) return;
     if (this.#outbox.length === 0 && this.#channel.waiting <= CONGESTED_BYTES) {
       const frame = encodeFrame(messages, this.#nodes, this.#given, this.#options.clock?.now);
@@ -100,7 +100,7 @@ export class Link {
     this.#ticks += 1;
     if (this.#channel.ticksUnheard >= suspect) {
       this.#channel.close('silent');
-    } else if (this.#ticks % TELL_TIME_EVERY === 0 && !this.#isOld) {
+    } else if (this.#ticks % TELL_TIME_EVERY === 0 && !this.#isOld()) {
       this.#channel.write(timeFrame(this.#options.time()));
     } else if (this.#channel.ticksUnsaid >= pause) {
       this.#channel.write(beat);
@@ -111,7 +111,7 @@ export class Link {
     this.#channel.close(reason);
   }
 
-  get #isOld(): boolean {
+  #isOld(): boolean {
     return this.#options.protocol === 9;
   }
 
