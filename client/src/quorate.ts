@@ -63,7 +63,7 @@ export class Quorate {
   /**
    * Adds an amount, once, however often the client has to repeat it.
    *
-   * Fails with `OutOfBounds` or `NotCounted` if nothing was changed, and with `Unknown` if nobody can tell.
+   * Fails with `OutOfBounds` or `NotCounted` if nothing was changed, and with `Unknown` if no node can tell.
    */
   async add(name: string, amount: Integer = 1, options: AddOptions = {}): Promise<Added> {
     const path = pathOf(name);

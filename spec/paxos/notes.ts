@@ -2,7 +2,7 @@
 import type { Ballot, NodeName, Vote } from '../../src/paxos/ballot.ts';
 import type { Effect } from '../../src/paxos/effects.ts';
 import type { Environment, Machine } from '../../src/paxos/environment.ts';
-import type { Answer } from '../../src/paxos/message.ts';
+import type { ReadAnswer } from '../../src/paxos/message.ts';
 import type { ReadReply } from '../../src/paxos/reader.ts';
 import { FIRST_EPOCH } from '../membership.ts';
 import { effectWords, readWords, type Words } from './words.ts';
@@ -73,7 +73,7 @@ export function vote(text: string): Vote<readonly Note[]> {
   return { ballot: ballot(name), slot: Number(slot), state: written.map(note) };
 }
 
-export const nothing: Answer<Notes> = { promised: null, vote: null, chosen: null, watermark: null };
+export const nothing: ReadAnswer<Notes> = { promised: null, vote: null, chosen: null, watermark: null };
 
 export interface World extends Environment {
   now: number;

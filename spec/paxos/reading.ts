@@ -1,5 +1,5 @@
 /** A reader of notes by itself: what it hears is written out, what it wants is lines. */
-import type { Answer, RoundId } from '../../src/paxos/message.ts';
+import type { ReadAnswer, RoundId } from '../../src/paxos/message.ts';
 import { Reader, type ReaderInput } from '../../src/paxos/reader.ts';
 import { ballot, lines, type Notes, notes, vote, type World, worldOf } from './notes.ts';
 
@@ -11,7 +11,7 @@ export interface Told {
   readonly watermark?: number;
 }
 
-export function answer({ vote: own, chosen, promised, watermark }: Told): Answer<Notes> {
+export function answer({ vote: own, chosen, promised, watermark }: Told): ReadAnswer<Notes> {
   return {
     promised: promised === undefined ? null : ballot(promised),
     vote: own === undefined ? null : vote(own),

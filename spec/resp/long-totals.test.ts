@@ -3,7 +3,7 @@ import { apply, lastSteps, zero } from '../../src/counter/state.ts';
 import { take } from '../../src/counter/steps.ts';
 import { COUNTER_COMMANDS } from '../../src/resp/counter-commands.ts';
 import { asStep } from '../../src/resp/operation.ts';
-import type { Host } from '../../src/resp/server-commands.ts';
+import type { CommandContext } from '../../src/resp/server-commands.ts';
 
 const LONG = 10n ** 40n + 7n;
 
@@ -11,8 +11,9 @@ const LONG = 10n ** 40n + 7n;
 function replyTo(command: string): string | null {
   const batch = { origin: 'a', number: { incarnation: 1, sequence: 1 } };
   const [operation] =
-    COUNTER_COMMANDS[command]?.([command, 'a'], 2, { service: { now: 0 } } as Host).operations.map(asStep) ??
-    [];
+    COUNTER_COMMANDS[command]?.([command, 'a'], 2, { service: { now: 0 } } as CommandContext).operations.map(
+      asStep,
+    ) ?? [];
   if (operation?.type !== 'step') return null;
   const state = apply(apply(zero, { ...batch, amount: LONG }, 0), { ...batch, steps: [operation.step] }, 0);
   const counted = lastSteps(state, 'a');

@@ -10,7 +10,7 @@ import type { NodeName, Vote } from '../paxos/ballot.ts';
 
 export type { Key, KeyVerdict } from '../counter/keys.ts';
 export type { Recording } from '../counter/origin.ts';
-export type { Refusal, Step, StepResult, Value } from '../counter/steps.ts';
+export type { Step, StepRefusal, StepResult, Value } from '../counter/steps.ts';
 
 /** Nothing was changed, and nothing will be. */
 export interface Unavailable {

@@ -91,7 +91,7 @@ export function formatTokens(tokens: readonly Token[]): string {
 
 export class Tokens implements Access {
   readonly anybody = null;
-  /** By the hashes of their secrets. How long a look takes tells nothing of them, since nobody can choose a hash. */
+  /** By the hashes of their secrets. How long a look takes tells nothing of them, since no client can choose a hash. */
   #clients: ReadonlyMap<string, Client> = new Map();
 
   clientWith(secret: string, name: string | null): Client | null {

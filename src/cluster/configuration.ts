@@ -77,7 +77,7 @@ export function viewOf(
 }
 
 /** What a driver asks for. */
-export interface Change {
+export interface NodeChange {
   /** By address, with the ids of the nodes that were found there. */
   readonly voters: readonly Member[];
   /** Nodes whose pending increments are all counted, and nodes that the operator gives up. */
@@ -85,7 +85,7 @@ export interface Change {
 }
 
 /** A listed node that was removed before. Its increments may be counted already, so it never comes back. */
-export function formerNode(present: Configuration, { voters }: Change): Member | null {
+export function formerNode(present: Configuration, { voters }: NodeChange): Member | null {
   const isFormer = ({ id }: Member) =>
     id !== null && (present.gone.includes(id) || present.leavers.some((leaver) => leaver.id === id));
   return voters.find(isFormer) ?? null;
@@ -99,7 +99,7 @@ export function formerNode(present: Configuration, { voters }: Change): Member |
 export function nextConfiguration(
   present: Configuration,
   stores: Stores,
-  { voters, drained }: Change,
+  { voters, drained }: NodeChange,
 ): Configuration {
   const former = [...present.leavers, ...present.voters].flatMap((member) => knownAt(member, stores));
   const isListed = ({ address, id }: Member) =>
@@ -122,7 +122,7 @@ function knownAt(member: Member, stores: Stores): readonly Member[] {
   return known?.map((store) => ({ address, id: store })) ?? [member];
 }
 
-/** Whether the first node that comes from `address` is a member that nobody has met yet. */
+/** Whether the first node that comes from `address` is a member that no node has met yet. */
 export function isAwaited(
   { epoch, leavers, before }: Configuration,
   stores: Stores,

@@ -92,7 +92,7 @@ export function relocated(membership: Membership, address: Address, incarnation:
 }
 
 /** A member of the present configuration as it is known now. */
-export interface Known {
+export interface KnownNode {
   readonly name: NodeName;
   /** Null if no node was heard of at its address, or more than one. */
   readonly id: NodeName | null;
@@ -108,7 +108,7 @@ export function membersOf({
   stores,
   moves,
 }: Pick<Membership, 'configuration' | 'stores' | 'moves'>) {
-  const known = (member: Member): Known => {
+  const known = (member: Member): KnownNode => {
     const name = nameOf(member, stores);
     const address = moves[name]?.address ?? member.address;
     return { name, id: idOf(member, stores), address, listed: member.address };
@@ -117,7 +117,7 @@ export function membersOf({
   return { voters: voters.map(known), leavers: leavers.map(known), before: before.map(known) };
 }
 
-export function memberNamed(membership: Membership, name: NodeName): Known | null {
+export function memberNamed(membership: Membership, name: NodeName): KnownNode | null {
   const { voters, leavers, before } = membersOf(membership);
   return [...voters, ...leavers, ...before].find((member) => member.name === name) ?? null;
 }

@@ -32,7 +32,7 @@ export function urlOf(node: Address, path = ''): string {
   return isByTls ? url.replace('http:', 'https:') : url;
 }
 
-export interface Answer {
+export interface NodeResponse {
   readonly status: number;
   readonly body: string;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
@@ -48,7 +48,7 @@ export const token = process.env.QUORATE_TOKEN?.trim() || undefined;
 const AUTHORIZED = token === undefined ? {} : { Authorization: `Bearer ${token}` };
 
 /** With `json` the request is a POST. Rejects with a NoAnswer, or if the node is none of the authority's. */
-export async function ask(node: Address, path: string, json?: unknown): Promise<Answer> {
+export async function ask(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
   try {
     const { statusCode, body, headers } = await got(peerUrl(node, path), {
       ...(json === undefined ? {} : { method: 'POST', json }),
@@ -75,7 +75,7 @@ class Unavailable extends Error {
 }
 
 /** Answers 200. Any other answer becomes an error in the words of the node. */
-export async function expect(node: Address, path: string, json?: unknown): Promise<Answer> {
+export async function expect(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
   const answer = await ask(node, path, json);
   if (answer.status === 200) return answer;
   if (answer.status === 401) throw new Error(`${node} needs a token: set QUORATE_TOKEN to one that it knows`);
@@ -88,7 +88,7 @@ const TRIES = 30;
 const PAUSE_MS = 1_000;
 
 /** As `expect`, for what can be repeated. It waits for a node that restarts, or has no majority, and says so. */
-export async function insist(node: Address, path: string, json?: unknown): Promise<Answer> {
+export async function insist(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
   let told = '';
   for (let tries = 1; ; tries += 1) {
     try {

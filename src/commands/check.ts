@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { membersOf } from '../cluster/membership.ts';
 import { explain } from '../observe/explain.ts';
-import type { Checked, Contents } from '../store/check.ts';
+import type { Checked, StoreContents } from '../store/check.ts';
 import { StoreInUseError } from '../store/errors.ts';
 
 export interface CheckOptions {
@@ -69,7 +69,7 @@ function roomFirst(lack: Checked['lack']): Advice {
   return lack === null ? [] : [[`Free some space first. ${lack.message}`]];
 }
 
-function placesOf(contents: Contents | null) {
+function placesOf(contents: StoreContents | null) {
   const membership = contents?.membership ?? null;
   if (membership === null) return { self: 'ITS-ADDRESS', others: null };
   const { address: self } = membership;

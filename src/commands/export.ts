@@ -4,7 +4,7 @@ import { rename } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { z } from 'zod';
 import type { Address } from '../cluster/configuration.ts';
-import { type Answer, expect, insist } from './ask.ts';
+import { expect, insist, type NodeResponse } from './ask.ts';
 import { countersAre, Progress } from './progress.ts';
 
 export interface ExportOptions {
@@ -83,7 +83,7 @@ async function* pagesOf({ node, local }: ExportOptions): AsyncGenerator<Page> {
   }
 }
 
-function parsePage({ body, headers }: Answer): { readonly page: Page; readonly next: string | null } {
+function parsePage({ body, headers }: NodeResponse): { readonly page: Page; readonly next: string | null } {
   const end = body.lastIndexOf('\n', body.length - 2) + 1;
   const { next, size } = End.parse(JSON.parse(body.slice(end)));
   const lines = body.slice(0, end);

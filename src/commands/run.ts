@@ -30,7 +30,7 @@ export function runProgram(program: Command): void {
   });
 }
 
-/** Nobody can read the answer. A reader that has enough, like `head`, is no failure. */
+/** The output cannot be written. A reader that has enough, like `head`, is no failure. */
 export function endUnheard(error: NodeJS.ErrnoException): never {
   if (error.code === 'EPIPE') process.exit(0);
   console.error(`quorate: the answer cannot be written: ${error.message}`);

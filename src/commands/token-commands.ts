@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parsePath } from '../settings.ts';
 import { JSON_FLAG } from './operator.ts';
-import type { Rights } from './tokens.ts';
+import type { TokenGrant } from './tokens.ts';
 
 interface TokenOptions {
   readonly file: string;
@@ -41,7 +41,7 @@ export function addTokenCommands(program: Command): void {
     .option('--new-counters <count>', 'begins at most so many counters in a minute, at each node', parseMost)
     .addOption(fileOption())
     .option(...JSON_FLAG)
-    .action(async (name: string, { file, json, ...rights }: TokenOptions & Rights) =>
+    .action(async (name: string, { file, json, ...rights }: TokenOptions & TokenGrant) =>
       (await import('./tokens.ts')).addToken(file, name, rights, json),
     );
   tokens

@@ -4,10 +4,10 @@ import { createSecret, formatTokens, hashOf, parseTokens, type Token } from '../
 import { explain } from '../observe/explain.ts';
 import { table } from './table.ts';
 
-export type Rights = Pick<Token, 'read' | 'add' | 'admin' | 'newCounters'>;
+export type TokenGrant = Pick<Token, 'read' | 'add' | 'admin' | 'newCounters'>;
 
 /** Prints the secret, which is nowhere else. */
-export async function addToken(file: string, name: string, rights: Rights, json = false): Promise<void> {
+export async function addToken(file: string, name: string, rights: TokenGrant, json = false): Promise<void> {
   const secret = createSecret();
   await change(file, (tokens) => [...tokens, { name, sha256: hashOf(secret), ...rights }]);
   console.log(json ? JSON.stringify({ name, token: secret }) : secret);

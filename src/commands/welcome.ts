@@ -1,6 +1,6 @@
 /** `quorate` alone: what can be done next. */
 import type { Address } from '../cluster/configuration.ts';
-import { type Answer, ask, urlOf } from './ask.ts';
+import { ask, type NodeResponse, urlOf } from './ask.ts';
 import { table } from './table.ts';
 
 export async function welcome(node: Address, version: string): Promise<void> {
@@ -16,7 +16,7 @@ export async function welcome(node: Address, version: string): Promise<void> {
   );
 }
 
-function stepsAfter(answer: Answer | null, node: Address): string[][] {
+function stepsAfter(answer: NodeResponse | null, node: Address): string[][] {
   if (answer === null)
     return [
       ['quorate cluster', 'runs three nodes on this machine, to try things out'],

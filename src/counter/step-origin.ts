@@ -47,7 +47,7 @@ export type StepEffect = Effect<CounterShape, StepReply>;
 
 /**
  * Gathers this node's steps of one counter, and seals them in a batch when no other is under way. Steps are never recorded
- * for later: without a majority nobody knows whether they are within their bounds.
+ * for later: without a majority no node knows whether they are within their bounds.
  */
 export class StepOrigin {
   readonly #environment: Environment & { readonly commitTimeout: number };
@@ -105,7 +105,7 @@ export class StepOrigin {
       if (deadline <= now) effects.push(reply(request, { type: 'step unknown', number, place }));
     batch.waiting = batch.waiting.filter(([, { deadline }]) => deadline > now);
     if (batch.waiting.length === 0) {
-      // Nobody waits for it any more. Once a later batch is counted, this one can no longer be.
+      // No client waits for it any more. Once a later batch is counted, this one can no longer be.
       this.#underWay = null;
       return [...effects, ...this.turn()];
     }

@@ -78,10 +78,10 @@ export type StepResult = {
 } & (
   | { readonly type: 'counted'; readonly applied: bigint }
   /** Nothing changed. `retryAt`: when a window ends that left no room; null if there is none. */
-  | { readonly type: Refusal; readonly retryAt: number | null }
+  | { readonly type: StepRefusal; readonly retryAt: number | null }
 );
 
-export type Refusal =
+export type StepRefusal =
   | 'out of bounds'
   /** The counter is not what the step demands. */
   | 'not met'
@@ -140,7 +140,7 @@ function isMet(condition: Condition, { exists, period }: Value, next: Period | n
 export function take(given: Value, step: Step, now: number): StepResult {
   const value = valueAt(given, now);
   const before = value.exists ? value.total : null;
-  const refused = (type: Refusal, retryAt: number | null) => ({ type, before, value, retryAt });
+  const refused = (type: StepRefusal, retryAt: number | null) => ({ type, before, value, retryAt });
   const counted = (after: Value) =>
     ({ type: 'counted', before, value: after, applied: after.total - value.total }) as const;
 

@@ -95,7 +95,7 @@ const FOR_ALL = /^\/(?:livez|readyz|openapi\.json|problems\/.*|peer\/.*)$/;
 /** The routes look at the names. */
 const OF_COUNTERS = /^\/counters?(?:\/|$)/;
 
-/** Lets nobody pass without a token. Changes of anything but counters are for administrators, also those of routes to come. */
+/** Lets no client pass without a token. Changes of anything but counters are for administrators, also those of routes to come. */
 export function admit(gate: Gate): Middleware {
   return (ctx, next) => {
     const { path } = targetOf(ctx.url);

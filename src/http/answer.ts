@@ -20,7 +20,7 @@ export interface Answer {
 }
 
 /** Is told the answer, once. */
-export type Done = (answer: Answer) => void;
+export type Respond = (answer: Answer) => void;
 
 /**
  * The request may have taken effect or not. A client that repeats it by itself may count one increment twice:
@@ -56,7 +56,7 @@ export function respond(ctx: Context, answer: Answer): void {
   send(ctx.req, ctx.res, answer, formOf(ctx.req.headers.accept));
 }
 
-/** Does nothing if the client has gone: there is nobody left to tell. */
+/** Does nothing if the client has gone. */
 export function send(request: IncomingMessage, response: ServerResponse, answer: Answer, form: Form): void {
   if (response.headersSent || response.destroyed || !request.socket.writable) return;
   const body = bodyOf(answer, form);
@@ -95,7 +95,7 @@ function bodyIsUnderWay({ complete, headers }: IncomingMessage): boolean {
 
 /**
  * Answers at once, but closes only when the client has stopped sending, or after a while: a connection that is closed
- * upon bytes that nobody read is reset, and the reset may overtake the answer.
+ * upon unread bytes is reset, and the reset may overtake the answer.
  */
 function endAfterBody(request: IncomingMessage, response: ServerResponse, body: string): void {
   const end = () => {

@@ -34,7 +34,7 @@ export interface AppOptions {
   readonly usage?: Usage;
   /** Mounts what lies under `/peer/`. */
   readonly peerRoutes?: (router: Router) => void;
-  /** Told of what nobody expected; the client gets a 500 that says nothing of it. */
+  /** Told of an unexpected error; the client gets a 500 that says nothing of it. */
   readonly onError: OnError;
   /** For questions to other nodes. */
   readonly agent?: Agent;

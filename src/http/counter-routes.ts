@@ -11,7 +11,7 @@ import type { CounterService, Outcome } from '../api/service.ts';
 import { RESET } from '../counter/steps.ts';
 import { MAX_DIGITS, MAX_INCREMENT_BODY } from '../limits.ts';
 import { demand, type Gate } from './access.ts';
-import { type Answer, type Done, outcomeAnswer, respond, toChange } from './answer.ts';
+import { type Answer, outcomeAnswer, type Respond, respond, toChange } from './answer.ts';
 import { readBody } from './body.ts';
 import { HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
@@ -37,7 +37,7 @@ export function add(
   service: CounterService,
   client: Client,
   { segment, query, headers, body }: Increment,
-  done: Done,
+  done: Respond,
 ): void {
   const name = decodeName(segment);
   demand(client, 'add', name);
@@ -59,7 +59,7 @@ function remove(
   client: Client,
   segment: string,
   headers: IncomingHttpHeaders,
-  done: Done,
+  done: Respond,
 ): void {
   const name = decodeName(segment);
   demand(client, 'add', name);
@@ -68,7 +68,7 @@ function remove(
   client.use(service).step(name, RESET, key, told);
 }
 
-export function value(service: CounterService, client: Client, segment: string, done: Done): void {
+export function value(service: CounterService, client: Client, segment: string, done: Respond): void {
   const name = decodeName(segment);
   demand(client, 'read', name);
   service.value(name, (outcome) => done(outcomeAnswer(name, service, outcome, 'local')));
@@ -79,7 +79,7 @@ export function consistentValue(
   client: Client,
   segment: string,
   query: string,
-  done: Done,
+  done: Respond,
 ): void {
   const name = decodeName(segment);
   demand(client, 'read', name);
@@ -146,7 +146,7 @@ export function mountCounters(
   });
 }
 
-function answered(ask: (done: Done) => void): Promise<Answer> {
+function answered(ask: (done: Respond) => void): Promise<Answer> {
   return new Promise(ask);
 }
 

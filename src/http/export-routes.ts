@@ -5,8 +5,8 @@ import { COUNTERS_A_READ, MAX_NAME_BYTES } from '../limits.ts';
 import { demand, type Gate } from './access.ts';
 import { type Answer, refusal, respond } from './answer.ts';
 import { HttpProblem } from './errors.ts';
+import { RoundRobin } from './round-robin.ts';
 import { targetOf } from './target.ts';
-import { Turns } from './turns.ts';
 
 function parsePage(query: string): PageRequest {
   const parameters = new URLSearchParams(query);
@@ -39,7 +39,7 @@ function pageAnswer(outcome: PageOutcome, isLocal: boolean): Answer {
 }
 
 export function mountExport(router: Router, service: CounterService, gate: Gate): void {
-  const turns = new Turns();
+  const turns = new RoundRobin();
   router.get('/export', async (ctx) => {
     const request = parsePage(targetOf(ctx.url).query);
     const client = gate.clientFrom(ctx.req);

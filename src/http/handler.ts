@@ -2,7 +2,7 @@
 import type { RequestListener } from 'node:http';
 import { NO_TOKENS } from '../api/access.ts';
 import { Gate } from './access.ts';
-import { type Done, toChange } from './answer.ts';
+import { type Respond, toChange } from './answer.ts';
 import { type AppOptions, createApp } from './app.ts';
 import { add, consistentValue, value } from './counter-routes.ts';
 import { answerTo, hasKey } from './errors.ts';
@@ -12,7 +12,7 @@ export interface Handler {
   readonly serve: RequestListener;
   readonly tokenIn: Gate['tokenIn'];
   /** Never throws. */
-  readonly answer: (request: PlainRequest, done: Done) => void;
+  readonly answer: (request: PlainRequest, done: Respond) => void;
 }
 
 export function createHandler(options: AppOptions): Handler {

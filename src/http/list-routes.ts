@@ -8,8 +8,8 @@ import { COUNTERS_A_LIST, LISTED_A_TURN, LISTS_AT_ONCE, MAX_NAME_BYTES } from '.
 import { demand, type Gate } from './access.ts';
 import { type Answer, refusal, respond } from './answer.ts';
 import { HttpProblem } from './errors.ts';
+import { RoundRobin } from './round-robin.ts';
 import { targetOf } from './target.ts';
-import { Turns } from './turns.ts';
 
 interface ListRequest {
   readonly prefix: string;
@@ -42,7 +42,7 @@ function listRequest(query: string): ListRequest {
 /** The counters whose names begin with `prefix`, in byte order. */
 async function* pagesOf(
   service: CounterService,
-  turns: Turns,
+  turns: RoundRobin,
   { prefix, after }: ListRequest,
 ): AsyncGenerator<ListOutcome> {
   let last: string | null = startOf(prefix, after);
@@ -71,7 +71,7 @@ function startOf(prefix: string, after: string): string {
   return near.isWellFormed() && Buffer.byteLength(near) <= MAX_NAME_BYTES ? near : rest;
 }
 
-async function sum(service: CounterService, turns: Turns, request: ListRequest): Promise<Answer> {
+async function sum(service: CounterService, turns: RoundRobin, request: ListRequest): Promise<Answer> {
   let total = 0n;
   let count = 0;
   for await (const page of pagesOf(service, turns, request)) {
@@ -83,7 +83,7 @@ async function sum(service: CounterService, turns: Turns, request: ListRequest):
   return { status: 200, headers: LOCAL, text, json: { sum: text, counters: count } };
 }
 
-async function list(service: CounterService, turns: Turns, request: ListRequest): Promise<Answer> {
+async function list(service: CounterService, turns: RoundRobin, request: ListRequest): Promise<Answer> {
   const { prefix, limit } = request;
   const found: (readonly [string, bigint])[] = [];
   for await (const page of pagesOf(service, turns, request)) {
@@ -108,7 +108,7 @@ const LOCAL = { 'Counter-Consistency': 'local' };
 export type Lister = (client: Client, query: string) => Promise<Answer>;
 
 export function lister(service: CounterService): Lister {
-  const turns = new Turns();
+  const turns = new RoundRobin();
   return async (client, query) => {
     const request = listRequest(query);
     // To leave out what the client may not read would make a sum wrong.

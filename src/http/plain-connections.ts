@@ -7,13 +7,13 @@ import type { Socket } from 'node:net';
 import { ownString } from '../api/names.ts';
 import { KEEP_ALIVE_GRACE_MS, KEEP_ALIVE_MS, MAX_PIPELINED } from '../limits.ts';
 import { receive, receiveNoMore } from '../net/sockets.ts';
-import { type Answer, bodyOf, contentType, type Done, type Form, reasonPhrase } from './answer.ts';
+import { type Answer, bodyOf, contentType, type Form, type Respond, reasonPhrase } from './answer.ts';
 import { CUT_OFF, LATE, refuseConnection } from './malformed.ts';
 import { PlainParser, type PlainRequest } from './plain-request.ts';
 
 export interface PlainConnectionsOptions {
   /** Never throws. */
-  readonly answer: (request: PlainRequest, done: Done) => void;
+  readonly answer: (request: PlainRequest, done: Respond) => void;
   /** Called when a connection shows another token. With false, the request is left to node:http. */
   readonly claim?: (socket: Socket, authorization: string | undefined) => boolean;
   /** The socket is paused. Its next bytes are the request that is left to node:http. */
@@ -180,7 +180,7 @@ class PlainConnection {
     if (isLast) {
       this.#isOver = true;
       socket.end();
-      // Bytes that nobody reads would reset the connection, and the client could lose the answer.
+      // Unread bytes would reset the connection, and the client could lose the answer.
       socket.resume();
     } else this.#goOn();
   }

@@ -126,7 +126,7 @@ export function createHttpServer(
     refuseRequest(request, response, problem(417, 'the only expectation that is met is 100-continue'));
   });
   server.on('connect', (_, socket: Socket) => {
-    // It is not HTTP's any more: nobody else listens.
+    // node:http no longer listens to this socket.
     socket.on('error', () => {});
     socket.resume();
     refuseBehind(responsesOn(socket), socket, problem(501, 'CONNECT is for proxies, and this is none'));

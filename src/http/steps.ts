@@ -2,7 +2,7 @@
 
 import { ownString } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
-import type { Outcome, Refusal, Step, StepResult, Value } from '../api/service.ts';
+import type { Outcome, Step, StepRefusal, StepResult, Value } from '../api/service.ts';
 import { resultKept } from '../counter/keys.ts';
 import { MAX_LIMITS, MAX_STEP_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS } from '../limits.ts';
 import { type Answer, countedAnswer, type Headers, type Here, outcomeAnswer, problem } from './answer.ts';
@@ -156,7 +156,7 @@ export function resetAnswer(name: string, here: Here, outcome: Outcome): Answer 
   return countedAnswer(name, here.self, -result.applied, outcome.slot);
 }
 
-const TYPES: Partial<Record<Refusal, string>> = {
+const TYPES: Partial<Record<StepRefusal, string>> = {
   'too large': typeOf('value-too-large'),
   'too many windows': typeOf('too-many-windows'),
 };
@@ -185,7 +185,7 @@ function refusedForGood({ headers, text, json, ...answer }: Answer): Answer {
   return { ...answer, headers: rest, text: `${detail}\n`, json: { ...json, detail } };
 }
 
-const reasons: Readonly<Record<Refusal, (step: Add, value: Value) => string>> = {
+const reasons: Readonly<Record<StepRefusal, (step: Add, value: Value) => string>> = {
   'out of bounds': boundInTheWay,
   'not met': (_, { total }) => `the value is ${total}: a condition of the step is not met`,
   'too many windows': (_, { spent }) =>

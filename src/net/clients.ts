@@ -39,7 +39,7 @@ export class Clients {
     this.#options = options;
   }
 
-  /** False if there is no room for it, since nobody is idle: then it may only be a peer, or who looks after this node. */
+  /** False if there is no room, since no connection is idle. Then the socket may only serve a peer or an operator. */
   enter(socket: Socket): boolean {
     const { limit, full } = this.#options;
     if (this.#connected.size >= limit && !this.#isFull) {

@@ -7,7 +7,7 @@
  *   called → caller   HMAC(secret, "called", both nonces, channel)
  *
  * The caller begins, so that a stranger who connects to a node gets nothing to try secrets on. `channel` is a key that
- * only the two ends of a TLS connection know: nobody between them can pass the proofs on.
+ * only the two ends of a TLS connection know: an attacker between them cannot pass the proofs on.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';

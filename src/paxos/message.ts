@@ -77,7 +77,7 @@ export type Message<T extends Shape> =
   | ({ readonly type: 'piggybackedRead'; readonly leader: Ballot | null } & PiggybackedRead)
   | { readonly type: 'piggybackedReply'; readonly round: RoundId; readonly vote: VoteOf<T> }
   | { readonly type: 'read'; readonly epoch: number; readonly round: RoundId }
-  | ({ readonly type: 'readReply'; readonly round: RoundId } & Answer<T>)
+  | ({ readonly type: 'readReply'; readonly round: RoundId } & ReadAnswer<T>)
   | { readonly type: 'flushPending'; readonly watermark: T['watermark'] }
   | { readonly type: 'carryOver'; readonly epoch: number }
   | {
@@ -96,7 +96,7 @@ export interface PiggybackedRead {
 }
 
 /** The answer of one node to a read round. */
-export interface Answer<T extends Shape> {
+export interface ReadAnswer<T extends Shape> {
   readonly promised: Ballot | null;
   readonly vote: VoteOf<T> | null;
   readonly chosen: VoteId | null;

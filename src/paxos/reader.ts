@@ -9,7 +9,7 @@ import {
   majority,
   majorityAlive,
 } from './environment.ts';
-import type { Answer, RoundId, Shape, VoteOf } from './message.ts';
+import type { ReadAnswer, RoundId, Shape, VoteOf } from './message.ts';
 
 /** The result of a read: a chosen vote, or null if nothing was chosen yet. */
 export type ReadReply<T extends Shape> =
@@ -31,7 +31,7 @@ export type ReaderInput<T extends Shape> =
       readonly type: 'readReply';
       readonly from: NodeName;
       readonly round: RoundId;
-      readonly answer: Answer<T>;
+      readonly answer: ReadAnswer<T>;
     }
   | { readonly type: 'piggybackedReply'; readonly round: RoundId; readonly vote: VoteOf<T> }
   | { readonly type: 'learned'; readonly chosen: VoteOf<T> }
@@ -52,7 +52,7 @@ interface Round<T extends Shape> {
   readonly all: boolean;
   readonly drained: readonly NodeName[];
   requests: Request[];
-  readonly answers: Map<NodeName, Answer<T>>;
+  readonly answers: Map<NodeName, ReadAnswer<T>>;
   /** When `settling`, the answers are in, and the reader waits for a chosen vote at or above `highest`. */
   stage: 'asking' | 'settling';
   highest: VoteOf<T> | null;
@@ -60,7 +60,7 @@ interface Round<T extends Shape> {
    * The first answer of each node. The result has to include all increments that the node had answered with
    * 202. They are in its chosen vote, or pending up to its watermark.
    */
-  readonly floor: Map<NodeName, Pick<Answer<T>, 'chosen' | 'watermark'>>;
+  readonly floor: Map<NodeName, Pick<ReadAnswer<T>, 'chosen' | 'watermark'>>;
   tries: number;
   wakeAt: number;
 }
@@ -199,7 +199,7 @@ export class Reader<T extends Shape> {
     return unheard.map((node) => send(node, { type: 'read', epoch, round: round.id }, undefined, grounds));
   }
 
-  #answered(from: NodeName, id: RoundId, answer: Answer<T>) {
+  #answered(from: NodeName, id: RoundId, answer: ReadAnswer<T>) {
     const round = this.#find(id);
     if (round === null || round.stage !== 'asking' || round.answers.has(from)) return [];
     // Leavers have pending increments, but no vote.

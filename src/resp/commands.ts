@@ -5,12 +5,12 @@ import { CommandError } from './arguments.ts';
 import { COUNTER_COMMANDS } from './counter-commands.ts';
 import { asStep, type Prepared, replyTo } from './operation.ts';
 import { array, error, OK, QUEUED, simple } from './reply.ts';
-import { type Host, isAuthenticated, SERVER_COMMANDS } from './server-commands.ts';
+import { type CommandContext, isAuthenticated, SERVER_COMMANDS } from './server-commands.ts';
 import type { Session } from './session.ts';
 import { COMMANDS, SUBCOMMANDS } from './table.ts';
 
 /** `args`: the name of the command, then its arguments. If one is bad, the reply says so, and nothing is done. */
-export function prepare(args: readonly string[], session: Session, host: Host): Prepared {
+export function prepare(args: readonly string[], session: Session, host: CommandContext): Prepared {
   let prepared: Prepared | null = null;
   const refusal = attempt(() => {
     prepared = planned(args, session, host);
@@ -24,7 +24,7 @@ export function prepare(args: readonly string[], session: Session, host: Host): 
 /** These are served before a client has shown its token. */
 const FOR_ALL = ['AUTH', 'HELLO', 'QUIT', 'RESET'];
 
-function planned(args: readonly string[], session: Session, host: Host): Prepared {
+function planned(args: readonly string[], session: Session, host: CommandContext): Prepared {
   const name = nameOf(args);
   if (!isAuthenticated(session) && !FOR_ALL.includes(name))
     throw new CommandError('NOAUTH Authentication required.');
@@ -64,7 +64,7 @@ function checkCount(name: string, arity: number, count: number): void {
   throw new CommandError(`ERR wrong number of arguments for '${name.toLowerCase()}' command`);
 }
 
-function found(name: string, args: readonly string[], session: Session, host: Host): Prepared {
+function found(name: string, args: readonly string[], session: Session, host: CommandContext): Prepared {
   const ofCounters = COUNTER_COMMANDS[name];
   if (ofCounters !== undefined) return ofCounters(args, session.version, host);
   const [, word] = args;

@@ -6,21 +6,21 @@ import { prepare } from './commands.ts';
 import {
   addRepeatedly,
   asStep,
+  type CounterOperation,
   carryOut,
-  type Operation,
   type Prepared,
   replyTo,
   type Told,
 } from './operation.ts';
 import { type ParsedCommand, ProtocolError, parseCommand } from './parser.ts';
 import { error } from './reply.ts';
-import type { Host } from './server-commands.ts';
+import type { CommandContext } from './server-commands.ts';
 import { createSession, type Session } from './session.ts';
 
 /** Milliseconds that a reply waits for those behind it. Each write costs as much as counting. */
 const HELD_MS = 1;
 
-interface ConnectionOptions extends Host {
+interface ConnectionOptions extends CommandContext {
   /** Called when the connection begins to wait for a counter, and when it waits for none any more. */
   readonly busy: (socket: Socket) => void;
   readonly idle: (socket: Socket) => void;
@@ -47,7 +47,7 @@ export class Connection {
   #waiting: Waiting[] = [];
   /** How many of `#waiting` have left. */
   #left = 0;
-  #kind: Operation['type'] | 'keyed' = 'read';
+  #kind: CounterOperation['type'] | 'keyed' = 'read';
   #replies = '';
   /** Whether `#replies` leave at the end of this turn. */
   #isLeaving = false;
@@ -159,7 +159,7 @@ export class Connection {
   }
 
   /** The same increment may follow again and again: then it is one. */
-  #add(operation: Operation & { readonly type: 'add' }, at: number, end: number): number {
+  #add(operation: CounterOperation & { readonly type: 'add' }, at: number, end: number): number {
     const text = this.#received;
     const length = end - at;
     let count = 1;

@@ -6,19 +6,19 @@ import type { Key, Step, StepResult } from '../api/service.ts';
 import { RESET } from '../counter/steps.ts';
 import { CommandError, integerIn, LOWEST, Options, SYNTAX } from './arguments.ts';
 import { expiryOf, isExpiry, NEVER } from './expiry.ts';
-import { ADD, type Add, bounded, type Operation, type Prepared, together } from './operation.ts';
+import { ADD, type Add, bounded, type CounterOperation, type Prepared, together } from './operation.ts';
 import { array, bulk, error, integer, nothing, OK, simple, type Version } from './reply.ts';
-import type { Host } from './server-commands.ts';
+import type { CommandContext } from './server-commands.ts';
 
-type Prepare = (args: readonly string[], version: Version, host: Host) => Prepared;
+type Prepare = (args: readonly string[], version: Version, host: CommandContext) => Prepared;
 
 const OVERFLOW = error('ERR increment or decrement would overflow');
 
-function read(key: string, reply: Operation['reply']): Operation {
+function read(key: string, reply: CounterOperation['reply']): CounterOperation {
   return { type: 'read', counter: nameOf(key), reply };
 }
 
-function step(name: string, asked: Step, reply: Operation['reply'], key: Key | null = null): Prepared {
+function step(name: string, asked: Step, reply: CounterOperation['reply'], key: Key | null = null): Prepared {
   return { operations: [{ type: 'step', counter: nameOf(name), step: asked, key, reply }] };
 }
 
@@ -28,7 +28,7 @@ const total = ({ type, value }: StepResult) => (type === 'counted' ? integer(val
 const SMALL = 10n ** 12n;
 const FAR_FROM_OVERFLOW = 2n ** 62n;
 
-function add(key: string, amount: bigint, { knownTotal }: Host): Prepared {
+function add(key: string, amount: bigint, { knownTotal }: CommandContext): Prepared {
   const counter = nameOf(key);
   if (amount >= 0n && amount < SMALL && knownTotal(counter) < FAR_FROM_OVERFLOW)
     return { operations: [{ type: 'add', counter, amount, reply: total }] };

@@ -6,7 +6,7 @@ import { NOTHING, valueAt } from '../counter/steps.ts';
 import { HIGHEST, LOWEST } from './arguments.ts';
 import { error, integer } from './reply.ts';
 
-export type Operation = {
+export type CounterOperation = {
   readonly counter: string;
   /** The reply once the counter has answered. `now`: milliseconds since 1970. */
   readonly reply: (result: StepResult, now: number) => string;
@@ -26,7 +26,7 @@ export interface Told {
 
 /** A command whose arguments are right. */
 export interface Prepared {
-  readonly operations: readonly Operation[];
+  readonly operations: readonly CounterOperation[];
   /** One reply for the command. Missing if it has one operation, whose reply it is. */
   readonly join?: (told: readonly Told[]) => string;
   /** The command reads all counters, so it waits for the commands before it. */
@@ -70,7 +70,7 @@ export function bounded(amount: bigint): Add {
 }
 
 /** In a transaction, reads and plain increments are steps, too: those of one counter take effect together. */
-export function asStep(operation: Operation): Operation {
+export function asStep(operation: CounterOperation): CounterOperation {
   if (operation.type === 'step') return operation;
   const step: Add = operation.type === 'read' ? { ...ADD, only: ['existing'] } : bounded(operation.amount);
   return { ...operation, type: 'step', step, key: null };
@@ -79,7 +79,7 @@ export function asStep(operation: Operation): Operation {
 /** `readsLocally`: reads answer what this node knows. */
 export function carryOut(
   service: CounterService,
-  operation: Operation,
+  operation: CounterOperation,
   readsLocally: boolean,
   done: (told: Told) => void,
 ): void {
@@ -94,7 +94,7 @@ export function carryOut(
 /** The same increment, `count` times. One reply follows the other. */
 export function addRepeatedly(
   service: CounterService,
-  operation: Operation & { readonly type: 'add' },
+  operation: CounterOperation & { readonly type: 'add' },
   count: number,
   done: (replies: string) => void,
 ): void {
@@ -126,7 +126,7 @@ const KEY_PROBLEMS: Readonly<Record<Exclude<KeyVerdict['type'], 'answered'>, str
   'no room': 'this counter has no room for another key now: send the command again as it is',
 };
 
-function toldOf(operation: Operation, outcome: Outcome, now: number): Told {
+function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Told {
   switch (outcome.type) {
     case 'counted':
       return { reply: integer(outcome.value), outcome: 'answered' };

@@ -10,7 +10,7 @@ import { array, bulk, integer, map, nothing, OK, simple, type Version } from './
 import type { Session } from './session.ts';
 import { COMMANDS, type CommandInfo } from './table.ts';
 
-export interface Host {
+export interface CommandContext {
   readonly service: CounterService;
   /** The last total of a counter that this node has learned. It may be old. */
   readonly knownTotal: (counter: string) => bigint;
@@ -26,9 +26,9 @@ export interface Host {
  */
 const REDIS_VERSION = '7.4.0';
 
-type Run = (args: readonly string[], session: Session, host: Host) => string;
+type Run = (args: readonly string[], session: Session, host: CommandContext) => string;
 
-function hello(args: readonly string[], session: Session, { access }: Host): string {
+function hello(args: readonly string[], session: Session, { access }: CommandContext): string {
   const options = new Options(args, 1);
   let version = session.version;
   let { name } = session;
@@ -153,7 +153,11 @@ function config([, , ...patterns]: readonly string[], { version }: Session): str
   );
 }
 
-function info([, ...sections]: readonly string[], _: Session, { service, port, clients }: Host): string {
+function info(
+  [, ...sections]: readonly string[],
+  _: Session,
+  { service, port, clients }: CommandContext,
+): string {
   const { nodes } = service.configuration();
   const texts = {
     server: {
@@ -190,12 +194,12 @@ function sizeOf(service: CounterService): number {
 }
 
 /** Exact while one page has all counters. The estimate includes deleted ones. */
-function size(_: readonly string[], __: Session, { service }: Host): string {
+function size(_: readonly string[], __: Session, { service }: CommandContext): string {
   const page = service.list(null, COUNTERS_A_LIST);
   return integer(page.type === 'list' && page.next === null ? page.values.length : sizeOf(service));
 }
 
-function scan(args: readonly string[], { client }: Session, { service, cursors }: Host): string {
+function scan(args: readonly string[], { client }: Session, { service, cursors }: CommandContext): string {
   const [, cursor = ''] = args;
   const after = cursor === '0' ? null : cursors.nameAt(cursor);
   if (after === undefined)
@@ -219,7 +223,7 @@ function scan(args: readonly string[], { client }: Session, { service, cursors }
   return array([bulk(page.next === null ? '0' : cursors.after(page.next)), array(names.map(bulk))]);
 }
 
-function time(_: readonly string[], __: Session, { service: { now } }: Host): string {
+function time(_: readonly string[], __: Session, { service: { now } }: CommandContext): string {
   return array([bulk(`${Math.floor(now / 1_000)}`), bulk(`${(now % 1_000) * 1_000}`)]);
 }
 

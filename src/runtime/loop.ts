@@ -1,4 +1,4 @@
-import { type Address, type Change, viewOf } from '../cluster/configuration.ts';
+import { type Address, type NodeChange, viewOf } from '../cluster/configuration.ts';
 import { NodeEnvironment, type NodeEnvironmentOptions } from '../cluster/environment.ts';
 import type { HeardInstance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
@@ -158,7 +158,7 @@ export class Loop {
   }
 
   /** Has the voters decide on the next configuration. `entered` tells which it is. */
-  propose(change: Change): void {
+  propose(change: NodeChange): void {
     this.#members.propose(change);
     this.#turns.schedule();
   }

@@ -1,9 +1,9 @@
 import {
   type Address,
-  type Change,
   type Configuration,
   formerNode,
   isAwaited,
+  type NodeChange,
   nextConfiguration,
   type View,
   viewOf,
@@ -123,7 +123,7 @@ export class Members {
   }
 
   /** Proposes to change the nodes. The next configuration may become another one. */
-  propose(change: Change): void {
+  propose(change: NodeChange): void {
     const { configuration, stores, drained } = this.#membership;
     if (formerNode(configuration, change) !== null) throw new RangeError('a removed node cannot come back');
     const all = { ...change, drained: [...new Set([...drained, ...change.drained])] };

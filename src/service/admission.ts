@@ -8,7 +8,7 @@ import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import type { NodeStore, StoreRefusal } from '../runtime/ports.ts';
 import type { Settings } from '../settings.ts';
-import type { Answered } from '../transport/greeting.ts';
+import type { GreetingResult } from '../transport/greeting.ts';
 import { clusterOf, FOREIGN, GONE, type Hello, type Refusal, TOO_EARLY } from '../transport/hello.ts';
 import { holdsVotes, logGivenUp } from './contents.ts';
 import type { Twins } from './twins.ts';
@@ -167,7 +167,7 @@ export class Admission {
  */
 export function doubts(
   { configuration, peers }: Membership,
-  greetings: ReadonlyMap<Address, Answered>,
+  greetings: ReadonlyMap<Address, GreetingResult>,
 ): string {
   const refusals = [...greetings].flatMap(([peer, greeting]) =>
     typeof greeting === 'object' ? [`; ${peer} refuses this node: ${greeting.reason}`] : [],

@@ -3,19 +3,19 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { unavailable } from '../api/reasons.ts';
 import type { ConfigOutcome, ConfigRequest } from '../api/service.ts';
-import type { Address, Change, Member } from '../cluster/configuration.ts';
-import { type Known, type Membership, membersOf } from '../cluster/membership.ts';
+import type { Address, Member, NodeChange } from '../cluster/configuration.ts';
+import { type KnownNode, type Membership, membersOf } from '../cluster/membership.ts';
 import { CARRIED_OVER_WITHIN_MS, DECIDED_WITHIN_MS, DRIVER_POLL_MS, GOSSIP_PAUSE_MS } from '../limits.ts';
 import { majority } from '../paxos/environment.ts';
 import type { Loop } from '../runtime/loop.ts';
 import { handOn, STILL_CHANGING } from './relay.ts';
-import { callRoll, conflict, type Found, isSame, type RollCallOptions, reserve } from './roll-call.ts';
+import { type Attendee, callRoll, conflict, isSame, type RollCallOptions, reserve } from './roll-call.ts';
 
 interface DriverOptions extends RollCallOptions {
   /** Null if this node has left the cluster meanwhile. */
   readonly loop: () => Loop | null;
   /** The voters that speak an older protocol. */
-  readonly outdated: (membership: Membership) => readonly Known[];
+  readonly outdated: (membership: Membership) => readonly KnownNode[];
 }
 
 const CHANGING =
@@ -46,7 +46,7 @@ export class Driver {
     const found = await callRoll(this.#options, loop, request.addresses);
     if ('type' in found) return found;
     const { forget } = request;
-    const isListed = ({ id, address }: Known) =>
+    const isListed = ({ id, address }: KnownNode) =>
       found.members.some((member) => (id === null ? member.address === address : member.id === id));
     const forgotten = [...leavers, ...voters.filter((voter) => !isListed(voter))].filter(
       ({ name, address }) => forget.includes(name) || forget.includes(address),
@@ -65,7 +65,7 @@ export class Driver {
   }
 
   /** Whether the awaited nodes hold all counters in time, and all others that can be reached. */
-  async #carryOver(loop: Loop, { awaited }: Found): Promise<boolean> {
+  async #carryOver(loop: Loop, { awaited }: Attendee): Promise<boolean> {
     const missing = () => awaited.filter((address) => !isAlive(loop, address));
     const isDone = () => isCarriedOver(loop) && missing().length === 0;
     for (let waited = 0; waited < CARRIED_OVER_WITHIN_MS; waited += GOSSIP_PAUSE_MS) {
@@ -77,7 +77,7 @@ export class Driver {
   }
 
   /** Why there cannot be a change now; null if there can. */
-  #refusal(loop: Loop, { members, heard }: Found): ConfigOutcome | null {
+  #refusal(loop: Loop, { members, heard }: Attendee): ConfigOutcome | null {
     const { membership } = loop.members;
     // One that has gone for good can be removed.
     const outdated = this.#options
@@ -104,7 +104,12 @@ export class Driver {
   }
 
   /** Has the voters of `epoch` decide. Null if they took this change. */
-  async #decide(loop: Loop, epoch: number, found: Found, change: Change): Promise<ConfigOutcome | null> {
+  async #decide(
+    loop: Loop,
+    epoch: number,
+    found: Attendee,
+    change: NodeChange,
+  ): Promise<ConfigOutcome | null> {
     // Another change can be decided during each question. A proposal after that would undo it.
     const isDecided = () => loop.members.membership.configuration.epoch > epoch;
     const { address } = loop.members.membership;
@@ -125,7 +130,7 @@ export class Driver {
   }
 }
 
-function noteOn(forgotten: readonly Known[]): string {
+function noteOn(forgotten: readonly KnownNode[]): string {
   if (forgotten.length === 0)
     return '"forget" names no removed node, or only nodes that are forgotten already';
   return `the increments that only ${listOf(forgotten)} had (answered 202) are given up`;
@@ -136,7 +141,7 @@ function listOf(members: readonly Member[]): string {
 }
 
 /** The voters that can be reached and hold all counters. */
-function wholeVoters({ members, alive }: Loop): Known[] {
+function wholeVoters({ members, alive }: Loop): KnownNode[] {
   return membersOf(members.membership).voters.filter(
     ({ name }) => alive.has(name) && members.carriedOver(name) === 1,
   );

@@ -1,7 +1,7 @@
 /** What a node tells people of its cluster: who belongs to it, who can be reached, and how far a change is. */
 import type { ConfigReport, Readiness } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { type Known, type Membership, membersOf, type PeerMemory } from '../cluster/membership.ts';
+import { type KnownNode, type Membership, membersOf, type PeerMemory } from '../cluster/membership.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import type { Loop } from '../runtime/loop.ts';
@@ -14,7 +14,7 @@ export class Reachability {
   readonly #redis = new Map<NodeName, Address | undefined>();
   /** Steps ask for it each time. */
   #examined: Membership | null = null;
-  #outdated: readonly Known[] = [];
+  #outdated: readonly KnownNode[] = [];
 
   up(node: NodeName): void {
     this.#since.set(node, new Date());
@@ -41,7 +41,7 @@ export class Reachability {
    * The voters that spoke an older protocol than this node when they had their last link. In a cluster that version 0.2.0
    * made, where ids are addresses, a node that never had one may be old, too.
    */
-  outdated(membership: Membership): readonly Known[] {
+  outdated(membership: Membership): readonly KnownNode[] {
     if (membership === this.#examined) return this.#outdated;
     const { self, place, peers } = membership;
     const [oldest, latest] = PROTOCOLS;

@@ -5,7 +5,7 @@ import type { Address, Member } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import type { Loop } from '../runtime/loop.ts';
-import type { Answered } from '../transport/greeting.ts';
+import type { GreetingResult } from '../transport/greeting.ts';
 import { FORBIDDEN, GONE } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import { ask, type Standing, standingSchema } from '../transport/questions.ts';
@@ -17,7 +17,7 @@ export interface RollCallOptions {
 }
 
 /** Which nodes are at the listed addresses. */
-export interface Found {
+export interface Attendee {
   readonly members: readonly Member[];
   /** How many of the nodes answered. */
   readonly heard: number;
@@ -36,7 +36,7 @@ export async function callRoll(
   { links, greet }: RollCallOptions,
   loop: Loop,
   addresses: readonly Address[],
-): Promise<Found | ConfigOutcome> {
+): Promise<Attendee | ConfigOutcome> {
   const { membership } = loop.members;
   const { self, address: own } = membership;
   const { voters } = membersOf(membership);
@@ -105,7 +105,7 @@ function isRemoved(membership: Membership, id: NodeName): boolean {
   );
 }
 
-function silence(address: Address, said: Answered | undefined): string {
+function silence(address: Address, said: GreetingResult | undefined): string {
   if (typeof said === 'object' && said.status === FORBIDDEN) return said.reason;
   if (said === 'unconfigured')
     return `${address} does not tell its id: if it runs an older version, upgrade it`;
@@ -123,7 +123,7 @@ function againstVoter(address: Address, standing: Standing | null): ConfigOutcom
 function againstNewcomer(
   address: Address,
   standing: Standing | null,
-  said: Answered | undefined,
+  said: GreetingResult | undefined,
 ): ConfigOutcome | null {
   if (standing !== null) return standing.obstacle === null ? null : unfit(address, standing.obstacle);
   // Version 0.3.0 tells no standing. A node that is in a cluster answers a hello with a hello.

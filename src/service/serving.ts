@@ -4,8 +4,8 @@ import type { Log } from '../observe/log.ts';
 
 /** Ticks between two looks. */
 const EVERY = ticks(1_000);
-/** Looks after which a node that serves nothing says so. A restart or a short cut needs nobody. */
-const PATIENCE = 3;
+/** Looks after which a node that serves nothing says so. A restart or a short cut needs no operator. */
+const LOOKS_UNTIL_WARNING = 3;
 
 /** Logs that this node does not serve, and why, and that it serves again. */
 export class ServingLog {
@@ -31,7 +31,7 @@ export class ServingLog {
     this.#looks = isSame ? this.#looks + 1 : 1;
     this.#found = { ready, reason };
     const isTold = this.#told?.ready === ready && (ready || this.#told.reason === reason);
-    if (isTold || (!ready && this.#looks < PATIENCE)) return;
+    if (isTold || (!ready && this.#looks < LOOKS_UNTIL_WARNING)) return;
     this.#told = this.#found;
     if (ready) this.#log('info', 'ready', { reason });
     else

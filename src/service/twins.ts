@@ -10,7 +10,7 @@ import type { NodeName } from '../paxos/ballot.ts';
 import type { Hello } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import { NONCE_PATH } from '../transport/peer-routes.ts';
-import { ask, type Question, type Testimony, testimonySchema } from '../transport/questions.ts';
+import { ask, type PeerQuestion, type Testimony, testimonySchema } from '../transport/questions.ts';
 
 interface TwinsOptions {
   readonly links: () => Pick<Links, 'alive' | 'inquire' | 'drop'>;
@@ -74,7 +74,7 @@ export class Twins {
     id,
     instance,
     isLinked,
-  }: Omit<Question & { type: 'witness' }, 'type'>): Promise<Testimony> {
+  }: Omit<PeerQuestion & { type: 'witness' }, 'type'>): Promise<Testimony> {
     const { links, addressOf, remembered } = this.#options;
     if (isLinked) {
       this.#learn(id, { ...instance, since: 0 });

@@ -12,7 +12,7 @@ import { openToRead } from './reading.ts';
 /** Damages that are told. More of them say nothing new. */
 const MOST = 10;
 
-export interface Contents {
+export interface StoreContents {
   readonly manifest: Manifested;
   /** Damaged ones do not count. */
   readonly counters: number;
@@ -26,7 +26,7 @@ export interface Checked {
   readonly directory: string;
   readonly lastWritten: Date | null;
   /** Null if nothing can be read. */
-  readonly contents: Contents | null;
+  readonly contents: StoreContents | null;
   /** Each names its file. Empty: all is as it was written. */
   readonly damages: readonly StoreError[];
   /** How many more there are. */
@@ -40,7 +40,7 @@ export async function checkStore(path: string): Promise<Checked> {
   const directory = resolve(path);
   const damages: StoreError[] = [];
   const damaged = (error: StoreError) => void damages.push(error);
-  let contents: Contents | null = null;
+  let contents: StoreContents | null = null;
   try {
     const { manifest, database, close } = await openToRead(directory, damaged);
     try {
@@ -66,7 +66,7 @@ export async function checkStore(path: string): Promise<Checked> {
   };
 }
 
-function examine(database: Database, damaged: (error: StoreError) => void): Omit<Contents, 'manifest'> {
+function examine(database: Database, damaged: (error: StoreError) => void): Omit<StoreContents, 'manifest'> {
   const { registers, allPending, changes, nodes, meta, progress } = database;
   const pending = [...allPending.intact(damaged)].map(([, { sealed, open }]) =>
     [sealed, open].reduce((sum, batch) => sum + (batch?.amount ?? 0n), 0n),

@@ -8,7 +8,7 @@ import type { RememberedInstance } from '../cluster/instance.ts';
 import { StrangerError } from '../net/proof.ts';
 import type { Security } from '../net/security.ts';
 import { Channel } from './channel.ts';
-import type { Failure } from './failures.ts';
+import type { LinkFailure } from './failures.ts';
 import { beat } from './frame.ts';
 import {
   type Admit,
@@ -36,7 +36,7 @@ export interface DialOptions {
   readonly connected: () => void;
   /** Both sides have admitted each other. */
   readonly established: (channel: Channel, hello: HeardHello) => void;
-  readonly failed: (failure: Failure) => void;
+  readonly failed: (failure: LinkFailure) => void;
 }
 
 export interface Attempt {
@@ -71,7 +71,7 @@ export function dial(options: DialOptions): Attempt {
       fail({ status: error instanceof StrangerError ? FORBIDDEN : null, reason: error.message }),
   );
 
-  function fail(failure: Failure): void {
+  function fail(failure: LinkFailure): void {
     if (settled) return;
     settled = true;
     abandoning.abort();

@@ -3,7 +3,7 @@ import type { Address } from '../cluster/configuration.ts';
 import { TOO_EARLY, UNCONFIGURED } from './hello.ts';
 import type { LinkLog } from './link.ts';
 
-export interface Failure {
+export interface LinkFailure {
   /** The HTTP status of a refusal; null if the connection failed or timed out. */
   readonly status: number | null;
   readonly reason: string;
@@ -20,7 +20,7 @@ export class Failures {
     this.#log = log;
   }
 
-  note(peer: Address, { status, reason }: Failure): void {
+  note(peer: Address, { status, reason }: LinkFailure): void {
     const logged = this.#logged.get(peer) ?? new Set<string>();
     this.#logged.set(peer, logged);
     const said = `${status} ${reason}`;

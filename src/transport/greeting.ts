@@ -16,9 +16,9 @@ import {
 import type { Inquire } from './inquiry.ts';
 
 /** A peer's answer to a hello. */
-export type Answered = 'admitted' | 'unconfigured' | Refusal;
+export type GreetingResult = 'admitted' | 'unconfigured' | Refusal;
 /** `silent`: no answer in time, or not from a node of Quorate. */
-export type Greeting = Answered | 'silent';
+export type Greeting = GreetingResult | 'silent';
 
 export type Greet = (peer: Address) => Promise<Greeting>;
 
@@ -28,7 +28,7 @@ export interface GreetingOptions {
   readonly admit: Admit;
   readonly known: Acquaintance['known'];
   /** Receives each peer's latest answer. */
-  readonly greetings: Map<Address, Answered>;
+  readonly greetings: Map<Address, GreetingResult>;
 }
 
 export const HELLO_PATH = '/peer/hello';
@@ -55,7 +55,7 @@ export function greeter({ settings, inquire, admit, known, greetings }: Greeting
   };
 }
 
-function greetingOf(status: number, body: string): Answered {
+function greetingOf(status: number, body: string): GreetingResult {
   if (status < 400) return 'admitted';
   return status === UNCONFIGURED ? 'unconfigured' : { status, reason: body.slice(0, MAX_REASON).trim() };
 }

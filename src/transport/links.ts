@@ -16,7 +16,7 @@ import type { Channel } from './channel.ts';
 import { Dialer } from './dialer.ts';
 import { Failures } from './failures.ts';
 import { ConfigGossip } from './gossip.ts';
-import { type Answered, greeter } from './greeting.ts';
+import { type GreetingResult, greeter } from './greeting.ts';
 import { dials, type HeardHello, hello, LINK_PROTOCOL, type LinkSettings, UNCONFIGURED } from './hello.ts';
 import { createInquiries, type Inquire } from './inquiry.ts';
 import { type Clock, Link, type LinkLog } from './link.ts';
@@ -57,7 +57,7 @@ export interface Links extends Transport {
   /** Exchanges hellos with `peers`. Resolves with those that admit this node. */
   greet(settings: LinkSettings, peers: readonly Address[]): Promise<Address[]>;
   /** The latest answer of each peer to a hello. */
-  readonly greetings: ReadonlyMap<Address, Answered>;
+  readonly greetings: ReadonlyMap<Address, GreetingResult>;
   /**
    * Opens links to all nodes of `settings`, and closes those to others. Links that stay are not touched, unless
    * this node has another address or cluster than before.
@@ -109,7 +109,7 @@ export function createLinks(options: LinksOptions): Links {
   /** The names of nodes in protocol 9. */
   let listed: NodeNames = byName;
   let closed = false;
-  const greetings = new Map<Address, Answered>();
+  const greetings = new Map<Address, GreetingResult>();
   const failures = new Failures(log);
   const { inquire } = inquiries;
   const { admit, known, news } = listener;

@@ -15,7 +15,7 @@ export const questionSchema = z.discriminatedUnion('type', [
   /** Does the receiver hear another process of the node `id`? With `isLinked`, it must hear no earlier one any more. */
   z.object({ type: z.literal('witness'), id: idSchema, instance: instanceSchema, isLinked: z.boolean() }),
 ]);
-export type Question = z.infer<typeof questionSchema>;
+export type PeerQuestion = z.infer<typeof questionSchema>;
 
 export const standingSchema = z.object({
   /** The address that the node goes by. Null if it takes no part in a cluster. */
@@ -33,13 +33,13 @@ export const testimonySchema = z.object({
 });
 export type Testimony = z.infer<typeof testimonySchema>;
 
-export type Asked = (question: Question) => Promise<Standing | Testimony>;
+export type Asked = (question: PeerQuestion) => Promise<Standing | Testimony>;
 
 /** Null if the node does not answer in time, or does not know the question. */
 export async function ask<T>(
   inquire: Inquire,
   node: Address,
-  question: Question,
+  question: PeerQuestion,
   schema: z.ZodType<T>,
   timeoutMs = PEER_REQUEST_TIMEOUT_MS,
 ): Promise<T | null> {

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 
 /** Requests that read many counters take turns: one reads a page, then the node serves everything else. */
-export class Turns {
+export class RoundRobin {
   #last: Promise<unknown> = Promise.resolve();
   /** Requests that have not read all their pages. */
   underWay = 0;
