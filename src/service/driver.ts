@@ -9,7 +9,7 @@ import { CARRIED_OVER_WITHIN_MS, DECIDED_WITHIN_MS, DRIVER_POLL_MS, GOSSIP_PAUSE
 import { majority } from '../paxos/environment.ts';
 import type { Loop } from '../runtime/loop.ts';
 import { handOn, STILL_CHANGING } from './relay.ts';
-import { type Attendee, callRoll, conflict, isSame, type RollCallOptions, reserve } from './roll-call.ts';
+import { type Attendance, callRoll, conflict, isSame, type RollCallOptions, reserve } from './roll-call.ts';
 
 interface DriverOptions extends RollCallOptions {
   /** Null if this node has left the cluster meanwhile. */
@@ -65,7 +65,7 @@ export class Driver {
   }
 
   /** Whether the awaited nodes hold all counters in time, and all others that can be reached. */
-  async #carryOver(loop: Loop, { awaited }: Attendee): Promise<boolean> {
+  async #carryOver(loop: Loop, { awaited }: Attendance): Promise<boolean> {
     const missing = () => awaited.filter((address) => !isAlive(loop, address));
     const isDone = () => isCarriedOver(loop) && missing().length === 0;
     for (let waited = 0; waited < CARRIED_OVER_WITHIN_MS; waited += GOSSIP_PAUSE_MS) {
@@ -77,7 +77,7 @@ export class Driver {
   }
 
   /** Why there cannot be a change now; null if there can. */
-  #refusal(loop: Loop, { members, heard }: Attendee): ConfigOutcome | null {
+  #refusal(loop: Loop, { members, heard }: Attendance): ConfigOutcome | null {
     const { membership } = loop.members;
     // One that has gone for good can be removed.
     const outdated = this.#options
@@ -107,7 +107,7 @@ export class Driver {
   async #decide(
     loop: Loop,
     epoch: number,
-    found: Attendee,
+    found: Attendance,
     change: NodeChange,
   ): Promise<ConfigOutcome | null> {
     // Another change can be decided during each question. A proposal after that would undo it.

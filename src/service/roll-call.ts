@@ -17,7 +17,7 @@ export interface RollCallOptions {
 }
 
 /** Which nodes are at the listed addresses. */
-export interface Attendee {
+export interface Attendance {
   readonly members: readonly Member[];
   /** How many of the nodes answered. */
   readonly heard: number;
@@ -36,7 +36,7 @@ export async function callRoll(
   { links, greet }: RollCallOptions,
   loop: Loop,
   addresses: readonly Address[],
-): Promise<Attendee | ConfigOutcome> {
+): Promise<Attendance | ConfigOutcome> {
   const { membership } = loop.members;
   const { self, address: own } = membership;
   const { voters } = membersOf(membership);
