@@ -18,16 +18,25 @@ const PATIENCE_MS = 60_000;
 /** From one attempt to the next: the machine slept, or everything on it was stopped. That is no waiting. */
 const SUSPENDED_MS = 30_000;
 
+/** Below the ports that the kernel hands out: while a node restarts, any socket of any test could get one of those. */
+const [FIRST_PORT, PORTS] = [11_000, 21_000];
+/** Test files that run together have different pids, and so begin far apart. */
+let portsTried = process.pid * 211;
+
 /** Ports that were free a moment ago. */
 export async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => {
-    const address = server.address();
-    if (address === null || typeof address === 'string') throw new TypeError('not listening on TCP');
-    return address.port;
-  });
-  for (const server of servers) server.close();
+  const ports: number[] = [];
+  while (ports.length < count) {
+    const port = FIRST_PORT + (portsTried++ % PORTS);
+    const server = createServer().listen(port, '127.0.0.1');
+    try {
+      await once(server, 'listening');
+      ports.push(port);
+      server.close();
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
+    }
+  }
   return ports;
 }
 
@@ -141,7 +150,13 @@ export class NodeProcess {
   }
 
   async ask(method: 'GET' | 'POST' | 'DELETE', path: string, body?: string): Promise<Response> {
-    const response = await fetch(`${this.url}${path}`, { method, ...(body === undefined ? {} : { body }) });
+    const response = await fetch(`${this.url}${path}`, {
+      method,
+      ...(body === undefined ? {} : { body }),
+    }).catch((error: Error) => {
+      error.message += `: ${method} ${path} at node ${this.id}: ${error.cause}\n${this.#log}`;
+      throw error;
+    });
     return { status: response.status, headers: response.headers, body: await response.text() };
   }
 

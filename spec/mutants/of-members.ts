@@ -76,8 +76,8 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'runtime/succession.ts',
     from: 'if (isVote && !this.#options.isWhole()) return;',
     to: '',
-    seed: 10116,
-    caughtBy: 'no node stops',
+    seed: 8680,
+    caughtBy: 'chain',
   },
   {
     name: 'a driver proposes its own change though it finds another one',
