@@ -30,6 +30,15 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'shown',
   },
   {
+    name: 'the first page is taken for the last',
+    breaks: 'Changing the nodes: carrying over',
+    file: 'runtime/sweep.ts',
+    from: 'if (earliest === null || name === null) return earliest ?? name;',
+    to: 'if (earliest === null || name === null) return null;',
+    seed: 5,
+    caughtBy: 'serves',
+  },
+  {
     name: 'the pages of the last epoch count for this one',
     breaks: 'Changing the nodes: carrying over',
     file: 'runtime/members.ts',

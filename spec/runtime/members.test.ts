@@ -1,5 +1,14 @@
 import test from 'ava';
-import { CATCH_UP_AT_EASE, CHOSEN_FLUSH_AFTER, STATUS_EVERY, SWEEP_REPEATS_AFTER } from '../../src/limits.ts';
+import {
+  CATCH_UP_AT_EASE,
+  CATCH_UP_EVERY,
+  CHANGES_A_PAGE,
+  CHOSEN_FLUSH_AFTER,
+  KNOWN_CHANGES_PAUSE,
+  MIN_HEDGE,
+  STATUS_EVERY,
+  SWEEP_REPEATS_AFTER,
+} from '../../src/limits.ts';
 import { TestCluster } from './test-cluster.ts';
 
 const COUNTERS = ['apples', 'pears', 'plums'];
@@ -149,4 +158,41 @@ test('a node that stays pauses between pages only while clients count', (t) => {
   t.true(ticksUntilWhole(false) < 100);
   const underLoad = ticksUntilWhole(true);
   t.true(underLoad > 300 && underLoad < 1_000, `${underLoad}`);
+});
+
+test('a page has the vote that its sender gave itself while it closed the epoch', (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  cluster.connectAll();
+  const node = cluster.testNode('a');
+  node.increment('apples', 1);
+  cluster.quiet();
+  cluster.isLost = (_, to) => to === 'a';
+  cluster.change('b', ['a', 'b']);
+  cluster.tick(2 * MIN_HEDGE);
+  const { configuration, stores, moves, drained } = cluster.testNode('b').loop.members.membership;
+  node.loop.receive('b', [
+    { type: 'configuration', configuration, stores, moves, drained },
+    { type: 'sweep', epoch: 2, after: '', withStates: false },
+  ]);
+  node.turn();
+  node.increment('apples', 1);
+  node.turn();
+  node.quiet();
+  const sent = node.frames.flatMap(({ messages }) => messages);
+  t.is(sent.find((message) => message.type === 'swept')?.counters[0]?.vote.slot, 2);
+});
+
+test('a new node takes its time over the changes that it has carried over, until a link breaks', (t) => {
+  const cluster = new TestCluster(['a']);
+  const changes = 20 * CHANGES_A_PAGE;
+  for (let at = 0; at < changes; at += 1) cluster.testNode('a').increment(`${at}`, 1);
+  cluster.quiet();
+  cluster.change('a', ['a', 'b']);
+  cluster.connectAll();
+  cluster.tick(CATCH_UP_EVERY + 3 * KNOWN_CHANGES_PAUSE);
+  const known = () => cluster.testNode('b').loop.instanceOf('a')?.since ?? 0;
+  t.true(known() > 0 && known() < changes / 2, `${known()}`);
+  cluster.disconnect('a', 'b');
+  cluster.connectAll();
+  t.is(known(), changes);
 });
