@@ -1,6 +1,7 @@
 import { Command } from 'commander';
 import { integer } from '../command-line.ts';
 import { simulate } from './catch.ts';
+import { failsItsTest, OF_ADMISSION } from './of-admission.ts';
 import { MUTANTS } from './table.ts';
 
 interface Options {
@@ -16,7 +17,9 @@ const program = new Command('mutants')
 
 const { most, only } = program.opts<Options>();
 const mutants = MUTANTS.filter(({ name }) => name.includes(only));
-if (mutants.length === 0) program.error(`error: no mutant has ${JSON.stringify(only)} in its name`);
+const tested = OF_ADMISSION.filter(({ name }) => name.includes(only));
+const count = mutants.length + tested.length;
+if (count === 0) program.error(`error: no mutant has ${JSON.stringify(only)} in its name`);
 let survivors = 0;
 console.log('| Mutant | Breaks | Caught by | Run |\n| --- | --- | --- | --- |');
 for (const mutant of mutants) {
@@ -25,5 +28,12 @@ for (const mutant of mutants) {
   const by = caught === null ? `**nothing** | ${most}` : `${caught.invariant} | ${caught.seed}`;
   console.log(`| ${mutant.name} | ${mutant.breaks} | ${by} |`);
 }
-console.log(`\n${mutants.length} mutants, ${survivors} survived`);
+for (const mutant of tested) {
+  const isCaught = failsItsTest(mutant);
+  if (!isCaught) survivors += 1;
+  console.log(
+    `| ${mutant.name} | Who belongs to the cluster | ${isCaught ? mutant.test[0] : '**nothing**'} | |`,
+  );
+}
+console.log(`\n${count} mutants, ${survivors} survived`);
 if (survivors > 0) process.exit(1);

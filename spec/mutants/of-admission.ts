@@ -1,0 +1,70 @@
+/** Mistakes in who belongs to the cluster. The simulation has no hellos, so a test of real nodes has to catch each. */
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Mutant, mutate } from './mutant.ts';
+
+interface TestedMutant extends Pick<Mutant, 'name' | 'file' | 'from' | 'to'> {
+  /** A file of spec/, and how the title of the test begins. */
+  readonly test: readonly [file: string, title: string];
+}
+
+export const OF_ADMISSION: readonly TestedMutant[] = [
+  {
+    name: 'admission: a node that has moved is not looked for at its new address',
+    file: 'service/admission.ts',
+    from: 'id !== present?.self) moved(hello);',
+    to: 'false) moved(hello);',
+    test: ['cluster/moves.test.ts', 'a node that comes back with another address'],
+  },
+  {
+    name: 'admission: a second process of a node is heard without asking the peers',
+    file: 'service/admission.ts',
+    from: 'if (!twins.isAlone(hello))',
+    to: 'if (false)',
+    test: ['service/changes.test.ts', 'a copy is refused by a node that is cut off'],
+  },
+  {
+    name: 'admission: an earlier start of a store is heard',
+    file: 'cluster/instance.ts',
+    from: 'if (isSame || said.incarnation > known.incarnation)',
+    to: 'if (true)',
+    test: ['service/changes.test.ts', 'once a copy has taken over'],
+  },
+  {
+    name: 'admission: a store that lacks changes which its peers know is heard',
+    file: 'cluster/instance.ts',
+    from: 'if (since <= changes)',
+    to: 'if (true)',
+    test: ['cluster/admission.test.ts', 'an old copy is refused although it was started more often'],
+  },
+  {
+    name: 'admission: a refused node takes part',
+    file: 'service/cluster-node.ts',
+    from: 'else if (this.admission.refusal === null) this.#join',
+    to: 'else this.#join',
+    test: ['service/refusal.test.ts', 'a node that is refused while it stores its config'],
+  },
+];
+
+const root = join(import.meta.dirname, '../..');
+
+/** Whether the test fails in a copy of the sources that has the mistake. */
+export function failsItsTest(mutant: TestedMutant): boolean {
+  const copy = mkdtempSync(join(tmpdir(), 'quorate-mutant-'));
+  try {
+    for (const name of ['src', 'spec', 'client', 'dashboard', 'package.json', 'ava.config.mjs'])
+      cpSync(join(root, name), join(copy, name), { recursive: true });
+    symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
+    const [file, title] = mutant.test;
+    const ava = [join(root, 'node_modules/.bin/ava'), `spec/${file}`, '--tap', '--match', `${title}*`];
+    const run = () => spawnSync(process.execPath, ava, { cwd: copy, encoding: 'utf8' });
+    if (run().status !== 0) throw new Error(`the test "${title}" fails without the mistake`);
+    const source = join(copy, 'src', mutant.file);
+    writeFileSync(source, mutate(mutant, readFileSync(source, 'utf8')));
+    return run().stdout.includes(`not ok 1 - ${title}`);
+  } finally {
+    rmSync(copy, { recursive: true });
+  }
+}
