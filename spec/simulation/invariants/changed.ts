@@ -1,3 +1,4 @@
+import { type Membership, membersOf } from '../../../src/cluster/membership.ts';
 import { compareVotes } from '../../../src/paxos/ballot.ts';
 import type { Cluster } from '../cluster.ts';
 
@@ -11,7 +12,8 @@ export function unchanged(cluster: Cluster): string | null {
     if (isWiped) continue;
     const members = life?.loop.members;
     if (!voters.includes(node)) {
-      if (members !== undefined) return `${node} was removed, but still runs`;
+      if (members !== undefined && !isOutOfReach(cluster, members.membership))
+        return `${node} was removed, but still runs`;
       const aware = voters.filter((voter) => isAware(cluster, voter, node));
       if (hasLeft && 2 * aware.length <= voters.length) return `no majority knows that ${node} has drained`;
       continue;
@@ -34,4 +36,17 @@ function isAware(cluster: Cluster, voter: string, node: string): boolean {
   const membership = life?.loop.members.membership;
   if (isWiped || membership === undefined) return true;
   return membership.drained.includes(node) || membership.configuration.gone.includes(node);
+}
+
+/**
+ * The cluster needs nothing more of the node and has dropped its address, and all nodes that it knows were removed while it
+ * was down. No message can tell it to end: the operator stops it (docs/operations.md, "Remove a node").
+ */
+function isOutOfReach({ hosts, voters }: Cluster, membership: Membership): boolean {
+  const known = Object.values(membersOf(membership)).flat();
+  const latest = hosts.find(({ node }) => voters.includes(node))?.life?.loop.members.membership.configuration;
+  const isDropped =
+    latest?.gone.includes(membership.self) === true &&
+    !latest.before.some(({ id }) => id === membership.self);
+  return isDropped && !known.some(({ name }) => voters.includes(name));
 }
