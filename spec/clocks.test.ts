@@ -55,3 +55,17 @@ test('a clock at the limit is called wrong once', (t) => {
   }
   t.is(told.length, 1);
 });
+
+test('times that waited in a socket while this process was stopped do not move its clock', (t) => {
+  let own = 0;
+  const clocks = new Clocks({
+    clock: () => own,
+    nodes: () => ['a', 'b', 'c'],
+    wrong: (reason) => t.fail(reason),
+  });
+  for (const node of ['b', 'c']) clocks.linkUp(node, 0);
+  own = 6_000;
+  for (const node of ['b', 'c']) clocks.heard(node, 1_000);
+  for (let tick = 0; tick < TELL_TIME_EVERY; tick += 1) clocks.tick();
+  t.is(clocks.now, own);
+});

@@ -16,8 +16,8 @@ interface ClocksOptions {
  */
 export class Clocks {
   readonly #options: ClocksOptions;
-  /** Milliseconds by which the clock of each other node was ahead of this one when it was heard last. */
-  readonly #ahead = new Map<NodeName, number>();
+  /** Milliseconds by which the clock of each other node was ahead of this one the last two times that it was heard. */
+  readonly #ahead = new Map<NodeName, readonly [last: number, before: number]>();
   /** Milliseconds by which most clocks are ahead of this one; 0 if that is little. */
   #correction = 0;
   #ticks = 0;
@@ -45,7 +45,8 @@ export class Clocks {
 
   /** Not compared at once: after a pause of this process, all that was sent meanwhile is heard late. */
   heard(node: NodeName, time: number): void {
-    this.#ahead.set(node, time - this.own);
+    const ahead = time - this.own;
+    this.#ahead.set(node, [ahead, this.#ahead.get(node)?.[0] ?? ahead]);
   }
 
   tick(): void {
@@ -54,7 +55,11 @@ export class Clocks {
   }
 
   #compare(): void {
-    const others = this.#options.nodes().flatMap((node) => this.#ahead.get(node) ?? []);
+    // A delay makes a clock seem behind. So the higher reading is the better one (RFC 5905, section 10).
+    const others = this.#options.nodes().flatMap((node) => {
+      const readings = this.#ahead.get(node);
+      return readings === undefined ? [] : Math.max(...readings);
+    });
     const ahead = [0, ...others].sort((a, b) => a - b);
     const median = ahead[Math.floor((ahead.length - 1) / 2)] ?? 0;
     const wasRight = this.#correction === 0;
