@@ -44,7 +44,8 @@ function isAware(cluster: Cluster, voter: string, node: string): boolean {
  */
 function isOutOfReach({ hosts, voters }: Cluster, membership: Membership): boolean {
   const known = Object.values(membersOf(membership)).flat();
-  const latest = hosts.find(({ node }) => voters.includes(node))?.life?.loop.members.membership.configuration;
+  const latest = [...hosts].find(({ node }) => voters.includes(node))?.life?.loop.members.membership
+    .configuration;
   const isDropped =
     latest?.gone.includes(membership.self) === true &&
     !latest.before.some(({ id }) => id === membership.self);
