@@ -33,6 +33,14 @@ const filesBeside = {
   },
 };
 
+// Importing node:http reads all its exports, and for one of them Node.js 26 loads its whole fetch, which no node uses.
+const httpWithoutFetch = {
+  name: 'http-without-fetch',
+  resolveId: (source) =>
+    /^(node:)?http$/.test(source) ? { id: '\0http', syntheticNamedExports: true } : null,
+  load: (id) => (id === '\0http' ? "export default process.getBuiltinModule('node:http');" : null),
+};
+
 // N-API builds work with every version of Node, and only Linux tells the C library in the name.
 const addonOf = (platform, arch) =>
   `@lmdb/lmdb-${platform}-${arch}/node.napi${platform === 'linux' ? '.glibc' : ''}.node`;
@@ -99,9 +107,10 @@ export default {
   plugins: [
     typescript,
     filesBeside,
+    httpWithoutFetch,
     lmdbAddon,
     nodeResolve({ exportConditions: ['node'], preferBuiltins: true }),
-    commonjs(),
+    commonjs({ requireReturnsDefault: (id) => id === '\0http' }),
     json({ preferConst: true }),
     licences,
   ],

@@ -1,5 +1,5 @@
 /** The limits that the operating system sets for this process (`ulimit`). A call takes some 2 ms. */
-import { z } from 'zod';
+import * as z from 'zod';
 
 const report = z.object({
   userLimits: z.object({

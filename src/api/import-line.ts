@@ -1,4 +1,4 @@
-import { z } from 'zod';
+import * as z from 'zod';
 import { MAX_IMPORT_DIGITS, MAX_NAME_BYTES } from '../limits.ts';
 
 const isName = (name: string) =>

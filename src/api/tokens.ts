@@ -1,6 +1,6 @@
 /** The file of tokens: what is in it, and who has which rights by it. */
 import { createHash, randomBytes } from 'node:crypto';
-import { z } from 'zod';
+import * as z from 'zod';
 import { MAX_NAME_BYTES, MAX_RIGHTS, MAX_TOKENS } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { type Access, Client } from './access.ts';

@@ -1,5 +1,5 @@
 /** Checks configurations that come as JSON: from peers and from the disk. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { parseNode } from '../cluster/addresses.ts';
 import { MAX_EPOCH, MAX_NODES, MAX_NUMBERED_NAME } from '../limits.ts';
 import { MalformedError } from './malformed.ts';

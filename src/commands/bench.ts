@@ -1,5 +1,5 @@
 /** `quorate bench`: what a cluster that runs can do. Clients add 1 to one counter after the other, on all nodes. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { Client } from '../../bench/load/client.ts';
 import { closedLoop } from '../../bench/load/closed-loop.ts';
 import { count, time } from '../../dashboard/format.ts';

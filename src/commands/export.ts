@@ -2,7 +2,7 @@
 import { createWriteStream } from 'node:fs';
 import { rename } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
-import { z } from 'zod';
+import * as z from 'zod';
 import type { Address } from '../cluster/configuration.ts';
 import { expect, insist, type NodeResponse } from './ask.ts';
 import { countersAre, Progress } from './progress.ts';

@@ -1,6 +1,6 @@
 /** `quorate members`: shows the nodes of a cluster, and changes them. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { z } from 'zod';
+import * as z from 'zod';
 import { parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { ask, expect, NoAnswer } from './ask.ts';

@@ -1,5 +1,5 @@
 import type Router from '@koa/router';
-import { z } from 'zod';
+import * as z from 'zod';
 import { quote } from '../api/quote.ts';
 import type { ConfigRequest, CounterService } from '../api/service.ts';
 import { parseNode } from '../cluster/addresses.ts';

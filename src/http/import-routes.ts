@@ -1,5 +1,5 @@
 import type Router from '@koa/router';
-import { z } from 'zod';
+import * as z from 'zod';
 import { ImportLine } from '../api/import-line.ts';
 import type { CounterService, ImportOutcome, ImportRequest } from '../api/service.ts';
 import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';

@@ -1,5 +1,5 @@
 /** Hands a posted list on to a node that can change the cluster. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { unavailable } from '../api/reasons.ts';
 import type { ConfigOutcome, ConfigRequest } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';

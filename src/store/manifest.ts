@@ -15,7 +15,7 @@ import { statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
-import { z } from 'zod';
+import * as z from 'zod';
 import { syncDirectory } from './directory.ts';
 import { NoStoreError, StoreError, StoreInUseError } from './errors.ts';
 

@@ -1,6 +1,6 @@
 /** The hello that both ends of a link exchange first. It names sender, receiver, store and cluster. */
 import { createHash } from 'node:crypto';
-import { z } from 'zod';
+import * as z from 'zod';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance, NodeInstance, RememberedInstance } from '../cluster/instance.ts';
 import { addressSchema, idSchema } from '../codec/configuration.ts';

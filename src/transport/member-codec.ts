@@ -1,5 +1,5 @@
 /** Encodes the messages about the nodes of the cluster, each behind its code. codec.ts has the others. */
-import { z } from 'zod';
+import * as z from 'zod';
 import type { ByteReader, ByteWriter } from '../codec/bytes.ts';
 import { configurationSchema, factsSchema, idSchema, parseJson } from '../codec/configuration.ts';
 import { MalformedError } from '../codec/malformed.ts';

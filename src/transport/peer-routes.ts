@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { addAbortSignal } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import type Router from '@koa/router';
-import { z } from 'zod';
+import * as z from 'zod';
 import { addressSchema, configurationSchema, factsSchema, parseJson } from '../codec/configuration.ts';
 import { MalformedError } from '../codec/malformed.ts';
 import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';

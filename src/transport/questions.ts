@@ -1,5 +1,5 @@
 /** What nodes ask each other about stores and processes, outside the links. Versions up to 0.3.0 answer none of it. */
-import { z } from 'zod';
+import * as z from 'zod';
 import type { Address } from '../cluster/configuration.ts';
 import { addressSchema, idSchema, parseJson } from '../codec/configuration.ts';
 import { MalformedError } from '../codec/malformed.ts';
