@@ -2,9 +2,10 @@
  * What the tests run. `npm run unit` builds it once for all of them, which costs less than it saves: a node of the bundle
  * starts with two thirds of the CPU. A test file that is run by itself takes the sources, and builds what it needs.
  */
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
@@ -31,6 +32,5 @@ export async function artifact(): Promise<string> {
 }
 
 if (import.meta.main) {
-  bundle();
-  if (hasArtifact) await artifact();
+  await Promise.all([promisify(execFile)('npm', ['run', 'build'], { cwd: root }), hasArtifact && artifact()]);
 }

@@ -6,6 +6,7 @@ import { createServer } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import { LAUNCHER } from './built.ts';
 import { eventually } from './cluster/processes.ts';
+import { slowTest } from './extent.ts';
 import { npm } from './npm.ts';
 import { temporaryDirectory } from './store/temporary.ts';
 
@@ -89,16 +90,19 @@ test.serial('it ends with an error when all its nodes have ended', async (t) => 
 });
 
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGKILL'] as const) {
-  test.serial(`${signal} to \`npm start\` stops the cluster in order`, async (t) => {
-    const temporaries = await temporaryDirectory(t);
-    const running = npm(t, ['start', '--', '--nodes', '1'], temporaries);
-    await eventually('it serves', async () => (running.output.includes('Ctrl-C') ? true : null));
-    running.child.kill(signal);
-    await eventually('all have ended', async () => (running.ended ? true : null));
-    const left = await readdir(temporaries);
-    t.deepEqual(
-      left.filter((name) => name.startsWith('quorate-')),
-      [],
-    );
-  });
+  (signal === 'SIGINT' ? test.serial : slowTest)(
+    `${signal} to \`npm start\` stops the cluster in order`,
+    async (t) => {
+      const temporaries = await temporaryDirectory(t);
+      const running = npm(t, ['start', '--', '--nodes', '1'], temporaries);
+      await eventually('it serves', async () => (running.output.includes('Ctrl-C') ? true : null));
+      running.child.kill(signal);
+      await eventually('all have ended', async () => (running.ended ? true : null));
+      const left = await readdir(temporaries);
+      t.deepEqual(
+        left.filter((name) => name.startsWith('quorate-')),
+        [],
+      );
+    },
+  );
 }

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { peers } from '../../bench/peers/all.ts';
 import { NOT_INSTALLED, versionOf } from '../../bench/peers/servers.ts';
+import { slowTest } from '../extent.ts';
 
 const CLIENTS = 3;
 const INCREMENTS = 20;
@@ -26,7 +27,7 @@ for (const [index, peer] of peers.entries()) {
     continue;
   }
   // One after the other: each is three servers.
-  test.serial(title, async (t) => {
+  slowTest(title, async (t) => {
     const directory = await mkdtemp(join(tmpdir(), 'quorate-peer-'));
     t.teardown(() => rm(directory, { recursive: true }));
     const running = await peer.start(directory);

@@ -37,6 +37,18 @@ built('it is small, one folder, and everybody can read and run it', async (t) =>
   }
 });
 
+let template: Site | undefined;
+test.after.always(() => template?.remove());
+
+/** Once for all tests, since it takes longer than most of them. */
+async function extracted(): Promise<Site> {
+  if (template === undefined) {
+    template = await Site.create();
+    await template.extract(archive);
+  }
+  return template;
+}
+
 /** As on a machine that has nothing: see `Site`. */
 function isolated(title: string, body: (t: ExecutionContext, site: Site) => Promise<void>): void {
   if (missing !== null) {
@@ -46,7 +58,7 @@ function isolated(title: string, body: (t: ExecutionContext, site: Site) => Prom
   test.serial(title, async (t) => {
     const site = await Site.create();
     try {
-      await site.extract(archive);
+      await site.copy(await extracted());
       await body(t, site);
     } finally {
       await site.remove();

@@ -122,6 +122,11 @@ export class Site {
     await this.give('/challenge', UID);
   }
 
+  /** Takes what `other` has extracted. */
+  async copy(other: Site): Promise<void> {
+    await execute('cp', ['-a', other.path('/challenge'), this.#directory]);
+  }
+
   async give(path: string, uid: number): Promise<void> {
     await chown(this.path(path), uid, uid);
   }

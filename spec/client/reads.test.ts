@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate, QuorateError } from '../../client/src/quorate.ts';
+import { slowTest } from '../extent.ts';
 import { StandIn } from './stand-in.ts';
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
@@ -54,7 +55,7 @@ test('a read goes on at another node if one has failed, and ends at once if all 
   });
 });
 
-test('reads have a bounded number of requests under way, and of calls that wait', async (t) => {
+slowTest('reads have a bounded number of requests under way, and of calls that wait', async (t) => {
   let [underWay, most] = [0, 0];
   const quorate = await clientOf(t, (_, response) => {
     underWay += 1;

@@ -1,4 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
+import { isFull, slowTest } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';
 import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
@@ -8,6 +9,7 @@ const COUNTERS = Array.from({ length: 12 }, (_, index) => `stock-${index}`);
 const STRETCH = 60;
 /** Milliseconds between two operations of a client: it leaves the processors to nodes that start. */
 const PACE = 50;
+const RESTARTS = isFull ? 3 : 1;
 
 interface Scene {
   readonly cluster: ProcessCluster;
@@ -15,30 +17,33 @@ interface Scene {
 }
 
 function scenario(title: string, size: number, faults: (scene: Scene) => Promise<void>): void {
-  test.serial(`${size} processes under load: ${title}`, async (t: ExecutionContext) => {
-    const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
-    t.log(`QUORATE_SEED=${seed}`);
-    const cluster = await ProcessCluster.start(size, ['--read-timeout', '1s'], true);
-    t.teardown(() => cluster.dispose());
-    const load = new Load({ targets: cluster.nodes, clients: 16, counters: COUNTERS, seed, pace: PACE });
-    load.start();
-    try {
-      await load.succeeds(STRETCH);
-      await faults({ cluster, load });
-      await Promise.all(cluster.nodes.map((node) => node.ready()));
-      await load.succeeds(STRETCH);
-      await load.stop();
-      const { violations, tally } = await examine(cluster.nodes, load);
-      t.log([...tally].map(([outcome, count]) => `${outcome}: ${count}`).join(', '));
-      t.deepEqual(violations, []);
-      t.deepEqual(await cluster.examineTraces(load.operations), []);
-    } catch (error) {
-      t.log(cluster.logs);
-      throw error;
-    } finally {
-      await load.stop();
-    }
-  });
+  (size > 3 ? slowTest : test.serial)(
+    `${size} processes under load: ${title}`,
+    async (t: ExecutionContext) => {
+      const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
+      t.log(`QUORATE_SEED=${seed}`);
+      const cluster = await ProcessCluster.start(size, ['--read-timeout', '1s'], true);
+      t.teardown(() => cluster.dispose());
+      const load = new Load({ targets: cluster.nodes, clients: 16, counters: COUNTERS, seed, pace: PACE });
+      load.start();
+      try {
+        await load.succeeds(STRETCH);
+        await faults({ cluster, load });
+        await Promise.all(cluster.nodes.map((node) => node.ready()));
+        await load.succeeds(STRETCH);
+        await load.stop();
+        const { violations, tally } = await examine(cluster.nodes, load);
+        t.log([...tally].map(([outcome, count]) => `${outcome}: ${count}`).join(', '));
+        t.deepEqual(violations, []);
+        t.deepEqual(await cluster.examineTraces(load.operations), []);
+      } catch (error) {
+        t.log(cluster.logs);
+        throw error;
+      } finally {
+        await load.stop();
+      }
+    },
+  );
 }
 
 async function killAndRestart(
@@ -53,7 +58,7 @@ async function killAndRestart(
 }
 
 scenario('kill -9 of one, restart without a config', 3, async ({ cluster, load }) => {
-  for (const node of cluster.nodes) {
+  for (const node of cluster.nodes.slice(0, RESTARTS)) {
     await killAndRestart([node], load, true);
     await load.succeeds(STRETCH);
   }
@@ -97,7 +102,7 @@ scenario('pause of the leader', 3, async ({ cluster, load }) => {
 });
 
 scenario('rolling restart in order', 3, async ({ cluster, load }) => {
-  for (const node of cluster.nodes) {
+  for (const node of cluster.nodes.slice(0, RESTARTS)) {
     await node.end('SIGTERM');
     await load.succeeds(STRETCH);
     await node.start();

@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { artifact } from '../built.ts';
 import { eventually } from '../cluster/processes.ts';
+import { slowTest } from '../extent.ts';
 import { missing } from './network.ts';
 import { missedDemands, show } from './report.ts';
 import { type RunOptions, runScenario } from './run.ts';
@@ -60,7 +61,7 @@ if (reason !== null) {
     });
   }
 
-  test.serial('nothing is left behind by a scenario that fails', async (t) => {
+  slowTest('nothing is left behind by a scenario that fails', async (t) => {
     const failing = {
       ...scenarioNamed('smoke'),
       nodes: 3,
@@ -70,7 +71,7 @@ if (reason !== null) {
     t.deepEqual(await leftovers(), []);
   });
 
-  test.serial('nothing is left behind by a harness that is interrupted', async (t) => {
+  slowTest('nothing is left behind by a harness that is interrupted', async (t) => {
     const { tarball } = options();
     const main = fileURLToPath(new URL('main.ts', import.meta.url));
     const results = join(directory, 'results.jsonl');

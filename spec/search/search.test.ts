@@ -1,11 +1,12 @@
 import test from 'ava';
+import { isFull, slowTest } from '../extent.ts';
 import { SEARCHED } from './configurations.ts';
 import { MUTANTS } from './mutants.ts';
 import { search } from './search.ts';
 import { loadRoles } from './shipped.ts';
 
-/** Larger worlds take a minute together: `QUORATE_SEARCH=all npx ava spec/search` searches them too. */
-const MOST_STATES = process.env.QUORATE_SEARCH === 'all' ? Infinity : 40_000;
+/** Larger worlds take a minute together. */
+const MOST_STATES = isFull ? Infinity : 40_000;
 
 for (const { configuration, states, depth } of SEARCHED.filter((one) => one.states <= MOST_STATES)) {
   const extent =
@@ -19,7 +20,7 @@ for (const { configuration, states, depth } of SEARCHED.filter((one) => one.stat
 }
 
 for (const { name, change, configuration, broken, length } of MUTANTS) {
-  test.serial(`is found: ${name}`, async (t) => {
+  slowTest(`is found: ${name}`, async (t) => {
     const { counterexample } = search(configuration, await loadRoles(name.replaceAll(/\W+/g, '-'), [change]));
     if (counterexample === null) return t.fail('it is not');
     const lines = counterexample.actions.map((action, index) => `${index + 1}. ${action}`);

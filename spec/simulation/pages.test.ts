@@ -1,10 +1,11 @@
 import test from 'ava';
+import { isFull } from '../extent.ts';
 import { drawChanges } from './changes.ts';
 import { drawPlan, type Plan } from './plan.ts';
 import { run } from './run.ts';
 import { die } from './world.ts';
 
-const SEEDS = 300;
+const SEEDS = isFull ? 1_000 : 100;
 
 function planOf(seed: number): Plan {
   const plan = { ...drawPlan(seed), readsPages: true };

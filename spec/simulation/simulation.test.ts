@@ -1,7 +1,8 @@
 import test from 'ava';
+import { isFull } from '../extent.ts';
 import { runSeed } from './run.ts';
 
-const SEEDS = 500;
+const SEEDS = isFull ? 2_000 : 300;
 /** So many in one test, so that it shows how far it is. */
 const A_TEST = 100;
 

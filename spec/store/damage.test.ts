@@ -8,6 +8,7 @@ import { checkStore } from '../../src/store/check.ts';
 import { CorruptStoreError, StoreError } from '../../src/store/errors.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { written } from '../codec/written.ts';
+import { slowTest } from '../extent.ts';
 import { run } from './programs/child.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { createDirectory, temporaryDirectory } from './temporary.ts';
@@ -176,11 +177,13 @@ async function everyPage(
   for (const each of outcomes) if (!refused.includes(each)) t.like(each, { ...intact, damages: [] });
 }
 
-test('cut after any page: refused, or all is read', (t) =>
-  everyPage(t, (content, page) => content.subarray(0, page * PAGE)));
+slowTest('cut after any page: refused, or all is read', (t) =>
+  everyPage(t, (content, page) => content.subarray(0, page * PAGE)),
+);
 
-test('any page zeroed: refused, or all is read', (t) =>
-  everyPage(t, (content, page) => content.fill(0, page * PAGE, (page + 1) * PAGE)));
+slowTest('any page zeroed: refused, or all is read', (t) =>
+  everyPage(t, (content, page) => content.fill(0, page * PAGE, (page + 1) * PAGE)),
+);
 
 test('any page overwritten with garbage: refused, or all is read', (t) =>
   everyPage(t, (content, page) => content.fill(garbage(PAGE), page * PAGE, (page + 1) * PAGE)));

@@ -7,6 +7,7 @@ import { checkStore } from '../../src/store/check.ts';
 import { StoreError } from '../../src/store/errors.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { Manifest } from '../../src/store/manifest.ts';
+import { isFull } from '../extent.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { createDirectory, temporaryDirectory } from './temporary.ts';
 
@@ -86,10 +87,13 @@ test('what is in the journal only is there when the store is opened again, and a
   t.is(await slotIn(directory), WRITES + 1);
 });
 
+/** Bytes from one damage to the next. */
+const STRIDE = isFull ? 1 : 3;
+
 test('an entry that was cut off anywhere is as if it had not been begun', async (t) => {
   const { directory, file, content } = await copy(t);
   const [start = 0, end = 0] = ends.slice(-2);
-  for (let cut = start; cut < end; cut += 1) {
+  for (let cut = start; cut < end; cut += STRIDE) {
     await rm(directory, { recursive: true });
     await cp(`${template}-killed`, directory, { recursive: true });
     await writeFile(file, Buffer.from(content).fill(0, cut));
@@ -100,7 +104,7 @@ test('an entry that was cut off anywhere is as if it had not been begun', async 
 test('a flipped bit in front of the last entry is found', async (t) => {
   const { directory, file, content } = await copy(t);
   const last = ends.at(-2) ?? 0;
-  for (let at = 0; at < last; at += 1) {
+  for (let at = 0; at < last; at += STRIDE) {
     const damaged = Buffer.from(content);
     damaged[at] = (content[at] ?? 0) ^ (1 << (at % 8));
     await writeFile(file, damaged);

@@ -8,6 +8,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import type { Store, StoreWrite } from '../../src/runtime/ports.ts';
+import { isFull } from '../extent.ts';
 import { membershipOf } from '../membership.ts';
 import { chosen, counterWrite, pending, persist } from './samples.ts';
 import { type Draw, record, recordEverything, recorded, SimulatedDisk } from './simulated-disk.ts';
@@ -16,7 +17,7 @@ import { temporaryDirectory } from './temporary.ts';
 recordEverything();
 const { openLmdbStore } = await import('../../src/store/lmdb-store.ts');
 
-const SEEDS = 4;
+const SEEDS = isFull ? 8 : 2;
 const LIVES = 40;
 const JOURNAL = 12_288;
 const DURABLE: ReadonlySet<string> = new Set(['flushed', 'directory flushed', 'LMDB has it']);

@@ -1,6 +1,7 @@
 /** The design of changes of the nodes, before the code of it. README.md in membership/ has all models, and what they found. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
+import { slowTest } from '../extent.ts';
 import { check } from './check.ts';
 
 function read(file: string): string {
@@ -21,7 +22,7 @@ for (const [module, model, distinct] of [
   ['Twins', 'twins', 768],
   ['Newcomer', 'newcomer', 29],
 ] as const) {
-  test.serial(`${model} holds in all its ${distinct} states`, (t) => {
+  (distinct > 1_000 ? slowTest : test.serial)(`${model} holds in all its ${distinct} states`, (t) => {
     const verdict = check(read(`${module}.tla`), read(`${model}.cfg`));
     t.is(verdict.violation, null, verdict.trace.at(-1));
     t.is(verdict.distinct, distinct);
@@ -43,7 +44,7 @@ for (const [module, model, promise] of [
   ['Newcomer', 'newcomer-as-written', 'No200IsDropped'],
   ['Newcomer', 'newcomer-asked-once', 'NewcomersCanJoin'],
 ] as const) {
-  test.serial(`${model} breaks ${promise}`, (t) => {
+  slowTest(`${model} breaks ${promise}`, (t) => {
     t.is(check(read(`${module}.tla`), read(`${model}.cfg`)).violation, promise);
   });
 }

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { slowTest } from '../extent.ts';
 import { check, readConfig, readModule } from './check.ts';
 import { models } from './models.ts';
 
@@ -6,11 +7,14 @@ const module = readModule();
 
 for (const [name, { isSmall, distinct }] of Object.entries(models)) {
   if (!isSmall) continue;
-  test.serial(`model ${name} holds in all its ${distinct} states`, (t) => {
-    const verdict = check(module, readConfig(name));
-    t.is(verdict.violation, null, verdict.trace.at(-1));
-    t.is(verdict.distinct, distinct);
-  });
+  (name.startsWith('liveness') ? slowTest : test.serial)(
+    `model ${name} holds in all its ${distinct} states`,
+    (t) => {
+      const verdict = check(module, readConfig(name));
+      t.is(verdict.violation, null, verdict.trace.at(-1));
+      t.is(verdict.distinct, distinct);
+    },
+  );
 }
 
 test('what is no verdict throws', (t) => {

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import fc from 'fast-check';
 import { MalformedError } from '../../src/codec/malformed.ts';
@@ -94,8 +95,9 @@ test('many messages in one frame', (t) => {
     { length: 70_000 },
     (_, since): PeerMessage => ({ type: 'changes', identity: 'x', since }),
   );
-  t.deepEqual(read(encodeFrame(sent)), sent);
-  t.deepEqual(read(joinFrame(sent.map(encodeOne))), sent);
+  // AVA takes seconds to compare so many.
+  t.true(isDeepStrictEqual(read(encodeFrame(sent)), sent));
+  t.true(isDeepStrictEqual(read(joinFrame(sent.map(encodeOne))), sent));
 });
 
 /** By name. */
