@@ -9,7 +9,7 @@ import test, { type ExecutionContext } from 'ava';
 import { demandDisk } from '../../bench/during.ts';
 import { parseResults } from '../../bench/report/line.ts';
 import { demandUsualScheduling } from '../../bench/report/machine.ts';
-import { isFull, slowTest } from '../extent.ts';
+import { slowTest } from '../extent.ts';
 
 /** Nothing is measured where a bench would refuse to: by a batch, or on a directory in memory. */
 function canMeasure(): boolean {
@@ -22,7 +22,7 @@ function canMeasure(): boolean {
   }
 }
 
-const measuring = canMeasure() ? test.serial : test.serial.skip;
+const measuring = canMeasure() ? slowTest : test.serial.skip;
 const MAIN = fileURLToPath(new URL('../../bench/main.ts', import.meta.url));
 
 function start(t: ExecutionContext, args: readonly string[], environment: NodeJS.ProcessEnv = {}) {
@@ -75,7 +75,7 @@ measuring('latency measures increments beside what bounds them, and ends with th
   t.true((network?.value ?? 0) > 0, 'the way to the other voter and back');
 });
 
-slowTest('what it does not understand ends with 2 and says why', async (t) => {
+test.serial('what it does not understand ends with 2 and says why', async (t) => {
   for (const args of [
     ['nonsense'],
     ['latency', '--seconds', 'x'],
@@ -89,19 +89,16 @@ slowTest('what it does not understand ends with 2 and says why', async (t) => {
   }
 });
 
-(isFull ? measuring : slowTest)(
-  'a soak that is told to stop ends with a verdict on what it has seen',
-  async (t) => {
-    const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-bench-'));
-    t.teardown(() => rm(directory, { recursive: true }));
-    const { child, ended, said } = start(t, ['soak', '--brief', '--seconds', '1000', '--results', directory]);
-    while (!/ s: \d+\/s, /.test(said())) await once(child.stdout, 'data');
-    child.kill('SIGINT');
-    t.is(await ended, 0, said());
-    t.regex(said(), /too short to tell what grows, after .* minutes and 0 faults/);
-    t.regex(said(), /sums right: \d+ acknowledged in 100 counters/);
-    const [plot = ''] = (await readdir(directory)).filter((name) => name.endsWith('.svg'));
-    const svg = await readFile(join(directory, plot), 'utf8');
-    t.deepEqual(svg.match(/https?:[^"]*/g), ['http://www.w3.org/2000/svg'], 'a name, and no outside URL');
-  },
-);
+measuring('a soak that is told to stop ends with a verdict on what it has seen', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-bench-'));
+  t.teardown(() => rm(directory, { recursive: true }));
+  const { child, ended, said } = start(t, ['soak', '--brief', '--seconds', '1000', '--results', directory]);
+  while (!/ s: \d+\/s, /.test(said())) await once(child.stdout, 'data');
+  child.kill('SIGINT');
+  t.is(await ended, 0, said());
+  t.regex(said(), /too short to tell what grows, after .* minutes and 0 faults/);
+  t.regex(said(), /sums right: \d+ acknowledged in 100 counters/);
+  const [plot = ''] = (await readdir(directory)).filter((name) => name.endsWith('.svg'));
+  const svg = await readFile(join(directory, plot), 'utf8');
+  t.deepEqual(svg.match(/https?:[^"]*/g), ['http://www.w3.org/2000/svg'], 'a name, and no outside URL');
+});

@@ -1,5 +1,6 @@
 import { cp, rm } from 'node:fs/promises';
 import test, { type ExecutionContext } from 'ava';
+import { slowTest } from '../extent.ts';
 import { configOf, eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
 
 async function three(t: ExecutionContext): Promise<[ProcessCluster, NodeProcess, NodeProcess, NodeProcess]> {
@@ -78,7 +79,7 @@ test.serial(
   },
 );
 
-test.serial('a node that runs on an old copy of its data is refused', async (t) => {
+slowTest('a node that runs on an old copy of its data is refused', async (t) => {
   const [cluster, a, , c] = await three(t);
   const copy = `${cluster.home(c)}.copy`;
   await c.end('SIGTERM');
@@ -147,7 +148,7 @@ test.serial('an old copy is refused although it was started more often than the 
   t.is((await a.ask('GET', '/counter/a/consistent_value')).body, '5');
 });
 
-test.serial('a copy that is started beside the original does not take its place', async (t) => {
+slowTest('a copy that is started beside the original does not take its place', async (t) => {
   const [cluster, a, b, c] = await three(t);
   t.is((await c.ask('POST', '/counter/a', '5')).body, '5');
   await Promise.all([a, b, c].map((node) => node.end('SIGTERM')));
@@ -185,7 +186,7 @@ test.serial('the list of a change that is posted to the new node begins no secon
   t.is((await newcomer.ask('POST', '/counter/a', '1')).body, '6');
 });
 
-test.serial('a node of a new cluster may have the address of a lost one of another cluster', async (t) => {
+slowTest('a node of a new cluster may have the address of a lost one of another cluster', async (t) => {
   const [cluster, , , c] = await three(t);
   await empty(cluster, c);
   await expectRefused(t, c, /has lost its store/);

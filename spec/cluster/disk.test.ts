@@ -3,6 +3,7 @@ import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { slowTest } from '../extent.ts';
 import { firstLine, start } from '../store/programs/child.ts';
 import { LONG_AMOUNT, turnJournal } from './journal.ts';
 import { type NodeProcess, ProcessCluster } from './processes.ts';
@@ -93,7 +94,7 @@ test('a node whose disk is full ends and says why; with room it goes on, and not
   }
 });
 
-test('a disk that hangs does not keep a node from ending when it is told to', async (t) => {
+slowTest('a disk that hangs does not keep a node from ending when it is told to', async (t) => {
   const cluster = await ProcessCluster.start(1);
   t.teardown(() => cluster.dispose());
   const [node] = cluster.nodes;

@@ -1,5 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { z } from 'zod';
+import { slowTest } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';
 import { configOf, eventually, type NodeProcess, ProcessCluster } from './processes.ts';
@@ -22,8 +23,13 @@ interface Scene {
 }
 
 /** Changes the nodes while clients count. `changes` returns the nodes that are left. */
-function scenario(title: string, size: number, changes: (scene: Scene) => Promise<NodeProcess[]>): void {
-  test.serial(`nodes change under load: ${title}`, async (t) => {
+function scenario(
+  title: string,
+  size: number,
+  changes: (scene: Scene) => Promise<NodeProcess[]>,
+  declare: typeof slowTest = test.serial,
+): void {
+  declare(`nodes change under load: ${title}`, async (t) => {
     const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
     t.log(`QUORATE_SEED=${seed}`);
     const cluster = await ProcessCluster.start(size, ['--read-timeout', '1s']);
@@ -151,41 +157,46 @@ scenario('one node hangs, and two changes are asked for at once', 3, async (scen
   return one(lists[won]);
 });
 
-scenario('the node that drives a change is killed in each step', 3, async (scene) => {
-  const { cluster, load } = scene;
-  const [first, second, third] = pick(scene, 1, 2, 3) as [NodeProcess, NodeProcess, NodeProcess];
-  const [fourth] = (await cluster.add(1)) as [NodeProcess];
-  const [three, four] = [
-    [first, second, third],
-    [first, second, third, fourth],
-  ];
-  load.aim([second, third]);
+scenario(
+  'the node that drives a change is killed in each step',
+  3,
+  async (scene) => {
+    const { cluster, load } = scene;
+    const [first, second, third] = pick(scene, 1, 2, 3) as [NodeProcess, NodeProcess, NodeProcess];
+    const [fourth] = (await cluster.add(1)) as [NodeProcess];
+    const [three, four] = [
+      [first, second, third],
+      [first, second, third, fourth],
+    ];
+    load.aim([second, third]);
 
-  /** Kills the driver when `isThere` has resolved, and asks another node for the same. */
-  async function killed(list: readonly NodeProcess[], isThere: () => Promise<unknown>): Promise<void> {
-    let isKilled = false;
-    // It refuses as long as the last change is not complete, and a connection may be from its life before.
-    const asked = eventually('the first node drives the change', async () => {
-      const answer = await first.ask('POST', '/config', configOf(list)).catch(() => null);
-      return isKilled || answer?.status === 200 ? true : null;
-    });
-    await isThere();
-    isKilled = true;
-    await first.end('SIGKILL');
-    await asked;
-    for (const node of cluster.nodes) node.signal('SIGCONT');
-    await eventually('another node completes the change', async () =>
-      (await second.ask('POST', '/config', configOf(list))).status === 200 ? true : null,
-    );
-    await load.succeeds(STRETCH);
-    await first.start();
-    await first.ready();
-  }
+    /** Kills the driver when `isThere` has resolved, and asks another node for the same. */
+    async function killed(list: readonly NodeProcess[], isThere: () => Promise<unknown>): Promise<void> {
+      let isKilled = false;
+      // It refuses as long as the last change is not complete, and a connection may be from its life before.
+      const asked = eventually('the first node drives the change', async () => {
+        const answer = await first.ask('POST', '/config', configOf(list)).catch(() => null);
+        return isKilled || answer?.status === 200 ? true : null;
+      });
+      await isThere();
+      isKilled = true;
+      await first.end('SIGKILL');
+      await asked;
+      for (const node of cluster.nodes) node.signal('SIGCONT');
+      await eventually('another node completes the change', async () =>
+        (await second.ask('POST', '/config', configOf(list))).status === 200 ? true : null,
+      );
+      await load.succeeds(STRETCH);
+      await first.start();
+      await first.ready();
+    }
 
-  // It asks a new node that hangs.
-  fourth.signal('SIGSTOP');
-  await killed(four, async () => {});
-  // The new configuration is decided, and not all nodes have closed the last epoch.
-  await killed(three, () => inEpoch(first, 3));
-  return three;
-});
+    // It asks a new node that hangs.
+    fourth.signal('SIGSTOP');
+    await killed(four, async () => {});
+    // The new configuration is decided, and not all nodes have closed the last epoch.
+    await killed(three, () => inEpoch(first, 3));
+    return three;
+  },
+  slowTest,
+);
