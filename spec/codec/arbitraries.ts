@@ -2,7 +2,6 @@
 
 import fc from 'fast-check';
 import {
-  birthOf,
   bytesOf,
   type KeptAnswer,
   type KeyedStep,
@@ -71,16 +70,14 @@ const use = {
   number: natural,
   digest: natural,
 };
-const answer: fc.Arbitrary<KeptAnswer> = fc
-  .record({
-    ...use,
-    age: time,
-    type: fc.constantFrom('counted', 'out of bounds', 'not met', 'too many windows', 'too large'),
-    before: fc.option(signed, { nil: null }),
-    total: fc.option(signed, { nil: null }),
-    ends: fc.option(time, { nil: null }),
-  })
-  .map(({ age, ...rest }) => ({ ...rest, used: birthOf(rest.id) + age }));
+const answer: fc.Arbitrary<KeptAnswer> = fc.record({
+  ...use,
+  age: time,
+  type: fc.constantFrom('counted', 'out of bounds', 'not met', 'too many windows', 'too large'),
+  before: fc.option(signed, { nil: null }),
+  total: fc.option(signed, { nil: null }),
+  ends: fc.option(time, { nil: null }),
+});
 export const keyOutcome: fc.Arbitrary<KeyOutcome> = fc.record({
   ...use,
   verdict: fc.oneof(

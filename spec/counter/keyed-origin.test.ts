@@ -70,3 +70,21 @@ test('a node has some requests with keys under way for a counter, and the others
   const sent = counter.step({ type: 'turn' }).filter(({ type }) => type === 'send');
   t.is(sent.length, KEYS_AT_ONCE);
 });
+
+test('repeats of a step are sent once, whether it waits or is under way, and each is answered', (t) => {
+  const { counter } = new Alone();
+  const key = { id: keyBorn(1_000_000, 1), number: 1 };
+  const effects = [[1, 2], [3]].flatMap((requests) => {
+    for (const request of requests) counter.step({ type: 'step', request, key, step: add(1n) });
+    return counter.step({ type: 'turn' });
+  });
+  t.is(effects.length, 1);
+  for (const effect of effects) {
+    if (effect.type === 'send')
+      effects.push(...counter.step({ type: 'message', from: 'a', message: effect.message }));
+  }
+  t.deepEqual(
+    effects.flatMap((effect) => (effect.type === 'reply' ? effect.request : [])),
+    [1, 2, 3],
+  );
+});

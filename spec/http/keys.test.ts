@@ -29,7 +29,7 @@ const keyed =
   (_name, _step, _key, done) =>
     done({ type: 'keyed', verdict, slot: 3, use: { id: '', number: 1, digest: 0 } } as never);
 
-const KEPT = { id: '', number: 1, digest: 0, used: 0, applied: 5n, ends: null };
+const KEPT = { id: '', number: 1, digest: 0, age: 0, applied: 5n, ends: null };
 
 test('a repeated request gets its first answer, also if that was a refusal', async (t) => {
   const answered = (type: string) => keyed({ type: 'answered', answer: { ...KEPT, type, total: 7n } });

@@ -10,7 +10,7 @@ const ballot = { round: 1, node: 'a' };
 
 const kept = Array.from({ length: 400 }, (_, at): KeptAnswer => {
   const id = String(at).padStart(16, '\0');
-  return { id, number: 1, digest: 1, used: 1, type: 'counted', before: 1n, total: 2n, ends: null };
+  return { id, number: 1, digest: 1, age: 1, type: 'counted', before: 1n, total: 2n, ends: null };
 });
 const keys = { kept, horizon: 0, bytes: kept.reduce((sum, one) => sum + bytesOf(one), 0) };
 

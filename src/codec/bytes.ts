@@ -180,6 +180,11 @@ export class ByteReader {
     return this.#at === this.#bytes.length;
   }
 
+  /** Bytes read so far. */
+  get position(): number {
+    return this.#at;
+  }
+
   natural(what: string): number {
     const first = this.#bytes[this.#at];
     if (first === undefined) throw this.#ended(what);

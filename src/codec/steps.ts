@@ -1,12 +1,5 @@
 /** Encodes steps, idempotency keys, and what both leave in a state. Decoders throw a MalformedError. */
-import {
-  birthOf,
-  bytesOf,
-  type KeptAnswer,
-  type KeyedStep,
-  type Keys,
-  type KeyUse,
-} from '../counter/keys.ts';
+import type { KeptAnswer, KeyedStep, Keys, KeyUse } from '../counter/keys.ts';
 import type { KeyOutcome } from '../counter/machine.ts';
 import type { CountedSteps, StepBatch, StepRecords } from '../counter/state.ts';
 import { CONDITIONS, type Expiry, type Period, type Step, type Value } from '../counter/steps.ts';
@@ -58,8 +51,11 @@ export function encodeStepRecords(to: ByteWriter, records: StepRecords, nodes: N
 }
 
 export function decodeStepRecords(from: ByteReader, nodes: NodeNames): StepRecords {
+  const { exists, period, spent } = decodeWindows(from);
   return {
-    ...decodeWindows(from),
+    exists,
+    period,
+    spent,
     keys: decodeKeys(from),
     batches: from.list('batches of steps', () => ({
       origin: nodes.decode(from, 'origin of steps'),
@@ -70,8 +66,11 @@ export function decodeStepRecords(from: ByteReader, nodes: NodeNames): StepRecor
 
 function decodeKeys(from: ByteReader): Keys {
   const horizon = from.natural('horizon of keys');
-  const kept = from.list('keys', () => decodeAnswer(from));
-  return { kept, horizon, bytes: kept.reduce((sum, answer) => sum + bytesOf(answer), 0) };
+  const count = from.length('keys');
+  const begin = from.position;
+  const kept: KeptAnswer[] = [];
+  while (kept.length < count) kept.push(decodeAnswer(from));
+  return { kept, horizon, bytes: from.position - begin };
 }
 
 const ANSWERS = ['counted', 'out of bounds', 'not met', 'too many windows', 'too large'] as const;
@@ -82,21 +81,21 @@ function encodeAnswer(to: ByteWriter, answer: KeptAnswer): void {
   const parts = (before === null ? 0 : 1) + (total === null ? 0 : 2) + (ends === null ? 0 : 4);
   encodeKey(to, answer);
   to.natural(8 * ANSWERS.indexOf(type) + parts);
-  to.natural(answer.used - birthOf(answer.id));
+  to.natural(answer.age);
   if (total !== null) to.integer(total);
   if (before !== null) to.integer((total ?? 0n) - before);
   if (ends !== null) to.natural(ends);
 }
 
 function decodeAnswer(from: ByteReader): KeptAnswer {
-  const key = decodeKey(from);
+  const { id, number, digest } = decodeKey(from);
   const head = from.choice(8 * ANSWERS.length, 'answer to a key');
   const type = ANSWERS[Math.floor(head / 8)] ?? 'counted';
-  const used = birthOf(key.id) + from.natural('age of a key');
+  const age = from.natural('age of a key');
   const total = (head & 2) === 0 ? null : from.integer('total of a key');
   const before = (head & 1) === 0 ? null : (total ?? 0n) - from.integer('amount of a key');
   const ends = (head & 4) === 0 ? null : from.natural('end of a window');
-  return { ...key, used, type, before, total, ends };
+  return { id, number, digest, age, type, before, total, ends };
 }
 
 function encodeKey(to: ByteWriter, { id, number, digest }: KeyUse): void {
@@ -121,21 +120,28 @@ export function encodeKeyedStep(to: ByteWriter, command: KeyedStep, nodes: NodeN
 
 export function decodeKeyedStep(from: ByteReader, nodes: NodeNames): KeyedStep {
   const origin = nodes.decode(from, 'origin of a keyed step');
-  return { origin, ...decodeKey(from), step: decodeStep(from) };
+  const { id, number, digest } = decodeKey(from);
+  return { id, number, digest, origin, step: decodeStep(from) };
 }
 
 const VERDICTS = ['answered', 'other content', 'superseded', 'too old', 'no room'] as const;
 
-export function encodeKeyOutcome(to: ByteWriter, { verdict, ...key }: KeyOutcome): void {
-  encodeKey(to, key);
+export function encodeKeyOutcome(to: ByteWriter, outcome: KeyOutcome): void {
+  const { verdict } = outcome;
+  encodeKey(to, outcome);
   to.natural(VERDICTS.indexOf(verdict.type));
   if (verdict.type === 'answered') encodeAnswer(to, verdict.answer);
 }
 
 export function decodeKeyOutcome(from: ByteReader): KeyOutcome {
-  const key = decodeKey(from);
+  const { id, number, digest } = decodeKey(from);
   const type = VERDICTS[from.choice(VERDICTS.length, 'verdict on a key')] ?? 'answered';
-  return { ...key, verdict: type === 'answered' ? { type, answer: decodeAnswer(from) } : { type } };
+  return {
+    id,
+    number,
+    digest,
+    verdict: type === 'answered' ? { type, answer: decodeAnswer(from) } : { type },
+  };
 }
 
 export function encodeCountedSteps(to: ByteWriter, { number, before, time }: CountedSteps): void {

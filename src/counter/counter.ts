@@ -162,7 +162,7 @@ export class Counter {
   #turn(): CounterEffect[] {
     const effects: CounterEffect[] = this.#origin.turn();
     if (this.#steps === null && this.#keyed === null) return effects;
-    return [...effects, ...(this.#steps?.turn() ?? []), ...(this.#keyed?.turn() ?? [])];
+    return joined(joined(effects, this.#steps?.turn() ?? []), this.#keyed?.turn() ?? []);
   }
 
   #liveness(): CounterEffect[] {

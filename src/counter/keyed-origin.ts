@@ -1,8 +1,8 @@
 import { KEYS_AT_ONCE } from '../limits.ts';
-import { type Effect, observe, reply } from '../paxos/effects.ts';
+import { type Effect, joined, observe, reply } from '../paxos/effects.ts';
 import { type Environment, majorityAlive } from '../paxos/environment.ts';
 import { type Delivery, type ReplicaHere, submit } from './delivery.ts';
-import type { Key, KeyUse, KeyVerdict } from './keys.ts';
+import { isSameUse, type Key, type KeyUse, type KeyVerdict } from './keys.ts';
 import type { CounterShape, KeyOutcome } from './machine.ts';
 import { digestOf, type Step } from './steps.ts';
 
@@ -35,10 +35,10 @@ export type KeyedEffect = Effect<CounterShape, KeyedReply>;
 export class KeyedOrigin {
   readonly #environment: Environment & { readonly commitTimeout: number };
   readonly #replica: ReplicaHere;
-  /** Those that have not left yet. */
-  readonly #open = new Map<string, Asked>();
-  /** At most KEYS_AT_ONCE: a leader compares and applies all of them. */
-  readonly #underWay = new Map<string, Asked>();
+  /** Those that have not left yet, a request each. */
+  #open: Asked[] = [];
+  /** Each use of a key once. At most KEYS_AT_ONCE: a leader compares and applies all of them. */
+  #underWay: Asked[] = [];
   /** Not after the first deadline or the first time to send again. */
   #alarm = Infinity;
 
@@ -48,7 +48,7 @@ export class KeyedOrigin {
   }
 
   get busy(): boolean {
-    return this.#underWay.size > 0 || this.#open.size > 0;
+    return this.#underWay.length > 0 || this.#open.length > 0;
   }
 
   get alarm(): number | null {
@@ -58,38 +58,43 @@ export class KeyedOrigin {
   take(request: number, key: Key, step: Step): void {
     const { now, commitTimeout } = this.#environment;
     const deadline = now + commitTimeout;
-    const use = { ...key, digest: digestOf(step) };
-    const name = nameOf(use);
-    const known = this.#underWay.get(name) ?? this.#open.get(name);
-    if (known === undefined) {
-      const delivery = { leftTo: null, awaited: null, resendAt: now, tries: 0 };
-      this.#open.set(name, { ...delivery, use, step, requests: [{ request, deadline }] });
-    } else known.requests.push({ request, deadline });
+    const use = { id: key.id, number: key.number, digest: digestOf(step) };
+    const requests = [{ request, deadline }];
+    const one = { leftTo: null, awaited: null, resendAt: now, tries: 0, use, step, requests };
+    if (!this.#joins(one)) this.#open.push(one);
     this.#alarm = Math.min(this.#alarm, deadline);
   }
 
   /** Ends a turn: sends the new steps. Without a majority, it refuses them. */
   turn(): KeyedEffect[] {
     const effects: KeyedEffect[] = [];
-    const isConnected = majorityAlive(this.#environment);
-    for (const [name, one] of this.#open) {
-      if (isConnected && this.#underWay.size >= KEYS_AT_ONCE) break;
-      this.#open.delete(name);
+    for (let one = this.#open[0]; one !== undefined; one = this.#open[0]) {
+      const isConnected = majorityAlive(this.#environment);
+      if (isConnected && this.#underWay.length >= KEYS_AT_ONCE) break;
+      this.#open.shift();
+      if (this.#joins(one)) continue;
       if (isConnected) {
-        this.#underWay.set(name, one);
+        this.#underWay.push(one);
         effects.push(this.#submit(one, false));
       } else effects.push(...one.requests.map(({ request }) => reply(request, { type: 'step refused' })));
     }
     return effects;
   }
 
+  /** Lets a repeat wait for the answer to the step that is under way. False if there is none. */
+  #joins({ use, requests }: Asked): boolean {
+    const first = this.#underWay.find((one) => isSameUse(one.use, use));
+    first?.requests.push(...requests);
+    return first !== undefined;
+  }
+
   tick(): KeyedEffect[] {
     const { now } = this.#environment;
     if (now < this.#alarm) return [];
     this.#alarm = Infinity;
-    const effects = [...this.#expire(this.#open), ...this.#expire(this.#underWay)];
+    const effects = this.#expire();
     if (majorityAlive(this.#environment)) {
-      for (const one of this.#underWay.values()) {
+      for (const one of this.#underWay) {
         if (now >= one.resendAt) {
           if (one.leftTo !== null) effects.push(observe({ type: 'unanswered', leader: one.leftTo }));
           const replacesLeader = one.tries > 0;
@@ -105,36 +110,38 @@ export class KeyedOrigin {
 
   /** A node became suspected or came back. The steps may have to go another way. */
   liveness(): KeyedEffect[] {
-    return [...[...this.#underWay.values()].map((one) => this.#submit(one, false)), ...this.turn()];
+    return [...this.#underWay.map((one) => this.#submit(one, false)), ...this.turn()];
   }
 
-  counted({ verdict, ...outcome }: KeyOutcome, slot: number): KeyedEffect[] {
-    const name = nameOf(outcome);
-    const one = this.#underWay.get(name);
+  counted(outcome: KeyOutcome, slot: number): KeyedEffect[] {
+    const one = this.#underWay.find(({ use }) => isSameUse(use, outcome));
     if (one === undefined) return [];
-    this.#underWay.delete(name);
-    const { use } = one;
-    const replies = one.requests.map(({ request }) => reply(request, { type: 'keyed', verdict, slot, use }));
-    return [...replies, ...this.turn()];
+    this.#underWay = this.#underWay.filter((other) => other !== one);
+    const answer = { type: 'keyed', verdict: outcome.verdict, slot, use: one.use } as const;
+    const replies = one.requests.map(({ request }) => reply(request, answer));
+    return joined<KeyedEffect>(replies, this.turn());
   }
 
   /** Answers the requests whose time is up, and notes when the next one's is. */
-  #expire(all: Map<string, Asked>): KeyedEffect[] {
+  #expire(): KeyedEffect[] {
     const { now } = this.#environment;
     const effects: KeyedEffect[] = [];
-    for (const [name, one] of all) {
-      const late = one.requests.filter(({ deadline }) => deadline <= now);
-      effects.push(...late.map(({ request }) => reply(request, { type: 'key unknown', use: one.use })));
-      if (late.length > 0) one.requests = one.requests.filter(({ deadline }) => deadline > now);
-      const [first] = one.requests;
-      if (first === undefined) all.delete(name);
-      else this.#alarm = Math.min(this.#alarm, first.deadline);
-    }
+    const isAwaited = (one: Asked) => {
+      for (const { request, deadline } of one.requests) {
+        if (deadline <= now) effects.push(reply(request, { type: 'key unknown', use: one.use }));
+        else this.#alarm = Math.min(this.#alarm, deadline);
+      }
+      one.requests = one.requests.filter(({ deadline }) => deadline > now);
+      return one.requests.length > 0;
+    };
+    this.#open = this.#open.filter(isAwaited);
+    this.#underWay = this.#underWay.filter(isAwaited);
     return effects;
   }
 
   #submit(one: Asked, replacesLeader: boolean) {
-    const command = { ...one.use, origin: this.#environment.self, step: one.step };
+    const { id, number, digest } = one.use;
+    const command = { id, number, digest, origin: this.#environment.self, step: one.step };
     const effect = submit(this.#environment, this.#replica, one, command, {
       replacesLeader,
       leaves: 'at once',
@@ -142,8 +149,4 @@ export class KeyedOrigin {
     this.#alarm = Math.min(this.#alarm, one.resendAt);
     return effect;
   }
-}
-
-function nameOf({ id, number, digest }: KeyUse): string {
-  return `${id} ${number} ${digest}`;
 }

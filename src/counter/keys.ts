@@ -21,6 +21,10 @@ export interface KeyUse extends Key {
   readonly digest: number;
 }
 
+export function isSameUse(a: KeyUse, b: KeyUse): boolean {
+  return a.number === b.number && a.digest === b.digest && a.id === b.id;
+}
+
 /** One step with its key. Several nodes may send it at once, and each is answered. */
 export interface KeyedStep extends KeyUse {
   readonly origin: NodeName;
@@ -29,8 +33,8 @@ export interface KeyedStep extends KeyUse {
 
 /** The last step of a key. */
 export interface KeptAnswer extends KeyUse {
-  /** When the step was taken by the clock of the proposer, or when the key was born if that is later. */
-  readonly used: number;
+  /** Milliseconds from the birth of the key until the step was taken, by the clock of the proposer. At least 0. */
+  readonly age: number;
   readonly type: StepResult['type'];
   /** Right before and after the step. Null: the counter did not exist. */
   readonly before: bigint | null;
@@ -44,7 +48,7 @@ export interface Keys {
   readonly kept: readonly KeptAnswer[];
   /** The latest birth of a key that was forgotten: milliseconds since 1970. */
   readonly horizon: number;
-  /** Of `kept`, once encoded, about. */
+  /** Of `kept`, once encoded. */
   readonly bytes: number;
 }
 
@@ -84,15 +88,16 @@ export function takeKeyed(
   const { type, value } = result;
   const ends = type === 'counted' ? (value.period?.ends ?? null) : result.retryAt;
   const told = { before: result.before, total: value.exists ? value.total : null };
-  const totals = type === 'too large' ? { before: TOO_LARGE, total: TOO_LARGE } : told;
-  const answer = { id, number, digest, used: Math.max(time, birthOf(id)), type, ...totals, ends };
+  const { before, total } = type === 'too large' ? { before: TOO_LARGE, total: TOO_LARGE } : told;
+  const answer = { id, number, digest, age: Math.max(0, time - birthOf(id)), type, before, total, ends };
+  const bytes = bytesOf(answer);
   const last = keys.kept.find((one) => one.id === id);
   const others = last === undefined ? keys : without(keys, last);
-  const roomy = withRoom(others, room - bytesOf(answer), time);
+  const roomy = withRoom(others, room - bytes, time);
   if (roomy === null) return null;
   const kept = [...roomy.kept, answer];
   return {
-    keys: { ...roomy, kept, bytes: roomy.bytes + bytesOf(answer) },
+    keys: { kept, horizon: roomy.horizon, bytes: roomy.bytes + bytes },
     value,
     isCounted: type === 'counted',
   };
@@ -113,9 +118,9 @@ export function fitted(keys: Keys, room: number): Keys {
 /** Forgets old keys until the others take at most `most` bytes. Returns null if too few are old. */
 function withRoom(keys: Keys, most: number, now: number): Keys | null {
   if (keys.bytes <= most) return keys;
-  const old = keys.kept.filter(({ id, used }) => {
+  const old = keys.kept.filter(({ id, age }) => {
     // A last use far ahead of `now` was noted by a wrong clock.
-    return Math.abs(now - used) > KEY_LIVES_MS && birthOf(id) < now - KEY_LIVES_MS;
+    return Math.abs(now - birthOf(id) - age) > KEY_LIVES_MS && birthOf(id) < now - KEY_LIVES_MS;
   });
   if (old.length === 0) return null;
   const oldest = old.reduce((first, one) => (birthOf(one.id) < birthOf(first.id) ? one : first));
@@ -124,18 +129,28 @@ function withRoom(keys: Keys, most: number, now: number): Keys | null {
 }
 
 function without(keys: Keys, answer: KeptAnswer): Keys {
-  return { ...keys, kept: keys.kept.filter((one) => one !== answer), bytes: keys.bytes - bytesOf(answer) };
+  return {
+    kept: keys.kept.filter((one) => one !== answer),
+    horizon: keys.horizon,
+    bytes: keys.bytes - bytesOf(answer),
+  };
 }
 
-/** Once encoded, or a few more. */
-export function bytesOf({ id, number, used, before, total, ends }: KeptAnswer): number {
-  const totals = sizeOf(total ?? 0n) + sizeOf((total ?? 0n) - (before ?? 0n));
-  return 21 + lengthOf(number) + lengthOf(used - birthOf(id)) + totals + (ends === null ? 0 : lengthOf(ends));
+/** Exactly as many as codec/steps.ts writes. */
+export function bytesOf({ number, digest, age, before, total, ends }: KeptAnswer): number {
+  const totals =
+    (total === null ? 0 : sizeOf(total)) + (before === null ? 0 : sizeOf((total ?? 0n) - before));
+  const times = lengthOf(age) + (ends === null ? 0 : lengthOf(ends));
+  return 17 + lengthOf(number) + lengthOf(digest) + totals + times;
 }
+
+const SMALL_INTEGERS = 2n ** 52n;
 
 function sizeOf(integer: bigint): number {
-  const isSmall = integer >= 0n && integer < 2n ** 52n;
-  return isSmall ? lengthOf(2 * Number(integer)) : 3 + integer.toString(16).length / 2;
+  if (integer >= 0n && integer < SMALL_INTEGERS) return lengthOf(2 * Number(integer));
+  // A sign takes one character here, and one byte there.
+  const bytes = Math.ceil((integer.toString(16).length + (integer < 0n ? 1 : 0)) / 2);
+  return lengthOf(2 * bytes + 1) + bytes;
 }
 
 /** Bytes of a natural number, seven bits each. */
@@ -146,8 +161,8 @@ function lengthOf(natural: number): number {
 }
 
 /** What became of the step, as far as it is kept: without the windows of its limits. */
-export function resultKept({ used, type, before, total, ends }: KeptAnswer): StepResult {
-  const period = ends === null ? null : { from: used, ends };
+export function resultKept({ id, age, type, before, total, ends }: KeptAnswer): StepResult {
+  const period = ends === null ? null : { from: birthOf(id) + age, ends };
   const value = { total: total ?? 0n, exists: total !== null, period, spent: [] };
   return type === 'counted'
     ? { type, before, value, applied: value.total - (before ?? 0n) }

@@ -1,5 +1,5 @@
 import type { Machine } from '../paxos/environment.ts';
-import { type KeyUse, type KeyVerdict, NO_KEYS, verdictOn } from './keys.ts';
+import { isSameUse, type KeyUse, type KeyVerdict, NO_KEYS, verdictOn } from './keys.ts';
 import {
   apply,
   type BatchNumber,
@@ -51,7 +51,6 @@ export const counterMachine: Machine<CounterShape> = {
 
 function areOfOneLane(command: Command, other: Command): boolean {
   if (command.origin !== other.origin) return false;
-  if ('id' in command && 'id' in other)
-    return command.id === other.id && command.number === other.number && command.digest === other.digest;
+  if ('id' in command && 'id' in other) return isSameUse(command, other);
   return 'amount' in command === 'amount' in other && 'steps' in command === 'steps' in other;
 }

@@ -135,10 +135,7 @@ function added(state: CounterState, { origin, number, amount }: Batch): CounterS
 /** A refused step is part of the state, too. */
 function taken(state: CounterState, { origin, number, steps }: StepBatch, time: number): CounterState {
   const given = valueIn(state);
-  const {
-    value: { total, ...records },
-    results,
-  } = takeAll(given, steps, time);
+  const { value, results } = takeAll(given, steps, time);
   // Such a refusal does not tell the total, so a short total with the same results will do. A step with a condition
   // may be a read, which does tell it.
   const isUntold = results.every(({ type }, at) => type === 'too large' && steps[at]?.only.length === 0);
@@ -146,7 +143,7 @@ function taken(state: CounterState, { origin, number, steps }: StepBatch, time: 
   const others = state.steps?.batches.filter((one) => one.origin !== origin) ?? [];
   const batches = [...others, { origin, number, before, time }];
   const { keys = NO_KEYS } = state.steps ?? {};
-  return bounded({ total, origins: state.origins, steps: { ...records, batches, keys } }, before.total);
+  return bounded(stateOf(value, state.origins, keys, batches), before.total);
 }
 
 /** `state` has just got `total`. If that is long, keys give way to it. */
@@ -166,8 +163,16 @@ function keyed(before: CounterState, state: CounterState, command: KeyedStep, ti
   const { batches = [], keys = NO_KEYS } = steps ?? {};
   const taken = takeKeyed(keys, valueIn(state), command, time, roomForKeys(state));
   if (taken === null) return before;
-  const { total, ...value } = taken.value;
-  return { total, origins, steps: { ...value, batches, keys: taken.keys } };
+  return stateOf(taken.value, origins, taken.keys, batches);
+}
+
+function stateOf(
+  { total, exists, period, spent }: Value,
+  origins: Origins,
+  keys: Keys,
+  batches: StepRecords['batches'],
+): Required<CounterState> {
+  return { total, origins, steps: { exists, period, spent, keys, batches } };
 }
 
 /** The last batch of steps of `origin` that `state` includes. */
@@ -195,8 +200,7 @@ export function totalAt(state: CounterState, time: number): bigint {
 /** `state` without the windows that have ended at `time`. */
 export function stateAt(state: CounterState, time: number): CounterState {
   if (state.steps === undefined) return state;
-  const { total, ...value } = valueAt(valueIn(state), time);
-  return { total, origins: state.origins, steps: { ...state.steps, ...value } };
+  return stateOf(valueAt(valueIn(state), time), state.origins, state.steps.keys, state.steps.batches);
 }
 
 /** `state` without the last batches of `nodes`. The total stays. */

@@ -121,8 +121,8 @@ function cut(text: string): Known {
     : { before: text.slice(0, from), key: value.length, after: text.slice(to), fields };
 }
 
-function withKey(fields: Fields, key: string): Fields {
-  return { ...fields, headers: { ...fields.headers, 'idempotency-key': key } };
+function withKey({ headers, bodyLength, form }: Fields, key: string): Fields {
+  return { headers: { ...headers, 'idempotency-key': key }, bodyLength, form };
 }
 
 /** Whether the head that begins at `at` has no end yet, and may be one for a counter. */

@@ -34,7 +34,8 @@ export function stepOf(query: string, body: string): Add {
   const amount = integer('the body', body);
   if (amount < 0n && bounds.min === null)
     throw bad(`a negative amount needs min, like ?min=0: the lowest value that is allowed; got ${amount}`);
-  return { ...bounds, amount };
+  const { min, max, saturates, limits, expiry, only } = bounds;
+  return { type: 'add', expiry, only, saturates, amount, min, max, limits };
 }
 
 function boundsOf(query: string): Bounds {
