@@ -9,7 +9,8 @@ import { type Bench, reportAll, Violated, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
 const COUNTERS = 100;
-const ROUNDS = 6;
+/** Many short ones: the speed of a shared machine changes within seconds. */
+const ROUNDS = 36;
 
 interface Kind {
   readonly name: string;

@@ -122,8 +122,10 @@ export class ByteWriter {
   /** A byte for each character, all of them below 256. The reader has to know how many there are. */
   characters(text: string): void {
     this.#makeRoom(text.length);
-    if (text.length > FEW_CHARACTERS) this.#bytes.write(text, this.#length, 'latin1');
-    else for (let at = 0; at < text.length; at += 1) this.#bytes[this.#length + at] = text.charCodeAt(at);
+    const bytes = this.#bytes;
+    const begin = this.#length;
+    if (text.length > FEW_CHARACTERS) bytes.write(text, begin, 'latin1');
+    else for (let at = 0; at < text.length; at += 1) bytes[begin + at] = text.charCodeAt(at);
     this.#length += text.length;
   }
 

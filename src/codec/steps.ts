@@ -43,7 +43,8 @@ function decodeWindows(from: ByteReader): Omit<Value, 'total'> {
 export function encodeStepRecords(to: ByteWriter, records: StepRecords, nodes: NodeNames): void {
   encodeWindows(to, records);
   to.natural(records.keys.horizon);
-  to.list(records.keys.kept, (answer) => encodeAnswer(to, answer));
+  to.natural(records.keys.kept.length);
+  for (const answer of records.keys.kept) encodeAnswer(to, answer);
   to.list(records.batches, (batch) => {
     nodes.encode(to, batch.origin);
     encodeCountedSteps(to, batch);

@@ -155,6 +155,7 @@ export function take(given: Value, step: Step, now: number): StepResult {
   const total = saturates ? within(asked, min, max) : asked;
   if ((min !== null && total < min) || (max !== null && total > max))
     return refused('out of bounds', value.period?.ends ?? null);
+  if (limits.length === 0) return counted({ total, exists: true, period, spent: value.spent });
   const applied = total - value.total;
   const spent = limits.map((limit) => spentIn(value, limit, now));
   const full = applied <= 0n ? [] : spent.filter((one, at) => one.amount + applied > (limits[at]?.max ?? 0n));

@@ -39,6 +39,7 @@ const FOREIGN =
 const MEANINGFUL =
   /^(host|content-length|connection|accept|authorization|(?:x-)?idempotency-key):[\t ]*([^\r]*)/gim;
 const KEY_FIELD = /^idempotency-key:[^\r]*/im;
+const KEY = /[!-~][\t -~]*/y;
 const LENGTH = /^[0-9]{1,4}[\t ]*$/;
 const CLOSE = /(?:^|,)[\t ]*close[\t ]*(?:,|$)/i;
 const KEEP_ALIVE = /(?:^|,)[\t ]*keep-alive[\t ]*(?:,|$)/i;
@@ -48,8 +49,7 @@ const MAX_KEPT_FIELDS = 1_024;
 /** The fields of a request, cut where an idempotency key stands, which is another one in each request. */
 interface Known {
   readonly before: string;
-  /** Characters of the key; 0 if there is none. */
-  readonly key: number;
+  /** Empty if there is no key. */
   readonly after: string;
   /** Null: such a request is left to node:http. */
   readonly fields: Fields | null;
@@ -71,8 +71,9 @@ export class PlainParser {
     const fieldsAt = at + line.length;
     const known = this.#lookUp(text, fieldsAt);
     if (known === null) return null;
-    const { before, key, after } = known;
+    const { before, after } = known;
     const keyAt = fieldsAt + before.length;
+    const key = after === '' ? 0 : text.indexOf('\r', keyAt) - keyAt;
     const bodyAt = keyAt + key + after.length;
     if (known.fields === null || bodyAt - at > MAX_HEADER_BYTES) return null;
     const fields = key === 0 ? known.fields : withKey(known.fields, text.slice(keyAt, keyAt + key));
@@ -103,11 +104,13 @@ export class PlainParser {
   }
 }
 
-function isSame({ before, key, after }: Known, text: string, at: number): boolean {
+function isSame({ before, after }: Known, text: string, at: number): boolean {
   const keyAt = at + before.length;
   // V8 runs `startsWith` a character at a time.
-  if (text.slice(at, keyAt) !== before || !text.startsWith(after, keyAt + key)) return false;
-  return key === 0 || /^[!-~][\t -~]*$/.test(text.slice(keyAt, keyAt + key));
+  if (text.slice(at, keyAt) !== before) return false;
+  if (after === '') return true;
+  KEY.lastIndex = keyAt;
+  return KEY.test(text) && text.slice(KEY.lastIndex, KEY.lastIndex + after.length) === after;
 }
 
 function cut(text: string): Known {
@@ -117,8 +120,8 @@ function cut(text: string): Known {
   const to = field === null ? 0 : field.index + field[0].length;
   const from = to - value.length;
   return value === ''
-    ? { before: text, key: 0, after: '', fields }
-    : { before: text.slice(0, from), key: value.length, after: text.slice(to), fields };
+    ? { before: text, after: '', fields }
+    : { before: text.slice(0, from), after: text.slice(to), fields };
 }
 
 function withKey({ headers, bodyLength, form }: Fields, key: string): Fields {

@@ -12,6 +12,7 @@ import { QUOTA_EXCEEDED, typeOf } from './problems.ts';
 
 type Add = Step & { readonly type: 'add' };
 
+const SHORT_INTEGER = /^-?[0-9]{1,15}$/;
 const INTEGER = /^[\t-\r ]*([+-]?[0-9]+)[\t-\r ]*$/;
 const DURATION = /^([1-9][0-9]{0,8})(ms|s|m|h|d)$/;
 const MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -76,6 +77,7 @@ function bound(parameters: URLSearchParams, name: string): bigint | null {
 }
 
 function integer(what: string, text: string): bigint {
+  if (SHORT_INTEGER.test(text)) return BigInt(Number(text));
   const digits = INTEGER.exec(text)?.[1];
   if (digits === undefined) {
     const got = text === '' ? 'nothing' : quote(Buffer.from(text, 'latin1').toString());
