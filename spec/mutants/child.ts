@@ -28,6 +28,8 @@ for (let seed = Number(first); seed <= Number(last) && caught === null; seed += 
     runSeed(seed);
   } catch (error) {
     if (!(error instanceof Error && 'invariant' in error)) throw error;
+    // The code has moved on, and the mutant names what is gone. That would stop any node.
+    if (error.cause instanceof ReferenceError) throw error.cause;
     caught = { invariant: String(error.invariant), seed };
   }
 }

@@ -88,9 +88,9 @@ export const OF_COUNTERS: readonly Mutant[] = [
     breaks: 'State machine',
     file: 'counter/state.ts',
     from: 'if (includes(state, command)) return state;',
-    to: 'if (state.origins.get(batch.origin)?.total === state.total) return state;',
+    to: 'if (state.origins.get(command.origin)?.total === state.total) return state;',
     seed: 1,
-    caughtBy: 'no node stops',
+    caughtBy: 'serves',
   },
   {
     name: 'value of a chosen that is not durable',
@@ -153,7 +153,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     from: 'const batches = [...others, { origin, number, before, time }];',
     to: 'const batches = [...others, { origin, number, before: value, time }];',
     seed: 1,
-    caughtBy: 'no node stops',
+    caughtBy: 'linearizable',
   },
   {
     name: 'a key counts whenever it comes',
