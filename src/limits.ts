@@ -226,7 +226,7 @@ export const PAGES_AT_ONCE = 16;
 export const BYTES_A_PAGE = 1_048_576;
 /** The pause after a page while clients count, in times of that page. New nodes come first: they lack the data. */
 export const PAUSES_OF_NEW_NODES = 1;
-export const PAUSES_OF_OLD_NODES = 6;
+export const PAUSES_OF_OLD_NODES = 8;
 /** Ticks between two pages of changes that a new node has carried over already. */
 export const KNOWN_CHANGES_PAUSE = ticks(100);
 /** Ticks after which a node asks again for a page. */

@@ -268,7 +268,7 @@ export class Sweep {
     const { environment, isInUse } = this.#options;
     if (!isInUse()) return 0;
     const factor = environment.before.includes(environment.self) ? PAUSES_OF_OLD_NODES : PAUSES_OF_NEW_NODES;
-    return Math.min(SWEEP_REPEATS_AFTER, 1 + factor * Math.max(1, environment.now - this.#askedAt));
+    return Math.min(SWEEP_REPEATS_AFTER, factor * Math.max(1, environment.now - this.#askedAt));
   }
 
   /** Whether another node has sent states, or none is needed to. */
