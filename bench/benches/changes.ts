@@ -114,7 +114,7 @@ function times(factor: number, { value, spread }: Compared): Compared {
 export const changes: Bench = {
   name: 'changes',
   goal: `increments a second with bounds, with keys, and ${COUNTERS} in a request, beside plain ones; ${CLIENTS} clients`,
-  seconds: 12,
+  seconds: 24,
   async run(settings, report) {
     for (const durability of settings.durabilities) {
       await withQuorate(settings, { nodes: settings.nodes, durability }, async (running) => {
@@ -134,7 +134,11 @@ export const changes: Bench = {
             ),
           );
         }
-        const measured = await alternate(loads, { ...settings, rounds: ROUNDS }, report.progress);
+        const measured = await alternate(
+          loads,
+          { ...settings, warmUp: settings.warmUp / 6, rounds: ROUNDS },
+          report.progress,
+        );
         reportAll(loads, measured, report, { clients: CLIENTS, durability });
         const [plain, ...others] = measured;
         for (const [index, other] of others.entries()) {
