@@ -29,6 +29,28 @@ test('an export goes on page by page, also after a refusal, and names the nodes 
   t.is(service.calls.length, 3);
 });
 
+test('an export waits while the nodes take over the counters after a change', async (t) => {
+  let carriedOver = 0;
+  const { port } = await serve(t, {
+    configuration() {
+      carriedOver += 0.25;
+      return {
+        actors: ['10.0.0.1'],
+        epoch: 2,
+        nodes: [{ address: '10.0.0.1', id: 'a', carriedOver }],
+        leavers: [],
+      };
+    },
+    page(_, done) {
+      if (carriedOver < 1) done({ type: 'unavailable', reason: 'no majority' });
+      else done({ type: 'page', values: [['a', 1n]], next: null, size: 1, unheard: [] });
+    },
+  });
+  const { output, errors } = await quorate('export', '--node', `127.0.0.1:${port}`);
+  t.is(output, line('a', '1'), errors);
+  t.regex(errors, /^Waiting: the nodes were changed/);
+});
+
 test.serial(
   'what is left of a cluster without a majority is exported by one node, running or not',
   async (t) => {

@@ -70,7 +70,7 @@ export async function ask(node: Address, path: string, json?: unknown): Promise<
 }
 
 /** The node cannot serve the request now. Nothing was changed. */
-class Unavailable extends Error {
+export class Unavailable extends Error {
   override readonly name = 'Unavailable';
 }
 

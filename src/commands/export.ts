@@ -4,7 +4,8 @@ import { rename } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import * as z from 'zod';
 import type { Address } from '../cluster/configuration.ts';
-import { expect, insist, type NodeResponse } from './ask.ts';
+import { expect, insist, type NodeResponse, Unavailable } from './ask.ts';
+import { waitsForChange } from './members.ts';
 import { countersAre, Progress } from './progress.ts';
 
 export interface ExportOptions {
@@ -73,13 +74,19 @@ function explainClosed(error: unknown): never {
 async function* pagesOf({ node, local }: ExportOptions): AsyncGenerator<Page> {
   const path = (after: string) =>
     `/export?${new URLSearchParams({ after, ...(local ? { consistency: 'local' } : {}) })}`;
-  let answer = await expect(node, path(''));
+  // Only nodes that hold all counters answer for a page of them.
+  const pageAfter = (after: string, ask: typeof expect) =>
+    ask(node, path(after)).catch(async (error: unknown) => {
+      if (error instanceof Unavailable && (await waitsForChange(node))) return insist(node, path(after));
+      throw error;
+    });
+  let answer = await pageAfter('', expect);
   for (;;) {
     const { page, next } = parsePage(answer);
     yield page;
     if (next === null) return;
     // A failover, a restart or a change of the nodes does not end an export that has begun.
-    answer = await insist(node, path(next));
+    answer = await pageAfter(next, insist);
   }
 }
 

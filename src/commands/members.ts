@@ -91,6 +91,24 @@ async function reportOf(node: Address): Promise<Report> {
   return Report.parse(JSON.parse(body));
 }
 
+/** Milliseconds without progress after which `waitsForChange` gives up. */
+const STALLED_MS = 30_000;
+
+/** Waits until the nodes have taken over all counters. False if they had them already, make no progress, or do not tell. */
+export async function waitsForChange(node: Address): Promise<boolean> {
+  let [shares, deadline] = ['', Infinity];
+  while (performance.now() < deadline) {
+    const report = await reportOf(node).catch(() => null);
+    if (report === null) break;
+    if (reached(report).every((share) => share >= 1)) return shares !== '';
+    if (shares === '') console.error('Waiting: the nodes were changed, and still take over the counters');
+    if (reached(report).join() !== shares) deadline = performance.now() + STALLED_MS;
+    shares = reached(report).join();
+    await pause(POLL_MS);
+  }
+  return false;
+}
+
 /** Asks for a change, and waits until the nodes hold all counters. */
 async function change(options: MembersOptions, plan: (report: Report) => Change): Promise<void> {
   const before = await reportOf(options.node);
