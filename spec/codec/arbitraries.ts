@@ -1,13 +1,7 @@
 /** Whatever the protocol's words can be, and more. */
 
 import fc from 'fast-check';
-import {
-  bytesOf,
-  type KeptAnswer,
-  type KeyedStep,
-  type Keys,
-  type KeyVerdict,
-} from '../../src/counter/keys.ts';
+import type { KeptAnswer, KeyedStep, Keys, KeyVerdict } from '../../src/counter/keys.ts';
 import type { KeyOutcome } from '../../src/counter/machine.ts';
 import type {
   Batch,
@@ -20,6 +14,7 @@ import type {
 } from '../../src/counter/state.ts';
 import { CONDITIONS, type Period, type Spent, type Step, type Value } from '../../src/counter/steps.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
+import { keysOf } from '../counter/kept.ts';
 import { originsOf } from '../counter/origins.ts';
 
 export const natural = fc.oneof(fc.nat(), fc.maxSafeNat());
@@ -70,7 +65,7 @@ const use = {
   number: natural,
   digest: natural,
 };
-const answer: fc.Arbitrary<KeptAnswer> = fc.record({
+export const answer: fc.Arbitrary<KeptAnswer> = fc.record({
   ...use,
   age: time,
   type: fc.constantFrom('counted', 'out of bounds', 'not met', 'too many windows', 'too large'),
@@ -89,7 +84,7 @@ export const keyOutcome: fc.Arbitrary<KeyOutcome> = fc.record({
 });
 const keys: fc.Arbitrary<Keys> = fc
   .record({ kept: fc.array(answer, { maxLength: 5 }), horizon: natural })
-  .map((all) => ({ ...all, bytes: all.kept.reduce((sum, one) => sum + bytesOf(one), 0) }));
+  .map(({ kept, horizon }) => keysOf(kept, horizon));
 const stepRecords: fc.Arbitrary<StepRecords> = fc.record({
   keys,
   ...windows,

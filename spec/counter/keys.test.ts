@@ -42,7 +42,7 @@ test('without room, the oldest key that was not used for a while makes room; old
     if (next === null) break;
     state = next;
   }
-  const { length } = state.keys.kept;
+  const { length } = state.keys.lengths;
   t.true(length >= 2 && length < 5, `${length}`);
   const [first = '', second = ''] = keys;
   const late = keyBorn(1_100 + KEY_LIVES_MS, 9);
@@ -66,7 +66,7 @@ test('a counter has room for more than 400 keys, and none is lost while it is yo
   for (let at = 0; at < 1_000; at += 1) take(at, 1_001_000);
   const kept = Number(state.total);
   t.true(kept > 400 && kept < 480, `${kept}`);
-  t.is(state.steps?.keys.kept.length, kept);
+  t.is(state.steps?.keys.lengths.length, kept);
   take(5_000, 1_001_000 + 2 * KEY_LIVES_MS);
   t.is(Number(state.total), kept + 1);
 });
@@ -83,7 +83,7 @@ test('keys whose answers are long take the room that they need', (t) => {
     if (state === huge) refused += 1;
   }
   t.true(refused > 100, `${refused}`);
-  t.true((state.steps?.keys.bytes ?? Infinity) <= KEYS_BYTES);
+  t.true((state.steps?.keys.packed.length ?? Infinity) <= KEYS_BYTES);
   t.true(written((to) => encodeState(to, state, new NodeList(['a']))).length < KEYS_BYTES + 1_000);
 });
 
@@ -146,7 +146,7 @@ test('a key that gives way to long totals does not count again', (t) => {
   let state = repeat(zero);
   t.is(state.total, 400n);
   for (const origin of 'abcdefgh') state = apply(state, { origin, number, amount: 10n ** 999n }, now);
-  t.true((state.steps?.keys.kept.length ?? Infinity) < 400);
+  t.true((state.steps?.keys.lengths.length ?? Infinity) < 400);
   state = apply(state, { origin: 'a', number, steps: [RESET] }, now);
   for (const origin of 'abcdefgh')
     state = apply(state, { origin, number: { ...number, sequence: 2 }, amount: 0n }, now);

@@ -24,6 +24,7 @@ import {
 import { SeededRandom } from '../history/random.ts';
 import { must, Violation } from '../simulation/violation.ts';
 import { keyBorn } from './born.ts';
+import { answersIn } from './kept.ts';
 
 export type Add = Step & { readonly type: 'add' };
 
@@ -209,7 +210,7 @@ export function repeated(seed: number): void {
       network.push(...delivered);
       continue;
     }
-    for (const { id, number, digest, type, total } of state.keys.kept)
+    for (const { id, number, digest, type, total } of answersIn(state.keys))
       answeredAs({ id, number, digest }, `${type} ${total}`);
   }
 

@@ -1,10 +1,11 @@
 import test from 'ava';
-import { bytesOf, type KeptAnswer } from '../../src/counter/keys.ts';
+import type { KeptAnswer } from '../../src/counter/keys.ts';
 import { type CounterState, zero } from '../../src/counter/state.ts';
 import { NOTHING } from '../../src/counter/steps.ts';
 import { BYTES_A_PAGE, COUNTERS_A_PAGE } from '../../src/limits.ts';
 import { merged, pageOf } from '../../src/runtime/swept-page.ts';
 import { encodeOne } from '../../src/transport/codec.ts';
+import { keysOf } from '../counter/kept.ts';
 
 const ballot = { round: 1, node: 'a' };
 
@@ -12,7 +13,7 @@ const kept = Array.from({ length: 400 }, (_, at): KeptAnswer => {
   const id = String(at).padStart(16, '\0');
   return { id, number: 1, digest: 1, age: 1, type: 'counted', before: 1n, total: 2n, ends: null };
 });
-const keys = { kept, horizon: 0, bytes: kept.reduce((sum, one) => sum + bytesOf(one), 0) };
+const keys = keysOf(kept);
 
 const LARGE: Readonly<Record<string, CounterState>> = {
   'full of keys': { ...zero, steps: { ...NOTHING, batches: [], keys } },

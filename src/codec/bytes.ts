@@ -182,6 +182,11 @@ export class ByteReader {
     return this.#at === this.#bytes.length;
   }
 
+  /** The last `count` bytes that were read, a character for each. */
+  last(count: number): string {
+    return this.#bytes.toString('latin1', this.#at - count, this.#at);
+  }
+
   /** Bytes read so far. */
   get position(): number {
     return this.#at;
@@ -199,6 +204,11 @@ export class ByteReader {
     const choice = this.natural(what);
     if (choice >= bound) throw new MalformedError(what, `a whole number below ${bound}`, choice);
     return choice;
+  }
+
+  skipInteger(what: string): void {
+    const natural = this.natural(what);
+    if ((natural & 1) === 1) this.skip((natural - 1) / 2, what);
   }
 
   integer(what: string): bigint {
@@ -220,7 +230,7 @@ export class ByteReader {
   text(what: string, maxBytes = Number.POSITIVE_INFINITY): string {
     const length = this.natural(what);
     if (length > maxBytes) throw new MalformedError(what, `at most ${maxBytes} bytes`, length);
-    const start = this.#skip(length, what);
+    const start = this.skip(length, what);
     const text = this.#bytes.toString('utf8', start, this.#at);
     // Bytes that are no UTF-8 become this character.
     if (!text.includes('\ufffd') || isUtf8(this.#bytes.subarray(start, this.#at))) return text;
@@ -228,7 +238,7 @@ export class ByteReader {
   }
 
   characters(count: number, what: string): string {
-    return this.#bytes.toString('latin1', this.#skip(count, what), this.#at);
+    return this.#bytes.toString('latin1', this.skip(count, what), this.#at);
   }
 
   optional<T>(what: string, read: () => T): T | null {
@@ -266,11 +276,11 @@ export class ByteReader {
   }
 
   #take(length: number, what: string): Buffer {
-    return this.#bytes.subarray(this.#skip(length, what), this.#at);
+    return this.#bytes.subarray(this.skip(length, what), this.#at);
   }
 
   /** Returns where the skipped bytes begin. */
-  #skip(length: number, what: string): number {
+  skip(length: number, what: string): number {
     if (this.#at + length > this.#bytes.length) throw this.#ended(what);
     this.#at += length;
     return this.#at - length;

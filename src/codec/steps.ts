@@ -1,9 +1,10 @@
 /** Encodes steps, idempotency keys, and what both leave in a state. Decoders throw a MalformedError. */
-import type { KeptAnswer, KeyedStep, Keys, KeyUse } from '../counter/keys.ts';
+import { HAS_BEFORE, HAS_END, HAS_TOTAL, HEADS, ID_BYTES, pack, unpack } from '../counter/answers.ts';
+import type { KeyedStep, Keys, KeyUse } from '../counter/keys.ts';
 import type { KeyOutcome } from '../counter/machine.ts';
 import type { CountedSteps, StepBatch, StepRecords } from '../counter/state.ts';
 import { CONDITIONS, type Expiry, type Period, type Step, type Value } from '../counter/steps.ts';
-import { MAX_TIME_MS, STEPS_A_BATCH } from '../limits.ts';
+import { KEYS_BYTES, MAX_TIME_MS, STEPS_A_BATCH } from '../limits.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-list.ts';
@@ -42,9 +43,7 @@ function decodeWindows(from: ByteReader): Omit<Value, 'total'> {
 
 export function encodeStepRecords(to: ByteWriter, records: StepRecords, nodes: NodeNames): void {
   encodeWindows(to, records);
-  to.natural(records.keys.horizon);
-  to.natural(records.keys.kept.length);
-  for (const answer of records.keys.kept) encodeAnswer(to, answer);
+  encodeKeys(to, records.keys);
   to.list(records.batches, (batch) => {
     nodes.encode(to, batch.origin);
     encodeCountedSteps(to, batch);
@@ -58,45 +57,42 @@ export function decodeStepRecords(from: ByteReader, nodes: NodeNames): StepRecor
     period,
     spent,
     keys: decodeKeys(from),
-    batches: from.list('batches of steps', () => ({
-      origin: nodes.decode(from, 'origin of steps'),
-      ...decodeCountedSteps(from),
-    })),
+    batches: from.list('batches of steps', () => {
+      const origin = nodes.decode(from, 'origin of steps');
+      const { number, before, time } = decodeCountedSteps(from);
+      return { origin, number, before, time };
+    }),
   };
+}
+
+function encodeKeys(to: ByteWriter, { packed, lengths, horizon }: Keys): void {
+  to.natural(horizon);
+  to.natural(lengths.length);
+  to.characters(packed);
 }
 
 function decodeKeys(from: ByteReader): Keys {
   const horizon = from.natural('horizon of keys');
   const count = from.length('keys');
   const begin = from.position;
-  const kept: KeptAnswer[] = [];
-  while (kept.length < count) kept.push(decodeAnswer(from));
-  return { kept, horizon, bytes: from.position - begin };
+  const lengths: number[] = [];
+  while (lengths.length < count) lengths.push(skipAnswer(from));
+  return { packed: from.last(from.position - begin), lengths, horizon };
 }
 
-const ANSWERS = ['counted', 'out of bounds', 'not met', 'too many windows', 'too large'] as const;
-
-/** A state has hundreds of them, so they are short: which parts follow is in the same byte as the type. */
-function encodeAnswer(to: ByteWriter, answer: KeptAnswer): void {
-  const { type, before, total, ends } = answer;
-  const parts = (before === null ? 0 : 1) + (total === null ? 0 : 2) + (ends === null ? 0 : 4);
-  encodeKey(to, answer);
-  to.natural(8 * ANSWERS.indexOf(type) + parts);
-  to.natural(answer.age);
-  if (total !== null) to.integer(total);
-  if (before !== null) to.integer((total ?? 0n) - before);
-  if (ends !== null) to.natural(ends);
-}
-
-function decodeAnswer(from: ByteReader): KeptAnswer {
-  const { id, number, digest } = decodeKey(from);
-  const head = from.choice(8 * ANSWERS.length, 'answer to a key');
-  const type = ANSWERS[Math.floor(head / 8)] ?? 'counted';
-  const age = from.natural('age of a key');
-  const total = (head & 2) === 0 ? null : from.integer('total of a key');
-  const before = (head & 1) === 0 ? null : (total ?? 0n) - from.integer('amount of a key');
-  const ends = (head & 4) === 0 ? null : from.natural('end of a window');
-  return { id, number, digest, age, type, before, total, ends };
+/** Checks a packed answer, and returns its bytes. */
+function skipAnswer(from: ByteReader): number {
+  const begin = from.skip(ID_BYTES, 'key');
+  from.natural('number of a key');
+  from.natural('digest of a step');
+  const head = from.choice(HEADS, 'answer to a key');
+  from.natural('age of a key');
+  if (head & HAS_TOTAL) from.skipInteger('total of a key');
+  if (head & HAS_BEFORE) from.skipInteger('amount of a key');
+  if (head & HAS_END) from.natural('end of a window');
+  const bytes = from.position - begin;
+  if (bytes > KEYS_BYTES) throw new MalformedError('answer to a key', `at most ${KEYS_BYTES} bytes`, bytes);
+  return bytes;
 }
 
 function encodeKey(to: ByteWriter, { id, number, digest }: KeyUse): void {
@@ -107,7 +103,7 @@ function encodeKey(to: ByteWriter, { id, number, digest }: KeyUse): void {
 
 function decodeKey(from: ByteReader): KeyUse {
   return {
-    id: from.characters(16, 'key'),
+    id: from.characters(ID_BYTES, 'key'),
     number: from.natural('number of a key'),
     digest: from.natural('digest of a step'),
   };
@@ -131,7 +127,7 @@ export function encodeKeyOutcome(to: ByteWriter, outcome: KeyOutcome): void {
   const { verdict } = outcome;
   encodeKey(to, outcome);
   to.natural(VERDICTS.indexOf(verdict.type));
-  if (verdict.type === 'answered') encodeAnswer(to, verdict.answer);
+  if (verdict.type === 'answered') to.characters(pack(verdict.answer));
 }
 
 export function decodeKeyOutcome(from: ByteReader): KeyOutcome {
@@ -141,7 +137,7 @@ export function decodeKeyOutcome(from: ByteReader): KeyOutcome {
     id,
     number,
     digest,
-    verdict: type === 'answered' ? { type, answer: decodeAnswer(from) } : { type },
+    verdict: type === 'answered' ? { type, answer: unpack(from.last(skipAnswer(from))) } : { type },
   };
 }
 
@@ -155,7 +151,8 @@ export function encodeCountedSteps(to: ByteWriter, { number, before, time }: Cou
 export function decodeCountedSteps(from: ByteReader): CountedSteps {
   const number = decodeNumber(from);
   const total = from.integer('total before steps');
-  return { number, before: { total, ...decodeWindows(from) }, time: from.natural('time of steps') };
+  const { exists, period, spent } = decodeWindows(from);
+  return { number, before: { total, exists, period, spent }, time: from.natural('time of steps') };
 }
 
 const EXPIRIES = ['never', 'in', 'at'] as const;

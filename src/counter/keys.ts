@@ -7,19 +7,19 @@
  */
 import { KEY_LIVES_MS, KEYS_BYTES, MIN_KEYS_BYTES } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
+import {
+  type KeptAnswer,
+  type KeyUse,
+  numberAt,
+  offsetOf,
+  type PackedAnswers,
+  pack,
+  unpack,
+  withoutAnswer,
+} from './answers.ts';
 import { type Step, type StepResult, TOO_LARGE, take, type Value } from './steps.ts';
 
-export interface Key {
-  /** The 16 bytes of the UUID, a character for each. */
-  readonly id: string;
-  readonly number: number;
-}
-
-/** What a key was used for. */
-export interface KeyUse extends Key {
-  /** Of the step, so that a key that is used for another one is noticed. */
-  readonly digest: number;
-}
+export type { KeptAnswer, Key, KeyUse } from './answers.ts';
 
 export function isSameUse(a: KeyUse, b: KeyUse): boolean {
   return a.number === b.number && a.digest === b.digest && a.id === b.id;
@@ -31,28 +31,12 @@ export interface KeyedStep extends KeyUse {
   readonly step: Step;
 }
 
-/** The last step of a key. */
-export interface KeptAnswer extends KeyUse {
-  /** Milliseconds from the birth of the key until the step was taken, by the clock of the proposer. At least 0. */
-  readonly age: number;
-  readonly type: StepResult['type'];
-  /** Right before and after the step. Null: the counter did not exist. */
-  readonly before: bigint | null;
-  readonly total: bigint | null;
-  /** When the window of the value ends, or the one that left no room. */
-  readonly ends: number | null;
-}
-
-export interface Keys {
-  /** In the order in which they were taken. */
-  readonly kept: readonly KeptAnswer[];
+export interface Keys extends PackedAnswers {
   /** The latest birth of a key that was forgotten: milliseconds since 1970. */
   readonly horizon: number;
-  /** Of `kept`, once encoded. */
-  readonly bytes: number;
 }
 
-export const NO_KEYS: Keys = { kept: [], horizon: 0, bytes: 0 };
+export const NO_KEYS: Keys = { packed: '', lengths: [], horizon: 0 };
 
 /** What a state says to a keyed step that it has not to count. */
 export type KeyVerdict =
@@ -68,12 +52,15 @@ export type KeyVerdict =
   | { readonly type: 'no room' };
 
 /** Null: the step is not counted, and may be. */
-export function verdictOn({ kept, horizon }: Keys, { id, number, digest }: KeyUse): KeyVerdict | null {
-  const last = kept.find((one) => one.id === id);
-  if (last === undefined) return birthOf(id) > horizon ? null : { type: 'too old' };
-  if (number > last.number) return null;
-  if (number < last.number) return { type: 'superseded' };
-  return digest === last.digest ? { type: 'answered', answer: last } : { type: 'other content' };
+export function verdictOn(keys: Keys, { id, number, digest }: KeyUse): KeyVerdict | null {
+  const { packed, horizon } = keys;
+  const offset = offsetOf(keys, id);
+  if (offset < 0) return birthOf(id) > horizon ? null : { type: 'too old' };
+  const last = numberAt(packed, offset);
+  if (number > last) return null;
+  if (number < last) return { type: 'superseded' };
+  const answer = unpack(packed, offset);
+  return digest === answer.digest ? { type: 'answered', answer } : { type: 'other content' };
 }
 
 /** Takes a step for which there is no verdict. Returns null if there is no `room` for its answer now. */
@@ -89,15 +76,26 @@ export function takeKeyed(
   const ends = type === 'counted' ? (value.period?.ends ?? null) : result.retryAt;
   const told = { before: result.before, total: value.exists ? value.total : null };
   const { before, total } = type === 'too large' ? { before: TOO_LARGE, total: TOO_LARGE } : told;
-  const answer = { id, number, digest, age: Math.max(0, time - birthOf(id)), type, before, total, ends };
-  const bytes = bytesOf(answer);
-  const last = keys.kept.find((one) => one.id === id);
-  const others = last === undefined ? keys : without(keys, last);
-  const roomy = withRoom(others, room - bytes, time);
-  if (roomy === null) return null;
-  const kept = [...roomy.kept, answer];
+  const answer = pack({
+    id,
+    number,
+    digest,
+    age: Math.max(0, time - birthOf(id)),
+    type,
+    before,
+    total,
+    ends,
+  });
+  const offset = offsetOf(keys, id);
+  const others = withRoom(
+    offset < 0 ? keys : without(keys, offset, keys.horizon),
+    room - answer.length,
+    time,
+  );
+  if (others === null) return null;
+  const { packed, lengths, horizon } = others;
   return {
-    keys: { kept, horizon: roomy.horizon, bytes: roomy.bytes + bytes },
+    keys: { packed: packed + answer, lengths: lengths.toSpliced(lengths.length, 0, answer.length), horizon },
     value,
     isCounted: type === 'counted',
   };
@@ -106,7 +104,7 @@ export function takeKeyed(
 /** The bytes for keys in a state with these totals. Only plain increments make totals long enough to matter. */
 export function roomBeside(totals: readonly bigint[]): number {
   let room = KEYS_BYTES;
-  for (const total of totals) if (total >= TOO_LARGE) room -= sizeOf(total);
+  for (const total of totals) if (total >= TOO_LARGE) room -= 3 + total.toString(16).length / 2;
   return Math.max(MIN_KEYS_BYTES, room);
 }
 
@@ -117,47 +115,25 @@ export function fitted(keys: Keys, room: number): Keys {
 
 /** Forgets old keys until the others take at most `most` bytes. Returns null if too few are old. */
 function withRoom(keys: Keys, most: number, now: number): Keys | null {
-  if (keys.bytes <= most) return keys;
-  const old = keys.kept.filter(({ id, age }) => {
+  const { packed, lengths } = keys;
+  if (packed.length <= most) return keys;
+  let oldest = { offset: -1, birth: now - KEY_LIVES_MS };
+  let offset = 0;
+  for (const length of lengths) {
+    const birth = birthOf(packed, offset);
     // A last use far ahead of `now` was noted by a wrong clock.
-    return Math.abs(now - birthOf(id) - age) > KEY_LIVES_MS && birthOf(id) < now - KEY_LIVES_MS;
-  });
-  if (old.length === 0) return null;
-  const oldest = old.reduce((first, one) => (birthOf(one.id) < birthOf(first.id) ? one : first));
-  const horizon = Math.max(keys.horizon, birthOf(oldest.id));
-  return withRoom({ ...without(keys, oldest), horizon }, most, now);
+    if (birth < oldest.birth && Math.abs(now - birth - unpack(packed, offset).age) > KEY_LIVES_MS)
+      oldest = { offset, birth };
+    offset += length;
+  }
+  if (oldest.offset < 0) return null;
+  const horizon = Math.max(keys.horizon, oldest.birth);
+  return withRoom(without(keys, oldest.offset, horizon), most, now);
 }
 
-function without(keys: Keys, answer: KeptAnswer): Keys {
-  return {
-    kept: keys.kept.filter((one) => one !== answer),
-    horizon: keys.horizon,
-    bytes: keys.bytes - bytesOf(answer),
-  };
-}
-
-/** Exactly as many as codec/steps.ts writes. */
-export function bytesOf({ number, digest, age, before, total, ends }: KeptAnswer): number {
-  const totals =
-    (total === null ? 0 : sizeOf(total)) + (before === null ? 0 : sizeOf((total ?? 0n) - before));
-  const times = lengthOf(age) + (ends === null ? 0 : lengthOf(ends));
-  return 17 + lengthOf(number) + lengthOf(digest) + totals + times;
-}
-
-const SMALL_INTEGERS = 2n ** 52n;
-
-function sizeOf(integer: bigint): number {
-  if (integer >= 0n && integer < SMALL_INTEGERS) return lengthOf(2 * Number(integer));
-  // A sign takes one character here, and one byte there.
-  const bytes = Math.ceil((integer.toString(16).length + (integer < 0n ? 1 : 0)) / 2);
-  return lengthOf(2 * bytes + 1) + bytes;
-}
-
-/** Bytes of a natural number, seven bits each. */
-function lengthOf(natural: number): number {
-  let length = 1;
-  for (let rest = natural; rest >= 0x80; rest /= 0x80) length += 1;
-  return length;
+function without(keys: Keys, offset: number, horizon: number): Keys {
+  const { packed, lengths } = withoutAnswer(keys, offset);
+  return { packed, lengths, horizon };
 }
 
 /** What became of the step, as far as it is kept: without the windows of its limits. */
@@ -170,8 +146,8 @@ export function resultKept({ id, age, type, before, total, ends }: KeptAnswer): 
 }
 
 /** The first 48 bits of a UUIDv7: milliseconds since 1970. */
-export function birthOf(id: string): number {
+export function birthOf(id: string, offset = 0): number {
   let birth = 0;
-  for (let at = 0; at < 6; at += 1) birth = birth * 256 + id.charCodeAt(at);
+  for (let at = 0; at < 6; at += 1) birth = birth * 256 + id.charCodeAt(offset + at);
   return birth;
 }

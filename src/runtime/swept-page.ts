@@ -83,6 +83,6 @@ function higher(a: SweptCounter, b: SweptCounter): SweptCounter {
 function weightOf({ total, origins, steps }: CounterState): number {
   const digits = total < SMALL_TOTAL ? 8 : total.toString(16).length / 2;
   const ofSteps =
-    steps === undefined ? 0 : steps.keys.bytes + steps.batches.length * (digits + WINDOWS_BYTES);
+    steps === undefined ? 0 : steps.keys.packed.length + steps.batches.length * (digits + WINDOWS_BYTES);
   return (origins.size + 1) * (digits + 8) + ofSteps;
 }
