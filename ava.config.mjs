@@ -8,8 +8,8 @@ export default {
   extensions: ['ts'],
   // Each file in a process of its own: a native crash then fails that file and not the whole run.
   workerThreads: false,
-  // Files at a time; the machines that run this have two cores.
-  concurrency: 3,
+  // Files at a time; the machines that run this have two cores, and many tests wait.
+  concurrency: 4,
   // Not how long a test may take but how long nothing may finish: every test that ends starts it anew.
   timeout: '5m',
 };

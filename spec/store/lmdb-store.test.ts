@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import type { StoreWrite } from '../../src/runtime/ports.ts';
 import { JOURNAL_BYTES } from '../../src/store/journal.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
+import { isFull } from '../extent.ts';
 import { storeContract } from './contract.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';
 import { chosen, counterWrite, pending, persist, vote, writeOf } from './samples.ts';
@@ -97,7 +98,7 @@ test('any sequence of writes and openings leaves in LMDB what it leaves in memor
         await rm(directory, { recursive: true, force: true });
       }
     }),
-    { numRuns: 30 },
+    { numRuns: isFull ? 60 : 12 },
   );
 });
 

@@ -9,6 +9,7 @@ import * as codec from '../../src/transport/codec.ts';
 import { FrameDecoder, HEADER_BYTES } from '../../src/transport/frame.ts';
 import { SentNames } from '../../src/transport/name-table.ts';
 import { fields } from '../codec/written.ts';
+import { isFull } from '../extent.ts';
 import { memberMessage } from './member-messages.ts';
 import { aboutCounter, counterMessages, decodeMessages, nodes, peerMessage } from './messages.ts';
 
@@ -87,6 +88,7 @@ test('a message that is cut off anywhere, or has a byte more, is malformed whate
       }
       t.throws(() => decodeMessages(Buffer.concat([whole, Buffer.alloc(1)])), { instanceOf: MalformedError });
     }),
+    { numRuns: isFull ? 100 : 30 },
   );
 });
 
