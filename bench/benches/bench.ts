@@ -29,6 +29,8 @@ export interface Settings {
   readonly limit: number;
   /** Of `soak`: operations a second. */
   readonly rate: number;
+  /** Of `pairs`: the commit to compare with. */
+  readonly against: string;
 }
 
 export interface Bench {

@@ -6,6 +6,7 @@ import { failover } from './failover.ts';
 import { hot } from './hot.ts';
 import { join } from './join.ts';
 import { latency } from './latency.ts';
+import { pairs } from './pairs.ts';
 import { reads } from './reads.ts';
 import { redis } from './redis.ts';
 import { scale } from './scale.ts';
@@ -23,6 +24,7 @@ export const benches: readonly Bench[] = [
   join,
   compare,
   redis,
+  pairs,
   check,
   soak,
 ];

@@ -1,0 +1,73 @@
+import { mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { SOURCE_LAUNCHER } from '../../spec/built.ts';
+import { checkOut, hasCommit } from '../../spec/check-out.ts';
+import { ProcessCluster } from '../../spec/cluster/processes.ts';
+import { demandDisk, during } from '../during.ts';
+import { alternate } from '../load/alternate.ts';
+import { Increments } from '../load/increments.ts';
+import { type Measured, merge, perSecond, ratioOf } from '../load/measured.ts';
+import { RunningQuorate } from '../load/quorate.ts';
+import { runIn } from '../load/run-in.ts';
+import type { Report } from '../report/report.ts';
+import type { Bench, Settings } from './bench.ts';
+
+const CLIENTS = 64;
+const COUNTERS = 100;
+/** Two starts of the same code differ by up to a tenth, so one pair tells little. */
+const PAIRS = 6;
+const ROUNDS = 12;
+
+interface Code {
+  readonly name: string;
+  readonly program: string;
+  /** One for each pair. */
+  readonly measured: Measured[];
+}
+
+export const pairs: Bench = {
+  name: 'pairs',
+  goal: `increments a second of this code beside those of a commit, in ${PAIRS} pairs of fresh clusters`,
+  seconds: 6,
+  async run(settings, report) {
+    const { against } = settings;
+    if (!hasCommit(against)) throw new Error(`--against needs a commit of this repository; got ${against}`);
+    demandDisk();
+    const former = checkOut(against, mkdtempSync(join(tmpdir(), 'former-')));
+    const own: Code = { name: 'this code', program: SOURCE_LAUNCHER, measured: [] };
+    const other: Code = { name: against, program: join(former, 'src/quorate.mjs'), measured: [] };
+    for (let pair = 0; pair < PAIRS; pair += 1)
+      await measure(pair % 2 === 0 ? [own, other] : [other, own], settings, report);
+    for (const { name, measured } of [own, other])
+      report.measurement(name, merge(measured), { clients: CLIENTS });
+    const ratio = ratioOf(perSecond, merge(own.measured), merge(other.measured));
+    report.atLeast(0.97, `increments a second of this code, of ${against}`, ratio);
+  },
+};
+
+/** Starts a cluster of each code, in this order, and has them take turns. */
+async function measure(codes: readonly Code[], settings: Settings, report: Report): Promise<void> {
+  const start = async (loads: readonly Increments[]): Promise<void> => {
+    const code = codes[loads.length];
+    if (code === undefined) return inTurns(loads);
+    const cluster = ProcessCluster.start(settings.nodes, ['--log-level', 'warn'], false, code.program);
+    await during(
+      cluster.then((started) => new RunningQuorate(started, false)),
+      (running) => running.stop(),
+      async (running) => {
+        const { name } = code;
+        await runIn(name, running, settings, report.progress);
+        const options = { name, running, clients: CLIENTS, counters: COUNTERS, seed: settings.seed };
+        await start([...loads, await Increments.open(options)]);
+      },
+    );
+  };
+  const inTurns = async (loads: readonly Increments[]) => {
+    const rounds = { seconds: settings.seconds, warmUp: settings.warmUp / 6, rounds: ROUNDS };
+    const measured = await alternate(loads, rounds, report.progress);
+    for (const [at, one] of measured.entries()) codes[at]?.measured.push(one);
+    for (const load of loads) await load.close();
+  };
+  await start([]);
+}
