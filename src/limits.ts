@@ -21,7 +21,7 @@ export const MAX_TIME_MS = 2 ** 52;
 export const MAX_WINDOWS = 4;
 /** Bytes of the idempotency keys in a state. With 25 nodes, totals and windows take up to 4,300 more. */
 export const KEYS_BYTES = 11_600;
-/** The same at least, however much room long totals take. */
+/** Bytes that the keys keep at least, however much room long totals take. */
 export const MIN_KEYS_BYTES = 1_000;
 /** Requests with keys that one node has under way for a counter. The others wait. */
 export const KEYS_AT_ONCE = 256;
@@ -60,14 +60,14 @@ export const MAX_CLIENT_NAME = 256;
 export const MAX_CURSORS = 1_024;
 /** Milliseconds of silence after which TCP asks whether a client is still there. Idle ones stay connected. */
 export const TCP_KEEP_ALIVE_MS = 300_000;
-/** Tokens of a node, and beginnings of names in each right of one. Each request looks through those of its token. */
+/** Tokens of a node, and prefixes in each right of a token. Each request searches the prefixes of its token. */
 export const MAX_TOKENS = 10_000;
 export const MAX_RIGHTS = 100;
 /** Bytes of the file of tokens. */
 export const MAX_TOKENS_FILE = 4_194_304;
-/** Milliseconds between two looks at that file. */
+/** Milliseconds between two checks of that file. */
 export const TOKENS_EVERY_MS = 1_000;
-/** Milliseconds in which a token with a limit of new counters may begin so many. */
+/** Milliseconds of the period in which a token's limit of new counters applies. */
 export const NEW_COUNTERS_WITHIN_MS = 60_000;
 /** Nodes of a cluster. Each has a link to every other one. */
 export const MAX_NODES = 128;
@@ -90,7 +90,7 @@ export function maxClients(descriptors: number): number {
 
 /** Bytes of the secret that nodes share. 32 random ones cannot be guessed. */
 export const MIN_SECRET_BYTES = 32;
-/** Milliseconds between two looks at the files of certificates, keys and the secret. */
+/** Milliseconds between two checks of the files of certificates, keys and the secret. */
 export const LOOK_AT_CREDENTIALS_EVERY_MS = 5_000;
 /** The part of a certificate's life that is left when the node begins to warn. Programs renew with a third left. */
 export const EXPIRES_SOON = 0.2;
@@ -124,11 +124,11 @@ export const UNSCALED_NODES = 10;
 export const MAX_FRAME_BYTES = 16_777_216;
 /** Size of a link's name table. Both ends rely on it: changing it needs a new protocol (PROTOCOLS). */
 export const NUMBERS = 8_192;
-/** The same for the names of nodes. After some changes of a cluster, states name more than MAX_NODES. */
+/** Size of a link's table of node names. After some changes of a cluster, states name more than MAX_NODES. */
 export const NUMBERED_NODES = 1_024;
-/** UTF-16 units of the longest name in either. */
+/** UTF-16 units of the longest name in either table. */
 export const MAX_NUMBERED_NAME = 64;
-/** Bytes at which a frame is closed, so that one peer's pending increments do not block the loop for long. */
+/** Bytes at which a frame is closed, so that the queued messages for one peer do not block the loop for long. */
 export const FRAME_TARGET_BYTES = 1_048_576;
 /** Unsent bytes in a link's socket above which messages wait in the outbox. */
 export const CONGESTED_BYTES = 1_048_576;
@@ -181,7 +181,7 @@ export const FLUSH_GROUP = 16;
 export const FLUSH_GROUP_MS = 1;
 /** Ticks after which a chosen vote is flushed although nothing waits for it. */
 export const CHOSEN_FLUSH_AFTER = ticks(500);
-/** The same while the disk is busy. Most chosen votes then go with the next vote of their counter. */
+/** Ticks after which it is flushed while the disk is busy. Most chosen votes then go with their counter's next vote. */
 export const CHOSEN_FLUSH_LATEST = ticks(10_000);
 /** Ticks that the disk counts as busy after a flush that something waited for. A load has short gaps. */
 export const DISK_BUSY_FOR = ticks(100);
@@ -197,9 +197,9 @@ export const RESUBMITTED_AT_ONCE = 256;
 export const CHANGES_A_PAGE = 256;
 /** Ticks between two requests for changes, to the live nodes in turn, while some node is unreachable. */
 export const CATCH_UP_EVERY = ticks(1_000);
-/** The same while all nodes are reachable. */
+/** Ticks between two such requests while all nodes are reachable. */
 export const CATCH_UP_AT_EASE = ticks(5_000);
-/** The same while a peer has more changes than fitted into its last page. */
+/** Ticks between two such requests while a peer has more changes than fitted into its last page. */
 export const CATCH_UP_PAUSE = ticks(500);
 /** Ticks after which a node gives up a page of changes whose states did not arrive, and asks again. */
 export const CATCH_UP_ADAPTIVE_TIMEOUT = ticks(2_000);
@@ -220,9 +220,9 @@ export const MAX_IMPORT_BODY = 2_097_152;
 export const MAX_IMPORT_DIGITS = 2 * MAX_DIGITS;
 /** Imports that a node remembers, so that it takes none twice. */
 export const MAX_IMPORTS = 1_000;
-/** Such requests that may be under way at one node. */
+/** Requests for a page of consistent values that may be under way at one node. */
 export const PAGES_AT_ONCE = 16;
-/** Bytes of states in such a page, about. A frame may have MAX_OUTBOX_BYTES. */
+/** Approximate bytes of the states in one page. A frame may have MAX_OUTBOX_BYTES. */
 export const BYTES_A_PAGE = 1_048_576;
 /** The pause after a page while clients count, in times of that page. New nodes come first: they lack the data. */
 export const PAUSES_OF_NEW_NODES = 1;
@@ -237,20 +237,20 @@ export const STATUS_EVERY = ticks(1_000);
 /** Milliseconds that a change of the nodes may take: until it is decided, and then until all hold the counters. */
 export const DECIDED_WITHIN_MS = 5_000;
 export const CARRIED_OVER_WITHIN_MS = 10_000;
-/** Both, and the questions to the listed nodes before. */
+/** Milliseconds for a change that is handed on: both times above, and the questions to the listed nodes before. */
 export const HANDED_ON_WITHIN_MS = DECIDED_WITHIN_MS + CARRIED_OVER_WITHIN_MS + 3 * PEER_REQUEST_TIMEOUT_MS;
 /** Peers that are asked about a new process. Among up to 11 nodes, one of them is in each majority of the former process. */
 export const MAX_WITNESSES = 5;
 /** A witness that hangs delays the links of a restarted node by this. */
 export const WITNESS_WITHIN_MS = 500;
-/** Milliseconds between two looks at how far a change is. */
+/** Milliseconds between two checks of the progress of a change. */
 export const DRIVER_POLL_MS = 20;
 
 /** Clients of a node that watch a counter. */
 export const MAX_WATCHERS = 1_000;
 /** How many of them one token may have. */
 export const MAX_WATCHERS_A_TOKEN = MAX_WATCHERS / 2;
-/** Ticks between two looks at the counters that are watched. */
+/** Ticks between two checks of the counters that are watched. */
 export const WATCH_EVERY = ticks(100);
 /** Milliseconds between two comments that keep a stream of changes open through proxies. */
 export const STREAM_BEAT_MS = 15_000;
@@ -265,17 +265,17 @@ export const COUNTERS_A_BATCH = 1_000;
 
 /** Counters with pending increments that are counted for operators, at most. More would stop the node for too long. */
 export const PENDING_LOOKED_AT = 10_000;
-/** Milliseconds that a node has to tell another one what the dashboard shows, and how long that may be. */
+/** Milliseconds in which a peer has to send its data for the dashboard, and their greatest length. */
 export const TOLD_WITHIN_MS = 250;
 export const MAX_TOLD_LENGTH = 262_144;
-/** Milliseconds between two looks at what a node holds. */
+/** Milliseconds between two counts of the counters that a node stores, leads and has pending. */
 export const HOLDINGS_EVERY_MS = 1_000;
 
 /** Milliseconds that a stopping node has for the requests under way. Supervisors kill after some 10 s. */
 export const STOP_WITHIN_MS = 3_000;
 /** Milliseconds of a flush that are worth a warning. Disks that work take some 10 ms, busy ones some 100. */
 export const SLOW_FLUSH_MS = 1_000;
-/** Bytes of free space below which a node warns, and milliseconds between two looks. */
+/** Bytes of free space below which a node warns, and milliseconds between two checks. */
 export const LITTLE_ROOM_BYTES = 268_435_456;
 export const ROOM_EVERY_MS = 60_000;
 /** Milliseconds that a starting node waits for another process to release its data. */

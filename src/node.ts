@@ -39,7 +39,7 @@ const SLOW_DISK_ADVICE =
   'Increments wait for this disk. Find out what else writes to it, or whether it fails. After 10 s the node ends.';
 
 export interface RunningNode {
-  /** What people want to know of it. */
+  /** The fields of the log line `started`. */
   readonly started: Readonly<Record<string, string | number>>;
   /** The actual port, also if the operating system chose it. */
   readonly port: number;

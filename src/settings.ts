@@ -11,7 +11,7 @@ export interface Settings {
   readonly redis?: ListenAddress;
   /** The file of the tokens that clients have to show. Without it they need none. */
   readonly tokens?: string;
-  /** Of the web pages that may use counters. */
+  /** The origins of the web pages that may use counters. */
   readonly allowOrigins?: readonly string[];
   /** The address of this node in the config, if it cannot find out itself. */
   readonly advertise?: Address;
@@ -133,8 +133,8 @@ export const settingOptions = (data?: string): readonly Option[] => [
   new Option('--tls-key <file>', 'private key of that certificate')
     .env('QUORATE_TLS_KEY')
     .argParser(parsePath('file')),
-  tlsCaOption('certificate of the authority of all nodes: who has none by it, is no node'),
-  new Option('--secret <file>', 'what all nodes know: who does not, is no node')
+  tlsCaOption('certificate of the authority: each node needs a certificate that it issued'),
+  new Option('--secret <file>', 'shared secret: each node has to prove that it knows it')
     .env('QUORATE_SECRET')
     .argParser(parsePath('file')),
   new Option('--unsecured <kind>', 'accept: also clients and nodes that lack these, while a cluster changes')
@@ -154,7 +154,7 @@ export const settingOptions = (data?: string): readonly Option[] => [
     .argParser(parseCount(MAX_SAMPLE)),
 ];
 
-/** Also of the commands that ask a node. */
+/** The commands that ask a node have this option, too. */
 export function tlsCaOption(description: string): Option {
   return new Option('--tls-ca <file>', description).env('QUORATE_TLS_CA').argParser(parsePath('file'));
 }
@@ -200,7 +200,7 @@ export function parsePath(what: string) {
   };
 }
 
-/** Of a whole number from 1 to `most`. */
+/** Returns a parser of whole numbers from 1 to `most`. */
 export function parseCount(most: number) {
   return (text: string): number => {
     const count = Number(text);

@@ -2,9 +2,9 @@
 import { NotCounted, Unknown } from './errors.ts';
 
 export interface Added {
-  /** Of the counter right after this change. */
+  /** The value of the counter right after this change. */
   readonly value: bigint;
-  /** What was added: less than was asked for if `saturate` met a bound. */
+  /** The amount that was added: less than the requested one if `saturate` met a bound. */
   readonly applied: bigint;
   /** How many states the counter has had. */
   readonly slot: number;
@@ -19,11 +19,11 @@ interface Call {
 
 export class Change {
   readonly method: 'POST' | 'DELETE';
-  /** With its question mark, or empty. */
+  /** The query with its question mark, or an empty text. */
   readonly query: string;
   readonly #timeoutMs: number;
   readonly #calls = new Set<Call>();
-  /** Those that had not given up when the request left, in the order in which they are counted. */
+  /** The calls that had not given up when the request left, in the order in which they are counted. */
   #sent: readonly Call[] = [];
   sum = 0n;
   /** When the last of the calls gives up. */
@@ -39,7 +39,7 @@ export class Change {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Only before the request has left. */
+  /** Adds a call. This is allowed only before the request has left. */
   join(amount: bigint): Promise<Added> {
     this.sum += amount;
     this.deadline = performance.now() + this.#timeoutMs;
@@ -56,7 +56,7 @@ export class Change {
     });
   }
 
-  /** Fixes what is sent, since each repeat has to be the same. Returns false if all calls have given up. */
+  /** Fixes the calls of the request, since each repeat has to be the same. Returns false if all calls have given up. */
   leave(): boolean {
     this.#sent = [...this.#calls];
     return this.#sent.length > 0;
@@ -78,7 +78,7 @@ export class Change {
     for (const { settle } of this.#sent) settle(error);
   }
 
-  /** The error that is true now. */
+  /** The error for a change without an answer: `Unknown` if a node may count it, otherwise `NotCounted`. */
   failure(reason: string): Error {
     const why = reason.replace(/; nothing was changed$/, '');
     return this.isInDoubt

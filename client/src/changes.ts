@@ -17,7 +17,7 @@ export class Changes {
   readonly #keys = new Keys();
   /** Sums that have not left yet, by the names of their counters. */
   readonly #gathering = new Map<string, Change>();
-  /** One for the sums of each counter, and one for its other changes. */
+  /** One queue for the sums of each counter, and one for its other changes. */
   readonly #queues = new Map<string, Queue>();
   readonly #all = new Queue(MAX_REQUESTS);
   #calls = 0;
@@ -113,7 +113,7 @@ function outcomeOf({ status, isSent, headers, members }: Reply): Outcome {
   const outcome = headers.get('Counter-Outcome');
   const hasValue = INTEGER.test(String(members.value));
   if (outcome === 'counted' && hasValue) return outcome;
-  // Without a value: the counter takes no keys.
+  // A refusal without a value means that the counter takes no keys.
   if (outcome === 'refused') return hasValue ? outcome : 'not-counted';
   // "Unknown" speaks of all requests with the key. This one was not tried.
   if (outcome === 'unknown' && NOT_TRIED.includes(status)) return 'not-counted';
@@ -121,7 +121,7 @@ function outcomeOf({ status, isSent, headers, members }: Reply): Outcome {
   return outcome === 'not-counted' || !isSent || isRejected ? 'not-counted' : 'unknown';
 }
 
-/** Refused before the node looked at the change. */
+/** With these statuses, the node refused the request before it looked at the change. */
 const NOT_TRIED = [401, 403, 408, 503];
 
 const INTEGER = /^-?[0-9]+$/;

@@ -8,9 +8,9 @@ export class QuorateError extends Error {
 /** A bound or a limit left no room for the change. Nothing was changed. */
 export class OutOfBounds extends QuorateError {
   override name = 'OutOfBounds';
-  /** Of the counter, as it was left. */
+  /** The value of the counter, which is unchanged. */
   readonly value: bigint;
-  /** Seconds until the window ends that left no room; null if no window did. */
+  /** Seconds until the full window ends; null if no window caused the refusal. */
   readonly retryAfter: number | null;
 
   constructor(message: string, value: bigint, retryAfter: number | null) {

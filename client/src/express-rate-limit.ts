@@ -4,7 +4,7 @@ import type { Quorate } from './quorate.ts';
 import { type Count, hit, look } from './window.ts';
 
 export interface QuorateStoreOptions {
-  /** Of the names of its counters: a limiter needs one of its own. `rate-limit/` if not given. */
+  /** The prefix of the counters' names: each limiter needs its own. `rate-limit/` if not given. */
   readonly prefix?: string | undefined;
 }
 

@@ -11,7 +11,7 @@ export interface Key {
 }
 
 export class Keys {
-  /** By the names of their counters, the longest idle first. */
+  /** Unused keys by the name of their counter, the longest idle first. */
   readonly #idle = new Map<string, Key[]>();
   /** Milliseconds by which the clock of the nodes is ahead of this one. */
   #ahead = 0;

@@ -22,7 +22,7 @@ export const MAX_PAUSE_MS = 1_000;
 export const MAX_CALLS = 10_000;
 /** Requests under way at once. Each has a connection of its own, and a node has room for some 800. */
 export const MAX_REQUESTS = 128;
-/** The same for one counter. Each has a key of its own, and a counter has room for some 300. */
+/** Requests under way for one counter. Each has a key of its own, and a counter has room for some 300. */
 export const MAX_REQUESTS_A_COUNTER = 16;
 /** Counters whose keys are kept for the next change. */
 export const MAX_COUNTERS = 10_000;

@@ -11,7 +11,7 @@ import {
 
 export interface Request {
   readonly method: 'GET' | 'POST' | 'DELETE';
-  /** With its query. */
+  /** The path with its query. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string;
@@ -24,9 +24,9 @@ export interface Reply {
   readonly isSent: boolean;
   readonly headers: Headers;
   readonly text: string;
-  /** Of the JSON object in `text`; none if it is something else. */
+  /** The members of the JSON object in `text`; empty if `text` is no JSON object. */
   readonly members: Readonly<Record<string, unknown>>;
-  /** For people: which node said what. */
+  /** For error messages: the node and its answer. */
   readonly reason: string;
 }
 
@@ -38,7 +38,7 @@ export interface Turn {
 
 interface Node {
   readonly url: string;
-  /** It failed, and is asked last until then. 0 if it answers. */
+  /** A node that failed is asked last until this time. 0 if the node answers. */
   restsUntil: number;
 }
 
@@ -159,7 +159,7 @@ function isBeforeSending(error: unknown): boolean {
   return (cause?.errors?.at(-1) ?? cause)?.syscall === 'connect';
 }
 
-/** `fetch` of Node.js wraps the error that tells. */
+/** `fetch` of Node.js wraps the real error as `cause`. */
 function causeOf(error: unknown): string {
   const { cause = error } = error as { readonly cause?: unknown };
   const { code, message } = cause as { readonly code?: unknown; readonly message?: unknown };

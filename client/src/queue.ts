@@ -1,4 +1,4 @@
-/** Runs so many tasks at a time, in the order in which they came. */
+/** Runs at most `most` tasks at a time, in the order in which they came. */
 export class Queue {
   readonly #most: number;
   #running = 0;

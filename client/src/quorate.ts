@@ -23,13 +23,13 @@ export type { State } from './watch.ts';
 export interface QuorateOptions {
   /** URLs of the nodes, like `http://10.0.0.1:7777`. */
   readonly nodes: readonly string[];
-  /** What `quorate tokens add` has printed, if the nodes ask for tokens. */
+  /** The secret that `quorate tokens add` has printed, if the nodes ask for tokens. */
   readonly token?: string | undefined;
   /** Milliseconds after which a call settles. Until then it is repeated. 5,000 if not given. */
   readonly timeout?: number | undefined;
   /** Milliseconds that one node has to answer before the next one is asked. 500 if not given. */
   readonly attemptTimeout?: number | undefined;
-  /** Is used instead of the global one. */
+  /** Replaces the global `fetch`. */
   readonly fetch?: typeof fetch | undefined;
 }
 
@@ -48,7 +48,7 @@ export class Quorate {
   }: QuorateOptions) {
     if (!Array.isArray(nodes) || nodes.length === 0)
       throw new QuorateError("nodes must be a list of the nodes' URLs, like ['http://10.0.0.1:7777']");
-    // What no header can have would fail at each node in turn, as if none could be reached.
+    // A token that is invalid in a header would fail at each node in turn, as if none could be reached.
     if (token !== undefined && !/^[!-~]+$/.test(token))
       throw new QuorateError('token must be one that `quorate tokens add` has printed, without white space');
     this.#timeoutMs = timeOf('timeout', timeout, MIN_TIMEOUT_MS, MAX_TIMEOUT_MS);

@@ -1,4 +1,4 @@
-/** What a caller asks for, in the form in which a node takes it. */
+/** The arguments of a change, and their form in a request. */
 import { NotCounted } from './errors.ts';
 import { MAX_NAME_BYTES } from './limits.ts';
 
@@ -22,7 +22,7 @@ export interface AddOptions {
 
 const OPTIONS = ['min', 'max', 'saturate', 'window', 'limits'];
 
-/** The query of a request, with its question mark; empty without bounds. The node checks what is in it. */
+/** The query of a request, with its question mark; empty without bounds. The node checks its values. */
 export function queryOf(options: AddOptions): string {
   const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
   // A bound that is not known must not be ignored: too much could be counted.

@@ -41,7 +41,7 @@ export async function* watch(
   }
 }
 
-/** Until the connection ends, or the node is silent for long. */
+/** The states that one node sends, until the connection ends or the node is silent for too long. */
 async function* states(
   nodes: Nodes,
   { node, timeoutMs }: Turn,
@@ -78,7 +78,7 @@ async function* states(
   }
 }
 
-/** Nothing for a comment, which only shows that the node is there. */
+/** Returns no state for a comment, which only shows that the node is alive. */
 function stateOf(event: string): State[] {
   const [, slot] = /^id: ?([0-9]+)$/m.exec(event) ?? [];
   const [, value] = /^data: ?(-?[0-9]+)$/m.exec(event) ?? [];

@@ -2,7 +2,7 @@
 import { OutOfBounds } from './errors.ts';
 import type { Quorate } from './quorate.ts';
 
-/** No count gets there. The field that tells how much time is left has no larger numbers. */
+/** A bound that no count reaches. The `RateLimit` field, which tells the time left, allows no larger numbers. */
 const MOST = 999_999_999_999_999;
 
 /** Milliseconds by which a new window can seem longer or shorter: nodes tell whole seconds. */

@@ -24,7 +24,7 @@ test('an export goes on page by page, also after a refusal, and names the nodes 
   t.is(output, line('a', '1') + line('b', '2'));
   t.is(
     errors,
-    'Waiting: no majority\n2 counters are exported.\nMissing may be increments that were answered 202 by 10.0.0.3.\n',
+    'Waiting: no majority\n2 counters are exported.\nThe export may lack increments that were answered 202 by 10.0.0.3.\n',
   );
   t.is(service.calls.length, 3);
 });

@@ -69,7 +69,7 @@ const wrong: readonly (readonly [string, Readonly<Record<string, string>>, RegEx
   [
     'a spoilt key',
     { cert: first.certificate, key: first.key.replace(/M/, '!'), ca },
-    /\/key is no good PEM: /,
+    /\/key is not valid PEM: /,
   ],
   [
     'a foreign certificate',

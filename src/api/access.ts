@@ -1,23 +1,23 @@
-/** Who may do what, and how much at a time. Each protocol asks here before it asks the service. */
+/** The rights and limits of clients. Each protocol checks them before it calls the service. */
 import { limited } from './limited.ts';
 import type { CounterService } from './service.ts';
 
 export interface Rights {
-  /** Beginnings of the names of counters that may be read. An empty one is that of all names. */
+  /** Prefixes of the counters that the client may read. The empty prefix matches all names. */
   readonly read: readonly string[];
-  /** The same for every change of a counter. The answer tells the value, also without a right to read. */
+  /** Prefixes of the counters that the client may change. The answer tells the value, even without a right to read. */
   readonly add: readonly string[];
-  /** Everything, also imports and changes of the nodes. */
+  /** Allows everything, including imports and changes of the nodes. */
   readonly admin: boolean;
   /** How many new counters the client may begin at this node in a minute. Not given: any number. */
   readonly newCounters?: number | undefined;
 }
 
-/** All who show the same token, or everybody if none is asked for. */
+/** All callers that show the same token, or all callers if the node has no tokens. */
 export class Client {
-  /** Of the token. */
+  /** The name of the token. */
   readonly name: string;
-  /** Null once the token is gone. They can change while connections and streams have this client. */
+  /** Null once the token is removed. The rights can change while connections and streams use this client. */
   rights: Rights | null;
   /** Lists and sums under way. */
   lists = 0;
@@ -35,7 +35,7 @@ export class Client {
     return rights.admin || rights[right].some((beginning) => names.startsWith(beginning));
   }
 
-  /** The service, with something left for other clients. */
+  /** The service, with this client's limits, so that it leaves room for other clients. */
   use(service: CounterService): CounterService {
     if (this === anybody) return service;
     let own = this.#services.get(service);
@@ -48,7 +48,7 @@ export class Client {
 }
 
 export interface Access {
-  /** Who shows no token. Null: one is needed. */
+  /** The client for requests without a token. Null if a token is required. */
   readonly anybody: Client | null;
   /** Null if there is no such token, or it has another name. `name`: null if the client tells none. */
   clientWith(secret: string, name: string | null): Client | null;

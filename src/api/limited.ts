@@ -1,4 +1,4 @@
-/** Keeps the clients with one token from taking all that a node has. */
+/** Limits the requests, streams and new counters of one token, so that its clients cannot exhaust a node. */
 import { MAX_WAITING_A_TOKEN, MAX_WATCHERS_A_TOKEN, NEW_COUNTERS_WITHIN_MS } from '../limits.ts';
 import type { Client } from './access.ts';
 import { quote } from './quote.ts';
@@ -10,7 +10,7 @@ type Done<T> = (outcome: T | Unavailable) => void;
 export function limited(service: CounterService, client: Client): CounterService {
   let underWay = 0;
   let watching = 0;
-  /** New counters since then, in the time of `performance.now()`. */
+  /** The counters created after `since`, which is a time of `performance.now()`. */
   let begun = new Set<string>();
   let since = -Infinity;
 

@@ -13,9 +13,9 @@ export class InvalidName extends Error {
   }
 }
 
-/** Names that were asked for lately, by a hash of theirs. */
+/** A cache of recent names, indexed by their hash. */
 const lately = new Array<string>(65_536).fill('');
-/** Characters of a name up to which it is kept there. */
+/** The cache holds names of up to this many characters. */
 const SHORT_NAME = 64;
 const ASCII = /^[\0-\x7f]*$/;
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -34,7 +34,7 @@ export function nameOf(text: string): string {
   return name;
 }
 
-/** A copy. V8 keeps all that was received alive for a string that was cut from it. */
+/** Copies a string. V8 keeps the whole received text alive as long as a slice of it is in use. */
 export function ownString(text: string): string {
   return Buffer.from(text, 'latin1').toString('latin1');
 }

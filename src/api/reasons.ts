@@ -51,7 +51,7 @@ export function outcomeOf(reply: LoopReply, { addressOf, doubts, refusal }: Reas
   }
 }
 
-/** The same for many counters. `size`: how many there are, about. */
+/** `outcomeOf` for a page of counters. `size`: about how many counters this node holds. */
 export function pageOutcomeOf(reply: PageReply, size: number, reasons: Reasons): PageOutcome {
   if (reply.type === 'page') {
     const { values, until, unheard } = reply;

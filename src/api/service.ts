@@ -28,7 +28,7 @@ export type Outcome =
   | { readonly type: 'unknown'; readonly reason?: string }
   /** A chosen state includes the step, or its refusal. */
   | Extract<StepReply, { readonly type: 'stepped' }>
-  /** What a chosen state says to an idempotency key. */
+  /** The verdict of a chosen state on an idempotency key. */
   | Extract<KeyedReply, { readonly type: 'keyed' }>
   /** `vote` is null if the counter does not exist. A consistent read got no answer from `unheard`. */
   | {
@@ -43,7 +43,7 @@ export interface PageRequest {
   /** Null: from the first counter on. */
   readonly after: string | null;
   readonly limit: number;
-  /** Whether this node answers alone, from its disk. It can, as long as it runs. */
+  /** Whether this node answers alone, from its disk. That needs no majority. */
   readonly isLocal: boolean;
 }
 
@@ -53,7 +53,7 @@ export type PageOutcome =
       readonly values: readonly (readonly [counter: string, value: bigint])[];
       /** The name to go on after; null if no counter follows. */
       readonly next: string | null;
-      /** How many counters this node holds, about. */
+      /** About how many counters this node holds. */
       readonly size: number;
       readonly unheard: readonly Address[];
     }
@@ -97,13 +97,10 @@ export type ConfigOutcome =
   | { readonly type: 'undecided'; readonly reason: string }
   | Unavailable;
 
-/**
- * Is told the value of a counter again and again, also if nothing has changed. After an outcome that is no value, it is told
- * nothing more.
- */
+/** Receives the value of a counter repeatedly, even if it has not changed. An outcome that is no value is the last one. */
 export type Watcher = (outcome: Outcome) => void;
 
-/** What an operator asks for. */
+/** A change of the nodes, as an operator requests it. */
 export interface ConfigRequest {
   /** Normalised, distinct and not empty. */
   readonly addresses: readonly Address[];
@@ -125,7 +122,7 @@ export interface ConfigReport {
     readonly id: NodeName;
     /** From 0 to 1: the share of the counters that the node holds in this epoch. */
     readonly carriedOver: number;
-    /** ISO 8601. Either this node has a link to that one since then, or it has none. */
+    /** ISO 8601: since when this node has had a link to that node, or has had none. */
     readonly reachableSince?: string;
     readonly unreachableSince?: string;
     /** Where it serves clients of Redis, if it is reached and does. */
@@ -145,7 +142,7 @@ export interface Readiness {
   readonly reason: string;
 }
 
-/** What this node has of the counters. Up to a second old. */
+/** Statistics of the counters at this node. Up to a second old. */
 export interface Holdings {
   /** About how many counters it stores. */
   readonly counters: number;
@@ -182,7 +179,7 @@ export interface CounterService {
     options: { readonly all: boolean },
     done: (outcome: Outcome) => void,
   ): void;
-  /** Returns a function that ends it. */
+  /** Tells `watcher` the values of a counter. Returns a function that ends the watch. */
   watch(counter: string, watcher: Watcher): () => void;
   /** Answers the counters after the name `after`, as far as this node knows them. Deleted ones are left out. */
   list(after: string | null, limit: number): ListOutcome;

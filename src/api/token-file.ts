@@ -13,7 +13,7 @@ export interface TokenFile {
   close(): void;
 }
 
-/** Rejects if the file cannot be used. What is wrong with it later is logged, once, and changes nothing. */
+/** Rejects if the file cannot be used. A later error in the file is logged once, and the tokens stay as they are. */
 export async function followTokens(file: string, log: Log, everyMs = TOKENS_EVERY_MS): Promise<TokenFile> {
   const tokens = new Tokens();
   let known = await textOf(file);
@@ -22,7 +22,7 @@ export async function followTokens(file: string, log: Log, everyMs = TOKENS_EVER
 
   async function look(): Promise<void> {
     try {
-      // The text tells for sure. Kubernetes exchanges a link far above the file, and two files can have the same time.
+      // Compare the text, not the time: Kubernetes swaps a link far above the file, and two files can have the same time.
       const text = await textOf(file);
       if (text !== known || fault !== '') {
         const read = parsed(text, file);
@@ -56,7 +56,7 @@ async function textOf(file: string): Promise<string> {
     if (found.size > MAX_TOKENS_FILE) throw new Error(`it has more than ${MAX_TOKENS_FILE} bytes`);
     return await readFile(file, 'utf8');
   } catch (error) {
-    // Without the system call: the same fault can come from another one at the next look.
+    // Leave out the system call: at the next check, the same fault can come from another one.
     const [reason] = explain(error).split(', ');
     throw new Error(`cannot read the tokens in ${file}: ${reason}`);
   }

@@ -1,4 +1,4 @@
-/** The file of tokens: what is in it, and who has which rights by it. */
+/** The file of tokens: its format, and the rights that each token gives. */
 import { createHash, randomBytes } from 'node:crypto';
 import * as z from 'zod';
 import { MAX_NAME_BYTES, MAX_RIGHTS, MAX_TOKENS } from '../limits.ts';
@@ -6,7 +6,7 @@ import { explain } from '../observe/explain.ts';
 import { type Access, Client } from './access.ts';
 import { quote } from './quote.ts';
 
-/** In the file, the beginning of all names. An empty text is a mistake, mostly a variable without a value. */
+/** In the file, the prefix that matches all names. An empty prefix is refused: it mostly comes from an unset variable. */
 const ALL = '*';
 
 const beginnings = z
@@ -22,8 +22,8 @@ const beginnings = z
 const Token = z.strictObject({
   name: z.string().regex(/^[A-Za-z0-9][\w.-]{0,63}$/, 'expected 1 to 64 letters, digits, "-", "_" or "."'),
   /**
-   * Of the secret. A slow hash protects words that people choose. The secret has 256 random bits: to try them takes for ever with
-   * any hash, and this one is fast enough for a node that is asked with wrong tokens again and again.
+   * The hash of the secret. Passwords need a slow hash, but the secret has 256 random bits and cannot be guessed. A
+   * fast hash keeps a flood of wrong tokens cheap for the node.
    */
   sha256: z
     .string()
@@ -41,7 +41,7 @@ const File = z.array(Token).max(MAX_TOKENS);
 
 const SECRET_BYTES = 32;
 
-/** The beginning tells people and programs that look for leaked secrets what it is. */
+/** The prefix lets people and secret scanners recognise a leaked secret. */
 export function createSecret(): string {
   return `quorate_${randomBytes(SECRET_BYTES).toString('base64url')}`;
 }
@@ -74,7 +74,7 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    // It quotes the text around the place.
+    // The message of `JSON.parse` quotes the text around the error, with its line breaks.
     throw new Error(`expected JSON, a list of tokens: ${explain(error).replace(/\s+/g, ' ')}`);
   }
 }
@@ -91,7 +91,7 @@ export function formatTokens(tokens: readonly Token[]): string {
 
 export class Tokens implements Access {
   readonly anybody = null;
-  /** By the hashes of their secrets. How long a look takes tells nothing of them, since no client can choose a hash. */
+  /** By the hashes of their secrets. The time of a lookup reveals no secret, since a client cannot choose a hash. */
   #clients: ReadonlyMap<string, Client> = new Map();
 
   clientWith(secret: string, name: string | null): Client | null {

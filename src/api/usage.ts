@@ -1,4 +1,4 @@
-/** What clients have asked of this node since it started, and what became of it. */
+/** Counts the requests of clients and their outcomes, since the node started. */
 import { Histogram } from '../observe/histogram.ts';
 import type { CounterService, Outcome } from './service.ts';
 
@@ -6,11 +6,11 @@ type Done = (outcome: Outcome) => void;
 
 /** The requests of one protocol. A request that is malformed does not get here. */
 export class Tally {
-  /** Increments and all other changes, by what became of them. */
+  /** Increments and all other changes, by outcome. */
   readonly changes = { counted: 0, recorded: 0, refused: 0, 'not-counted': 0, unknown: 0 };
   readonly reads = { local: { answered: 0, failed: 0 }, linearizable: { answered: 0, failed: 0 } };
   readonly changeTimes = new Histogram();
-  /** Of linearizable reads. */
+  /** The durations of linearizable reads. */
   readonly readTimes = new Histogram();
   /** Changes and linearizable reads that have no answer yet. */
   waiting = 0;
@@ -24,7 +24,7 @@ export class Usage {
   journalBytes = 0;
 }
 
-/** The service, for the clients of one protocol. */
+/** Wraps the service, and counts the requests of one protocol in `tally`. */
 export function metered(service: CounterService, tally: Tally): CounterService {
   const { changes, reads, changeTimes, readTimes } = tally;
   const change = (done: Done, requests: number): Done => {
@@ -75,7 +75,7 @@ export function metered(service: CounterService, tally: Tally): CounterService {
   };
 }
 
-/** As `Counter-Outcome` calls it. */
+/** The outcome under the name that the field `Counter-Outcome` gives it. */
 function resultOf(outcome: Outcome): keyof Tally['changes'] {
   switch (outcome.type) {
     case 'stepped':

@@ -1,4 +1,4 @@
-/** Addresses of nodes, as POST /config lists them. A node's normalised address is its name everywhere. */
+/** Parses and normalises the addresses of nodes, as POST /config lists them. */
 import { isIPv6 } from 'node:net';
 import ipaddr from 'ipaddr.js';
 import type { NodeName } from '../paxos/ballot.ts';
@@ -47,7 +47,7 @@ export function parseNode(text: string): ParsedNode {
   return nodeAt({ host, port: Number(portText) });
 }
 
-/** The name of the node at that endpoint. */
+/** The normalised address of an endpoint: without the port if that is the default. */
 export function normaliseNode({ host, port }: Endpoint): NodeName {
   return port === DEFAULT_PORT ? host : hostAndPort({ host, port });
 }
@@ -57,7 +57,7 @@ export function hostAndPort({ host, port }: Endpoint): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** The endpoint of the node with that (normalised) name. */
+/** The endpoint of a normalised address. */
 export function nodeEndpoint(node: NodeName): Endpoint {
   const parsed = parseNode(node);
   if (parsed.kind === 'invalid') throw new TypeError(`${JSON.stringify(node)} ${parsed.reason}`);

@@ -6,7 +6,7 @@ interface ClocksOptions {
   readonly clock: () => number;
   /** The nodes of the cluster, this one among them. */
   readonly nodes: () => readonly NodeName[];
-  /** Is told once that this node's clock is wrong. */
+  /** Called once when this node's clock turns out to be wrong. */
   readonly wrong: (reason: string) => void;
 }
 
@@ -26,12 +26,12 @@ export class Clocks {
     this.#options = options;
   }
 
-  /** Of this machine: milliseconds since 1970. */
+  /** The clock of this machine: milliseconds since 1970. */
   get own(): number {
     return this.#options.clock();
   }
 
-  /** Milliseconds since 1970. */
+  /** The time of the cluster: milliseconds since 1970. */
   get now(): number {
     return this.own + this.#correction;
   }
@@ -43,7 +43,7 @@ export class Clocks {
     this.#compare();
   }
 
-  /** Not compared at once: after a pause of this process, all that was sent meanwhile is heard late. */
+  /** Records a reading without comparing it: after a pause of this process, all readings arrive late. */
   heard(node: NodeName, time: number): void {
     const ahead = time - this.own;
     this.#ahead.set(node, [ahead, this.#ahead.get(node)?.[0] ?? ahead]);

@@ -76,7 +76,7 @@ export function viewOf(
   };
 }
 
-/** What a driver asks for. */
+/** The change that a driver proposes. */
 export interface NodeChange {
   /** By address, with the ids of the nodes that were found there. */
   readonly voters: readonly Member[];
@@ -92,9 +92,9 @@ export function formerNode(present: Configuration, { voters }: NodeChange): Memb
 }
 
 /**
- * The configuration after `present`: its former voters leave, unless they are listed or have drained. One that the
- * driver has not met has no id yet: it belongs to the first node that comes from its address. The voters of the first
- * epoch keep none in `before`, since others may know of a second node there.
+ * The configuration after `present`. Former voters become leavers, unless they are listed or have drained. A voter that
+ * the driver has not met has no id yet: the first node that comes from its address takes its place. In `before`, the
+ * voters of the first epoch keep no id, since other nodes may know of a second node at the same address.
  */
 export function nextConfiguration(
   present: Configuration,
@@ -132,7 +132,7 @@ export function isAwaited(
   return epoch === 1 || (stores[address] === undefined && [...leavers, ...before].some(isUnknown));
 }
 
-/** What each node knows of a node that is not in `stores` yet. Null if that is all known. */
+/** Returns `stores` with the node `id` at `address`; null if `stores` has it already. */
 export function withStore(stores: Stores, address: Address, id: NodeName): Stores | null {
   const known = stores[address] ?? [];
   return known.includes(id) ? null : { ...stores, [address]: [...known, id].sort() };

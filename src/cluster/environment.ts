@@ -42,7 +42,7 @@ export class NodeEnvironment implements Environment, Minority {
   readonly #options: NodeEnvironmentOptions;
   readonly #restUntil = new Map<NodeName, number>();
   readonly #lateUntil = new Map<NodeName, number>();
-  /** All nodes with a link, whatever they are in the present epoch. */
+  /** All nodes that this node has a link to, whatever their role in the present epoch. */
   readonly #linked = new Set<NodeName>();
   #view: View;
   /** The other voters, starting after this one in the list. So different leaders ask different nodes. */

@@ -1,7 +1,7 @@
 import type { NodeName } from '../paxos/ballot.ts';
 import { type Moves, type Stores, withStore } from './configuration.ts';
 
-/** What nodes tell each other of the cluster beside its configuration. It only grows, and is true in every epoch. */
+/** Facts that nodes exchange beside the configuration. Facts are only ever added, and hold in every epoch. */
 export interface Facts {
   readonly stores: Stores;
   readonly moves: Moves;
@@ -11,7 +11,7 @@ export interface Facts {
 
 export const NO_FACTS: Facts = { stores: {}, moves: {}, drained: [] };
 
-/** `known` with all that is new in `told`. Null if that is nothing. */
+/** Merges `told` into `known`. Returns null if `told` has nothing new. */
 export function withFacts(known: Facts, told: Facts): Facts | null {
   let { stores, moves } = known;
   for (const [address, ids] of Object.entries(told.stores))

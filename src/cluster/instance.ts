@@ -21,7 +21,7 @@ export interface NodeInstance extends Instance {
   readonly id: NodeName;
 }
 
-/** What a peer remembers of a node. */
+/** An instance as a peer remembers it. */
 export interface RememberedInstance extends NodeInstance {
   /** The peer knows the changes of the node's chosen votes up to this number. They were durable there. */
   readonly since: number;
@@ -30,8 +30,8 @@ export interface RememberedInstance extends NodeInstance {
 }
 
 /**
- * Why a node with `changes` must not act as the one that a peer remembers: its peers know later ones, so these data
- * are older. The number of starts alone does not tell, since a copy can be started more often. Null if it may.
+ * The reason to refuse a node whose data end with change `changes`, while a peer knows a later one; null if there is
+ * none. The number of starts alone does not reveal an old copy, since a copy can be started more often.
  */
 export function staleness({ since }: RememberedInstance, changes: number): string | null {
   if (since <= changes) return null;

@@ -61,7 +61,7 @@ export function firstMembership(self: NodeName, address: Address, addresses: rea
   };
 }
 
-/** What the nodes of a cluster tell a new one. */
+/** The state of the cluster, as its nodes tell it to a new node. */
 export type News = Facts & Pick<Membership, 'cluster' | 'configuration'>;
 
 /** The membership of a node that another one has told of the cluster. It has no counters yet. */
@@ -122,15 +122,15 @@ export function memberNamed(membership: Membership, name: NodeName): KnownNode |
   return [...voters, ...leavers, ...before].find((member) => member.name === name) ?? null;
 }
 
-/** Where a node has links: to voters, leavers, and the voters of the epoch before. */
+/** The addresses that a node keeps links to: voters, leavers, and the voters of the epoch before. */
 export function addressesOf(membership: Membership): readonly Address[] {
   const { voters, leavers, before } = membersOf(membership);
   return [...new Set([...voters, ...leavers, ...before].map(({ address }) => address))];
 }
 
 /**
- * The node that a hello to `address` is about: `id`, if the cluster knows that one. Without an `id` null if several
- * belong there, since the disk of the first one was lost.
+ * The name of the node that a hello to `address` is about: `id`, if the cluster knows that id. Returns null if `id` is
+ * null and several nodes belong to the address, because the first one lost its disk.
  */
 export function nameAt(membership: Membership, address: Address, id: NodeName | null): NodeName | null {
   if (id !== null && (memberNamed(membership, id) !== null || membership.configuration.gone.includes(id)))

@@ -6,7 +6,7 @@ import { type Membership, membersOf } from './membership.ts';
 export const REMOVED =
   'was removed from the cluster; to use this machine again, start it with an empty data directory';
 
-/** What a node says of itself. */
+/** A node as it introduces itself. */
 interface Speaker {
   readonly id: NodeName;
   /** Where it is reached. */
@@ -28,7 +28,7 @@ export function stranger(membership: Membership, { id, from, place }: Speaker): 
   }
   const { voters, leavers, before } = membersOf(membership);
   if ([...voters, ...leavers, ...before].some(({ name }) => name === id)) return null;
-  // Not earlier: the voters may need the votes of a former voter, even if it was forgotten.
+  // Checked only after the lists of members: the voters may need the votes of a former voter, even a forgotten one.
   if (configuration.gone.includes(id)) return REMOVED;
   const known = voters.find(({ address, listed }) => address === from || listed === from);
   return known === undefined ? null : lost(known.name, id);

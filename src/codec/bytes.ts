@@ -20,7 +20,7 @@ const SMALL_INTEGERS = 2n ** 52n;
 const ROOM = 65_536;
 /** UTF-16 units up to which copying one by one is faster than Buffer.write. */
 const SHORT_TEXT = 64;
-/** The same for characters that are bytes. */
+/** Characters up to which the same holds for a string with one character for each byte. */
 const FEW_CHARACTERS = 16;
 
 const conversion = new DataView(new ArrayBuffer(8));
@@ -62,12 +62,12 @@ export class ByteWriter {
     return copy;
   }
 
-  /** The same with a character for each byte. A string is cheaper to make and to keep than a Buffer. */
+  /** A copy of the output, with a character for each byte. A string is cheaper to make and to keep than a Buffer. */
   toString(): string {
     return this.#bytes.toString('latin1', 0, this.#length);
   }
 
-  /** From 0 to 2^53 - 1. */
+  /** Writes a whole number from 0 to 2^53 - 1. */
   natural(value: number): void {
     if (!(value >= 0 && Number.isSafeInteger(value)))
       throw new RangeError(`expected a natural, got ${value}`);
@@ -90,7 +90,7 @@ export class ByteWriter {
     this.#length = at + 1;
   }
 
-  /** Of any size. */
+  /** Writes an integer of any size. */
   integer(value: bigint): void {
     if (value >= 0n && value < SMALL_INTEGERS) {
       this.natural(2 * toNumber(value));
@@ -169,7 +169,7 @@ export class ByteWriter {
   }
 }
 
-/** Reads what a ByteWriter has written, in the same order. Throws a MalformedError for anything else. */
+/** Reads the output of a ByteWriter, in the same order. Throws a MalformedError for any other bytes. */
 export class ByteReader {
   readonly #bytes: Buffer;
   #at = 0;

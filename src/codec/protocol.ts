@@ -49,7 +49,7 @@ export function decodeVote(from: ByteReader, nodes: NodeNames): Vote<CounterStat
 /** Added to the number of origins if the records of steps follow them. Earlier versions refuse it. */
 const WITH_STEPS = 256;
 
-/** The total, then the last batch counted of each origin, then what steps have left. */
+/** Writes the total, then the last counted batch of each origin, then the records of steps. */
 export function encodeState(to: ByteWriter, { total, origins, steps }: CounterState, nodes: NodeNames): void {
   to.integer(total);
   to.natural(origins.size + (steps === undefined ? 0 : WITH_STEPS));

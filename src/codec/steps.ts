@@ -1,4 +1,4 @@
-/** Encodes steps, idempotency keys, and what both leave in a state. Decoders throw a MalformedError. */
+/** Encodes steps, idempotency keys, and their records in a state. Decoders throw a MalformedError. */
 import { HAS_BEFORE, HAS_END, HAS_TOTAL, HEADS, ID_BYTES, pack, unpack } from '../counter/answers.ts';
 import type { KeyedStep, Keys, KeyUse } from '../counter/keys.ts';
 import type { KeyOutcome } from '../counter/machine.ts';

@@ -1,4 +1,4 @@
-/** What the operator's commands ask a node. */
+/** The HTTP requests of the operator's commands to a node. */
 import { readFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { setDefaultCACertificates } from 'node:tls';
@@ -12,7 +12,7 @@ import { peerUrl } from '../transport/hosts.ts';
 /** Milliseconds. A change of the nodes may be answered after 15 seconds. */
 const TIMEOUT = { connect: 5_000, request: 60_000 };
 
-/** Of its own: that of Node.js may go through a company's proxy. */
+/** An agent of our own: the global agent of Node.js may go through a company's proxy. */
 let agent = { http: OPEN.agent({ keepAlive: true }) };
 
 let isByTls = false;
@@ -21,12 +21,12 @@ let isByTls = false;
 export async function useTls(tlsCa: string): Promise<void> {
   const security = new Security(checkCredentials(await readCredentials({ tlsCa })));
   agent = { http: security.agent({ keepAlive: true }) };
-  // For `fetch`, and what else goes its own way.
+  // For `fetch` and other clients that do not use the agent.
   setDefaultCACertificates([await readFile(tlsCa, 'utf8')]);
   isByTls = true;
 }
 
-/** For people, browsers and `fetch`. */
+/** The URL of a node for people, browsers and `fetch`. */
 export function urlOf(node: Address, path = ''): string {
   const url = peerUrl(node, path);
   return isByTls ? url.replace('http:', 'https:') : url;
@@ -38,16 +38,16 @@ export interface NodeResponse {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 
-/** The node did not answer. What it was asked to change may have changed. */
+/** The node did not answer. A change that it was asked for may have happened. */
 export class NoAnswer extends Error {
   override readonly name = 'NoAnswer';
 }
 
-/** The token of the operator. As an option, everybody on this machine could read it in the list of processes. */
+/** The token of the operator. It is no option, because every user of this machine can read the list of processes. */
 export const token = process.env.QUORATE_TOKEN?.trim() || undefined;
 const AUTHORIZED = token === undefined ? {} : { Authorization: `Bearer ${token}` };
 
-/** With `json` the request is a POST. Rejects with a NoAnswer, or if the node is none of the authority's. */
+/** With `json` the request is a POST. Rejects with a NoAnswer, or if the authority has not certified the node. */
 export async function ask(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
   try {
     const { statusCode, body, headers } = await got(peerUrl(node, path), {
@@ -74,7 +74,7 @@ export class Unavailable extends Error {
   override readonly name = 'Unavailable';
 }
 
-/** Answers 200. Any other answer becomes an error in the words of the node. */
+/** Resolves with an answer of status 200. Any other answer becomes an error with the node's message. */
 export async function expect(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
   const answer = await ask(node, path, json);
   if (answer.status === 200) return answer;
@@ -87,7 +87,7 @@ export async function expect(node: Address, path: string, json?: unknown): Promi
 const TRIES = 30;
 const PAUSE_MS = 1_000;
 
-/** As `expect`, for what can be repeated. It waits for a node that restarts, or has no majority, and says so. */
+/** Like `expect`, for requests that are safe to repeat. Waits for a node that restarts or has no majority, and says so. */
 export async function insist(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
   let told = '';
   for (let tries = 1; ; tries += 1) {

@@ -1,4 +1,4 @@
-/** `quorate bench`: what a cluster that runs can do. Clients add 1 to one counter after the other, on all nodes. */
+/** `quorate bench`: measures a running cluster. Clients add 1 to one counter after the other, on all nodes. */
 import * as z from 'zod';
 import { Client } from '../../bench/load/client.ts';
 import { closedLoop } from '../../bench/load/closed-loop.ts';

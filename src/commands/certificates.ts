@@ -1,4 +1,4 @@
-/** Makes X.509 certificates (RFC 5280): of an authority, and of nodes by it. */
+/** Makes X.509 certificates (RFC 5280): one for an authority, and those that it issues to nodes. */
 import {
   createPrivateKey,
   createPublicKey,
@@ -45,7 +45,7 @@ export function newKey(): string {
 
 export async function newAuthority(days: number): Promise<Identity> {
   const key = newKey();
-  // Told apart from those of other clusters, which browsers may know, too.
+  // The random name tells this authority from those of other clusters, which a browser may know, too.
   const certificate = await begin(key, `Quorate cluster ${randomBytes(4).toString('hex')}`, days);
   const constraints = new BasicConstraints({ cA: true, pathLenConstraint: 0 });
   certificate.extensions?.push(
@@ -72,7 +72,7 @@ export async function certify(
   return finish(certificate, parse(authority.certificate), authority.key);
 }
 
-/** The first one, if there are several. */
+/** Parses the first certificate in `pem`. */
 function parse(pem: string): Certificate {
   return Certificate.fromBER(new Uint8Array(new X509Certificate(pem).raw));
 }

@@ -12,7 +12,7 @@ export interface CheckOptions {
   readonly json?: true;
 }
 
-/** What to do, step by step: a sentence, and its command if there is one. */
+/** The next steps for the operator: each is a sentence, and a command if there is one. */
 type Advice = readonly (readonly [sentence: string, command?: string])[];
 
 /** Returns the exit code: 0 if the data are sound, else 1. */

@@ -1,7 +1,7 @@
 /** `quorate completion`: a function of bash that completes what the user types. zsh can run it, too. */
 import type { Command } from 'commander';
 
-/** Their first argument is the name of a counter. */
+/** The commands whose first argument is the name of a counter. */
 const OF_COUNTERS = ['add', 'get', 'reset', 'watch'];
 
 export function completion(program: Command, shell: 'bash' | 'zsh'): string {

@@ -1,4 +1,4 @@
-/** The commands of those who count, and what shows them the cluster. */
+/** The commands for counters, and `status`, `bench` and `completion`. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseCount, parseDuration } from '../settings.ts';
 import type { BenchOptions } from './bench.ts';
@@ -49,7 +49,7 @@ export function addCounterCommands(program: Command): void {
     );
 
   asking(program.command('status'))
-    .description('Show the nodes of a cluster, who is reached, and what they do.')
+    .description('Show the nodes of a cluster, which of them are reachable, and their load.')
     .option('--watch', 'show it again twice a second')
     .option(...JSON_FLAG)
     .action(async (options: StatusOptions) => {
@@ -67,7 +67,7 @@ export function addCounterCommands(program: Command): void {
   );
   program
     .command('completion')
-    .description('Print what completes commands, options and names of counters in a shell.')
+    .description('Print a script that completes commands, options and names of counters in a shell.')
     .argument('<shell>', 'bash or zsh', parseShell)
     .addHelpText('after', '\nFor bash, add this to ~/.bashrc:   source <(quorate completion bash)')
     .action(async (shell: 'bash' | 'zsh') =>
@@ -78,7 +78,7 @@ export function addCounterCommands(program: Command): void {
 function repeating(command: Command): Command {
   return asking(command)
     .addOption(
-      new Option('--timeout <duration>', 'how long the command repeats what is not answered')
+      new Option('--timeout <duration>', 'how long the command repeats a request without an answer')
         .default(5_000, '5s')
         .argParser(parseDuration),
     )

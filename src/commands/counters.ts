@@ -27,7 +27,7 @@ export interface ListOptions extends AskOptions {
   readonly sum?: true;
 }
 
-/** Milliseconds after which a person wants to know what is going on. */
+/** Milliseconds without an answer after which the command says that it is waiting. */
 const PATIENCE_MS = 500;
 
 export function add(name: string, amount: bigint, options: AddOptions): Promise<void> {
@@ -52,7 +52,7 @@ export function reset(name: string, options: AskOptions): Promise<void> {
   });
 }
 
-/** Without `limit` all of them, so that a script never misses one. */
+/** Without `limit`, lists all counters, so that a script never misses one. */
 export function list(prefix: string, options: ListOptions): Promise<void> {
   return ask(options, async (quorate, print) => {
     let [counters, sum] = [0, 0n];

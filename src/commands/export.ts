@@ -21,7 +21,7 @@ interface Page {
   /** A line for each counter. */
   readonly lines: string;
   readonly counters: number;
-  /** How many there are in all, about. */
+  /** About how many counters there are in all. */
   readonly size: number;
   /** Nodes that were not heard. */
   readonly unheard: readonly Address[];
@@ -62,10 +62,10 @@ export async function exportCounters(options: ExportOptions): Promise<void> {
   console.error(`${countersAre(counters)} exported.`);
   if (isAlone) console.error(`They are what ${data ?? node} alone knows, and may be old.`);
   if (unheard.size > 0)
-    console.error(`Missing may be increments that were answered 202 by ${[...unheard].join(', ')}.`);
+    console.error(`The export may lack increments that were answered 202 by ${[...unheard].join(', ')}.`);
 }
 
-/** As by `quorate export | head`. */
+/** Explains a closed output, as after `quorate export | head`. */
 function explainClosed(error: unknown): never {
   const isClosed = error instanceof Error && 'code' in error && error.code === 'EPIPE';
   throw isClosed ? new Error('the output was closed before all counters were written') : error;

@@ -54,7 +54,7 @@ export async function importCounters(file: string, node: Address, json = false):
   if (json) console.log(JSON.stringify({ counters: taken, before }));
 }
 
-/** Another node would not know what this one has taken, and count it again. */
+/** Keeps an import at one node. Another node would not know which lines this one has taken, and count them again. */
 async function stayWith(file: string, node: Address): Promise<void> {
   const mark = `${file}.import`;
   const known = (await readFile(mark, 'utf8').catch(() => null))?.trim();

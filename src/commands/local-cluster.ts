@@ -70,7 +70,7 @@ export async function runCluster({ nodes: count, data }: ClusterOptions): Promis
   }
 }
 
-/** Nodes are named by their addresses, so kept data need the same addresses again. */
+/** Nodes find each other by their addresses, so kept data need the same addresses again. */
 async function addresses(count: number, data: string | undefined): Promise<NodeName[]> {
   if (data === undefined) return freeAddresses(count);
   await mkdir(data, { recursive: true });
@@ -113,7 +113,7 @@ async function reserve(ports: readonly number[]): Promise<number[]> {
   }
 }
 
-/** What runs `script`. The release archive has Node.js and a C library beside it, whose loader starts Node.js. */
+/** The command that runs `script`. The release archive brings Node.js and a C library, whose loader starts Node.js. */
 function nodeCommand(script: string): readonly [string, ...string[]] {
   const lib = dirname(script);
   const loader = join(lib, 'ld-linux-x86-64.so.2');
@@ -188,7 +188,7 @@ async function untilReady(members: readonly Member[], look: Look, stopping: Abor
   }
 }
 
-/** What clients do now, in a few words. Empty if no node tells it. */
+/** Returns a function that describes the present load in a few words; an empty text if no node answers. */
 function ratesOf(members: readonly Member[], inquire: Inquire): () => Promise<string> {
   const model = new Model();
   return async () => {
@@ -230,7 +230,7 @@ class StatusLine {
     this.#members = members;
   }
 
-  /** `more`: what changes all the time, for terminals only. */
+  /** `more`: text that changes all the time. Only a terminal shows it. */
   show(states: readonly string[], more: string): void {
     const { isTTY, columns } = process.stdout;
     const line = this.#members.map(({ id }, index) => `node ${id} ${states[index]}`).join(' · ');

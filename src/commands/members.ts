@@ -24,7 +24,7 @@ const Report = z.object({
 type Report = z.infer<typeof Report>;
 type Leaver = Report['leavers'][number];
 
-/** What POST /config is asked for. */
+/** The body of POST /config. */
 interface Change {
   readonly actors: readonly Address[];
   readonly forget?: readonly string[];
@@ -170,7 +170,7 @@ async function latestOf(nodes: readonly Address[], known: Report): Promise<Repor
   return known;
 }
 
-/** How much of the counters each node holds that can be reached. */
+/** The share of the counters that each reachable node holds. */
 function reached({ nodes }: Report): number[] {
   return nodes.flatMap(({ carriedOver, unreachableSince }) =>
     unreachableSince === undefined ? [carriedOver] : [],

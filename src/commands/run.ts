@@ -92,7 +92,7 @@ export async function runNode(settings: Settings): Promise<Log> {
   });
   // A second Ctrl-C may kill the node: everything it has acknowledged is durable.
   onStop(stop, kill);
-  // Not before: who reads this may send a signal at once.
+  // Logged only after the signal handlers are set: a reader of this line may send a signal at once.
   log('info', 'started', node.started);
   const untold = await tellSupervisor();
   if (untold !== null) log('warn', 'systemd not told', { reason: untold, advice: SYSTEMD_ADVICE });

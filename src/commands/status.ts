@@ -14,7 +14,7 @@ export interface StatusOptions {
   readonly watch?: true;
 }
 
-/** Milliseconds between two looks. Rates are those between the first and the last of a second. */
+/** Milliseconds between two polls. Rates are computed from the first and the last poll of a second. */
 const LOOK_MS = 500;
 const LOOKS = 3;
 
@@ -44,7 +44,7 @@ export async function showStatus({ node, json, watch }: StatusOptions): Promise<
   }
 }
 
-/** On a terminal in the place of the former state. */
+/** Prints the state. On a terminal it replaces the former state. */
 function redraw(text: string): void {
   console.log(process.stdout.isTTY ? `\x1b[H\x1b[J${text}` : `${text}\n`);
 }

@@ -20,11 +20,11 @@ const gather = (text: string, earlier: string[]) => [...earlier, text];
 export function addTokenCommands(program: Command): void {
   const tokens = program
     .command('tokens')
-    .description('Say who may read and change which counters. Nodes follow the file within a second.');
+    .description('Manage the tokens that may read and change counters. Nodes follow the file within a second.');
   tokens
     .command('add')
     .description('Make a token, and print it.')
-    .argument('<name>', 'who has it, like shop')
+    .argument('<name>', 'of the client that gets it, like shop')
     .option(
       '--read <beginning>',
       'reads the counters whose names begin so; "*": all. Can be repeated',

@@ -6,7 +6,7 @@ import { table } from './table.ts';
 
 export type TokenGrant = Pick<Token, 'read' | 'add' | 'admin' | 'newCounters'>;
 
-/** Prints the secret, which is nowhere else. */
+/** Prints the secret. It is stored nowhere. */
 export async function addToken(file: string, name: string, rights: TokenGrant, json = false): Promise<void> {
   const secret = createSecret();
   await change(file, (tokens) => [...tokens, { name, sha256: hashOf(secret), ...rights }]);
@@ -50,10 +50,10 @@ async function tokensIn(file: string): Promise<Token[]> {
 
 /** A node finds the old file or the new one, never a part. */
 async function change(file: string, edit: (tokens: readonly Token[]) => Token[]): Promise<void> {
-  // A link to the file stays one.
+  // If the file is a symbolic link, replace its target and keep the link.
   const target = await realpath(file).catch(() => null);
   const next = `${target ?? file}.new`;
-  // Everybody may read hashes, so that root can write the file and a node of another user read it.
+  // The hashes are readable for all users, so that root can write the file and a node of another user can read it.
   const written = await open(next, 'wx', 0o644).catch((cause: unknown) => {
     const advice = 'If no other command changes the tokens now, remove that file';
     throw new Error(`cannot make ${next}: ${explain(cause)}. ${advice}`, { cause });

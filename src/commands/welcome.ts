@@ -1,4 +1,4 @@
-/** `quorate` alone: what can be done next. */
+/** `quorate` without a command: suggests the next steps. */
 import type { Address } from '../cluster/configuration.ts';
 import { ask, type NodeResponse, urlOf } from './ask.ts';
 import { table } from './table.ts';

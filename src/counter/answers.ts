@@ -13,9 +13,9 @@ export interface Key {
   readonly number: number;
 }
 
-/** What a key was used for. */
+/** One use of a key. */
 export interface KeyUse extends Key {
-  /** Of the step, so that a key that is used for another one is noticed. */
+  /** The digest of the step. It reveals a key that is used again for another step. */
   readonly digest: number;
 }
 
@@ -24,7 +24,7 @@ export interface KeptAnswer extends KeyUse {
   /** Milliseconds from the birth of the key until the step was taken, by the clock of the proposer. At least 0. */
   readonly age: number;
   readonly type: StepResult['type'];
-  /** Right before and after the step. Null: the counter did not exist. */
+  /** The totals right before and after the step. Null: the counter did not exist. */
   readonly before: bigint | null;
   readonly total: bigint | null;
   /** When the window of the value ends, or the one that left no room. */
@@ -34,7 +34,7 @@ export interface KeptAnswer extends KeyUse {
 export interface PackedAnswers {
   /** In the order in which their steps were taken, a character for each byte. */
   readonly packed: string;
-  /** Bytes of each. */
+  /** The length of each answer in bytes. */
   readonly lengths: readonly number[];
 }
 
@@ -115,7 +115,7 @@ export function unpack(packed: string, offset = 0): KeptAnswer {
   return { id, number, digest, age, type: TYPES[head >> 3] ?? 'counted', before, total, ends };
 }
 
-/** Reads what follows an id. The codec has checked the bytes. */
+/** Reads the fields that follow an id. The codec has checked the bytes. */
 class Fields {
   readonly #packed: string;
   #at: number;

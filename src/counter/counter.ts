@@ -107,7 +107,7 @@ export class Counter {
     return this.#steps?.busy === true || this.#keyed?.busy === true;
   }
 
-  /** Whether this node holds all that was chosen in earlier epochs. */
+  /** Whether this node holds every vote that was chosen in earlier epochs, or a higher one. */
   get isCarriedOver(): boolean {
     return this.#replica.isCarriedOver;
   }

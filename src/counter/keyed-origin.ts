@@ -9,7 +9,7 @@ import { digestOf, type Step } from './steps.ts';
 /** The result of one step with an idempotency key. */
 export type KeyedReply =
   | { readonly type: 'keyed'; readonly verdict: KeyVerdict; readonly slot: number; readonly use: KeyUse }
-  /** The step may be taken once, or not at all. To repeat it with its key tells. */
+  /** The step may be taken once, or not at all. A repeat with the same key tells which. */
   | { readonly type: 'key unknown'; readonly use: KeyUse }
   /** No majority could be reached. */
   | { readonly type: 'step refused' };
@@ -35,11 +35,11 @@ export type KeyedEffect = Effect<CounterShape, KeyedReply>;
 export class KeyedOrigin {
   readonly #environment: Environment & { readonly commitTimeout: number };
   readonly #replica: ReplicaHere;
-  /** Those that have not left yet, a request each. */
+  /** The steps that have not been sent yet, with one request each. */
   #open: Asked[] = [];
-  /** Each use of a key once. At most KEYS_AT_ONCE: a leader compares and applies all of them. */
+  /** The steps that were sent, one for each use of a key. At most KEYS_AT_ONCE: a leader compares and applies them all. */
   #underWay: Asked[] = [];
-  /** Not after the first deadline or the first time to send again. */
+  /** The tick of the first deadline or resend, or an earlier one. */
   #alarm = Infinity;
 
   constructor(environment: Environment & { readonly commitTimeout: number }, replica: ReplicaHere) {
@@ -122,7 +122,7 @@ export class KeyedOrigin {
     return joined<KeyedEffect>(replies, this.turn());
   }
 
-  /** Answers the requests whose time is up, and notes when the next one's is. */
+  /** Answers the requests whose time is up, and sets the alarm to the next deadline. */
   #expire(): KeyedEffect[] {
     const { now } = this.#environment;
     const effects: KeyedEffect[] = [];

@@ -38,20 +38,20 @@ export interface Keys extends PackedAnswers {
 
 export const NO_KEYS: Keys = { packed: '', lengths: [], horizon: 0 };
 
-/** What a state says to a keyed step that it has not to count. */
+/** The verdict of a state on a keyed step that it must not count. */
 export type KeyVerdict =
-  /** It was taken. This is what became of it. */
+  /** The step was taken before, with this answer. */
   | { readonly type: 'answered'; readonly answer: KeptAnswer }
   /** The key was used for another step with this number. */
   | { readonly type: 'other content' }
   /** A later number was taken. Whether this one was is not known any more. */
   | { readonly type: 'superseded' }
-  /** So old that it may have been taken and forgotten. */
+  /** The key is so old that the step may have been taken and forgotten. */
   | { readonly type: 'too old' }
   /** It was not taken, because the state has no room for another key now. A repeat may be taken. */
   | { readonly type: 'no room' };
 
-/** Null: the step is not counted, and may be. */
+/** Returns null if the step has not been counted and may be counted now. */
 export function verdictOn(keys: Keys, { id, number, digest }: KeyUse): KeyVerdict | null {
   const { packed, horizon } = keys;
   const offset = offsetOf(keys, id);
@@ -136,7 +136,7 @@ function without(keys: Keys, offset: number, horizon: number): Keys {
   return { packed, lengths, horizon };
 }
 
-/** What became of the step, as far as it is kept: without the windows of its limits. */
+/** The result of the step, as far as the state keeps it: without the windows of its limits. */
 export function resultKept({ id, age, type, before, total, ends }: KeptAnswer): StepResult {
   const period = ends === null ? null : { from: birthOf(id) + age, ends };
   const value = { total: total ?? 0n, exists: total !== null, period, spent: [] };

@@ -38,8 +38,8 @@ export interface Minority {
 }
 
 /**
- * When an increment is recorded at its origin, to count later: before it leaves, once its time is up, or never. Its client waits
- * in the first case until it is counted.
+ * When an increment is recorded at its origin, to count later: before it leaves, once its time is up, or never. With
+ * `first`, the client waits until the increment is counted.
  */
 export type Recording = 'first' | 'if late' | 'never';
 
@@ -51,7 +51,7 @@ interface Increment {
   readonly runningSum: bigint;
   /** Infinity if the client waits until the increment is counted. */
   readonly deadline: number;
-  /** Whether it is refused at its deadline also where others are recorded, and count later. */
+  /** Whether the increment is refused at its deadline, even if this node records other increments. */
   readonly isRefusable: boolean;
 }
 

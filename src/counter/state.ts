@@ -76,7 +76,7 @@ export interface CountedSteps {
   readonly time: number;
 }
 
-/** What the state keeps of a counter that steps have changed. */
+/** The part of a state that only steps create. */
 export interface StepRecords extends Omit<Value, 'total'> {
   /** The last batch of steps of each origin. */
   readonly batches: readonly (CountedSteps & { readonly origin: NodeName })[];
@@ -146,7 +146,7 @@ function taken(state: CounterState, { origin, number, steps }: StepBatch, time: 
   return bounded(stateOf(value, state.origins, keys, batches), before.total);
 }
 
-/** `state` has just got `total`. If that is long, keys give way to it. */
+/** Makes room for `total`, which `state` has just got: if it is long, the state forgets keys. */
 function bounded(state: Required<CounterState>, total: bigint): CounterState {
   if (total < TOO_LARGE) return state;
   return { ...state, steps: { ...state.steps, keys: fitted(state.steps.keys, roomForKeys(state)) } };

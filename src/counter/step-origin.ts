@@ -133,7 +133,7 @@ export class StepOrigin {
     return this.counted(counted, slot);
   }
 
-  /** Works out what became of each step of the batch under way. */
+  /** Works out the result of each step of the batch under way. */
   counted({ number, before, time }: CountedSteps, slot: number): StepEffect[] {
     const batch = this.#underWay;
     if (batch === null || compareNumbers(batch.number, number) !== 0) return [];

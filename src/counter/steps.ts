@@ -6,7 +6,7 @@
 
 import { MAX_STEP_DIGITS, MAX_WINDOWS } from '../limits.ts';
 
-/** A limit on what is added within a window of time. */
+/** A limit on the amount that is added within a window of time. */
 export interface Limit {
   readonly max: bigint;
   /** Milliseconds. */
@@ -19,7 +19,7 @@ export type Expiry =
   /** `time`: milliseconds after the step, or since 1970. With `keepsFirst`, a value that has an end keeps that one. */
   | { readonly type: 'in' | 'at'; readonly time: number; readonly keepsFirst: boolean };
 
-/** What a step can demand of a counter. `sooner` and `later`: it ends before or after the `expiry` of the step. */
+/** Conditions of a step. `sooner` and `later`: the counter ends before or after the `expiry` of the step. */
 export const CONDITIONS = ['new', 'existing', 'endless', 'ending', 'sooner', 'later'] as const;
 export type Condition = (typeof CONDITIONS)[number];
 
@@ -51,7 +51,7 @@ export interface Period {
   readonly ends: number;
 }
 
-/** What was added in the present window of a limit. */
+/** The amount that was added in the present window of a limit. */
 export interface Spent extends Period {
   /** The limit's `window`. */
   readonly length: number;
@@ -73,7 +73,7 @@ export interface Value {
 export type StepResult = {
   /** The total right before the step; null if the counter did not exist. */
   readonly before: bigint | null;
-  /** Right after it. */
+  /** The value right after the step. */
   readonly value: Value;
 } & (
   | { readonly type: 'counted'; readonly applied: bigint }
@@ -83,7 +83,7 @@ export type StepResult = {
 
 export type StepRefusal =
   | 'out of bounds'
-  /** The counter is not what the step demands. */
+  /** The counter does not meet a condition of the step. */
   | 'not met'
   /** Other steps have begun so many windows of other lengths that the state has no room for more. */
   | 'too many windows'
@@ -95,7 +95,7 @@ export const TOO_LARGE = 10n ** BigInt(MAX_STEP_DIGITS);
 
 export const NOTHING: Value = { total: 0n, exists: false, period: null, spent: [] };
 
-/** `value` as it is at `now`: without what has ended. */
+/** `value` as it is at `now`, without the windows that have ended. */
 export function valueAt(value: Value, now: number): Value {
   if (value.period === null && value.spent.length === 0) return value;
   const period = value.period === null ? null : shifted(value.period, now);
@@ -167,7 +167,7 @@ export function take(given: Value, step: Step, now: number): StepResult {
   return counted({ total, exists: true, period, spent: [...others, ...changed] });
 }
 
-/** All `steps`, one after the other. */
+/** Applies all `steps`, one after the other. */
 export function takeAll(
   before: Value,
   steps: readonly Step[],

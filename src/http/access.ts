@@ -1,4 +1,4 @@
-/** Who sends a request, by its Authorization field, and the answers to those who may not have what they ask for. */
+/** Finds the client of a request by its Authorization field, and refuses clients that lack the right. */
 import type { IncomingMessage } from 'node:http';
 import type { Middleware } from 'koa';
 import type { Access, Client } from '../api/access.ts';
@@ -16,7 +16,7 @@ const BEARER = /^Bearer +([^ ]+) *$/i;
 const BASIC = /^Basic +([\w+/=-]+) *$/i;
 /** Browsers ask a person for a name and a password if they find `Basic` first. */
 const CHALLENGE = 'Basic realm="Quorate", charset="UTF-8", Bearer realm="Quorate"';
-/** Fields that are kept, so that a token is hashed once and not for each request. */
+/** The most Authorization fields in the cache, which saves hashing a token for each request. */
 const MOST_KEPT = 1_024;
 
 export class Gate {
@@ -34,7 +34,7 @@ export class Gate {
     const known = this.#known(authorization ?? '');
     if (known === null) throw unknown(!authorization);
     const { client, isBasic } = known;
-    // Browsers send these by themselves, also with a request that a page from elsewhere has made up.
+    // Browsers send Basic credentials by themselves, even with a request that a foreign page has forged.
     if (isBasic && !reads)
       throw forbidden(
         'a request with a name and a password can only read: send "Authorization: Bearer TOKEN"',
@@ -90,19 +90,19 @@ export function demand(client: Client, right: 'read' | 'add', names: string): vo
   throw forbidden(`the token ${quote(client.name)} may not ${VERBS[right]} ${what}${others}`);
 }
 
-/** Health, and texts that everybody can read elsewhere. What nodes ask each other under `/peer/` is no matter of tokens. */
+/** Paths that need no token: health, public documents, and `/peer/`, which nodes use among themselves. */
 const FOR_ALL = /^\/(?:livez|readyz|openapi\.json|problems\/.*|peer\/.*)$/;
-/** The routes look at the names. */
+/** On these paths, the routes check the rights by the names of the counters. */
 const OF_COUNTERS = /^\/counters?(?:\/|$)/;
 
-/** Lets no client pass without a token. Changes of anything but counters are for administrators, also those of routes to come. */
+/** Refuses requests without a valid token. Only administrators may change anything but counters, also on future routes. */
 export function admit(gate: Gate): Middleware {
   return (ctx, next) => {
     const { path } = targetOf(ctx.url);
     if (FOR_ALL.test(path)) return next();
     const client = gate.clientFrom(ctx.req);
     if (!isRead(ctx.method) && !OF_COUNTERS.test(path) && client.rights?.admin !== true)
-      throw forbidden(`this is for administrators, and the token ${quote(client.name)} is none of theirs`);
+      throw forbidden(`this is for administrators, and the token ${quote(client.name)} is not an administrator's`);
     return next();
   };
 }

@@ -1,4 +1,4 @@
-/** What a request is answered, in both of its forms, and how it leaves. */
+/** The answer to a request, as text and as JSON, and how it is sent. */
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import accepts from 'accepts';
 import type { Context } from 'koa';
@@ -19,7 +19,7 @@ export interface Answer {
   readonly json: Readonly<Record<string, unknown>>;
 }
 
-/** Is told the answer, once. */
+/** Receives the answer, once. */
 export type Respond = (answer: Answer) => void;
 
 /**
@@ -32,7 +32,7 @@ export function reasonPhrase(status: number): string {
   return status === OUTCOME_UNKNOWN ? 'Outcome Unknown' : (STATUS_CODES[status] ?? 'Error');
 }
 
-/** An answer that says why the request was not served: what is wrong comes first. Its JSON is RFC 9457's. */
+/** An answer that says why the request was not served. `detail` begins with the fault. The JSON follows RFC 9457. */
 export function problem(status: number, detail: string, headers: Headers = {}): Answer {
   const title = reasonPhrase(status);
   return { status, headers, text: `${detail}\n`, json: { type: 'about:blank', title, status, detail } };
@@ -43,7 +43,7 @@ export type Form = 'text' | 'json';
 /** An Accept field has some 100 characters. To weigh one of 16,000 takes milliseconds. */
 const MAX_ACCEPT = 1_024;
 
-/** What an Accept field asks for: text, unless it prefers JSON. */
+/** The form that an Accept field asks for: text, unless it prefers JSON. */
 export function formOf(accept: string | undefined): Form {
   if (accept === undefined || accept === '*/*' || accept.length > MAX_ACCEPT) return 'text';
   const request = { headers: { accept } } as IncomingMessage;
@@ -210,14 +210,14 @@ export function countedAnswer(name: string, self: NodeName | null, value: bigint
 /** The node refused to work on the request. That says nothing of earlier requests with the same key. */
 const NOT_TRIED = [401, 403, 408, 503];
 
-/** Of failed changes that have no more exact type, by their status. */
+/** The problem type for each status, for failed changes that have no more exact type. */
 const TYPES: Readonly<Record<number, string>> = {
   400: typeOf('bad-request'),
   503: typeOf('unavailable'),
   [OUTCOME_UNKNOWN]: typeOf('outcome-unknown'),
 };
 
-/** An answer to a change of a counter says in each case what became of the change: `isKeyed`, of all requests with its key. */
+/** Adds `Counter-Outcome` to the answer to a change. With `isKeyed`, the outcome covers all requests with the key. */
 export function toChange(answer: Answer, isKeyed = false): Answer {
   if (answer.headers['Counter-Outcome'] !== undefined) return answer;
   const isUnknown = answer.status === OUTCOME_UNKNOWN || (isKeyed && NOT_TRIED.includes(answer.status));

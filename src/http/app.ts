@@ -26,15 +26,15 @@ import { refuseParameters, targetOf } from './target.ts';
 
 export interface AppOptions {
   readonly service: CounterService;
-  /** Who may do what: everybody everything if not given. */
+  /** Checks the rights of clients. Without it, every client may do everything. */
   readonly gate?: Gate;
-  /** Of the web pages that may use counters. */
+  /** The origins of the web pages that may use counters. */
   readonly origins?: readonly string[] | undefined;
-  /** What clients have asked so far. */
+  /** Counts the requests of clients. */
   readonly usage?: Usage;
-  /** Mounts what lies under `/peer/`. */
+  /** Mounts the routes under `/peer/`. */
   readonly peerRoutes?: (router: Router) => void;
-  /** Told of an unexpected error; the client gets a 500 that says nothing of it. */
+  /** Receives unexpected errors. The client gets a 500 without details. */
   readonly onError: OnError;
   /** For questions to other nodes. */
   readonly agent?: Agent;
@@ -66,7 +66,7 @@ export function createApp({
   peerRoutes?.(router);
 
   const app = new Koa();
-  // Koa reports here what happens to a response after the middleware: nearly always a client that went away.
+  // Koa reports errors of a response after the middleware here. Nearly always the client has gone away.
   app.on('error', (error: unknown) => {
     if (!isDisconnect(error)) onError(error);
   });
@@ -105,7 +105,7 @@ const PATHS = `The paths are:
   POST /import                           adds lines of an export, as quorate import does
   GET  /livez                            200 while the process runs
   GET  /readyz                           200 if increments and consistent reads are served
-  GET  /status                           what this node has, and what it was asked
+  GET  /status                           the state and the statistics of this node
   GET  /metrics                          the same for Prometheus
   GET  /openapi.json                     all of this in detail, for programs`;
 

@@ -37,7 +37,7 @@ function additionsOf(body: string): Addition[] {
 
 const LINE = /^[ \t]*([^ \t]+)[ \t]+([^ \t]+)[ \t]*$/;
 
-/** The name may also be plain UTF-8: what a path may have is a matter of HTTP. */
+/** The name may also be plain UTF-8: the limits on the characters of a path do not apply to a body. */
 function fromText(line: string): Addition {
   const [, name, amount] = LINE.exec(Buffer.from(line).toString('latin1')) ?? [];
   if (name === undefined || amount === undefined)

@@ -18,7 +18,7 @@ export async function readBody(
     throw new HttpProblem(415, 'a body must not be compressed; send it without Content-Encoding');
   }
   if (Number(headers['content-length'] ?? 0) > maxBytes) throw tooLarge(maxBytes);
-  // Asked only now: who waits for the word to go on is spared a body that is refused.
+  // Sent only after the checks: a client that waits for 100 Continue does not send a body that would be refused.
   if (headers.expect !== undefined && httpVersion === '1.1') response.writeContinue();
   return collect(request, maxBytes, timeoutMs);
 }

@@ -14,7 +14,7 @@ const MAX_FORGOTTEN_NAME = 260;
 
 const EXPECTED = 'expected a JSON object like {"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}';
 
-/** What else the object holds is ignored. One pass: everything that is wrong with it is named at once. */
+/** Ignores other fields of the object, and reports all faults at once. */
 const Config = z.object(
   {
     actors: z

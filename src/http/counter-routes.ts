@@ -1,6 +1,6 @@
 /**
- * The counters. The functions know nothing of Koa: request in, answer out, `HttpProblem` thrown. Whatever calls
- * them, the rules are these.
+ * The routes of one counter. The functions know nothing of Koa: they take a request, and answer it or throw an
+ * `HttpProblem`. So the fast path and Koa follow the same rules.
  */
 import { once } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -25,7 +25,7 @@ export const VALUE_PATH = /^\/counter\/([^/]+)(?:\/value)?$/;
 export const CONSISTENT_VALUE_PATH = /^\/counter\/([^/]+)\/consistent_value$/;
 
 export interface Increment {
-  /** Of the name, as it was sent. */
+  /** The path segment with the name, as it was sent. */
   readonly segment: string;
   readonly query: string;
   readonly headers: IncomingHttpHeaders;

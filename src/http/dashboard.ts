@@ -1,6 +1,6 @@
 /**
- * The dashboard, for browsers. It asks this node alone, also for what the others know: a browser may reach no other node, and
- * what it sees is then how this one sees the cluster.
+ * The dashboard, for browsers. The page asks only this node, which asks the others: a browser may reach no other node.
+ * So the page shows the cluster as this node sees it.
  */
 import type { Agent } from 'node:http';
 import type { Middleware } from 'koa';
@@ -60,8 +60,8 @@ export function dashboard({ service, usage, answerList, gate, agent }: Dashboard
   };
 
   /**
-   * With what the other nodes answer to a GET of `path`. Those that cannot be reached are not asked. They are shown the token
-   * of the browser, and give it no more than if it had asked them.
+   * Adds the answers of the other reachable nodes to a GET of `path`. They get the browser's token, so they reveal no
+   * more than if the browser had asked them.
    */
   async function withOthers(own: Answer, path: string, authorization: string | undefined): Promise<Answer> {
     if (own.status !== 200) return own;

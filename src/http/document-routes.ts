@@ -1,4 +1,4 @@
-/** What the API says about itself. */
+/** The routes that describe the API: the OpenAPI document and the types of problems. */
 import type Router from '@koa/router';
 import { quote } from '../api/quote.ts';
 import { respond, send } from './answer.ts';

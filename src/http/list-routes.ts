@@ -1,4 +1,4 @@
-/** Many counters at once: lists and sums of what this node knows. */
+/** Lists and sums of many counters, from the values that this node knows. */
 import type Router from '@koa/router';
 import { type Client, NO_TOKENS } from '../api/access.ts';
 import { quote } from '../api/quote.ts';
@@ -67,7 +67,7 @@ function startOf(prefix: string, after: string): string {
   const rest = characters.join('');
   if (last === 0) return rest;
   const near = `${rest}${String.fromCodePoint(last - 1)}\u{10ffff}`;
-  // The store takes only what can be a name.
+  // The store takes only valid names.
   return near.isWellFormed() && Buffer.byteLength(near) <= MAX_NAME_BYTES ? near : rest;
 }
 
@@ -104,14 +104,14 @@ async function list(service: CounterService, turns: RoundRobin, request: ListReq
 
 const LOCAL = { 'Counter-Consistency': 'local' };
 
-/** Answers queries of lists and sums. A few are made at a time, in turns, since each reads all that begins with its prefix. */
+/** Answers queries of lists and sums. A few run at a time, in turns, since each reads all counters with its prefix. */
 export type Lister = (client: Client, query: string) => Promise<Answer>;
 
 export function lister(service: CounterService): Lister {
   const turns = new RoundRobin();
   return async (client, query) => {
     const request = listRequest(query);
-    // To leave out what the client may not read would make a sum wrong.
+    // The client needs the right to the whole prefix: leaving out single counters would make a sum wrong.
     demand(client, 'read', request.prefix);
     if (turns.underWay >= LISTS_AT_ONCE) {
       const reason = `this node makes ${LISTS_AT_ONCE} lists and sums for other clients; try again later`;

@@ -6,7 +6,7 @@ import { type Answer, problem, reasonPhrase } from './answer.ts';
 export const LATE = problem(408, 'the request did not arrive in time');
 export const CUT_OFF = problem(400, 'the connection ended in the middle of the request');
 
-/** From an error of node:http's parser or of its look for late heads. */
+/** The answer to an error of node:http's parser, or of its timeout for heads. */
 export function headProblem(error: Error): Answer {
   const code = 'code' in error ? error.code : undefined;
   switch (code) {
@@ -41,7 +41,7 @@ function reasonOf(error: Error): string {
   return 'reason' in error && typeof error.reason === 'string' ? error.reason : error.message;
 }
 
-/** Answers in text and closes; what the client still sends is read for a while, so that it can read the answer. */
+/** Answers in text and closes. It reads further bytes for a while, so that a reset does not overtake the answer. */
 export function refuseConnection(socket: Socket, { status, text }: Answer): void {
   if (!socket.writable) {
     socket.destroy();

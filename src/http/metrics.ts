@@ -1,4 +1,4 @@
-/** What `GET /metrics` answers. docs/reference.md explains each metric to operators. */
+/** The metrics of `GET /metrics`. docs/reference.md explains each one to operators. */
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import manifest from '../../package.json' with { type: 'json' };
@@ -44,7 +44,7 @@ function requestMetrics({ http, redis }: Usage): readonly Metric[] {
     },
     {
       name: 'quorate_read_duration_seconds',
-      help: 'The same for linearizable reads.',
+      help: 'Time from a linearizable read to its outcome.',
       type: 'histogram',
       samples: times('readTimes'),
     },
@@ -66,7 +66,7 @@ function nodeMetrics(service: CounterService, usage: Usage): readonly Metric[] {
     gauge('quorate_ready', 'Whether the node serves increments and linearizable reads.', {
       value: Number(service.readiness().ready),
     }),
-    gauge('quorate_counters', 'Counters that the node stores, about.', { value: counters }),
+    gauge('quorate_counters', 'Approximate number of counters that the node stores.', { value: counters }),
     gauge('quorate_led_counters', 'Counters in memory that the node leads.', { value: led }),
     gauge(
       'quorate_pending_counters',
@@ -86,7 +86,7 @@ function nodeMetrics(service: CounterService, usage: Usage): readonly Metric[] {
     },
     {
       name: 'quorate_link_changed_timestamp_seconds',
-      help: 'Since when it has that link, or has none.',
+      help: 'Time at which the link to that peer last came up or went down.',
       type: 'gauge',
       samples: peers.map(({ address, reachableSince, unreachableSince }) => [
         { peer: address },
@@ -144,7 +144,7 @@ function processMetrics(): readonly Metric[] {
 /** To ask the operating system for the limit takes some 2 ms. */
 let mostDescriptors: number | null = null;
 
-/** None where the operating system does not list them. */
+/** The metrics of file descriptors; none on systems other than Linux. */
 function descriptors(): readonly Metric[] {
   if (process.platform !== 'linux') return [];
   mostDescriptors ??= maxDescriptors();

@@ -1,4 +1,4 @@
-/** Asks other nodes what they tell everybody. */
+/** Asks other nodes on the routes that they serve to clients. */
 import { type Agent, get } from 'node:http';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';

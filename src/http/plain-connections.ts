@@ -27,7 +27,7 @@ export interface PlainConnectionsOptions {
   readonly requestTimeoutMs: number;
 }
 
-/** Milliseconds between two looks for connections that are silent, at the most. */
+/** The most milliseconds between two checks for silent connections. */
 const LOOK_MS = 1_000;
 
 export class PlainConnections {
@@ -41,7 +41,7 @@ export class PlainConnections {
   constructor(options: PlainConnectionsOptions) {
     this.options = options;
     const everyMs = Math.min(LOOK_MS, options.requestTimeoutMs);
-    // One timer for all: a timer of each connection would be put back by each read and each write.
+    // One timer serves all connections: a timer for each would have to be reset by each read and each write.
     setInterval(() => {
       for (const connection of this.#connections) connection.waited(everyMs);
     }, everyMs).unref();
@@ -55,7 +55,7 @@ export class PlainConnections {
     this.#connections.delete(connection);
   }
 
-  /** So many answers have left, or cannot leave any more. */
+  /** Notes that `count` answers have left, or cannot leave any more. */
   settle(count: number): void {
     this.underWay -= count;
     this.options.settled();
@@ -79,12 +79,12 @@ class PlainConnection {
   readonly #waiting: Waiting[] = [];
   /** The beginning of a request whose end has not come yet. */
   #cut: Buffer | null = null;
-  /** Whatever else comes is not served here. */
+  /** The fast path serves no further requests of this connection. */
   #isOver = false;
   /** The client sends nothing more. */
   #hasEnded = false;
   #hasAnswered = false;
-  /** Those of the last request. */
+  /** The header fields of the last request. */
   #fields: PlainRequest['fields'] | null = null;
   /** Milliseconds since it was accepted, last answered, or began a request. */
   #silence = 0;
@@ -97,7 +97,7 @@ class PlainConnection {
     socket.on('end', this.#end).on('close', this.#close).on('drain', this.#goOn).on('error', ignore);
   }
 
-  /** Not before its last answer has left, nor in the middle of a request. */
+  /** A connection is not idle before its last answer has left, nor in the middle of a request. */
   closeIfIdle(): void {
     const isIdle = this.#waiting.length === 0 && this.#cut === null && this.#socket.writableLength === 0;
     if (isIdle) this.#socket.destroy();
@@ -123,7 +123,7 @@ class PlainConnection {
       const request = this.#isFull() ? null : this.#parser.parse(text, at);
       if (request === 'cut') {
         if (this.#cut === null || at > 0) this.#silence = 0;
-        // A copy: what is received is only there until this returns.
+        // Copy the bytes: the receive buffer is valid only until this call returns.
         this.#cut = Buffer.from(bytes.subarray(at));
         return;
       }
@@ -185,7 +185,7 @@ class PlainConnection {
     } else this.#goOn();
   }
 
-  /** Without answers under way, the connection goes to node:http. Else `rest` is read again behind them. */
+  /** Hands the connection to node:http if no answers are under way. Otherwise `rest` is read again after them. */
   #putBack(rest: Buffer): void {
     const socket = this.#socket;
     socket.pause();
@@ -225,7 +225,7 @@ class PlainConnection {
   };
 }
 
-/** A cut connection is closed, which is listened to. */
+/** Errors need no handling: a cut connection also emits `close`. */
 function ignore(): void {}
 
 const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${KEEP_ALIVE_MS / 1_000}\r\n\r\n`;
@@ -237,7 +237,7 @@ function startOf(status: number, form: Form): string {
 
 const USUAL_START = ownString(startOf(200, 'text'));
 
-/** As node:http writes it. */
+/** Formats a response as node:http does. */
 function responseOf(answer: Answer, form: Form, isLast: boolean): string {
   const { status, headers } = answer;
   const body = bodyOf(answer, form);
@@ -248,7 +248,7 @@ function responseOf(answer: Answer, form: Form, isLast: boolean): string {
 
 let date: string | null = null;
 
-/** As node:http does it: the time is looked at once a second. */
+/** The Date field. Like node:http, it reads the clock once a second. */
 function httpDate(): string {
   if (date !== null) return date;
   const now = new Date();

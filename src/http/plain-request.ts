@@ -20,7 +20,7 @@ export interface PlainRequest {
 }
 
 interface Fields {
-  /** By their names in lower case, only those that `MEANINGFUL` lists. */
+  /** The fields that `MEANINGFUL` lists, by their names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   readonly bodyLength: number;
   readonly form: Form;
@@ -28,7 +28,7 @@ interface Fields {
 
 const REQUEST_LINE =
   /(GET|POST) \/counter\/([!"$-.0->@-~]+)(\/(?:consistent_)?value)?(?:\?([!"$-~]*))? HTTP\/1\.([01])\r\n/y;
-/** With the empty line behind them. */
+/** Matches the header fields and the empty line behind them. */
 const FIELDS = /(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*\r\n){1,100}\r\n/y;
 const BEGINNINGS = ['POST /counter/', 'GET /counter/'];
 
@@ -46,7 +46,7 @@ const KEEP_ALIVE = /(?:^|,)[\t ]*keep-alive[\t ]*(?:,|$)/i;
 /** Characters of fields that are kept until the next request. */
 const MAX_KEPT_FIELDS = 1_024;
 
-/** The fields of a request, cut where an idempotency key stands, which is another one in each request. */
+/** The fields of a request, split at the idempotency key, which differs in each request. */
 interface Known {
   readonly before: string;
   /** Empty if there is no key. */

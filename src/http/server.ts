@@ -23,8 +23,8 @@ export interface HttpServer {
   /** Settles when connections are accepted; port 0 leaves the choice to the operating system. */
   listen(port: number, host?: string): Promise<AddressInfo>;
   /**
-   * Accepts nothing more, lets the requests under way finish for at most `boundMs`, and tells how many it had to cut.
-   * What connections were upgraded to stays until then, for increments need their links, but is not waited for.
+   * Stops accepting, and lets the requests under way finish for at most `boundMs`. Returns how many it had to cut.
+   * Upgraded connections stay open until then, because increments need their links, but it does not wait for them.
    */
   stop(boundMs: number): Promise<{ readonly cut: number }>;
 }
@@ -44,7 +44,7 @@ export interface HttpServerOptions {
   readonly headTimeoutMs?: number;
 }
 
-/** Milliseconds between two looks for heads that are late. */
+/** Milliseconds between two checks for heads that are late. */
 const HEAD_CHECK_MS = 1_000;
 
 const NO_TLS = problem(400, 'this port speaks TLS only: use https://, or --tls-ca FILE with quorate');
@@ -71,7 +71,7 @@ export function createHttpServer(
     headTimeoutMs = REQUEST_TIMEOUT_MS,
   }: HttpServerOptions,
 ): HttpServer {
-  /** There was no room for them: they get one answer, and none about counters. */
+  /** Connections above the limit of clients. They get one answer, and none about counters. */
   const spare = new WeakSet<Socket>();
   /** All connections, each with the answer to its latest request. */
   const sockets = new Map<Socket, ServerResponse | null>();
@@ -89,7 +89,7 @@ export function createHttpServer(
       keepAliveTimeout: KEEP_ALIVE_MS,
       keepAliveTimeoutBuffer: KEEP_ALIVE_GRACE_MS,
       connectionsCheckingInterval: Math.min(HEAD_CHECK_MS, headTimeoutMs),
-      // Refused below, with words.
+      // `serve` refuses a request without Host, and says why.
       requireHostHeader: false,
       shouldUpgradeCallback: (request) => isAnswered(request.socket) && (upgrades?.wants(request) ?? false),
     },
@@ -171,7 +171,7 @@ export function createHttpServer(
     }
   }
 
-  /** False after an answer that closes the connection: no other can leave, so that nothing more may be done. */
+  /** Returns false after an answer that closes the connection: no later answer can leave, so the request must not run. */
   function track(socket: Socket, response: ServerResponse): boolean {
     if (sockets.get(socket)?.shouldKeepAlive === false) return false;
     sockets.set(socket, response);
@@ -215,7 +215,7 @@ export function createHttpServer(
     refuseBehind(ahead, socket, headProblem(error));
   }
 
-  /** Requests that came whole before the refused one may change something: theirs are the answers that leave first. */
+  /** Refuses a request after the answers to the complete requests before it, which may have changed something. */
   function refuseBehind(ahead: readonly ServerResponse[], socket: Socket, answer: Answer): void {
     let waiting = ahead.length;
     const refuse = () => refuseConnection(socket, answer);

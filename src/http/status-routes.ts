@@ -1,4 +1,4 @@
-/** What a node tells operators and their programs about itself. */
+/** The routes on which a node reports its state to operators and their programs. */
 import type Router from '@koa/router';
 import manifest from '../../package.json' with { type: 'json' };
 import type { CounterService } from '../api/service.ts';
@@ -68,7 +68,7 @@ export function mountStatus(router: Router, service: CounterService, usage: Usag
   });
 }
 
-/** Lists of numbers are on one line. */
+/** Formats JSON with indentation, but keeps lists of numbers on one line. */
 function readable(json: object): string {
   return JSON.stringify(json, null, 2).replace(/\[[\s\d.,]+\]/g, (list) => list.replace(/\s+/g, ' '));
 }

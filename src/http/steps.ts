@@ -24,7 +24,7 @@ const MOST_KEPT = 256;
 
 type Bounds = Omit<Add, 'amount'>;
 
-/** What a POST to a counter asks for. `body`: a character for each byte. */
+/** The step that a POST to a counter asks for. `body`: a character for each byte. */
 export function stepOf(query: string, body: string): Add {
   let bounds = lately.get(query);
   if (bounds === undefined) {
@@ -98,7 +98,7 @@ function duration(name: string, text: string): number {
   );
 }
 
-/** Each is `100/60s`. */
+/** Parses limits like `100/60s`. */
 function limitsOf(texts: readonly string[]): Add['limits'] {
   if (texts.length > MAX_LIMITS) throw bad(`limit may be given ${MAX_LIMITS} times; got ${texts.length}`);
   const limits = texts.map((text) => {
@@ -215,7 +215,7 @@ function boundInTheWay({ amount, min, max, limits }: Add, { total, spent }: Valu
     .join('; ');
 }
 
-/** As `limit` takes it: `60s` is `1m`. */
+/** Formats a duration as the parameter `limit` takes it: 60 seconds are `1m`. */
 function spanOf(milliseconds: number): string {
   const units = Object.entries(MS).toReversed();
   const [unit, size] = units.find(([, one]) => milliseconds % one === 0) ?? ['ms', 1];
@@ -227,8 +227,8 @@ function secondsOf(milliseconds: number): number {
 }
 
 /**
- * The limits of the request, and what is left of each (draft-ietf-httpapi-ratelimit-headers-12, sections 3 and 4). A policy
- * is named after its window.
+ * The limits of the request, and the room left in each (draft-ietf-httpapi-ratelimit-headers-12, sections 3 and 4). A
+ * policy is named after its window.
  */
 function rateLimits({ max, expiry, limits }: Add, { value }: StepResult, now: number): Headers {
   const window = expiry?.type === 'in' ? expiry.time : null;

@@ -1,4 +1,4 @@
-/** The path and query of a request as they were sent: what a router decodes cannot tell `%2F` from `/`. */
+/** The path and query of a request as they were sent: after decoding, a router cannot tell `%2F` from `/`. */
 
 import { InvalidName, nameOf } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
@@ -12,7 +12,7 @@ export interface Target {
   readonly query: string;
 }
 
-/** What a request sent through a proxy begins with. */
+/** A request that is sent through a proxy begins with scheme and host. */
 const SCHEME_AND_HOST = /^https?:\/\/[^/?#]*/i;
 
 export function targetOf(url: string): Target {

@@ -10,8 +10,8 @@ export const EVENT_STREAM = 'text/event-stream';
 const HEADERS = { 'Content-Type': EVENT_STREAM, 'Cache-Control': 'no-store' };
 
 /**
- * Sends the value now, and whenever it changes at this node. The id of an event is the slot. `response` has its socket
- * already: one that waits behind others for its turn is not told when the client goes.
+ * Sends the value now, and whenever it changes at this node. The id of an event is the slot. `response` must have its
+ * socket already: a response that waits behind others does not notice when the client goes away.
  */
 export function watch(
   service: CounterService,

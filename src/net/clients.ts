@@ -1,6 +1,7 @@
 /**
- * How many clients may be connected: each takes a descriptor, and the node's files and links need some, too. When there are as many,
- * the connection that has been idle for longest makes room for a new one, so a client that leaks connections loses those.
+ * Limits the connections of clients: each takes a descriptor, and the node's files and links need some, too. At the
+ * limit, the connection that has been idle for longest makes room for a new one. So a client that leaks connections
+ * loses those.
  *
  * A connection belongs to the machine that it comes from, until it shows a token. A token has at most half of the connections. A
  * machine can have all, since it may be a proxy, but it has to give half of them up when other machines need them.
@@ -11,7 +12,7 @@ import { IDLE_AFTER_MS, SPARE_CONNECTIONS } from '../limits.ts';
 export interface ClientsOptions {
   /** Connections at once. */
   readonly limit: number;
-  /** There are as many. Told once, until a tenth of them is gone. */
+  /** Called when the limit is reached. It is not called again until a tenth of the connections is gone. */
   readonly full: () => void;
 }
 
@@ -31,7 +32,7 @@ export class Clients {
   readonly #shares = new Map<string, Share>();
   /** The machine that has more than half of the connections. */
   #greedy: Share | null = null;
-  /** Those without a request under way, the longest idle first, each with the time since when. */
+  /** The connections without a request under way, the longest idle first, each with the time when it became idle. */
   readonly #idle = new Map<Socket, number>();
   #isFull = false;
 
@@ -67,7 +68,7 @@ export class Clients {
     return true;
   }
 
-  /** It has a request under way. */
+  /** Notes that the connection has a request under way. */
   busy(socket: Socket): void {
     this.#idle.delete(socket);
   }
@@ -76,7 +77,7 @@ export class Clients {
     if (this.#connected.has(socket)) this.#idle.set(socket, performance.now());
   }
 
-  /** It is closed, or a link from now on. */
+  /** Forgets a connection that was closed, or has become a link. */
   leave(socket: Socket): void {
     this.#release(socket);
     this.#idle.delete(socket);
@@ -114,7 +115,7 @@ export class Clients {
     return true;
   }
 
-  /** Takes a connection of `share`; with null, any. */
+  /** Closes the longest idle connection of `share`; with null, of any share. */
   #closeLongestIdle(share: Share | null): boolean {
     const latest = performance.now() - IDLE_AFTER_MS;
     for (const [socket, since] of this.#idle) {

@@ -1,4 +1,4 @@
-/** What a node proves itself by. It comes from files, and is checked before it is used. */
+/** The certificates and the secret by which a node proves itself. They are read from files, and checked before use. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
@@ -15,7 +15,7 @@ export interface CredentialFiles {
 export interface Tls {
   /** `ca`: the authority of all nodes. Without it, the authorities that Node.js knows are those of the nodes. */
   readonly pem: { readonly cert?: string; readonly key?: string; readonly ca?: string };
-  /** The same, for connections to other nodes. */
+  /** The same certificates as a context, for connections to other nodes. */
   readonly context: SecureContext;
 }
 
@@ -35,7 +35,7 @@ export interface FiledCertificate {
 
 export const NO_CREDENTIALS: Credentials = { tls: null, secret: null, certificates: [] };
 
-/** What is in a file. */
+/** A file and its text. */
 interface Content {
   readonly file: string;
   readonly text: string;
@@ -77,7 +77,7 @@ export function checkCredentials({ tlsCert, tlsKey, tlsCa, secret }: Contents): 
 function certificatesIn({ file, text }: Content): FiledCertificate[] {
   const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
   if (blocks.length === 0) throw new Error(`${file} has no whole certificate in PEM format`);
-  // node:tls would take the whole ones, and not tell.
+  // node:tls would silently take only the complete certificates.
   if (text.split('-----BEGIN').length !== blocks.length + 1)
     throw new Error(`${file} has half a certificate`);
   return blocks.map((block) => ({ file, certificate: parsed(file, () => new X509Certificate(block)) }));
@@ -98,7 +98,7 @@ function parsed<T>(file: string, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
-    throw new Error(`${file} is no good PEM: ${error instanceof Error ? error.message : String(error)}`);
+    throw new Error(`${file} is not valid PEM: ${error instanceof Error ? error.message : String(error)}`);
   }
 }
 

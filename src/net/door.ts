@@ -1,6 +1,6 @@
 /**
- * Where the connections of a server come in. With TLS or a secret, each has to begin in order, within the time for a
- * request, before the server gets it. Until then it counts as an idle client.
+ * Admits the connections of a server. With TLS or a secret, a connection has to finish its handshake within the time
+ * for a request, before the server gets it. Until then it counts as an idle client.
  */
 import type { Socket } from 'node:net';
 import { createServer, type TLSSocket } from 'node:tls';
@@ -52,14 +52,14 @@ export class Door {
       (socket) => {
         if (socket === null) return;
         leave();
-        // Its end may have been told already, and would never be again.
+        // A destroyed socket may have emitted its last event already, so the server would never notice its end.
         if (!socket.destroyed) serve(socket);
       },
       () => accepted.destroy(),
     );
   }
 
-  /** Closes what has not come in yet. */
+  /** Closes the connections that are still in their handshake. */
   close(): void {
     for (const socket of this.#arriving) socket.destroy();
   }
@@ -101,7 +101,7 @@ export class Door {
 
 type Secure = (accepted: Socket) => Promise<TLSSocket>;
 
-/** What node:tls gives the socket of a server, and does not tell in its types: the one below it. */
+/** The socket below a TLS socket of a server. node:tls sets this field, but its types do not declare it. */
 interface Secured {
   readonly _parent?: Socket;
 }
@@ -110,7 +110,7 @@ function handshaker({ pem }: Tls, refuse: (socket: Socket, reason: string) => vo
   const waiting = new WeakMap<Socket, (secured: TLSSocket) => void>();
   // Browsers ask their users for a certificate only if they have one by that authority.
   const options = { ...pem, requestCert: pem.ca !== undefined, rejectUnauthorized: false };
-  // It does not listen. Only node:tls can tell whether a certificate is good, and only for its own servers.
+  // This server does not listen. Only node:tls can verify a certificate, and only for its own servers.
   const server = createServer(options, (socket: TLSSocket & Secured) => {
     if (socket._parent !== undefined) waiting.get(socket._parent)?.(socket);
   });
@@ -126,7 +126,7 @@ function handshaker({ pem }: Tls, refuse: (socket: Socket, reason: string) => vo
     });
 }
 
-/** It stays in the socket. */
+/** Returns the first byte, and leaves it in the socket. */
 async function firstByte(socket: Socket): Promise<number> {
   if (socket.readableLength === 0) await readable(socket);
   const byte: Buffer | null = socket.read(1);

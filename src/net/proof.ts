@@ -6,14 +6,14 @@
  *   caller → called   HMAC(secret, "caller", both nonces, channel)
  *   called → caller   HMAC(secret, "called", both nonces, channel)
  *
- * The caller begins, so that a stranger who connects to a node gets nothing to try secrets on. `channel` is a key that
- * only the two ends of a TLS connection know: an attacker between them cannot pass the proofs on.
+ * The caller proves first, so that a stranger that connects to a node gets nothing to try secrets on. `channel` is a
+ * key that only the two ends of a TLS connection know: an attacker between them cannot pass the proofs on.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
-/** The first byte of a connection that begins so. No request of HTTP or Redis and no TLS begins with it. */
+/** The first byte of this exchange. No request of HTTP or Redis and no TLS handshake begins with it. */
 export const PROOF = 0x01;
 
 /** Bytes of a nonce, and of a proof. */
@@ -24,7 +24,7 @@ export class StrangerError extends Error {
   override readonly name = 'StrangerError';
 }
 
-/** As the caller. Rejects if the other end does not know the secret, or refuses this one. */
+/** The caller's side. Rejects if the other end does not know the secret, or refuses this one. */
 export async function prove(socket: Socket, secret: Buffer): Promise<void> {
   const nonce = randomBytes(LENGTH);
   socket.write(Buffer.concat([Buffer.of(PROOF), nonce]));
@@ -37,7 +37,7 @@ export async function prove(socket: Socket, secret: Buffer): Promise<void> {
     throw new StrangerError('it does not have the same secret');
 }
 
-/** As the called node, when PROOF is the next byte. Resolves with whether the caller knows the secret. */
+/** The called node's side, once PROOF is the next byte. Resolves with whether the caller knows the secret. */
 export async function verify(socket: Socket, secret: Buffer): Promise<boolean> {
   const hello = await take(socket, 1 + LENGTH);
   const nonce = randomBytes(LENGTH);
@@ -60,7 +60,7 @@ function prover(socket: Socket, secret: Buffer, ...nonces: readonly Buffer[]) {
       .digest();
 }
 
-/** The next bytes. The others stay in the socket. */
+/** Reads the next `length` bytes. The others stay in the socket. */
 async function take(socket: Socket, length: number): Promise<Buffer> {
   let taken = Buffer.alloc(0);
   while (taken.length < length) {
@@ -72,7 +72,7 @@ async function take(socket: Socket, length: number): Promise<Buffer> {
   return taken;
 }
 
-/** Resolves when something can be read, or never will. To be called when there is nothing. */
+/** Resolves when the socket has bytes to read, or has ended. Call it only while there are none. */
 export function readable(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {

@@ -1,4 +1,4 @@
-/** Keeps the credentials of a node those that are in its files, while it runs. */
+/** Reloads the credentials of a running node when their files change. */
 import { EXPIRES_SOON, LOOK_AT_CREDENTIALS_EVERY_MS, WARN_AGAIN_AFTER_MS } from '../limits.ts';
 import { type Contents, type CredentialFiles, checkCredentials, readCredentials } from './credentials.ts';
 import { Security, type SecurityLog } from './security.ts';
@@ -13,7 +13,7 @@ export interface RenewalOptions {
 export class Renewal {
   readonly security: Security;
   readonly #options: RenewalOptions;
-  /** What was in the files when they were taken. */
+  /** The contents of the files that are in use. */
   #taken: string;
   #problem: string | null = null;
   readonly #warnings = new Seldom(WARN_AGAIN_AFTER_MS);
@@ -40,7 +40,7 @@ export class Renewal {
     return renewal;
   }
 
-  /** Takes what is in the files now, if it is whole. */
+  /** Reads the files, and uses their contents if they are valid. */
   async look(): Promise<void> {
     const { files, log } = this.#options;
     try {
@@ -54,7 +54,7 @@ export class Renewal {
       this.#problem = null;
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      // Two files are not exchanged at the same moment: what is wrong now may be right at the next look.
+      // Two files are never replaced at the same moment: a mismatch now may be gone at the next check.
       if (reason === this.#problem && this.#warnings.isDue(reason))
         log('warn', 'credentials not exchanged', {
           reason,

@@ -79,12 +79,12 @@ export class Security {
     return new NodeAgent(this, options);
   }
 
-  /** To be called when the caller has proven that it knows the secret. */
+  /** Notes that the caller has proven that it knows the secret. */
   trust(caller: Socket): void {
     this.#proven.add(caller);
   }
 
-  /** Why the caller may not ask what only nodes may ask. Null if it may. */
+  /** The reason to refuse the caller on routes that are only for nodes. Null if it may use them. */
   refusal(caller: Socket): string | null {
     const { tls, secret } = this.credentials;
     if (this.acceptsUnsecured) return null;
@@ -182,10 +182,10 @@ async function openWith(
   }
 }
 
-/** What a connection ends with that is lost by chance. */
+/** The error codes of a connection that is lost by chance. */
 const LOST = ['ECONNRESET', 'EPIPE', 'ETIMEDOUT'];
 
-/** What node:tls says of a node that fails to prove itself, in words for operators. Other errors stay. */
+/** Turns an error of node:tls about a node's certificate into a message for operators. Other errors stay. */
 export function strangerOr(error: unknown): unknown {
   if (!(error instanceof Error) || !('code' in error) || LOST.includes(String(error.code))) return error;
   const isPlain = error.code === 'ERR_SSL_WRONG_VERSION_NUMBER';

@@ -1,4 +1,4 @@
-/** For what would fill the log: lets each text through once in a while. */
+/** Keeps repeated events from filling the log: lets each text through once in `pauseMs`. */
 export class Seldom {
   readonly #pauseMs: number;
   readonly #last = new Map<string, number>();

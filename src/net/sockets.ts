@@ -8,26 +8,26 @@ import type { Duplex } from 'node:stream';
 /** Bytes of one read at the most, as many as libuv suggests. */
 const READ_BYTES = 65_536;
 const memory = Buffer.allocUnsafeSlow(READ_BYTES);
-/** Elsewhere a read is given its memory long before there is anything to read. */
+/** On Windows a read gets its memory long before there is anything to read, so it cannot be shared. */
 const isShared = process.platform !== 'win32';
 
 const receivers = new WeakMap<Duplex, (bytes: Buffer) => void>();
 
-/** As node:net has it, but for what the socket is read into. */
+/** Like `connect` of node:net, but the socket reads into the shared memory. */
 export function connect(options: TcpNetConnectOpts): Socket {
   const socket: Socket = connectSocket(isShared ? { ...options, onread: reading(() => socket) } : options);
   return socket;
 }
 
-/** What node:net gives a socket that a server accepts, and does not tell in its types. */
+/** Fields that node:net sets on an accepted socket, and that its types do not declare. */
 interface Accepted {
   _handle?: object | null;
   _server?: object;
 }
 
 /**
- * A socket in place of `accepted`, which its server has just told of: a server gives its sockets no memory to read into. It
- * counts as that server's connection; `accepted` is of no use any more.
+ * Replaces a socket that a server has just accepted by one that reads into the shared memory: a server offers no such
+ * option. The new socket counts as that server's connection, and `accepted` must not be used any more.
  */
 export function adopt(accepted: Socket & Accepted): Socket {
   const { _handle: handle, _server, allowHalfOpen } = accepted;
@@ -39,14 +39,14 @@ export function adopt(accepted: Socket & Accepted): Socket {
   return Object.assign(socket, { server: _server, _server });
 }
 
-/** What comes goes to `receiver`, in place of events. It is only there until that returns. */
+/** Passes received bytes to `receiver`, in place of events. The bytes are valid only until it returns. */
 export function receive(socket: Duplex, receiver: (bytes: Buffer) => void): void {
   receivers.set(socket, receiver);
-  // For what was read before, and a socket that is none of these.
+  // For bytes that were read before, and for sockets that do not use the shared memory.
   socket.on('data', receiver);
 }
 
-/** From now on it is a stream like others. */
+/** Turns the socket into an ordinary stream again. */
 export function receiveNoMore(socket: Duplex, receiver: (bytes: Buffer) => void): void {
   receivers.delete(socket);
   socket.off('data', receiver);

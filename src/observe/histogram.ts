@@ -4,14 +4,14 @@ export const BOUNDS: readonly number[] = [
   0.02, 0.03, 0.05, 0.07, 0.1, 0.15, 0.2, 0.3, 0.5, 0.7, 1, 1.5, 2, 3, 5, 10,
 ];
 
-/** How long things took. To add one costs some 10 ns: libraries for Prometheus take 600. */
+/** A histogram of durations. Adding one costs some 10 ns: libraries for Prometheus take 600. */
 export class Histogram {
-  /** One for each bound, and one for what took longer. */
+  /** One count for each bound, and one for all longer durations. */
   readonly counts: number[] = new Array(BOUNDS.length + 1).fill(0);
   /** Seconds. */
   sum = 0;
 
-  /** `times`: so many took `seconds` each. */
+  /** Adds `times` durations of `seconds` each. */
   add(seconds: number, times = 1): void {
     let place = 0;
     while (seconds > (BOUNDS[place] ?? Infinity)) place += 1;

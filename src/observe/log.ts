@@ -17,7 +17,7 @@ export function createLog(level: LogLevel, context: Readonly<Record<string, unkn
       return [time, coloured, message, ...rest].join(' ');
     }),
   );
-  // First what people look for, as they read these lines, too.
+  // Time, level and event come first, because people read these lines, too.
   const forProgram = printf(({ timestamp: time, level: at, message, ...fields }) =>
     JSON.stringify({ timestamp: time, level: at, message, ...fields }),
   );

@@ -58,7 +58,7 @@ export class TraceFile {
     return this.#clock;
   }
 
-  /** Moves the clock past `clock`, because later events may depend on what the sender did. */
+  /** Moves the clock past `clock`, because later events may depend on the sender's events. */
   hear(clock: number): void {
     if (clock > this.#clock) this.#clock = clock;
   }

@@ -7,7 +7,7 @@ import type { Message, Register, Shape, VoteOf } from './message.ts';
 /** A message that a voter answers only once it has carried the register over. */
 export type Question<T extends Shape> = Message<T> & { readonly type: 'prepare' | 'read' };
 
-/** What a node says of its register to one that carries it over. */
+/** A node's answer to a node that carries the register over. */
 export interface Legacy<T extends Shape> {
   readonly vote: VoteOf<T> | null;
   /** The node is a voter of this epoch, and has carried the register over itself. */
@@ -54,7 +54,7 @@ export class CarryOver<T extends Shape> {
     return { vote: this.#acceptor.vote, isCarriedOver: this.#environment.isVoter && this.isDone };
   }
 
-  /** Whether this node can answer `question` now. A read is answered with what is durable. */
+  /** Whether this node can answer `question` now. A read is answered from the durable register. */
   answers(question: Question<T>): boolean {
     return question.type === 'read' ? this.#isOfThisEpoch(this.#durable().promise) : this.isDone;
   }
@@ -73,7 +73,7 @@ export class CarryOver<T extends Shape> {
     return this.#ask();
   }
 
-  /** Notes what `from` holds. */
+  /** Notes the answer of `from`. */
   hear(from: NodeName, legacy: Legacy<T>): void {
     this.#heard?.set(from, legacy);
   }
@@ -129,7 +129,7 @@ export class CarryOver<T extends Shape> {
   #ask(): Effect<T>[] {
     const { self, before, nodes, epoch, now, adaptiveTimeout } = this.#environment;
     this.#askAgainAt = now + adaptiveTimeout;
-    // Those that have answered, too: they may have carried the register over since.
+    // Also asks the nodes that have answered: they may have carried the register over since.
     const others = new Set([...before, ...nodes].filter((node) => node !== self));
     return [...others].map((node) => send(node, { type: 'carryOver', epoch }));
   }

@@ -15,9 +15,9 @@ export interface Machine<T extends Shape> {
   isLater(command: T['command'], other: T['command']): boolean;
   /** Whether `state` includes `command`. */
   counts(state: T['state'], command: T['command']): boolean;
-  /** What `state` says to a command that it includes or has no room for. Null if it no longer has the result. */
+  /** The result of a command that `state` includes or has no room for. Null if `state` no longer has the result. */
   outcome(state: T['state'], command: T['command']): T['outcome'] | null;
-  /** `state` without what it keeps of `nodes`, which send no command any more. */
+  /** `state` without its records of `nodes`, which send no command any more. */
   without(state: T['state'], nodes: readonly NodeName[]): T['state'];
   /** Whether `state` includes all commands of `node` up to `watermark`. */
   covers(state: T['state'], node: NodeName, watermark: T['watermark']): boolean;

@@ -16,7 +16,7 @@ export interface Accepting<T extends Shape> {
   resendAt: number;
 }
 
-/** What a proposer is doing. `proposer.ts` shows how one follows the other. */
+/** The phases of a proposer. `proposer.ts` shows the transitions. */
 export type Phase<T extends Shape> =
   | { readonly name: 'idle' }
   | { readonly name: 'pausing'; readonly until: number }

@@ -73,7 +73,7 @@ export type Verdict<V extends VoteId> =
 /**
  * Decides whether the highest vote among the answers of a majority is chosen. Both comparisons must be
  * equalities: a vote that is merely higher proves nothing. Nodes also hold votes of earlier epochs because they
- * carried them over. So many that hold one are no sign that it was chosen.
+ * carried them over. So a majority that holds such a vote does not prove that it was chosen.
  */
 export function judge<V extends VoteId>(
   answers: Iterable<{ readonly vote: V | null; readonly chosen: VoteId | null }>,

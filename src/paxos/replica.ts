@@ -78,7 +78,7 @@ export class Replica<T extends Shape> {
     return this.#carryOver.alarm !== null;
   }
 
-  /** Whether this node holds all that was chosen in earlier epochs. */
+  /** Whether this node holds every vote that was chosen in earlier epochs, or a higher one. */
   get isCarriedOver(): boolean {
     return this.#carryOver.isDone;
   }
@@ -113,7 +113,7 @@ export class Replica<T extends Shape> {
 
   /**
    * Questions of another epoch get no answer: its voters are others. All other messages either name the question
-   * that they answer, or tell what is chosen, which is true in every epoch.
+   * that they answer, or report a chosen vote, which is true in every epoch.
    */
   receive(from: NodeName, message: Exclude<Message<T>, { type: OriginMessage }>): Effect<T, ReadReply<T>>[] {
     const { epoch } = this.#environment;

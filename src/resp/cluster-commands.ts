@@ -16,7 +16,7 @@ interface Node {
   readonly port: number;
 }
 
-/** Those that serve clients of Redis and are reached, this one first. */
+/** The reachable nodes that serve clients of Redis, this one first. */
 function nodesOf({ self, configuration }: CounterService): readonly Node[] {
   return configuration()
     .nodes.toSorted((a, b) => Number(b.address === self) - Number(a.address === self))

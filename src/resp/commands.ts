@@ -1,4 +1,4 @@
-/** Finds the command, and what it asks of counters. */
+/** Finds a command, checks it, and turns it into operations on counters. */
 import { InvalidName } from '../api/names.ts';
 import { MAX_TRANSACTION } from '../limits.ts';
 import { CommandError } from './arguments.ts';

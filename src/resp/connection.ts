@@ -35,8 +35,8 @@ interface Waiting {
 }
 
 /**
- * One client. Replies leave in the order of the commands. Increments are under way together, and so are reads, but a command of
- * another kind waits for all before it: so it finds what they have changed.
+ * One client. Replies leave in the order of the commands. Increments are under way together, and so are reads. A
+ * command of another kind waits for all commands before it, so that it sees their changes.
  */
 export class Connection {
   readonly #socket: Socket;
@@ -75,7 +75,7 @@ export class Connection {
       this.#hasEnded = true;
       this.#received = '';
     });
-    // A cut connection is closed, which is listened to.
+    // Errors need no handling: a cut connection also emits `close`.
     socket.on('error', () => {});
   }
 
@@ -95,7 +95,7 @@ export class Connection {
     if (!this.isBusy) this.#close();
   };
 
-  /** What the client still sends is read: otherwise the connection would be reset, and it could lose the last reply. */
+  /** Goes on reading while it closes. Otherwise the connection would be reset, and the client could lose the last reply. */
   #close(): void {
     const socket = this.#socket;
     socket.end();
@@ -147,7 +147,7 @@ export class Connection {
     // The next number of a key would take the place of the answer to the number before.
     const isKeyBusy = key !== null && this.#waiting.some((one) => one.key === key);
     if (this.isBusy && (kind !== this.#kind || isKeyBusy || prepared.readsAll)) {
-      // EXEC is asked again.
+      // A waiting EXEC is prepared again later, and needs its transaction.
       this.#session.transaction = transaction;
       return null;
     }
@@ -158,7 +158,7 @@ export class Connection {
     return end;
   }
 
-  /** The same increment may follow again and again: then it is one. */
+  /** Sums up a run of identical increments, and counts them as one. */
   #add(operation: CounterOperation & { readonly type: 'add' }, at: number, end: number): number {
     const text = this.#received;
     const length = end - at;

@@ -40,7 +40,7 @@ function valueIn(version: Version): (result: StepResult) => string {
 }
 
 const list = together(array);
-/** Of replies that are 0 or 1. */
+/** Sums replies that are 0 or 1. */
 const sum = together((replies) => integer(replies.filter((reply) => reply === integer(1)).length));
 const existed = ({ before }: StepResult) => integer(before === null ? 0 : 1);
 const isDone = ({ type }: StepResult) => integer(type === 'counted' ? 1 : 0);

@@ -1,4 +1,4 @@
-/** When keys expire, as commands say it. */
+/** Parses the times at which keys expire. */
 import type { Step } from '../api/service.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
 import { CommandError, integerIn } from './arguments.ts';

@@ -5,7 +5,7 @@
 export function matches(pattern: string, text: string): boolean {
   const parts = partsOf(pattern);
   let [part, at] = [0, 0];
-  /** Where the last `*` stands, and what it takes so far. */
+  /** The position of the last `*`, and how far it has matched the text. */
   let [star, taken] = [-1, 0];
   while (at < text.length) {
     const wanted = parts[part];

@@ -1,4 +1,4 @@
-/** What a command asks of one counter, and what the node answers. */
+/** The operations of a command on one counter, and their replies. */
 import type { CounterService, Key, KeyVerdict, Outcome, Step, StepResult } from '../api/service.ts';
 import { resultKept } from '../counter/keys.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
@@ -76,7 +76,7 @@ export function asStep(operation: CounterOperation): CounterOperation {
   return { ...operation, type: 'step', step, key: null };
 }
 
-/** `readsLocally`: reads answer what this node knows. */
+/** With `readsLocally`, reads answer the value that this node knows. */
 export function carryOut(
   service: CounterService,
   operation: CounterOperation,

@@ -59,7 +59,7 @@ function hello(args: readonly string[], session: Session, { access }: CommandCon
   );
 }
 
-/** As Redis says it. */
+/** The words of Redis. */
 const HELLO_FIRST =
   'HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be ' +
   'used to authenticate the client and select the RESP protocol version at the same time';
@@ -117,7 +117,7 @@ function command([, what = '', ...names]: readonly string[], { version }: Sessio
         }),
       );
     default:
-      // DOCS: there are none.
+      // COMMAND DOCS: there are none.
       return map([], version);
   }
 }
@@ -133,7 +133,7 @@ function infoOf([name, { arity, flags, keys }]: readonly [string, CommandInfo]):
   ]);
 }
 
-/** What clients and benchmarks look at. */
+/** The settings that clients and benchmarks ask for. */
 const SETTINGS = {
   appendonly: 'yes',
   appendfsync: 'always',
@@ -184,7 +184,7 @@ function info(
   return bulk(parts.join('\r\n'));
 }
 
-/** How many counters there are, about. */
+/** About how many counters there are. */
 function sizeOf(service: CounterService): number {
   let size = 0;
   service.page({ after: null, limit: 1, isLocal: true }, (page) => {

@@ -2,14 +2,14 @@ import type { Client } from '../api/access.ts';
 import type { Prepared } from './operation.ts';
 import type { Version } from './reply.ts';
 
-/** What a connection remembers of its client. */
+/** The state of one client's connection. */
 export interface Session {
   readonly id: number;
   /** Null: it has to show a token first. */
   client: Client | null;
   version: Version;
   name: string;
-  /** After READONLY, reads answer what this node knows. */
+  /** After READONLY, reads answer the value that this node knows. */
   readsLocally: boolean;
   transaction: Transaction | null;
   /** The connection closes with the next reply. */

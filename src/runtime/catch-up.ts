@@ -25,7 +25,7 @@ interface CatchUpOptions {
   send(to: NodeName, message: PeerMessage): void;
   /** Makes `peers` durable, not before the chosen votes that were learned earlier. */
   remember(peers: Membership['peers'], when: 'now' | 'later'): void;
-  /** Has all known chosen votes written, so that they are among the changes. */
+  /** Starts to write all known chosen votes, so that they are among the changes. */
   hurry(): void;
   /** Calls `run` when all known chosen votes are durable, and so among the changes. This can cost a flush. */
   whenDurable(run: () => void): void;

@@ -157,7 +157,7 @@ export class Loop {
     return this.#members;
   }
 
-  /** Has the voters decide on the next configuration. `entered` tells which it is. */
+  /** Asks the voters to decide on the next configuration. `entered` reports the result. */
   propose(change: NodeChange): void {
     this.#members.propose(change);
     this.#turns.schedule();

@@ -36,7 +36,7 @@ interface MembersOptions
   readonly send: (to: NodeName, message: MemberMessage) => void;
   /** Makes `membership` durable, not before the chosen votes that were learned earlier. */
   readonly remember: (membership: Membership, when: 'now' | 'later') => void;
-  /** Calls `run` when everything is durable that was remembered `now`. */
+  /** Calls `run` when every membership that was remembered with `now` is durable. */
   readonly whenDurable: (run: () => void) => void;
   /** This node is in a new epoch, or knows more names. */
   readonly entered: (isNewEpoch: boolean) => void;
@@ -85,12 +85,12 @@ export class Members {
     return this.#isClosing;
   }
 
-  /** Whether this node holds, durably, all that was chosen in earlier epochs. */
+  /** Whether this node durably holds every vote that was chosen in earlier epochs, or a higher one. */
   get isWhole(): boolean {
     return this.#isWhole;
   }
 
-  /** Whether the counter is among those that were gone through in this epoch. */
+  /** Whether the sweep of this epoch has passed the counter. */
   isSwept(counter: string): boolean {
     return this.#sweep.includes(counter);
   }
@@ -114,7 +114,7 @@ export class Members {
     return this.#membership.imports?.[name] ?? 0;
   }
 
-  /** Becomes durable together with all that waits to be written now. False if there are too many imports. */
+  /** Stores the count in the next flush, with all other waiting changes. Returns false if there are too many imports. */
   rememberImport(name: string, lines: number): boolean {
     const imports = { ...this.#membership.imports, [name]: lines };
     if (Object.keys(imports).length > MAX_IMPORTS) return false;
@@ -122,7 +122,7 @@ export class Members {
     return true;
   }
 
-  /** Proposes to change the nodes. The next configuration may become another one. */
+  /** Proposes to change the nodes. The voters may decide on another proposal. */
   propose(change: NodeChange): void {
     const { configuration, stores, drained } = this.#membership;
     if (formerNode(configuration, change) !== null) throw new RangeError('a removed node cannot come back');
@@ -222,7 +222,7 @@ export class Members {
     else this.#know(facts);
   }
 
-  /** Takes over what another node knows, durably, and passes on what is news. */
+  /** Stores the facts that another node has sent, and passes new ones on. */
   #know(told: Facts): void {
     const news = withFacts(this.#membership, told);
     if (news === null) return;

@@ -10,7 +10,7 @@ import type { Schedule, Store } from './ports.ts';
 import type { Done, LoopReply } from './requests.ts';
 import { type Page, type Stored, storedPage } from './stored-page.ts';
 
-/** What a node answers to a read of one counter, but for the state of its vote. */
+/** A node's answer to a read of one counter, without the state of its vote. */
 export interface CounterAnswer {
   readonly counter: string;
   readonly vote: VoteId | null;
@@ -25,7 +25,7 @@ interface Answers {
 }
 
 export type PageMessage =
-  /** Asks what is durable of the counters after the name `after`. */
+  /** Asks for the durable votes and watermarks of the counters after the name `after`. */
   | {
       readonly type: 'readPage';
       readonly epoch: number;
@@ -50,7 +50,7 @@ interface PageReaderOptions {
   readonly environment: NodeEnvironment;
   /** Whether this node has carried over all counters. Before that it does not answer as a voter. */
   readonly isWhole: () => boolean;
-  /** What is durable of a counter with pending increments. */
+  /** Reads the durable part of a counter with pending increments. */
   readonly load: (counter: string) => Stored | null;
   readonly send: (to: NodeName, message: PageMessage) => void;
   /** Calls `run` after the messages have left. */
@@ -179,7 +179,7 @@ export class PageReader {
     this.#evaluate(sequence, round);
   }
 
-  /** Null if this node must not answer, because it does not hold all that was chosen in earlier epochs. */
+  /** Null if this node must not answer, because it has not carried all counters over yet. */
   #page(after: string, limit: number): Page<Stored> | null {
     const { store, environment, isWhole, load } = this.#options;
     if (environment.isVoter && !isWhole()) return null;

@@ -77,7 +77,7 @@ export interface Store {
   changes(since: number, limit: number): Change[];
   /** Returns at most `limit` names of counters with a register, in byte order, after `after`. */
   names(after: string | null, limit: number): string[];
-  /** The same, with the registers. It takes far less than to load each. */
+  /** Like `names`, with the registers. It is far faster than loading each one. */
   registers(after: string | null, limit: number): NamedRegister[];
   /** How many counters have a register, at least: new ones may be missing, but never more than half of all. */
   size(): number;
@@ -107,7 +107,7 @@ export interface StoreRefusal {
 
 /** A message about the nodes of the cluster. */
 export type MemberMessage =
-  /** The sender's configuration, and all that it knows of the nodes. */
+  /** The sender's configuration, and its facts about the nodes. */
   | ({ readonly type: 'configuration'; readonly configuration: Configuration } & Facts)
   /** How far the sender has come in its epoch: from 0 to 1. */
   | { readonly type: 'status'; readonly epoch: number; readonly carriedOver: number }

@@ -3,7 +3,7 @@ import { counts, existsAt, totalAt, zero } from '../counter/state.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import type { Store, StoredCounter } from './ports.ts';
 
-/** What is durable of a counter at one node. */
+/** The durable part of a counter at one node. */
 export type Stored = Pick<StoredCounter, 'register' | 'pending'>;
 
 /** The counters up to the name `until`, in byte order; null if no counter follows. */
@@ -35,8 +35,8 @@ export function storedPage(
 }
 
 /**
- * The values that the node `self` alone can answer for: all that it knows to be counted, or has to count. Counters that do not
- * exist are left out. `time`: milliseconds since 1970.
+ * The values that the node `self` can answer alone: its chosen totals plus its own pending increments. Counters that do
+ * not exist are left out. `time`: milliseconds since 1970.
  */
 export function valuesAlone(
   counters: ReadonlyMap<string, Stored>,

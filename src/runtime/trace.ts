@@ -1,7 +1,6 @@
 /**
  * The events of a trace, in the words of protocol.md. A node writes an event before any other node or client
- * can see its effect, and after the flush that it depends on. So a checker reads what the others can have
- * seen.
+ * can see its effect, and after the flush that it depends on. So the trace has everything that other nodes can have seen.
  *
  * Identifiers are text: a ballot `3.10.0.0.1`, or `2:3.10.0.0.1` in the second epoch, a vote `3.10.0.0.1/5#DIGEST`
  * (slot, digest of the state), a batch `1.7+100` (incarnation, sequence, amount), a round `1.8`. Large numbers are
@@ -45,7 +44,7 @@ export type TraceEvent =
   | { readonly event: 'failed'; readonly reason: string }
   /** A node suspects a peer while their link is down. */
   | { readonly event: 'link up' | 'link down'; readonly peer: NodeName }
-  /** The node is in that epoch now, or has met more nodes of it. Not noted while `started` says all there is. */
+  /** The node has entered that epoch, or has met more of its nodes. Omitted if it adds nothing to `started`. */
   | ({ readonly event: 'entered' } & EpochText)
   | CounterEvent;
 
@@ -133,7 +132,7 @@ export type CounterEvent =
       readonly batch: string;
       readonly slot: number;
     }
-  /** A 409 was refused by a bound. `place`: of the step in its batch. A 422 tells of a key that was used otherwise. */
+  /** A 409 was refused by a bound. A 422 reused a key for another step. `place`: the step's place in its batch. */
   | {
       readonly event: 'steps answered';
       readonly status: 200 | 409 | 422 | 503 | 520;
@@ -142,7 +141,7 @@ export type CounterEvent =
       readonly value?: string;
       readonly slot?: number;
     }
-  /** What the node holds, for a voter that carries the counter over into its epoch. */
+  /** The node's votes, sent to a voter that carries the counter over into its epoch. */
   | {
       readonly event: 'told';
       readonly to: NodeName;

@@ -94,7 +94,7 @@ export class Tracing {
     };
   }
 
-  /** A loop begins in the first epoch with the nodes that `started` names: of those it says nothing. */
+  /** Notes a change of the nodes. It omits the first view of the first epoch, which `started` has named already. */
   entered({ epoch, nodes, leavers, drained, before, gone }: EpochText): void {
     const view = { epoch, nodes, leavers, drained, before, gone };
     const text = JSON.stringify(view);

@@ -98,7 +98,7 @@ export class Turns {
     });
   }
 
-  /** The alarms of a tick. They are often stale: then they are set again if something later is due. */
+  /** Handles the alarms of a tick. They are often stale: then they are set again if something later is due. */
   wake(): void {
     const { now } = this.#options.environment;
     for (const entry of this.#alarms.due(now)) {
@@ -109,7 +109,7 @@ export class Turns {
     }
   }
 
-  /** Runs one turn, and sends also what could have waited for the next frame. */
+  /** Runs one turn, and also sends the messages that could have waited for the next frame. */
   finish(): void {
     this.run();
     this.#outgoing.send('all');

@@ -38,7 +38,7 @@ export class Values {
       environment.epoch > 1 &&
       (!environment.isVoter || turns.attempt(() => this.#isUnknown(counter)) === true)
     ) {
-      // What the read has found is flushed first, too.
+      // The vote that the read has found is flushed first, too.
       read(counter, (reply) => (reply.type === 'read' ? this.#showKnown(counter, done) : done(reply)));
     } else this.#showKnown(counter, done);
   }

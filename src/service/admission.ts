@@ -14,7 +14,7 @@ import { holdsVotes, logGivenUp } from './contents.ts';
 import type { Twins } from './twins.ts';
 
 const DISK_ADVICE =
-  'Check that the disk works and has free space. Do what the line "refused" says before this node is started again.';
+  'Check that the disk works and has free space. Follow the log line "refused" before you start this node again.';
 const PROCESS_ADVICE =
   'After a power cut, a node with --durability process lacks its latest changes. It gets them from the others.';
 
@@ -26,7 +26,7 @@ interface AdmissionOptions {
   /** Null before this node has a config. */
   readonly membership: () => Membership | null;
   readonly twins: Pick<Twins, 'known' | 'isAlone'>;
-  /** A node says hello that was removed, and does not know it. */
+  /** Called at the hello of a removed node that does not know of its removal. */
   readonly removed: (hello: Hello) => void;
   /** A node of the cluster says hello from another address than before. */
   readonly moved: (hello: Hello) => void;
@@ -82,9 +82,8 @@ export class Admission {
   }
 
   /**
-   * Compares the peer with what this node knows of the cluster, and this node with what the peer remembers. A
-   * node that has lost its store or runs on an old copy has forgotten promises. If it voted, counted increments
-   * could vanish.
+   * Checks the peer against this node's knowledge of the cluster, and this node against the peer's memory. A node that
+   * has lost its store or runs on an old copy has forgotten promises. If it voted, counted increments could vanish.
    */
   judge(hello: Hello): Refusal | null {
     if (this.#refusal !== null) return { status: GONE, reason: this.#refusal.reason };
@@ -133,8 +132,8 @@ export class Admission {
     const { store, durability, log } = this.#options;
     const reason = known === null ? null : staleness(known, store.lastChange());
     if (reason === null || durability === 'disk') return reason;
-    // A power cut can take back what was not flushed. That is the risk of this setting.
-    // Each hello of each peer says so.
+    // A power cut can take back writes that were not flushed. That is the risk of this setting.
+    // Every hello of every peer reveals the loss, so it is logged only once.
     if (!this.#isLossLogged)
       log('warn', 'data lost', { peer: from, reason: `this node ${reason}`, advice: PROCESS_ADVICE });
     this.#isLossLogged = true;
@@ -162,7 +161,7 @@ export class Admission {
 }
 
 /**
- * Why the cluster may never count what this node records alone. It continues a sentence, and is empty if
+ * Why the cluster may never count the increments that this node records alone. It continues a sentence, and is empty if
  * there is no doubt. Only the peers can know that a node's data directory was emptied.
  */
 export function doubts(

@@ -62,7 +62,7 @@ export class ClusterNode {
   #membership: Membership | null = null;
   #loop: Loop | null = null;
   #failure: Error | null = null;
-  /** Of the loops before. */
+  /** The last sequence number of the earlier loops of this process. */
   #lastSequence = 0;
   #endTrace = () => {};
   #isStopping = false;
@@ -147,7 +147,7 @@ export class ClusterNode {
     return this.#membership?.self ?? this.#options.store.identity;
   }
 
-  /** Why the cluster may never count what this node records alone. Empty if there is no doubt. */
+  /** Why the cluster may never count the increments that this node records alone. Empty if there is no doubt. */
   get doubts(): string {
     return this.#membership === null ? '' : doubts(this.#membership, this.links.greetings);
   }
@@ -180,7 +180,7 @@ export class ClusterNode {
     if (hasStayed && this.admission.refusal === null) this.#join(membership);
   }
 
-  /** Takes part again if this node could not tell before it listened where it is reached now. */
+  /** Finds this node's address and takes part again, if the address was not known before the node listened. */
   async locate(): Promise<void> {
     const membership = this.#membership;
     if (membership === null || this.#loop !== null || membership.hasLeft) return;
@@ -285,7 +285,7 @@ export class ClusterNode {
     return linkSettingsOf(membership, this.#instance, this.#options.settings);
   }
 
-  /** Asks who is at the address that a hello came with. A node that is there is reached there from now on. */
+  /** Verifies that the sender of a hello is at its new address. If so, it is reached there from now on. */
   async #moved({ id, from, incarnation }: Hello): Promise<void> {
     if (this.#verifying.has(from)) return;
     this.#verifying.add(from);

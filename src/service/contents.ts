@@ -1,4 +1,4 @@
-/** What a store holds when its node enters or leaves a cluster. */
+/** Examines the contents of a store when its node enters or leaves a cluster. */
 import { counts, zero } from '../counter/state.ts';
 import { COUNTERS_A_PAGE } from '../limits.ts';
 import type { Log } from '../observe/log.ts';

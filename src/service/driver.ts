@@ -79,7 +79,7 @@ export class Driver {
   /** Why there cannot be a change now; null if there can. */
   #refusal(loop: Loop, { members, heard }: Attendance): ConfigOutcome | null {
     const { membership } = loop.members;
-    // One that has gone for good can be removed.
+    // An outdated node blocks the change only if it is alive or listed. One that has gone for good can be removed.
     const outdated = this.#options
       .outdated(membership)
       .find(({ name }) => loop.alive.has(name) || idsOf(members).includes(name));
@@ -103,7 +103,7 @@ export class Driver {
     };
   }
 
-  /** Has the voters of `epoch` decide. Null if they took this change. */
+  /** Asks the voters of `epoch` to decide. Returns null if they took this change. */
   async #decide(
     loop: Loop,
     epoch: number,

@@ -60,7 +60,7 @@ function interfaceAddresses(): string[] {
   );
 }
 
-/** Where a node is reached that has a config, and may have moved. */
+/** The address of a node that has a config, and may have moved. */
 export async function locate(
   membership: Membership,
   { advertise, listen, ask }: IdentityOptions,
@@ -93,7 +93,7 @@ export async function addressTowards(peer: Address): Promise<string | null> {
   }
 }
 
-/** What this node tells others of itself, and whom it has links with. */
+/** The settings of this node's links: the contents of its hello, and the addresses of its peers. */
 export function linkSettingsOf(
   membership: Membership,
   instance: Instance,

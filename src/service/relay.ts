@@ -8,7 +8,7 @@ import type { Inquire } from '../transport/inquiry.ts';
 
 const report = z.object({ actors: z.array(z.string()), epoch: z.int().min(1) });
 
-/** How the reason begins of a conflict that passes by itself. */
+/** The beginning of the reason of a conflict that passes by itself. */
 export const STILL_CHANGING = 'the nodes are still taking over the last change';
 
 /**

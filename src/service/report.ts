@@ -1,4 +1,4 @@
-/** What a node tells people of its cluster: who belongs to it, who can be reached, and how far a change is. */
+/** A node's report on its cluster: the members, which of them are reachable, and the progress of a change. */
 import type { ConfigReport, Readiness } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { type KnownNode, type Membership, membersOf, type PeerMemory } from '../cluster/membership.ts';
@@ -12,7 +12,7 @@ export class Reachability {
   readonly #startedAt = new Date();
   readonly #since = new Map<NodeName, Date>();
   readonly #redis = new Map<NodeName, Address | undefined>();
-  /** Steps ask for it each time. */
+  /** The membership that `#outdated` was computed for. It is cached because each step asks for it. */
   #examined: Membership | null = null;
   #outdated: readonly KnownNode[] = [];
 

@@ -31,7 +31,7 @@ export interface Attendance {
   readonly hasMoved: boolean;
 }
 
-/** A node with a link is known, so the list in force is confirmed at once. */
+/** Finds the node at each address. Nodes with a link are not asked, so the list in force is confirmed at once. */
 export async function callRoll(
   { links, greet }: RollCallOptions,
   loop: Loop,

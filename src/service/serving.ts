@@ -2,9 +2,9 @@ import type { Readiness } from '../api/service.ts';
 import { ticks } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 
-/** Ticks between two looks. */
+/** Ticks between two checks. */
 const EVERY = ticks(1_000);
-/** Looks after which a node that serves nothing says so. A restart or a short cut needs no operator. */
+/** Checks after which a node that is not ready logs a warning. A restart or a short cut needs no operator. */
 const LOOKS_UNTIL_WARNING = 3;
 
 /** Logs that this node does not serve, and why, and that it serves again. */
@@ -13,9 +13,9 @@ export class ServingLog {
   readonly #readiness: () => Readiness;
   #ticks = 0;
   #found: Readiness | null = null;
-  /** Looks in a row that found the same. */
+  /** Checks in a row with the same result. */
   #looks = 0;
-  /** What was logged last. */
+  /** The readiness that was logged last. */
   #told: Readiness | null = null;
 
   constructor(log: Log, readiness: () => Readiness) {

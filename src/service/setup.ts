@@ -52,7 +52,7 @@ export class Setup {
     let outcome = await this.#inTurn(() => this.#configure(asked));
     const node = this.#node();
     const { refusal } = node.admission;
-    // Not in turn: that node is going to invite this one.
+    // The relay runs outside the queue: the other node is going to invite this one, and the invitation needs the queue.
     if (refusal !== null && outcome.type === 'conflict')
       outcome = await relay(node.links.inquire, refusal.by, asked, outcome);
     return outcome.type === 'configured'

@@ -22,14 +22,14 @@ interface TwinsOptions {
 }
 
 interface Check {
-  /** The latest one of the process that is checked. */
+  /** The latest hello of the process that is checked. */
   hello: Hello;
   result: Testimony['other'] | 'asking';
 }
 
 export class Twins {
   readonly #options: TwinsOptions;
-  /** What peers remember of a node. */
+  /** The last process of each node, as witnesses have reported it. */
   readonly #told = new Map<NodeName, PeerMemory>();
   readonly #checks = new Map<NodeName, Check>();
 

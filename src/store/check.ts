@@ -1,4 +1,4 @@
-/** Reads all that a data directory holds, as a start does and further, and changes nothing there. */
+/** Reads every record in a data directory, and changes nothing there. */
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Membership } from '../cluster/membership.ts';
@@ -9,12 +9,12 @@ import { DATA_FILE } from './lmdb-store.ts';
 import type { Manifested } from './manifest.ts';
 import { openToRead } from './reading.ts';
 
-/** Damages that are told. More of them say nothing new. */
+/** The most damages that are reported. More of them say nothing new. */
 const MOST = 10;
 
 export interface StoreContents {
   readonly manifest: Manifested;
-  /** Damaged ones do not count. */
+  /** The number of counters, without damaged ones. */
   readonly counters: number;
   /** Increments that were answered 202 and are not known to be counted: of how many counters, and their sum. */
   readonly pending: { readonly counters: number; readonly sum: bigint };
@@ -27,9 +27,9 @@ export interface Checked {
   readonly lastWritten: Date | null;
   /** Null if nothing can be read. */
   readonly contents: StoreContents | null;
-  /** Each names its file. Empty: all is as it was written. */
+  /** Each error names its file. Empty if the data are sound. */
   readonly damages: readonly StoreError[];
-  /** How many more there are. */
+  /** The number of further damages. */
   readonly moreDamages: number;
   /** The disk has too little room for a start. */
   readonly lack: FullDiskError | null;

@@ -85,7 +85,7 @@ export interface RecordFormat<V> {
 export type CounterRecord = Pick<StoredCounter, 'register' | 'change'>;
 export type NodeRecord = Pick<Store, 'identity' | 'incarnation' | 'membership'>;
 
-/** Precedes what may be missing. SAME_AS_VOTE: the vote's ballot, or the vote itself. */
+/** Precedes an optional field. SAME_AS_VOTE: the vote's ballot, or the vote itself. */
 const [NONE, SAME_AS_VOTE, OTHER] = [0, 1, 2];
 
 export const counterRecords = (nodes: NodeNames): RecordFormat<CounterRecord> => ({

@@ -75,7 +75,7 @@ export async function openDataDirectory(
   }
 }
 
-/** What LMDB has of the node, and the first generation of the journal that it may lack. */
+/** Reads the node's record in LMDB, and the first generation of the journal that LMDB may lack. */
 export function identified(file: string, { meta, progress }: Database, identity: string) {
   const generation = progress.read(GENERATION);
   const last = meta.read(NODE);
@@ -84,7 +84,7 @@ export function identified(file: string, { meta, progress }: Database, identity:
   throw new StoreError(`${file}: expected the store ${identity} of ${MANIFEST_FILE}, found ${found}`);
 }
 
-/** Adds what the journal has to the tables in memory. They are then as the last process left them. */
+/** Applies the journal to the tables in memory. They are then as the last process left them. */
 export function replay(file: string, database: Database, { transactions }: Pick<Recovered, 'transactions'>) {
   for (const operations of transactions) apply(database, operations.map(ofFormat7));
   loadPlaces(file, database);

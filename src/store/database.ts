@@ -30,7 +30,7 @@ export const GENERATION = 'generation';
  * kills the process.
  */
 const MAP_BYTES = 2 ** 32;
-/** Records per transaction of a takeover. It blocks the main thread, so keep it short. */
+/** Records per transaction of a checkpoint. A transaction blocks the main thread, so keep it short. */
 export const CHECKPOINTED_AT_ONCE = 1_024;
 
 /** `readAt`: only reads, through this link to the file, beside which LMDB makes its lock file. */
@@ -77,7 +77,7 @@ export function apply(database: Database, operations: readonly Operation[]): voi
 }
 
 /**
- * Moves all applied operations to LMDB. Resolves when LMDB has everything before `generation` on disk. It
+ * A checkpoint: moves all applied operations to LMDB. Resolves when those before `generation` are on disk. It
  * takes several transactions; after a crash between them, the journal replays everything. `timed` wraps each
  * transaction with a timeout, as a slow disk may need long for all of them.
  */

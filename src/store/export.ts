@@ -3,11 +3,11 @@ import { NODE } from './database.ts';
 import type { Damaged } from './reading.ts';
 import { openToRead } from './reading.ts';
 
-/** Counters that are told at once. */
+/** Counters in one page. */
 const PAGE = 4_096;
 const NO_REGISTER = { promise: null, vote: null, chosen: null };
 
-/** The values in a data directory that no node uses, but for those that are damaged. `size`: how many there are, about. */
+/** The values in a data directory that no node uses, without damaged ones. `size`: about how many there are. */
 export async function* storedValues(directory: string, damaged: Damaged) {
   const { manifest, database, close } = await openToRead(directory, damaged);
   try {

@@ -89,10 +89,7 @@ export class Journal {
     return this.#write((to) => encodeOperations(to, operations));
   }
 
-  /**
-   * Creates the next file early, so that beginNext needs no free space. LMDB must have what the old file
-   * holds.
-   */
+  /** Creates the next file early, so that beginNext needs no free space. LMDB must have the old file's entries. */
   async makeNext(): Promise<void> {
     const { directory, durability, bytes } = this.#place;
     const generation = this.#generation + 1;

@@ -91,7 +91,7 @@ class LmdbStore implements NodeStore {
   #lastChange: number;
   #checkedAt = performance.now();
   #condition: Condition = { kind: 'idle' };
-  /** The transfer of the older generation from the journal to LMDB. */
+  /** The checkpoint under way: it moves the older generation from the journal to LMDB. */
   #takingOver: Promise<void> = Promise.resolve();
 
   constructor(

@@ -51,7 +51,7 @@ const SHARE = 'BEGIN; SELECT * FROM sqlite_schema';
 
 const SQLITE_BUSY = 5;
 const SQLITE_NOTADB = 26;
-/** A write was interrupted, and only who may write can take it back. */
+/** A write was interrupted, and only a connection that may write can roll it back. */
 const SQLITE_READONLY_ROLLBACK = 776;
 
 export class Manifest {

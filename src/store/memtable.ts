@@ -3,7 +3,7 @@ import type { Bytes } from './codec.ts';
 /** Null marks a removed record. */
 type Content = Bytes | null;
 
-/** What a memtable or LMDB has of a key. */
+/** The record of a key, from a memtable or from LMDB. */
 export interface Found<K> {
   readonly key: K;
   readonly content: Content;

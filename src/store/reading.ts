@@ -1,4 +1,4 @@
-/** Reads the data of a node that does not run. Changes nothing there, and goes on behind what is damaged. */
+/** Reads the data of a node that does not run. It changes nothing, and skips damaged records. */
 import { constants, existsSync } from 'node:fs';
 import { access, mkdtemp, readdir, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,12 +13,12 @@ import { JOURNAL_BYTES, recover } from './journal.ts';
 import { DATA_FILE } from './lmdb-store.ts';
 import { MANIFEST_FILE, Manifest, type Manifested } from './manifest.ts';
 
-/** In memory, where there is one: on a full disk, LMDB's lock file would have no room. */
+/** A file system in memory, if the machine has one: on a full disk, LMDB's lock file would have no room. */
 const MEMORY = '/dev/shm';
 
 export type Damaged = (error: StoreError) => void;
 
-/** No node can start on it until it is closed. */
+/** An open store that is only read. No node can start on it until it is closed. */
 export interface ReadOnlyStore {
   readonly manifest: Manifested;
   readonly database: Database;

@@ -84,7 +84,7 @@ export class Table<K extends string | number, V> {
   /** Operations that LMDB is taking over. */
   #checkpoint: Memtable<K>;
   /**
-   * False until the first checkpoint. Until then LMDB may have part of the journal's content, from a takeover
+   * False until the first checkpoint. Until then LMDB may have part of the journal's content, from a checkpoint
    * that a crash interrupted.
    */
   #hasCheckpointed = false;
@@ -94,7 +94,7 @@ export class Table<K extends string | number, V> {
     this.name = name;
     const options = { ...keys.encoding, encoder: RECORDS, name };
     this.#database = root.openDB(options);
-    // Only a file that must not change can lack one.
+    // A table can be missing only in a file that is opened read-only.
     if (this.#database === undefined) throw new StoreError(`it has no table ${name}`);
     this.#keys = keys;
     this.#records = records;
@@ -120,8 +120,8 @@ export class Table<K extends string | number, V> {
   }
 
   /**
-   * Returns the puts that LMDB must do now. Call it only after the last takeover has ended. They are in the order
-   * of keys, so that each transaction rewrites few pages.
+   * Returns the puts that LMDB must do now. Call it only after the last checkpoint has ended. They are in the order of
+   * keys, so that each transaction rewrites few pages.
    */
   checkpoint(): IteratorObject<() => void> {
     this.#checkpoint = this.#recent;
@@ -176,7 +176,7 @@ export class Table<K extends string | number, V> {
     return Math.max(entryCount, this.#recent.size, this.#checkpoint.size);
   }
 
-  /** All records in the order of keys, but for those that are damaged, of which it tells. */
+  /** All intact records in the order of keys. It reports the others to `damaged`. */
   *intact(damaged: (error: CorruptStoreError) => void): Generator<[K, V], void> {
     let former: K | null = null;
     for (const found of this.#from(null)) {

@@ -30,7 +30,7 @@ export interface Host {
   established(channel: Channel, hello: HeardHello): void;
 }
 
-/** What this node remembers of its peers, with or without a config. */
+/** This node's memory of its peers, with or without a config. */
 export interface Acquaintance {
   /** Called for each hello, and again before a link opens. */
   readonly admit: Admit;

@@ -179,9 +179,9 @@ export function timeFrame(time: number): Buffer {
   return fillHeader(to.copied());
 }
 
-/** Is told the clocks of the sender. */
+/** Receives the clocks of the sender. */
 export interface Hear {
-  /** The logical one. */
+  /** The logical clock of a trace. */
   readonly clock: (clock: number) => void;
   /** Milliseconds since 1970. */
   readonly time: (time: number) => void;

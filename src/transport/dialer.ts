@@ -5,7 +5,7 @@ import { type Attempt, type DialOptions, dial } from './dial.ts';
 import type { Pace } from './pace.ts';
 
 export interface DialerOptions extends Omit<DialOptions, 'known' | 'connected'> {
-  /** It changes with the number of nodes. */
+  /** A function, because the pace changes with the number of nodes. */
   readonly pace: () => Pace;
   readonly random: () => number;
   readonly known: Acquaintance['known'];

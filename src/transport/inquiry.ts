@@ -23,8 +23,8 @@ export interface Inquiry {
 }
 
 /**
- * Never rejects. Null if no answer came in time, or one of more than MAX_PEER_ANSWER bytes. FORBIDDEN also if this node
- * did not ask, because the other one is none of the cluster.
+ * Never rejects. Null if no answer came in time, or one of more than MAX_PEER_ANSWER bytes. The status is also
+ * FORBIDDEN if this node did not ask, because the other one cannot prove to be a node of the cluster.
  */
 export type Inquire = (node: Address, path: string, inquiry?: Inquiry) => Promise<Answered | null>;
 

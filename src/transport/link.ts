@@ -43,7 +43,7 @@ export interface LinkOptions {
   /** How protocol 9 names nodes: by their places in a list that both ends have. */
   readonly listed: NodeNames;
   readonly channel: Channel;
-  /** It changes with the number of nodes. */
+  /** A function, because the pace changes with the number of nodes. */
   readonly pace: () => Pace;
   readonly log: LinkLog;
   readonly clock?: Clock | undefined;

@@ -30,9 +30,9 @@ export interface LinksListener extends Acquaintance {
   down(peer: NodeName, reason: string): void;
   receive(from: NodeName, messages: readonly PeerMessage[]): void;
   readonly clocks: Pick<Clocks, 'own' | 'heard'>;
-  /** What a peer without a config is told. Called only while this node has one. */
+  /** The state of the cluster, for a peer without a config. Called only while this node has one. */
   readonly news: () => News;
-  /** A peer tells this node what its `news` says. */
+  /** Called when a peer sends this node its `news`. */
   readonly invited: Invited;
   readonly asked?: Asked;
   /** The id of this node while it has no links, if that can be another one than at the start. */
@@ -75,7 +75,10 @@ export interface Links extends Transport {
   alive(): ReadonlySet<NodeName>;
   /** Finds this process among `nodes`, by asking each for its nonce. */
   whoAmI(nodes: readonly Address[]): Promise<Address[]>;
-  /** Asks `nodes` for their ids, with or without a config. Those that do not answer, or speak only protocol 9, lack. */
+  /**
+   * Asks `nodes` for their ids, with or without a config. Leaves out those that do not answer, or speak only protocol
+   * 9.
+   */
   identify(nodes: readonly Address[]): Promise<ReadonlyMap<Address, NodeName>>;
   readonly inquire: Inquire;
   /** Adds the routes under /peer/. */
@@ -272,7 +275,7 @@ export function createLinks(options: LinksOptions): Links {
   };
 }
 
-/** Whether peers hear the same hello of both. */
+/** Whether both settings lead to the same hello. */
 function isSameNode(a: LinkSettings, b: LinkSettings): boolean {
   return JSON.stringify(hello(a, '', null)) === JSON.stringify(hello(b, '', null));
 }

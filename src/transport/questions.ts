@@ -1,4 +1,4 @@
-/** What nodes ask each other about stores and processes, outside the links. Versions up to 0.3.0 answer none of it. */
+/** The questions of nodes about stores and processes, outside the links. Versions up to 0.3.0 answer none of them. */
 import * as z from 'zod';
 import type { Address } from '../cluster/configuration.ts';
 import { addressSchema, idSchema, parseJson } from '../codec/configuration.ts';

@@ -1,4 +1,4 @@
-/** What can be asked about one counter. */
+/** The operations on one counter. */
 import {
   KEY_LIVES_MS,
   MAX_DIGITS,

@@ -1,4 +1,4 @@
-/** What can be asked about many counters at once. */
+/** The operations on many counters at once. */
 import {
   COUNTERS_A_BATCH,
   COUNTERS_A_LIST,

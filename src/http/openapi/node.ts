@@ -1,4 +1,4 @@
-/** What can be asked about the nodes, and the texts for developers. */
+/** The operations on nodes, and the documents for developers. */
 import manifest from '../../../package.json' with { type: 'json' };
 import { MAX_CONFIG_BODY, MAX_NODES, PENDING_LOOKED_AT } from '../../limits.ts';
 import { BOUNDS } from '../../observe/histogram.ts';
@@ -147,7 +147,7 @@ const STATUS = {
 
 const status = {
   operationId: 'status',
-  summary: 'What this node has, and what it was asked',
+  summary: 'The state and the statistics of this node',
   description: 'Counts are those since the start of the node.',
   responses: {
     ...WITH_TOKEN,
@@ -163,7 +163,7 @@ const status = {
         ready: { type: 'boolean' },
         reason: TEXT,
         ...CONFIG_FIELDS,
-        counters: { ...COUNT, description: 'How many the node stores, about.' },
+        counters: { ...COUNT, description: 'About how many counters the node stores.' },
         led: { ...COUNT, description: 'How many of those in memory the node leads.' },
         pending: {
           ...COUNT,
@@ -198,7 +198,7 @@ const status = {
 
 const metrics = {
   operationId: 'metrics',
-  summary: 'The same for Prometheus',
+  summary: 'Metrics for Prometheus',
   responses: {
     ...WITH_TOKEN,
     ...BUG,

@@ -201,7 +201,7 @@ export const SCHEMAS = {
     ...object(PROBLEM, { ...COUNTER, min: INTEGER, max: INTEGER, time: TIME }),
     description: 'RFC 9457. A refusal by a bound also has the value and the bounds.',
   },
-  /** What became of one line of `POST /counters`. */
+  /** The outcome of one line of `POST /counters`. */
   Line: object(
     { name: NAME, outcome: HEADERS['Counter-Outcome'].schema },
     { value: INTEGER, slot: SLOT, applied: INTEGER, ...PROBLEM, time: TIME },
@@ -213,7 +213,7 @@ export function schema(name: keyof typeof SCHEMAS): Json {
   return { $ref: `#/components/schemas/${name}` };
 }
 
-/** Found before the node looks at what is asked. Only some of these answers to a change tell the outcome. */
+/** Refusals that come before a route sees the request. Only some of them tell the outcome of a change. */
 const EARLY = { headers: ['Counter-Outcome?'] } as const;
 
 export const RESPONSES = {
@@ -280,9 +280,9 @@ export const ALWAYS = {
   431: response('HeadTooLong'),
 };
 export const BUG = { 500: response('Bug') };
-/** With any token. */
+/** The answers of a route that needs any token. */
 export const WITH_TOKEN = { ...ALWAYS, 401: response('NoToken') };
-/** With a token that has the right. */
+/** The answers of a route that needs a token with a right. */
 export const WITH_RIGHT = { ...WITH_TOKEN, 403: response('NoRight') };
 export const WITH_BODY = { ...WITH_RIGHT, 413: response('BodyTooLong'), 415: response('Compressed') };
 export const READ = { ...WITH_RIGHT, ...BUG };
