@@ -12,7 +12,7 @@ export interface Searched {
 
 export const SEARCHED: readonly Searched[] = [
   {
-    configuration: configuration('one increment, and a crash of anybody', {
+    configuration: configuration('one increment, and a crash of any node', {
       operations: [increment('a')],
       crashes: { at: ['a', 'b', 'c'], most: 1 },
       isLazy: true,

@@ -33,7 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
     length: 14,
   },
   {
-    name: 'a read takes a chosen that is at least as high',
+    name: 'a read takes a chosen vote that is at least as high',
     change: {
       file: 'paxos/reader.ts',
       from: 'const known = heard.some(({ chosen }) => isHighest(chosen));',
@@ -129,14 +129,14 @@ export const MUTANTS: readonly Mutant[] = [
     length: 1,
   },
   {
-    name: 'a vote is told of before it is durable',
+    name: 'a vote is reported before it is durable',
     change: { file: 'paxos/effects.ts', from: "accepted: 'after the flush',", to: "accepted: 'at once'," },
     configuration: configuration('one increment', { operations: [increment('a')] }),
     broken: /accepted leaves before/,
     length: 5,
   },
   {
-    name: 'a notice chosen whatever vote is as high',
+    name: 'a notice makes any vote chosen that is as high',
     change: {
       file: 'paxos/learner.ts',
       from: 'compareVotes(own, id) !== 0',

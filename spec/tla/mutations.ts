@@ -19,7 +19,7 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'OneChain',
   },
   {
-    name: 'an acceptor does not keep what it promises',
+    name: 'an acceptor does not keep its promise',
     replace: [
       [
         "  /\\ Write(a, [Flushed(a) EXCEPT !.promise = ballot])\n  /\\ sent'",
@@ -171,7 +171,7 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'Kept202',
   },
   {
-    name: 'who holds a vote at least as high as a notice learns it',
+    name: 'a node learns its vote if that is at least as high as a notice',
     replace: [['  /\\ SameVote(disk[a].vote, v)\n', '  /\\ ~VoteBelow(disk[a].vote, v)\n']],
     model: 'notices',
     caughtBy: 'LearnedIsChosen',
