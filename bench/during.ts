@@ -1,4 +1,4 @@
-/** Whatever is started ends: with its use, or when this process is interrupted. */
+/** Stops every started program: after its use, or when this process is interrupted. */
 import { existsSync, statfsSync } from 'node:fs';
 import { chmod, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,7 @@ export class NotStarted extends Error {
   override readonly name = 'NotStarted';
 }
 
-/** What is being started is stopped too, as soon as it has started. */
+/** Runs `use`, then stops the program. After an interrupt, a program that is still starting is stopped once it runs. */
 export async function during<R, T>(
   starting: Promise<R>,
   stop: (resource: R) => unknown,
@@ -36,14 +36,14 @@ export async function during<R, T>(
   }
 }
 
-/** The latest first. */
+/** Stops all programs, the latest first. */
 export async function stopAll(): Promise<void> {
   for (const stop of [...stops].reverse()) await stop().catch(() => {});
 }
 
 let ending: AbortController | null = null;
 
-/** `use` is told by a signal when this process is interrupted, and then ends in order, with what it has. */
+/** Signals an interrupt of this process to `use`, which then ends in order with its results so far. */
 export async function endingEarly<T>(use: (interrupted: AbortSignal) => Promise<T>): Promise<T> {
   ending = new AbortController();
   try {
@@ -53,21 +53,21 @@ export async function endingEarly<T>(use: (interrupted: AbortSignal) => Promise<
   }
 }
 
-/** False if nothing under way can end in order, or it has been told before. */
+/** Signals the interrupt. Returns false if no running bench can end in order, or it was signalled before. */
 export function endEarly(): boolean {
   if (ending === null || ending.signal.aborted) return false;
   ending.abort();
   return true;
 }
 
-/** What `statfs` calls file systems that are in memory: tmpfs and ramfs. */
+/** The `statfs` types of file systems in memory: tmpfs and ramfs. */
 const IN_MEMORY = [0x01021994, 0x858458f6];
 
 export class NoDisk extends Error {
   override readonly name = 'NoDisk';
 }
 
-/** Where a flush costs nothing, durability disk would seem to cost nothing. */
+/** Refuses a file system in memory: there, durability `disk` would seem to cost nothing. */
 export function demandDisk(directory = tmpdir(), type = statfsSync(directory).type): void {
   if (!IN_MEMORY.includes(type)) return;
   const wanted = 'durability disk needs a directory on a disk: TMPDIR=DIRECTORY npm run bench …';
@@ -76,7 +76,7 @@ export function demandDisk(directory = tmpdir(), type = statfsSync(directory).ty
 
 const PREFIX = 'quorate-bench-';
 
-/** A directory in which all that this process keeps for a while is, so that nothing of it is left. */
+/** Runs `use` with one directory for all temporary files of this process, and removes it afterwards. */
 export async function temporary<T>(use: () => Promise<T>): Promise<T> {
   await removeLeftovers();
   const parent = tmpdir();
@@ -92,7 +92,7 @@ export async function temporary<T>(use: () => Promise<T>): Promise<T> {
   });
 }
 
-/** Of processes that were killed. */
+/** Removes the temporary directories of processes that were killed. */
 async function removeLeftovers(): Promise<void> {
   for (const name of await readdir(tmpdir())) {
     const pid = name.startsWith(PREFIX) ? name.slice(PREFIX.length).split('-')[0] : undefined;

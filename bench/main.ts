@@ -10,7 +10,7 @@ import { Report } from './report/report.ts';
 
 const INTERRUPTED = 130;
 const USAGE = 2;
-/** Milliseconds in which signals are one: npm passes on what the terminal has sent to this process already. */
+/** Milliseconds in which two signals count as one: npm passes on a signal that the terminal has sent already. */
 const TOGETHER_MS = 1_000;
 
 interface Options extends Omit<Settings, 'durabilities' | 'isBrief' | 'isTraced' | 'seconds'> {

@@ -14,20 +14,20 @@ import type { Report } from '../report/report.ts';
 export interface Settings {
   /** Seconds of each measurement. */
   readonly seconds: number;
-  /** Seconds before each. */
+  /** Seconds of warm-up before each measurement. */
   readonly warmUp: number;
-  /** Seconds under load before the first measurement of what was started. */
+  /** Seconds of load on a program that was just started, before its first measurement. */
   readonly runIn: number;
   readonly seed: number;
   readonly nodes: number;
-  /** Traces what the nodes do, and holds it and what clients were told against the specification. */
+  /** Traces the nodes, and checks the traces and the answers to clients against the specification. */
   readonly isTraced: boolean;
   readonly durabilities: readonly QuorateOptions['durability'][];
-  /** Of what a bench varies, the smallest only. */
+  /** Runs only the smallest value of each parameter that a bench varies. */
   readonly isBrief: boolean;
-  /** Of what `scale` varies, the most counters. */
+  /** The largest number of counters in `scale`. */
   readonly limit: number;
-  /** Of `soak`: operations a second. */
+  /** Operations a second in `soak`. */
   readonly rate: number;
   /** Of `pairs`: the commit to compare with. */
   readonly against: string;
@@ -36,9 +36,9 @@ export interface Settings {
 export interface Bench {
   readonly name: string;
   readonly goal: string;
-  /** Unless it is said. */
+  /** The default seconds of a measurement. */
   readonly seconds: number;
-  /** The only number of them that it can be run with. */
+  /** The only number of nodes that this bench can run with. */
   readonly nodes?: number;
   run(settings: Settings, report: Report): Promise<void>;
 }
@@ -47,7 +47,7 @@ export class Violated extends Error {
   override readonly name = 'Violated';
 }
 
-/** A cluster for one bench; afterwards all that it did is examined, if it was traced. */
+/** Runs a cluster for one bench. If it was traced, its traces are checked afterwards. */
 export async function withQuorate<T>(
   { isTraced }: Settings,
   options: Pick<QuorateOptions, 'nodes' | 'durability' | 'more'>,
@@ -66,7 +66,7 @@ export async function withQuorate<T>(
   );
 }
 
-/** What does not start is told, and the rest goes on. */
+/** Reports a program that does not start, and lets the run go on. */
 export async function ifItStarts(name: string, report: Report, use: () => Promise<void>): Promise<void> {
   try {
     await use();
@@ -76,7 +76,7 @@ export async function ifItStarts(name: string, report: Report, use: () => Promis
   }
 }
 
-/** With a peer that has run in. If it is not installed or does not start, that is told, and the rest goes on. */
+/** Runs `use` with a warmed-up peer. Reports a peer that is not installed or does not start, and goes on. */
 export async function withPeer<R extends RunningPeer>(
   peer: Peer<R>,
   settings: Settings,
@@ -120,7 +120,7 @@ export function reportAll(
   }
 }
 
-/** Every run ends so: with the sums read back, where they are kept. */
+/** Ends every run: reads the counters back and checks their sums, if the server keeps them. */
 export async function verified(load: Kept, report: Report): Promise<void> {
   report.progress.show(`reading ${load.counters.length} counters back`);
   await load.close();

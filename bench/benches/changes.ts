@@ -9,12 +9,12 @@ import { type Bench, reportAll, Violated, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
 const COUNTERS = 100;
-/** Many short ones: the speed of a shared machine changes within seconds. */
+/** Many short rounds, because the speed of a shared machine changes within seconds. */
 const ROUNDS = 36;
 
 interface Kind {
   readonly name: string;
-  /** Of the increments a second of plain requests. */
+  /** The bar: the lowest ratio to the increments a second of plain requests. */
   readonly least: number;
   /** Increments in a request. */
   readonly size: number;
@@ -93,7 +93,7 @@ class Changes implements Load {
     });
   }
 
-  /** Throws if the counters are not the sum of what was acknowledged. */
+  /** Throws if the counters are not the sum of the acknowledged increments. */
   async close(node: string): Promise<void> {
     const client = await Client.open(node);
     for (let index = 0; index < COUNTERS; index += 1)

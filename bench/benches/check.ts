@@ -58,7 +58,7 @@ export const check: Bench = {
   },
 };
 
-/** Requests a second, of those of the bare servers. */
+/** Requests a second, as ratios to those of the bare servers. */
 async function throughputs(
   running: RunningQuorate,
   koa: Increments,
@@ -80,7 +80,7 @@ async function throughputs(
   }));
 }
 
-/** Medians of one client, of that of the bare server. */
+/** Median latencies of one client, as ratios to that of the bare server. */
 async function latencies(
   running: RunningQuorate,
   koa: Load,
@@ -112,7 +112,7 @@ async function latencies(
   }));
 }
 
-/** `Slower` is thrown when it is in the results: what comes after is not compared with this run. */
+/** Writes the verdict to the results before it throws `Slower`, so that later runs are not compared with this one. */
 export function judge(ratios: readonly Ratio[], report: Report): void {
   const { lines } = report;
   const last = previous(lines, report.file, 'check');

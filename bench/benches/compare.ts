@@ -11,7 +11,7 @@ import { type Bench, reportAll, type Settings, verified, withPeer, withQuorate }
 
 const ROUNDS = 4;
 
-/** The same work for all. */
+/** Every database gets the same work. */
 const WORKS = [
   { name: '64 clients, 100 counters', clients: 64, counters: 100 },
   { name: '64 clients, one counter', clients: 64, counters: 1 },
@@ -20,14 +20,14 @@ const WORKS = [
 
 type Work = (typeof WORKS)[number];
 
-/** How many times as many increments a second, with many clients and counters. */
+/** The bars: Quorate's increments a second as a multiple of the peer's, with many clients and counters. */
 const FASTER: readonly (readonly [peer: RegExp, times: number])[] = [
   [/^etcd/, 10],
   [/^NATS/, 2.5],
   [/^PostgreSQL/, 2],
   [/^Valkey.*WAITAOF 1 1/, 0.7],
 ];
-/** Whose median of one client has to be longer. */
+/** The peers whose median latency for one client has to be longer than Quorate's. */
 const SLOWER = /^(etcd|NATS|PostgreSQL)/;
 
 export const compare: Bench = {
@@ -43,7 +43,7 @@ export const compare: Bench = {
       await runIn('Quorate', running, settings, report.progress);
       const inProcess = quorate({ nodes: settings.nodes, durability: 'process' });
       for (const peer of [bareKoa(settings.nodes), inProcess, ...peers]) {
-        // One at a time, and taking turns with Quorate: each ratio has been measured side by side.
+        // The peers run one at a time, in turns with Quorate, so that each ratio is measured side by side.
         await withPeer(peer, settings, report, async (started) => {
           for (const work of WORKS) await sideBySide(work, { running, started }, peer, settings, report);
         });
@@ -62,7 +62,7 @@ async function sideBySide(
   const { clients, counters } = work;
   const open = (name: string, on: RunningPeer) =>
     Increments.open({ name: `${name}: ${work.name}`, running: on, clients, counters, seed: settings.seed });
-  // Named by its peer: it is measured anew beside each.
+  // Quorate is measured anew beside each peer, so its load has the peer's name.
   const loads = [await open(`Quorate beside ${peer.name}`, running), await open(peer.name, started)];
   const measured = await alternate(loads, { ...settings, rounds: ROUNDS }, report.progress);
   reportAll(loads, measured, report, { plot: work.name, peer: peer.name, clients, counters });
@@ -78,7 +78,7 @@ function judge(work: Work, { name }: Peer, [own, other]: readonly Merged[], repo
   const rates = `increments a second of Quorate, of ${name}, ${work.name}`;
   if (bound !== undefined && work === WORKS[0]) report.atLeast(bound, rates, faster);
   else report.figure(rates, faster, 'x');
-  // A rate is that of the generator as well, and some clients are whole libraries.
+  // A rate depends on the load generator, too, and some peers need heavy client libraries.
   const cpu = `CPU of the servers an increment of Quorate, of ${name}, ${work.name}`;
   report.figure(
     cpu,

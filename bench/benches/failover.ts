@@ -9,9 +9,9 @@ import { Sums } from '../load/sums.ts';
 import type { Report, Unfinished } from '../report/report.ts';
 import { type Bench, type Settings, withQuorate } from './bench.ts';
 
-/** One client each. */
+/** Each counter has one client. */
 const COUNTERS = 20;
-/** Milliseconds between two increments of a client: what a gap can be told to. */
+/** Milliseconds between two increments of a client: the resolution of a gap. */
 const PACE_MS = 5;
 /** Milliseconds without a fault, to compare. */
 const STEADY_MS = 1_000;
@@ -45,7 +45,7 @@ interface Fault {
   readonly name: string;
   connect(node: number): Promise<QuorateClient>;
   strike(node: number): Promise<unknown> | undefined;
-  /** All is as it was before, and every node serves. */
+  /** Ends the fault. Resolves when every node serves again. */
   mend(node: number): Promise<void>;
 }
 
@@ -84,7 +84,7 @@ function told({ ms, isOpen }: Gap): Unfinished {
   return { value: ms, isAtLeast: isOpen };
 }
 
-/** The longest gaps of counters that the node holds which is struck: before, and from then on. */
+/** The longest gaps of the counters that the failing node leads: before the fault, and from then on. */
 async function strike(
   fault: Fault,
   round: number,
@@ -101,7 +101,7 @@ async function strike(
     fault.connect(victim),
     ...names.map((_, index) => fault.connect(others[index % others.length] ?? 0)),
   ]);
-  // Whoever is asked first holds the counter.
+  // The node that is asked first leads the counter.
   for (const name of names) await sums.add(leader, name);
   const gaps = new Gaps();
   const workers = clients.map((client, index) => async () => {

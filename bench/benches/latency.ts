@@ -37,7 +37,7 @@ async function measure(
   await runIn(durability, running, settings, report.progress);
   const [atLeader, atOther] = await Promise.all([running.connect(0), running.connect(1)]);
   const sums = new Sums();
-  // Whoever is asked first holds the counter.
+  // The node that is asked first leads the counter.
   await sums.add(atLeader, 'one');
   const pids = running.pids;
   const alone = (name: string, worker: Worker, of: readonly number[] = []): Load => ({

@@ -1,10 +1,10 @@
-/** Whether a figure has got worse, or is as it was: two runs of the same never tell the same. */
+/** Tells a figure that got worse from noise: two runs of the same code never agree exactly. */
 import type { Line } from '../report/line.ts';
 
-/** By how much of the earlier figure two runs of the same code may differ. */
+/** The share of the earlier figure by which two runs of the same code may differ. */
 export const NOISE = 0.2;
 
-/** By how much of its earlier rate a bare server differs on a machine that is no longer the same. */
+/** If the rate of a bare server changes by this share, the machine no longer counts as the same. */
 const OTHER_MACHINE = 0.25;
 
 export interface Ratio {
@@ -28,7 +28,7 @@ export function compareRatios(ratios: readonly Ratio[], last: readonly Line[]): 
   });
 }
 
-/** Of the bare servers alone: ratios to them tell little if they do not run as they did. */
+/** Warns if a bare server's rate has changed much: ratios to it then say little. */
 export function noteOf(name: string, rate: number, earlier: number): string[] {
   const change = rate / earlier - 1;
   if (Math.abs(change) <= OTHER_MACHINE) return [];

@@ -18,7 +18,7 @@ const QUIET_MS = 5_000;
 
 type Operate = (client: QuorateClient) => Promise<unknown>;
 
-/** With the bar on what is left of it under writes. */
+/** The kinds of reads. `bound`: the bar for the share of their rate that remains under writes. */
 const READS: readonly (readonly [name: string, bound: number | null, operate: Operate])[] = [
   ['consistent_value', 0.5, (client) => client.read(COUNTER)],
   ['value', null, (client) => client.value(COUNTER)],
@@ -37,7 +37,7 @@ export const reads: Bench = {
         const readers = await connect(running, READERS);
         const [first] = writers;
         if (first === undefined) throw new RangeError('there are no writers');
-        // Whoever is asked first holds the counter.
+        // The node that is asked first leads the counter.
         await sums.add(first, COUNTER);
         const writes = writers.map((client) => () => sums.add(client, COUNTER));
         await together(readers, writes, running, settings, report);
@@ -53,7 +53,7 @@ function connect(running: RunningQuorate, count: number): Promise<QuorateClient[
   return Promise.all(Array.from({ length: count }, (_, index) => running.connect(index)));
 }
 
-/** One client, nobody writes. */
+/** One client reads, and no client writes. */
 async function alone(
   bounds: { readonly http: Worker; readonly link: Worker },
   running: RunningQuorate,
@@ -91,7 +91,7 @@ function written({ pids }: RunningQuorate): number {
   return pids.reduce((sum, pid) => sum + writtenBy(pid), 0);
 }
 
-/** What the increments before left to be told and written lazily is done. */
+/** Waits until the nodes have finished the lazy writes of earlier increments. */
 async function quiet(running: RunningQuorate): Promise<number> {
   for (let before = written(running); ; before = written(running)) {
     await pause(QUIET_MS);
@@ -99,7 +99,7 @@ async function quiet(running: RunningQuorate): Promise<number> {
   }
 }
 
-/** Many clients, while nobody and while others write. */
+/** Many clients read, with and without concurrent writes. */
 async function together(
   readers: readonly QuorateClient[],
   writes: readonly Worker[],

@@ -17,7 +17,7 @@ const SOME = 100;
 const MANY = 10_000;
 const ROUNDS = 4;
 
-/** With pipelines: of the increments a second of a single Redis. */
+/** The bars for pipelines: ratios to the increments a second of a single Redis. */
 const OF_SINGLE = [
   { counters: 1, least: 0.5 },
   { counters: SOME, least: 0.33 },
@@ -78,7 +78,7 @@ async function besideSingle(program: string, started: RunningResp, run: Run): Pr
   }
 }
 
-/** By clients of ours: redis-benchmark cannot send an increment together with what waits for replicas. */
+/** Uses our own clients: redis-benchmark cannot send an increment together with a command that waits for replicas. */
 async function besideReplicas({ name }: Peer, started: RunningPeer, run: Run): Promise<void> {
   const { running, settings, report } = run;
   for (const counters of [1, SOME]) {
@@ -118,7 +118,7 @@ function open(name: string, running: RunningPeer, counters: number, { seed }: Se
   });
 }
 
-/** By redis-benchmark, which has one address only. */
+/** Uses redis-benchmark, which sends to one address only. */
 function pipelines(program: string, name: string, running: RunningResp, counters: number): RedisBenchmark {
   const title = `${name}: ${inWords(counters)}, ${PIPELINE} at once`;
   return new RedisBenchmark({
@@ -131,7 +131,7 @@ function pipelines(program: string, name: string, running: RunningResp, counters
   });
 }
 
-/** What was measured of each, once the counters of all have turned out right. */
+/** Measures the loads in turns, and returns the results once the counters of all are verified. */
 async function inTurns<L extends (Load | OwnLoad) & Kept>(
   plot: string,
   loads: readonly L[],

@@ -16,7 +16,7 @@ const COUNTERS = [10, 1_000, 100_000, 1_000_000];
 const CLIENTS = 64;
 const SOME = 100;
 const ROUNDS = 4;
-/** Counters from which on the bars hold. */
+/** The bars apply from this number of counters on. */
 const MILLION = 1_000_000;
 /** Bytes in a block of `stat`. */
 const BLOCK = 512;
@@ -37,7 +37,7 @@ export const scale: Bench = {
   },
 };
 
-/** What more nodes cost: a majority votes on every increment, and the others learn of it. */
+/** The cost of more nodes: a majority votes on every increment, and the others learn of it. */
 async function ofNodes(nodes: number, settings: Settings, report: Report): Promise<void> {
   report.progress.show(`starting ${nodes} nodes`);
   await during(
@@ -103,7 +103,7 @@ async function ofCounters(counters: number, settings: Settings, report: Report):
   });
 }
 
-/** Killed, so that it has everything to do that a start may have to. */
+/** Restarts a node after a kill, so that the start has the most work to do. */
 async function restart(running: RunningQuorate): Promise<number> {
   const node = running.node(0);
   await node.end('SIGKILL');

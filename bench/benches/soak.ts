@@ -13,10 +13,10 @@ import { trendOf } from '../soak/trend.ts';
 import { type Bench, type Settings, Violated, withQuorate } from './bench.ts';
 import { diskOf } from './scale.ts';
 
-/** Parts that a soak is told in, and the seconds that each takes at least. */
+/** The number of parts in which a soak is reported, and the least seconds of each. */
 const PARTS = 360;
 const PART_SECONDS = 5;
-/** From the end of one fault to the next. */
+/** Seconds from the end of one fault to the next. */
 const CALM_SECONDS = 60;
 const COUNTERS = 10_000;
 const FEW_COUNTERS = 100;
@@ -133,7 +133,7 @@ function sampleOf(node: NodeProcess, home: string): Part['nodes'][number] | null
   }
 }
 
-/** Of the node that was never restarted, and of what its clients saw. */
+/** The trends of the node that was never restarted, and of the clients' latency. */
 function trendsOf(parts: readonly Part[], elder: string): LineOf<'flatness'>['trends'] {
   const series = (of: (part: Part) => number | undefined) =>
     parts.flatMap((part) => {

@@ -14,7 +14,7 @@ import { type Bench, type Settings, verified, withQuorate } from './bench.ts';
 
 const COUNTERS = [1, 100, 10_000];
 const FEWER = [1, 4, 16];
-/** What the bars are about. */
+/** The numbers of clients that the bars apply to. */
 const MANY = 64;
 const MORE = 256;
 const SOME = 100;
@@ -74,7 +74,7 @@ function judge(name: string, durability: Durability, ratio: Compared, report: Re
   else report.figure(name, ratio, 'x');
 }
 
-/** What clients see that come on their own account, at half of what the cluster can do. */
+/** The latency of independent clients (an open loop), at half of the cluster's highest rate. */
 async function atConstantRate(
   durability: Durability,
   running: RunningQuorate,
@@ -91,7 +91,7 @@ async function atConstantRate(
   await verified(load, report);
 }
 
-/** All that these numbers of clients do, side by side. */
+/** Measures all loads with these numbers of clients, side by side. */
 async function side(
   durability: Durability,
   { servers, running }: Both,
@@ -126,7 +126,7 @@ function koaName({ nodes }: Settings): string {
   return bareKoa(nodes).name;
 }
 
-/** They are measured anew beside each durability. */
+/** The Koa servers are measured anew beside each durability. */
 function besideKoa(durability: Durability, settings: Settings): string {
   return `${koaName(settings)} beside ${durability}`;
 }

@@ -12,8 +12,8 @@ const WARM_UP = 200;
 const COUNTER = 'traced';
 
 /**
- * Where the time goes, told by the traces of nodes of their own: writing them takes time too, so this is another pass. What
- * they and the client were told is examined as well.
+ * Breaks the latency down by the traces of a separate cluster: tracing takes time, so this is a pass of its own. It
+ * also checks the traces and the answers to the client.
  */
 export async function breakDown(durability: Durability, settings: Settings, report: Report): Promise<void> {
   const { nodes, seconds } = settings;
@@ -51,7 +51,7 @@ async function follow(
   return exchanges;
 }
 
-/** Of the one counter, in the order of time. */
+/** The events of the one counter, in the order of time. */
 function eventsOf({ cluster: { directory } }: RunningQuorate): readonly TimedEvent[] {
   const files = readdirSync(directory).filter((name) => name.endsWith('.ndjson'));
   const events: TimedEvent[] = [];

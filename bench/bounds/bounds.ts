@@ -7,14 +7,14 @@ import { withFlush } from './flush.ts';
 import { bareKoa } from './koa.ts';
 import { withLink } from './link.ts';
 
-/** What an operation of one client cannot be faster than: each is one round trip, or one flush. */
+/** Lower bounds for the latency of one client: each is one round trip, or one flush. */
 export interface Bounds {
   readonly flush: Worker;
   readonly http: Worker;
   readonly link: Worker;
 }
 
-/** Run in. */
+/** Starts all bounds, and warms them up. */
 export function withBounds<T>(
   durability: Durability,
   settings: RunIn,
@@ -31,7 +31,7 @@ export function withBounds<T>(
   );
 }
 
-/** Only the one of them. */
+/** Starts only the HTTP bound. */
 export function withHttp<T>(
   settings: RunIn,
   progress: Progress,

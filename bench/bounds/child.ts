@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 
-/** A program of this directory that says which port it listens on, and ends when nobody listens to it any more. */
+/** A program of this directory. It reports its port, and ends when its parent disconnects. */
 export interface Child {
   readonly process: ChildProcess;
   readonly pid: number;

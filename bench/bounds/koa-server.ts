@@ -1,4 +1,4 @@
-/** What HTTP alone costs here: a Koa server that answers every request with a constant. Says its port. */
+/** The cost of HTTP alone: a Koa server that answers every request with a constant. It reports its port. */
 import type { AddressInfo } from 'node:net';
 import Koa from 'koa';
 import { KEEP_ALIVE_MS } from '../../src/limits.ts';
@@ -11,6 +11,6 @@ app.use(async (ctx) => {
 const server = app.listen(0, '127.0.0.1', () => {
   process.send?.((server.address() as AddressInfo).port);
 });
-// As long as the nodes keep theirs, so that clients take turns on the same connections.
+// The same keep-alive time as the nodes, so that clients keep their connections between rounds.
 server.keepAliveTimeout = KEEP_ALIVE_MS;
 process.on('disconnect', () => process.exit());

@@ -1,4 +1,4 @@
-/** Sends back every message that comes over its link. Says its port, and is told its peer's. */
+/** Echoes every message on its link. It reports its port to the parent, and gets its peer's port from there. */
 import { linked } from './linked.ts';
 
 const end = await linked({ up: () => {}, receive: (messages) => end.send(messages) });

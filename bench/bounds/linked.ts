@@ -1,4 +1,4 @@
-/** Nothing of a node but its links, to one peer. */
+/** Only the links of a node, to one peer. */
 
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';

@@ -7,13 +7,13 @@ import { cpuOf } from './usage.ts';
 export interface Load {
   readonly name: string;
   readonly workers: readonly Worker[];
-  /** What is done meanwhile, and not measured but for its CPU. */
+  /** Background load. Its latency is not measured, but its CPU is. */
   readonly beside?: readonly Worker[];
-  /** Of the servers. */
+  /** The processes of the servers. */
   readonly pids: readonly number[];
 }
 
-/** What a program of its own does, and measures. */
+/** A load that another program makes and measures. */
 export interface OwnLoad extends Pick<Load, 'name' | 'pids'> {
   measure(time: LoadTime): Promise<Measured>;
 }
@@ -25,23 +25,23 @@ export interface Kept {
   readonly sums: Pick<Sums, 'counters' | 'total' | 'recorded'>;
   /** False: there is nothing to read back. */
   readonly isKept: boolean;
-  /** Throws if the counters are not the sum of what was acknowledged. */
+  /** Throws if the counters are not the sum of the acknowledged increments. */
   close(): Promise<void>;
 }
 
 export interface Rounds {
-  /** Of each load, in all rounds together. */
+  /** Seconds of each load, in all rounds together. */
   readonly seconds: number;
-  /** Before each round. */
+  /** Seconds of warm-up before each round. */
   readonly warmUp: number;
-  /** Even, so that each is as often the first as the last. */
+  /** An even number, so that each load is as often the first as the last. */
   readonly rounds: number;
 }
 
 /**
- * The loads take turns, so that a machine that gets slower or faster meanwhile does so for all: what is compared has been
- * measured side by side, and there and back, so that none is always the first. A first round is not counted: programs of V8
- * get faster for some seconds. The results are in the order of the loads.
+ * Measures the loads in turns, so that a change in the machine's speed affects all of them. The order is reversed in
+ * each round, so that no load is always the first. The first round does not count: programs on V8 get faster for some
+ * seconds. The results are in the order of the loads.
  */
 export async function alternate(
   loads: readonly (Load | OwnLoad)[],

@@ -1,7 +1,7 @@
-/** Where the time of an increment went, along the way that made it late: what others did meanwhile does not count. */
+/** Breaks the latency of an increment down along its critical path. Concurrent work of other nodes does not count. */
 import type { Line } from '../../spec/trace/line.ts';
 
-/** Of an event of a trace. */
+/** The fields of a trace event that the breakdown needs. */
 export interface TimedEvent {
   /** Milliseconds, as of `monotonicMs`. */
   readonly time: number;
@@ -9,7 +9,7 @@ export interface TimedEvent {
   readonly event: Line['event'];
   /** `ballot/slot#digest`. */
   readonly vote?: string | null | undefined;
-  /** Who made the vote chosen, in the order in which the leader heard of it. */
+  /** The nodes whose votes made it chosen, in the order in which the leader heard them. */
   readonly accepted?: readonly string[] | undefined;
 }
 
@@ -19,11 +19,11 @@ export interface Breakdown {
   readonly queue: number;
   /** Between nodes: to the leader, from there to the voter that completed the majority, and back. */
   readonly network: number;
-  /** Of that voter. */
+  /** The flush of that voter. */
   readonly flush: number;
   /** From the moment it was chosen until the client knows. */
   readonly answer: number;
-  /** Of all this, from the first durable vote to the one that completed the majority. */
+  /** The part of the whole from the first durable vote to the one that completed the majority. */
   readonly quorum: number;
 }
 
@@ -33,8 +33,8 @@ export interface Exchange {
 }
 
 /**
- * Of increments that were done one after the other; `events` in the order of time. Null for one of which some events are
- * missing.
+ * The breakdowns of increments that ran one after the other; null for one with missing events. `events` are in the
+ * order of time.
  */
 export function breakdowns(
   events: readonly TimedEvent[],
@@ -50,7 +50,7 @@ export function breakdowns(
   );
 }
 
-/** `events`: all while it was under way, in the order of time. */
+/** `events`: all events while the increment was under way, in the order of time. */
 function breakdownOf(events: readonly TimedEvent[], { sent, answered }: Exchange): Breakdown | null {
   const of = (event: TimedEvent['event']) => events.filter((one) => one.event === event);
   const [chosen] = of('chosen');
@@ -75,7 +75,7 @@ function breakdownOf(events: readonly TimedEvent[], { sent, answered }: Exchange
   };
 }
 
-/** The means over those that took neither the shortest nor the longest quarter of the time, so that they still add up. */
+/** The means over the middle half of the increments, by their time. Unlike medians, the means still add up. */
 export function typical(all: readonly Breakdown[]): Breakdown {
   const whole = ({ queue, network, flush, answer }: Breakdown) => queue + network + flush + answer;
   const sorted = [...all].sort((a, b) => whole(a) - whole(b));
@@ -91,7 +91,7 @@ export function typical(all: readonly Breakdown[]): Breakdown {
   };
 }
 
-/** A vote is told by its ballot and slot. */
+/** Ballot and slot identify a vote. */
 function slotOf({ vote }: TimedEvent): string | undefined {
   return vote?.split('#')[0];
 }

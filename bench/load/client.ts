@@ -12,8 +12,8 @@ interface Waiting {
 }
 
 /**
- * One keep-alive connection, one request at a time, for answers with a Content-Length: as little work per request as can
- * be, so that what is measured is the server. Servers close connections that are not used; the next request opens another.
+ * One keep-alive connection, one request at a time, for answers with a Content-Length. It does little work per request,
+ * so that a bench measures the server. If the server closes an idle connection, the next request opens another.
  */
 export class Client {
   readonly #hostname: string;
@@ -39,7 +39,7 @@ export class Client {
     return client;
   }
 
-  /** `fields`: more of the head, each with its line end. */
+  /** `fields`: further header lines, each with its line end. */
   post(path: string, body: string, fields = ''): Promise<Answer> {
     return this.#send(
       `POST ${path} HTTP/1.1\r\nHost: ${this.#host}\r\n${fields}Content-Length: ${body.length}\r\n\r\n${body}`,
@@ -50,7 +50,7 @@ export class Client {
     return this.#send(`GET ${path} HTTP/1.1\r\nHost: ${this.#host}\r\n${fields}\r\n`);
   }
 
-  /** What is under way is rejected. */
+  /** Rejects the request under way. */
   close(): void {
     this.#socket?.destroy();
   }

@@ -2,8 +2,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type LoadTime, type Measured, Meter, type Worker } from './measured.ts';
 
 /**
- * Each worker does one operation after the other: what they do in `seconds`, and how long each takes. What is done beside it
- * is only counted.
+ * Each worker does one operation after the other for `seconds`. Measures their number and their durations. Background
+ * operations are only counted.
  */
 export async function closedLoop(
   workers: readonly Worker[],

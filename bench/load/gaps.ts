@@ -1,6 +1,6 @@
 export interface Gap {
   readonly ms: number;
-  /** It had not ended yet when it was asked for: it is at least as long. */
+  /** The gap had not ended when it was read, so it is at least this long. */
   readonly isOpen: boolean;
 }
 
@@ -17,7 +17,7 @@ export class Gaps {
     this.#served.set(counter, now);
   }
 
-  /** What was before is forgotten, but for when each was served last. */
+  /** Forgets all gaps, but keeps the time at which each counter was last served. */
   restart(): void {
     this.#longest.clear();
   }

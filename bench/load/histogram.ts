@@ -11,9 +11,9 @@ export interface Latency {
 }
 
 const NS_PER_MS = 1e6;
-/** Nanoseconds that can be told apart from more: an hour. */
+/** The longest duration that the histogram records exactly, in nanoseconds: an hour. */
 const HIGHEST = 3_600_000 * NS_PER_MS;
-/** The percentile curve has a point per 1/8 of the way from one halving of what is above to the next. */
+/** Points of the percentile curve for each halving of the share of slower operations. */
 const POINTS_A_HALVING = 8;
 
 /** Durations in milliseconds, in an HDR histogram with three significant figures. */
@@ -52,7 +52,7 @@ export class Durations {
     };
   }
 
-  /** Percentiles and what is at most that long, as far as there are durations above. */
+  /** Pairs of a percentile and its duration, up to the highest percentile that the count supports. */
   get curve(): readonly (readonly [percentile: number, ms: number])[] {
     const halvings = Math.floor(Math.log2(Math.max(1, this.count)));
     const points = Array.from({ length: halvings * POINTS_A_HALVING + 1 }, (_, index) => {

@@ -35,7 +35,7 @@ export class Increments implements Load, Kept {
     });
   }
 
-  /** Connected, and each counter written once: what the first write of a counter costs is no part of the load. */
+  /** Connects, and writes each counter once: the cost of a counter's first write is no part of the load. */
   static async open(options: IncrementsOptions): Promise<Increments> {
     const { running, clients } = options;
     const connected = await Promise.all(
@@ -55,7 +55,7 @@ export class Increments implements Load, Kept {
     return this.#running.keepsNothing !== true;
   }
 
-  /** Throws if a counter is not the sum of what was acknowledged. */
+  /** Throws if a counter is not the sum of its acknowledged increments. */
   async close(): Promise<void> {
     if (this.isKept) await this.sums.verify(this.clients);
     await Promise.all(this.clients.map((client) => client.close()));

@@ -8,13 +8,13 @@ export interface Measured {
   readonly operations: number;
   readonly seconds: number;
   readonly durations: Durations;
-  /** Operations of another kind meanwhile. */
+  /** The number of background operations. */
   readonly beside: number;
-  /** Of all operations together, those beside them as well. */
+  /** The CPU of all operations, including those in the background. */
   readonly cpu: Cpu;
 }
 
-/** What was measured in several rounds. */
+/** The measurements of several rounds, merged. */
 export interface Merged extends Measured {
   readonly parts: readonly Measured[];
 }
@@ -27,9 +27,9 @@ export interface Compared {
 
 export interface LoadTime {
   readonly seconds: number;
-  /** Seconds before, which do not count. */
+  /** Seconds of warm-up, which do not count. */
   readonly warmUp: number;
-  /** Of the servers. */
+  /** Reads the CPU time used so far. */
   readonly cpu: () => Cpu;
 }
 
@@ -37,7 +37,7 @@ export const perSecond = ({ operations, seconds }: Measured): number => operatio
 
 export const median = ({ durations }: Measured): number => durations.at(50);
 
-/** Of what took turns: its n-th rounds were side by side. */
+/** The ratio of two loads that took turns. Their n-th rounds ran side by side. */
 export function ratioOf(of: (measured: Measured) => number, one: Merged, other: Merged): Compared {
   const rounds = one.parts
     .map((part, round) => of(part) / of(other.parts[round] ?? other))
@@ -46,7 +46,7 @@ export function ratioOf(of: (measured: Measured) => number, one: Merged, other: 
   return rounds.length === 0 ? { value } : { value, spread: [Math.min(...rounds), Math.max(...rounds)] };
 }
 
-/** Several measurements of the same as one. */
+/** Merges several measurements of the same load. */
 export function merge(parts: readonly Measured[]): Merged {
   const durations = new Durations();
   const sum = (of: (part: Measured) => number) => parts.reduce((total, part) => total + of(part), 0);
@@ -61,7 +61,7 @@ export function merge(parts: readonly Measured[]): Merged {
   };
 }
 
-/** Collects what happens from the end of the warm-up on. */
+/** Collects operations from the end of the warm-up on. */
 export class Meter {
   readonly #cpu: () => Cpu;
   readonly #now: () => number;
@@ -86,7 +86,7 @@ export class Meter {
     if (this.#since !== null) this.#beside += 1;
   }
 
-  /** Nothing is recorded any more. */
+  /** Ends the recording. */
   stop(): Measured {
     if (this.#since === null) throw new Error('the measurement was not started');
     const { time, cpu } = this.#since;

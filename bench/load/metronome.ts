@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 export interface Metronome {
   /** Milliseconds. */
   now(): number;
-  /** Calls `due` `rate` times a second for `seconds`, each time with when that should be. */
+  /** Calls `due` `rate` times a second for `seconds`, each time with the intended time of the call. */
   beat(rate: number, seconds: number, due: (intended: number) => void): Promise<void>;
 }
 
@@ -19,10 +19,10 @@ for (let strike = 0; strike < count; strike += 1) {
 }`;
 /** Milliseconds in which the thread starts. */
 const LEAD = 50;
-/** Strikes a second at the most: to wake for each of thousands would take the processors from what is measured. */
+/** The most wake-ups a second: more would take CPU from the servers that are measured. */
 const STRIKES = 1_000;
 
-/** Beats at more than 1,000 a second fall due together, each millisecond those that it brought. */
+/** Above 1,000 beats a second, the beats of each millisecond fall due together. */
 export const preciseMetronome: Metronome = {
   now: () => performance.now(),
   beat(rate, seconds, due) {

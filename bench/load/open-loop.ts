@@ -9,13 +9,13 @@ export interface OpenLoopTime extends LoadTime {
 }
 
 export interface OpenMeasured extends Measured {
-  /** How long after an operation fell due the load itself saw that it did: what this machine adds to the latencies. */
+  /** The delay with which the generator noticed that an operation was due. This machine adds it to the latencies. */
   readonly lateness: Durations;
 }
 
 /**
- * Operations fall due at a constant rate, whether or not those before have ended, and are measured from when they fell
- * due: a server that stalls is late for all that should have been served meanwhile (no coordinated omission).
+ * Operations fall due at a constant rate, whether or not earlier ones have ended, and are timed from that moment. So a
+ * stall of the server shows in every operation that it delays (no coordinated omission).
  */
 export async function openLoop(
   workers: readonly Worker[],
@@ -61,7 +61,7 @@ export async function openLoop(
     }
     fallDue(intended);
   });
-  // What fell due is waited for: leaving it out would omit just the slowest.
+  // Wait for all due operations: leaving them out would omit just the slowest.
   while (underWay.size > 0) await Promise.all(underWay);
   if (failure !== null) throw failure;
   return { ...meter.stop(), lateness };

@@ -41,7 +41,7 @@ export class PartitionedCluster {
     return this.#children.map(({ pid = 0 }) => pid);
   }
 
-  /** Of node number `index`, from 0 on. */
+  /** The URL of node number `index`, from 0 on. */
   url(index: number): string {
     return `http://${this.#network.address(index + 1)}:${PORT}`;
   }
@@ -59,7 +59,7 @@ export class PartitionedCluster {
     return this.#network.heal();
   }
 
-  /** All nodes can serve. */
+  /** Resolves when all nodes can serve. */
   async ready(): Promise<void> {
     for (let index = 0; index < this.size; index += 1) {
       await eventually(`node ${index + 1} is ready`, () => this.#ask(index, 'readyz'));

@@ -9,7 +9,7 @@ export type Durability = 'disk' | 'process';
 export interface QuorateOptions {
   readonly nodes: number;
   readonly durability: Durability;
-  /** Nodes write traces, and what clients were told is kept: `examine` holds all of it against the specification. */
+  /** Nodes write traces, and the answers to clients are kept. `examine` checks both against the specification. */
   readonly isTraced?: boolean;
   /** Further options of each node. */
   readonly more?: readonly string[];
@@ -58,7 +58,7 @@ export class RunningQuorate implements RunningPeer {
     };
   }
 
-  /** Ends all nodes. What is wrong with what they did and told; empty if nothing is, or nothing was traced. */
+  /** Ends all nodes. Returns the violations in their traces and answers; none if nothing was traced. */
   async examine(): Promise<readonly string[]> {
     return this.#operations === null ? [] : this.cluster.examineTraces(this.#operations);
   }

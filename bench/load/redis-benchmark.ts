@@ -5,11 +5,11 @@ import { Durations } from './histogram.ts';
 import type { LoadTime, Measured } from './measured.ts';
 import { WrongSum } from './sums.ts';
 
-/** Increments a second of the first run, which is there to find out how many there are. */
+/** The assumed increments a second for the first run, which measures the real rate. */
 const FIRST_GUESS = 50_000;
 
 export interface RedisBenchmarkOptions {
-  /** Its path. */
+  /** The path of redis-benchmark. */
   readonly program: string;
   readonly name: string;
   readonly running: RunningResp;
@@ -68,10 +68,10 @@ export class RedisBenchmark implements OwnLoad, Kept {
     throw new WrongSum(`${this.name}: the sum is ${sum}, but ${this.#sent} were acknowledged`);
   }
 
-  /** For about so long, as it takes a number of increments and no time. */
+  /** Runs for about `seconds`: redis-benchmark takes a number of increments, not a time. */
   async #run(seconds: number): Promise<Told> {
     const { program, running, clients, pipeline, counters } = this.#options;
-    // It sends whole pipelines, and each client is to have one.
+    // redis-benchmark sends whole pipelines, and each client needs at least one.
     const rounds = Math.ceil((this.#perSecond * seconds) / (clients * pipeline));
     const count = Math.max(1, rounds) * clients * pipeline;
     const { host, port } = running.address;
@@ -87,7 +87,7 @@ export class RedisBenchmark implements OwnLoad, Kept {
 
 type Told = Pick<Measured, 'durations' | 'seconds'>;
 
-/** Its tables tell how many answers took at most so long. An answer counts with the first line that has it. */
+/** Parses the cumulative latency tables of redis-benchmark. An answer counts at the first line that includes it. */
 export function parse(output: string): Told {
   const lines = [...output.matchAll(/% <= ([\d.]+) milliseconds \(cumulative count (\d+)\)/g)]
     .map(([, ms, count]) => ({ ms: Number(ms), count: Number(count) }))

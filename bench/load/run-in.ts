@@ -12,8 +12,8 @@ export interface RunIn {
 }
 
 /**
- * What has just been started serves 64 clients for a while, before anything of it is measured: programs that are compiled as
- * they run get faster for as long as that takes.
+ * Lets a program that was just started serve 64 clients before it is measured. Programs that are compiled while they
+ * run get faster during that time.
  */
 export async function runIn(
   name: string,
@@ -27,7 +27,7 @@ export async function runIn(
   await load.close();
 }
 
-/** The same of what does not count increments. */
+/** The same warm-up for a load that does not count increments. */
 export async function serve(
   { name, workers, pids }: Load,
   { runIn: seconds }: RunIn,

@@ -4,10 +4,10 @@ export class WrongSum extends Error {
   override readonly name = 'WrongSum';
 }
 
-/** What clients were told of their increments, counter by counter. */
+/** The sums of the acknowledged increments, counter by counter. */
 export class Sums {
   readonly #acknowledged = new Map<string, bigint>();
-  /** Of increments that failed, or were never answered: each may be counted once. */
+  /** The sums of increments that failed, or were never answered: each may be counted once. */
   readonly #unknown = new Map<string, bigint>();
   #recorded = 0;
 
@@ -19,12 +19,12 @@ export class Sums {
     return [...this.#acknowledged.values()].reduce((sum, amount) => sum + amount, 0n);
   }
 
-  /** Of those acknowledged, how many were to be counted later. */
+  /** How many of the acknowledged increments were answered 202. */
   get recorded(): number {
     return this.#recorded;
   }
 
-  /** One increment; what it throws is thrown on. */
+  /** Sends one increment and notes its outcome. Rethrows its error. */
   async add(client: PeerClient, counter: string, amount = 1): Promise<'counted' | 'recorded'> {
     try {
       const outcome = (await client.add(counter, amount)) === 'recorded' ? 'recorded' : 'counted';
@@ -37,7 +37,7 @@ export class Sums {
     }
   }
 
-  /** Reads every counter, through one client after the other; throws if one is not what was acknowledged. */
+  /** Reads every counter, through the clients in turn. Throws if one does not match its acknowledged increments. */
   async verify(clients: readonly PeerClient[]): Promise<void> {
     const counters = this.counters;
     let next = 0;

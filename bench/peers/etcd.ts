@@ -42,13 +42,13 @@ async function client(url: string): Promise<PeerClient> {
     if (answer.status !== 200) throw new Error(`etcd answered ${answer.status}: ${answer.body}`);
     return JSON.parse(answer.body);
   };
-  // What this client wrote last, of counters that nobody else has written since; of the others it would only lose the race.
+  // This client's last write to each counter that no other client has written. For shared counters it would be stale.
   const own = new Map<string, Current>();
   const shared = new Set<string>();
   return {
     async add(counter, amount) {
       const key = base64(counter);
-      // May be stale and needs no other node: the comparison finds out.
+      // This read may be stale and needs no other node: the comparison detects a stale value.
       let current = own.get(counter) ?? parse(await ask<Range>('range', { key, serializable: true }));
       for (let failures = 1; ; failures++) {
         const value = current.value + BigInt(amount);
@@ -64,7 +64,7 @@ async function client(url: string): Promise<PeerClient> {
         own.delete(counter);
         shared.add(counter);
         current = parse(responses[0]?.response_range ?? {});
-        // What the race has told is as new as can be, so the first try with it is made at once.
+        // The failed transaction has returned the latest value, so the first retry needs no pause.
         if (failures > 1) await backOff(failures - 1);
       }
     },

@@ -11,16 +11,16 @@ const SINCE = '2.12';
 const STREAM = 'counters';
 const NOT_FOUND = 10037;
 const TIMEOUT_MS = 30_000;
-/** Before there is a leader nobody answers. */
+/** Milliseconds of one attempt to create the stream: no node answers before there is a leader. */
 const START_MS = 500;
 
 const program = () => findProgram('nats-server', 'NATS_SERVER', ['/usr/sbin']);
 
 interface Answer {
   readonly error?: { readonly err_code: number; readonly description: string };
-  /** Of an increment. */
+  /** In the answer to an increment. */
   readonly val?: string;
-  /** Of a read: JSON in base64. */
+  /** In the answer to a read: JSON in base64. */
   readonly message?: { readonly data: string };
 }
 
@@ -31,7 +31,7 @@ interface Client extends PeerClient {
 
 async function client(port: number): Promise<Client> {
   const connection = await connect({ servers: `127.0.0.1:${port}`, reconnect: false });
-  // One operation at a time needs one inbox, and none of what the library's requests do to tell answers apart.
+  // One operation at a time needs only one inbox, and not the library's work to tell answers apart.
   const reply = createInbox();
   let answered: (error: Error | null, answer: Msg) => void = () => {};
   connection.subscribe(reply, { callback: (error, message) => answered(error, message) });

@@ -7,7 +7,7 @@ import { findProgram, run, Servers, type SpawnOptions, startOrStop, versionOf } 
 
 const DEBIAN = '/usr/lib/postgresql';
 const STANDBYS = ['standby1', 'standby2'];
-/** Of 64 clients and more; the standbys have to allow as many. */
+/** Enough for 64 clients and more. The standbys have to allow as many. */
 const CONNECTIONS = 300;
 
 const connection = (port: number, max = 1) =>
@@ -18,7 +18,7 @@ const connection = (port: number, max = 1) =>
     database: 'postgres',
     max,
     fetch_types: false,
-    // Its servers tell all clients when they end.
+    // The servers send all clients a notice when they end.
     onnotice: () => {},
   });
 
@@ -39,7 +39,7 @@ async function unprivileged(): Promise<SpawnOptions> {
 }
 
 function client(port: number): PeerClient {
-  // Named by its text, it is prepared once per connection.
+  // The library names a statement by its text, and prepares it once per connection.
   const sql = connection(port);
   return {
     async add(counter, amount) {
@@ -60,7 +60,7 @@ function client(port: number): PeerClient {
 async function start(directory: string): Promise<RunningPeer> {
   const path = await program();
   if (path === null) throw new Error('there is no PostgreSQL');
-  // They lie beside the program itself, not beside a link to it.
+  // The tools lie beside the program itself, not beside a link to it.
   const tools = dirname(await realpath(path));
   const tool = (name: string) => join(tools, name);
   const user = await unprivileged();
@@ -98,7 +98,7 @@ async function start(directory: string): Promise<RunningPeer> {
     await serve('primary', port, {
       synchronous_commit: 'on',
       synchronous_standby_names: `ANY 1 (${STANDBYS.join(', ')})`,
-      // Both standbys are copied at once: the checkpoint for one would remove what the other has not fetched yet.
+      // Both standbys are copied at once: the checkpoint for one would remove WAL that the other still needs.
       wal_keep_size: '256MB',
     });
     const ask = connection(port);
@@ -107,7 +107,7 @@ async function start(directory: string): Promise<RunningPeer> {
       await Promise.all(
         STANDBYS.map(async (name, index) => {
           const from = ['-h', '127.0.0.1', '-p', String(port), '-U', 'postgres', '--checkpoint=fast'];
-          // A slot keeps what a standby that lags still needs.
+          // A slot keeps the WAL that a lagging standby still needs.
           const to = ['-D', join(directory, name), '--write-recovery-conf', '--create-slot', '--slot', name];
           await run(tool('pg_basebackup'), [...from, ...to], at);
           await serve(name, ports[1 + index] ?? 0, {});

@@ -14,11 +14,11 @@ interface Program {
 interface Acknowledgement {
   readonly title: string;
   readonly replicas: number;
-  /** The first version that has all that it needs. */
+  /** The first version that has all commands of this variant. */
   readonly since: string;
-  /** What waits for one replica, if there are any. */
+  /** The commands that wait for one replica, if there are any. */
   readonly commands: readonly string[];
-  /** Tells how many replicas there are. */
+  /** The command that answers the number of replicas. */
   readonly count: string;
   readonly guarantees: string;
 }
@@ -78,13 +78,13 @@ async function start(
         port,
         dir: home,
         appendonly: 'yes',
-        // Every second would let an acknowledged increment be lost (WAIT), or wait for that second (WAITAOF).
+        // With `everysec`, an acknowledged increment could be lost (WAIT), or would wait for that second (WAITAOF).
         appendfsync: 'always',
-        // The log is what is durable: no snapshots besides.
+        // The log makes the data durable, so snapshots are off.
         save: "''",
-        // Replicas come at once: none is worth waiting for.
+        // All replicas connect at once, so the primary need not wait for further ones.
         'repl-diskless-sync-delay': 0,
-        // At once, and with the child that may be writing a log anew.
+        // Ends at once, together with a child that may be rewriting the log.
         'shutdown-on-sigterm': 'nosave now force',
         ...(port === primary ? {} : { replicaof: `127.0.0.1 ${primary}` }),
       };

@@ -8,9 +8,9 @@ export interface Address {
   readonly port: number;
 }
 
-/** What speaks the Redis protocol. */
+/** A running server of the Redis protocol. */
 export interface RunningResp extends RunningPeer {
-  /** Of the node that leads the counters. */
+  /** The address of the node that leads the counters. */
   readonly address: Address;
 }
 

@@ -11,7 +11,7 @@ const LOG_TAIL = 2_000;
 
 export const run = promisify(execFile);
 
-/** What the environment variable names, or the first of that name on PATH or in one of the places. */
+/** The program that the environment variable names, or the first of that name on PATH or in one of the places. */
 export async function findProgram(
   name: string,
   variable: string,
@@ -31,7 +31,7 @@ export async function findProgram(
 
 export const NOT_INSTALLED = { reason: 'it is not installed' };
 
-/** The first thing in its output that looks like a version; too old if it is before `since`, with which came `what`. */
+/** The first version number in the program's output. It is too old if it is before `since`, which introduced `what`. */
 export async function versionOf(
   program: string | null,
   since: string | null = null,
@@ -64,7 +64,7 @@ export class Servers {
     for (const child of this.#children) child.kill(this.#signal);
   };
 
-  /** The signal is what ends one at once, with all its children. */
+  /** `signal` ends a server at once, with all its children. */
   constructor(directory: string, signal: NodeJS.Signals = 'SIGKILL') {
     this.#directory = directory;
     this.#signal = signal;
@@ -99,7 +99,7 @@ export class Servers {
     }
   }
 
-  /** Until the attempt gives something; failures of it count as nothing yet. */
+  /** Repeats `attempt` until it returns a value. A failure counts as no value yet. */
   async until<T>(what: string, attempt: () => Promise<T | null>): Promise<T> {
     try {
       return await eventually(
@@ -130,7 +130,7 @@ function isOver({ exitCode, signalCode, pid }: ChildProcess): boolean {
   return exitCode !== null || signalCode !== null || pid === undefined;
 }
 
-/** Stops what was started if the rest of the start fails. */
+/** Stops the servers if the rest of the start fails. */
 export async function startOrStop<T>(servers: Servers, rest: () => Promise<T>): Promise<T> {
   try {
     return await rest();

@@ -6,7 +6,7 @@ const SESSION_MS = 30_000;
  */
 const PING_MS = 1_000;
 
-/** What ZooKeeper's protocol calls them. */
+/** The operation codes of ZooKeeper's protocol. */
 const CREATE = 1;
 const GET_DATA = 4;
 const SET_DATA = 5;
@@ -55,7 +55,7 @@ const PERSISTENT = int(0);
 /** One session on one connection: as much of ZooKeeper's protocol as counting needs. The libraries know no sync. */
 export class ZooKeeperClient {
   readonly #socket: Socket;
-  /** Answered in this order. */
+  /** The requests without an answer. The server answers in this order. */
   readonly #waiting: Waiting[] = [];
   #received: Buffer = Buffer.alloc(0);
   #broken: Error | null = null;
@@ -105,7 +105,7 @@ export class ZooKeeperClient {
     return isDone(error, BAD_VERSION);
   }
 
-  /** What is asked for after it sees all that the leader had decided by then. */
+  /** Later reads see every write that the leader had decided by the time of this call. */
   async sync(path: string): Promise<void> {
     const { error } = await this.#ask(SYNC, bytesOf(path));
     isDone(error);

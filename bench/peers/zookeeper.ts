@@ -16,7 +16,7 @@ interface Installed {
   readonly version: string;
 }
 
-/** Debian's package, whose archive names those it needs, or what an archive of the project unpacks to. */
+/** Finds Debian's package, whose jar names its dependencies, or an unpacked archive of the project. */
 async function installed(): Promise<Installed | null> {
   const java = await findProgram('java', 'JAVA');
   const home = process.env.ZOOKEEPER_HOME;
@@ -33,7 +33,7 @@ async function client(port: number): Promise<PeerClient> {
     async add(counter, amount) {
       const path = `/${counter}`;
       for (let failures = 1; ; failures++) {
-        // May be stale: the version finds out.
+        // This read may be stale: the version check of the write detects that.
         const data = await session.get(path);
         const isDone =
           data === null

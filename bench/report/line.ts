@@ -1,9 +1,9 @@
-/** A line of the results: what a run was, and what it found. */
+/** The lines of a results file: the settings of a run, and its findings. */
 import { z } from 'zod';
 
 const params = z.record(z.string(), z.union([z.string(), z.number()]));
 
-/** The lowest and the highest of the rounds, of what was measured in several. */
+/** The lowest and the highest round of a figure that was measured in several. */
 const spread = z.tuple([z.number(), z.number()]).readonly().optional();
 
 const latency = z.object({
@@ -47,7 +47,7 @@ export const line = z.discriminatedUnion('type', [
       fileSystem: z.string(),
       node: z.string(),
       commit: z.string(),
-      /** Of the load, and of what it starts. Earlier results do not say. */
+      /** The scheduling policy of the load and its children. Earlier results lack it. */
       policy: z.string().default('unknown'),
     }),
   }),
@@ -72,7 +72,7 @@ export const line = z.discriminatedUnion('type', [
     name: z.string(),
     params,
     value: z.number(),
-    /** What was measured was not over yet. */
+    /** The measured interval had not ended yet. */
     isAtLeast: z.boolean().optional(),
     spread,
     unit: z.string(),
@@ -87,7 +87,7 @@ export const line = z.discriminatedUnion('type', [
     spread,
     met: z.boolean(),
   }),
-  /** Of `check`: whether it is as fast as it was. */
+  /** The verdict of `check`: whether the code is as fast as before. */
   z.object({
     type: z.literal('verdict'),
     command: z.string(),
@@ -96,17 +96,17 @@ export const line = z.discriminatedUnion('type', [
     comparedWith: z.string().nullable(),
     reasons: z.array(z.string()),
   }),
-  /** Every counter was read consistently, and was the sum of what was acknowledged. */
+  /** Every counter was read consistently, and was the sum of its acknowledged increments. */
   z.object({
     type: z.literal('sums'),
     command: z.string(),
     name: z.string(),
     counters: z.number(),
     acknowledged: z.string(),
-    /** Of them: answered 202, no majority had counted them in time. Earlier results have none, since those runs failed. */
+    /** How many of them were answered 202. Earlier results have none, since such runs failed. */
     recorded: z.number().default(0),
   }),
-  /** Of `soak`: some seconds of it. */
+  /** Some seconds of a soak. */
   z.object({
     type: z.literal('part'),
     command: z.string(),
@@ -120,7 +120,7 @@ export const line = z.discriminatedUnion('type', [
     ),
     faults: z.array(z.string()),
   }),
-  /** Of `soak`: what became of it. */
+  /** The verdict of a soak. */
   z.object({
     type: z.literal('flatness'),
     command: z.string(),
@@ -154,7 +154,7 @@ export type Line = z.infer<typeof line>;
 export type LineOf<T extends Line['type']> = Extract<Line, { type: T }>;
 export type Params = Readonly<Record<string, string | number>>;
 
-/** The lines of one run; throws at what is no result. */
+/** Parses the lines of one run. Throws at a line that is no result. */
 export function parseResults(text: string): Line[] {
   return text
     .split('\n')

@@ -6,18 +6,18 @@ import { promisify } from 'node:util';
 import { POLICY, statOf } from '../load/usage.ts';
 
 export interface Machine {
-  /** The same for every run on this machine, and tells nothing of it. */
+  /** An id that is the same for every run on this machine, and reveals nothing about it. */
   readonly id: string;
   readonly kernel: string;
   readonly cpu: string;
   readonly cores: number;
   readonly memoryBytes: number;
-  /** Of the file system that holds the data. */
+  /** The type of the file system that holds the data. */
   readonly fileSystem: string;
   readonly node: string;
   /** With `+` if files differ from it. */
   readonly commit: string;
-  /** How the load is scheduled, and what it starts. */
+  /** The scheduling policy of the load and its children. */
   readonly policy: string;
 }
 

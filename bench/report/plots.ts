@@ -10,7 +10,7 @@ type Measurement = LineOf<'measurement'>;
 type Figure = LineOf<'figure'>;
 
 const MS: Axis = { label: 'milliseconds', scale: 'log' };
-/** Over what figures that tell their series are plotted, and the scale of their values. */
+/** The x axes over which figures with a `series` are plotted, and the scale of their values. */
 const OVER = [
   { key: 'counters', x: { label: 'counters', scale: 'log' }, y: 'log' },
   { key: 'round', x: { label: 'round', scale: 'linear' }, y: 'linear' },
@@ -18,7 +18,7 @@ const OVER = [
 const CLIENTS: Axis = { label: 'clients', scale: 'log' };
 const RATE: Axis = { label: 'operations/s', scale: 'linear' };
 
-/** Every percentile is as far from the next as ten times fewer are above it. */
+/** A logarithmic axis: each step leaves ten times fewer operations above it. */
 const PERCENTILES: Axis = {
   label: 'percentile',
   scale: 'log',
@@ -26,9 +26,8 @@ const PERCENTILES: Axis = {
 };
 
 /**
- * What people can see at a glance. What a measurement says of itself decides on its plot: with `series` it is a point over
- * the clients, else a curve of percentiles; `plot` tells which of several. A figure with `series` is a point over the
- * counters or the rounds.
+ * The plots of a run. A measurement with `series` is a point over the clients, any other a curve of percentiles. Its
+ * `plot` chooses among several plots. A figure with `series` is a point over the counters or the rounds.
  */
 export function plotsOf(lines: readonly Line[]): Plot[] {
   const measurements = lines.filter((line) => line.type === 'measurement');
@@ -63,7 +62,7 @@ function ofPercentiles(command: string, measurements: readonly Measurement[]): P
       const once = [...new Map(ones.map((one) => [one.name, one])).values()];
       const series = once.map(({ name, curve }) => ({
         name: plot === '' ? name : name.replace(`: ${plot}`, ''),
-        // Of millions, the last percentiles are written down as 100, which is no place on this axis.
+        // With millions of operations, the last percentiles are rounded to 100, which has no place on this axis.
         points: curve
           .filter(([percentile]) => percentile < 100)
           .map(([percentile, ms]) => [rarity(percentile), ms] as const),
@@ -96,7 +95,7 @@ function overTime(command: string, parts: readonly LineOf<'part'>[]): Plot[] {
     points: parts.map(({ at, latency }) => [at / unit, latency[name]] as const),
   }));
   const all = parts.flatMap(({ at, nodes }) => nodes.map((node) => ({ ...node, at: at / unit })));
-  // Not of nodes that were only there for a while.
+  // Leave out nodes that were only there for a while.
   const samples = [...Map.groupBy(all, ({ name }) => name).values()]
     .filter(({ length }) => length > parts.length / 2)
     .flat();

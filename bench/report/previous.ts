@@ -3,8 +3,8 @@ import { dirname, join } from 'node:path';
 import { type Line, type LineOf, parseResults } from './line.ts';
 
 /**
- * The results of the last `command` that passed, of those that were made as `lines` are and on that machine, from the
- * directory of `file`; null if there are none. One that failed is nothing to be as fast as.
+ * The results of the last `command` that passed with the settings of `lines` on this machine, from the directory of
+ * `file`; null if there are none. A failed run is no baseline.
  */
 export function previous(lines: readonly Line[], file: string, command: string): readonly Line[] | null {
   const how = howMeasured(lines);
@@ -17,7 +17,7 @@ export function previous(lines: readonly Line[], file: string, command: string):
   return earlier[0] ?? null;
 }
 
-/** All that changes what `check` measures. */
+/** All settings that affect the figures of `check`. */
 function howMeasured(lines: readonly Line[]): string {
   const run = runOf(lines);
   if (run === undefined) return '';

@@ -1,11 +1,11 @@
 const EVERY_MS = 200;
 const CLEAR = '\r\x1b[K';
 
-/** On a terminal, one line on stderr says what is being done, and for how long; elsewhere nothing does. */
+/** Shows the present step and its duration in one line on stderr, on a terminal only. */
 export class Progress {
   #timer: NodeJS.Timeout | null = null;
 
-  /** Says so until the next of these calls. `detail` is asked for each time. */
+  /** Shows `what` until the next call. `detail` is called at each refresh. */
   show(what: string, detail: () => string = () => ''): void {
     this.clear();
     if (!process.stderr.isTTY) return;

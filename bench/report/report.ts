@@ -18,7 +18,7 @@ export interface ReportOptions {
   readonly print?: (text: string) => void;
 }
 
-/** Of what went on when it was measured. */
+/** A figure of an interval that had not ended when it was measured. */
 export interface Unfinished {
   readonly value: number;
   readonly isAtLeast: boolean;
@@ -118,7 +118,7 @@ export class Report {
     return parseResults(readFileSync(this.file, 'utf8'));
   }
 
-  /** Beside the lines, what people look at; the files that there are now. */
+  /** Writes the tables and plots beside the lines. Returns all files of the run. */
   finish(): readonly string[] {
     this.progress.clear();
     const { lines } = this;

@@ -8,7 +8,7 @@ export interface Series {
 export interface Axis {
   readonly label: string;
   readonly scale: 'linear' | 'log';
-  /** Where the axis is known to be chosen, and how; else at round numbers. */
+  /** The ticks of the axis and their labels. Without them, ticks are at round numbers. */
   readonly ticks?: readonly (readonly [value: number, label: string])[];
 }
 

@@ -90,7 +90,7 @@ function barText({ name, demand, bound, value, spread, met }: LineOf<'bar'>): st
   return `bar ${demand} ${bound}: ${number(value)} ${met ? 'met' : 'not met'}${spreadText(spread)}: ${name}`;
 }
 
-/** Of a whole run; empty if it has none. */
+/** The summary of the bars of a run; empty if it has none. */
 export function barsText(lines: readonly Line[]): string[] {
   const bars = lines.filter((line) => line.type === 'bar');
   const missed = bars.filter(({ met }) => !met).map(({ name }) => name);

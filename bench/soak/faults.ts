@@ -1,4 +1,4 @@
-/** What happens to the nodes during a soak: one fault after the other, each of which ends with all nodes whole. */
+/** The faults of a soak. They follow each other, and each ends with all nodes healthy. */
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually, type NodeProcess, type ProcessCluster } from '../../spec/cluster/processes.ts';
@@ -12,7 +12,7 @@ export interface Stage {
   readonly certificates: Certificates;
   /** The nodes that clients ask. A fault may take one out, and puts it back. */
   readonly serving: Set<NodeProcess>;
-  /** Never restarted: what leaks shows there. */
+  /** The node that is never restarted, so that leaks show there. */
   readonly elder: NodeProcess;
   /** One of the others, in turns. */
   readonly victim: NodeProcess;
@@ -46,7 +46,7 @@ const lost: Fault = {
   name: 'a lost disk',
   async strike(stage) {
     const { cluster, serving, victim } = stage;
-    // What it answered 202 would be lost with its disk, so it has nothing left to count.
+    // Increments that it answered 202 would be lost with its disk. So it first gets time to have them counted.
     serving.delete(victim);
     await pause(FOR_MS);
     await eventually(`node ${victim.id} has counted all`, async () => {

@@ -21,7 +21,7 @@ const SUSPENDED_MS = 2_000;
 /** Nodes that clients may ask now. */
 export type Places = () => readonly NodeProcess[];
 
-/** A client as applications have them: it leaves a node that does not serve, and an increment is sent once. */
+/** A client like that of an application: it leaves a node that does not serve, and sends an increment only once. */
 class Roamer implements PeerClient {
   readonly #places: Places;
   readonly #random: SeededRandom;
@@ -81,7 +81,7 @@ export class Unserved extends Error {
   override readonly name = 'Unserved';
 }
 
-/** What was done since the part before. */
+/** The operations since the part before. */
 export interface Part {
   readonly operations: number;
   readonly durations: Durations;
@@ -96,7 +96,7 @@ export class Traffic {
   readonly #underWay = new Set<Promise<void>>();
   readonly #random: SeededRandom;
   #durations = new Durations();
-  /** Clients that no node served for a minute, and what the last one was told. */
+  /** Set if no node has served a client for a minute. It has the last answer. */
   #unserved: Unserved | null = null;
 
   constructor(places: Places, counters: number, seed: number) {
@@ -106,7 +106,7 @@ export class Traffic {
     this.#free = [...this.#clients];
   }
 
-  /** Each counter once: what a first increment costs is no part of the load. */
+  /** Writes each counter once: the cost of a first increment is no part of the load. */
   async begin(): Promise<void> {
     const left = [...this.counters];
     const write = async (client: Roamer) => {
@@ -132,7 +132,7 @@ export class Traffic {
     return { operations: durations.count, durations };
   }
 
-  /** Throws if a counter is not the sum of what was acknowledged, or clients were not served for long. */
+  /** Throws if a counter is not the sum of its acknowledged increments, or clients were not served for long. */
   async verify(): Promise<void> {
     if (this.#unserved !== null) throw this.#unserved;
     await this.sums.verify(this.#clients);

@@ -1,4 +1,4 @@
-/** Whether something grows, told from noise: the slope of Theil and Sen, with the bounds that Sen gave it (1968). */
+/** Tells growth from noise: the slope of Theil and Sen, with Sen's confidence bounds (1968). */
 
 export type Point = readonly [seconds: number, value: number];
 
@@ -10,13 +10,13 @@ export interface Trend {
   readonly grows: boolean;
 }
 
-/** What a process fills after its start does not count: caches, buffers, compiled code. */
+/** The first part of a run does not count: the process fills caches and buffers, and compiles code. */
 export const SETTLED = 1 / 3;
 /** The medians of so many stretches are compared, so that neither a fault nor a garbage collection matters. */
 const STRETCHES = 15;
-/** Of the normal distribution: a stretch of noise is taken for growth once in 200 times. */
+/** A quantile of the normal distribution: noise is taken for growth once in 200 times. */
 const CERTAINTY = 2.58;
-/** Of its level: what grows less than that while it is watched does not count. */
+/** Growth by less than this share of the level, over the watched time, does not count. */
 const NEGLIGIBLE = 0.05;
 const DAY = 86_400;
 
