@@ -1,5 +1,5 @@
 /**
- * What the tests run. `npm run unit` builds it once for all of them, which costs less than it saves: a node of the bundle
+ * The programs that the tests run. `npm run unit` builds them once for all tests, which pays: a node of the bundle
  * starts with two thirds of the CPU. A test file that is run by itself takes the sources, and builds what it needs.
  */
 import { execFile, execFileSync } from 'node:child_process';

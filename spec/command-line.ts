@@ -1,4 +1,4 @@
-/** What the programs beside the service take from a command line: each says what it expected. */
+/** Parsers for the command lines of test tools. Each error says what was expected. */
 import { InvalidArgumentError } from 'commander';
 
 export function number(low: number, high: number) {
@@ -16,7 +16,7 @@ export function integer(low: number, high: number) {
   };
 }
 
-/** An argument that may be repeated. `all` stands for these of the names. */
+/** An argument that may be repeated. The word `all` stands for the names in the option `all`. */
 export function named(names: readonly string[], all: { readonly all?: readonly string[] } = {}) {
   return (name: string, earlier: string[] = []): string[] => {
     if (name === 'all' && all.all !== undefined) return [...earlier, ...all.all];

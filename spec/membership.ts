@@ -9,7 +9,7 @@ export function membershipOf(self: NodeName, nodes: readonly NodeName[]): Member
   return { ...membership, configuration: { ...membership.configuration, voters } };
 }
 
-/** What an environment says of a cluster whose nodes never changed. */
+/** The fields of an environment for a cluster whose nodes never changed. */
 export const FIRST_EPOCH = {
   epoch: 1,
   leavers: [],

@@ -1,6 +1,6 @@
 import type { Metronome } from '../../bench/load/metronome.ts';
 
-/** A clock that stands still while anything can happen, and then jumps to what happens next. */
+/** A clock that stands still while anything can happen, and then jumps to the next timer. */
 export class VirtualTime implements Metronome {
   #now = 0;
   readonly #sleepers: { readonly until: number; readonly wake: () => void }[] = [];
@@ -21,7 +21,7 @@ export class VirtualTime implements Metronome {
     await this.advance(start + seconds * 1_000);
   }
 
-  /** Wakes whoever sleeps up to then, in order. */
+  /** Wakes the sleepers that are due up to `to`, in order. */
   async advance(to: number): Promise<void> {
     for (;;) {
       await new Promise((resolve) => setImmediate(resolve));

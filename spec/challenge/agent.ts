@@ -1,4 +1,4 @@
-/** Runs in a network of its own, which exists as long as it does, and asks the service there what it is told to ask. */
+/** Keeps a network namespace alive, and sends its parent's requests to the service in there. */
 import { execFileSync } from 'node:child_process';
 
 export interface Question {
@@ -7,7 +7,7 @@ export interface Question {
   readonly body: string | null;
 }
 
-/** `status` is 0 if nobody answered. */
+/** `status` is 0 if no answer came. */
 export interface Answer {
   readonly status: number;
   readonly body: string;

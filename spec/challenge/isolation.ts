@@ -1,4 +1,4 @@
-/** Where the artifact is alone: a root directory with next to nothing in it, and a network of its own. It takes root. */
+/** Isolates the artifact in a nearly empty root directory and a network of its own. Needs root. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmod, chown, copyFile, mkdir, mkdtemp, readdir, readlink, rm } from 'node:fs/promises';
@@ -13,7 +13,7 @@ export type Environment = Readonly<Record<string, string>>;
 
 const execute = promisify(execFile);
 const AGENT = fileURLToPath(new URL('agent.ts', import.meta.url));
-/** Nobody's; no name of a user is known in there. */
+/** The id of the user `nobody`. The isolated root has no user names. */
 export const UID = 65_534;
 
 export class Network {
@@ -49,7 +49,7 @@ export class Network {
   }
 }
 
-/** The artifact as it was started. */
+/** A running artifact. */
 export class Program {
   readonly #child: ChildProcess;
   readonly #network: Network;
@@ -91,7 +91,7 @@ export class Program {
   }
 }
 
-/** A directory that is / to what runs in it: it holds /tmp, a static busybox as /bin/sh, and what is extracted. */
+/** The root directory of isolated programs: it holds /tmp, a static busybox as /bin/sh, and the extracted archive. */
 export class Site {
   readonly #directory: string;
   readonly #networks: Network[] = [];
@@ -111,18 +111,18 @@ export class Site {
     return site;
   }
 
-  /** As it is called outside. */
+  /** The path as it is seen from outside. */
   path(within: string): string {
     return join(this.#directory, within);
   }
 
-  /** Over what may be there. */
+  /** Extracts the archive over any files that are there. */
   async extract(archive: string): Promise<void> {
     await execute('tar', ['-xzf', archive, '-C', this.#directory]);
     await this.give('/challenge', UID);
   }
 
-  /** Takes what `other` has extracted. */
+  /** Copies the files that `other` has extracted. */
   async copy(other: Site): Promise<void> {
     await execute('cp', ['-a', other.path('/challenge'), this.#directory]);
   }

@@ -44,7 +44,7 @@ export const refused: Answer = () =>
 
 export const silent: Answer = () => new Promise(() => {});
 
-/** As `fetch` of Node.js fails. */
+/** Fails as `fetch` of Node.js does. */
 export const failed =
   (code: string): Answer =>
   () =>

@@ -28,7 +28,7 @@ export class StandIn {
   readonly urls: string[] = [];
   readonly asked: Asked[] = [];
   readonly #counters = new Map<string, Counter>();
-  /** What happens to a request; null: nothing bad. */
+  /** Chooses the fault of a request; null for none. */
   fault: (asked: Asked) => Fault | null = () => null;
   /** Is called with each request before it is answered. */
   arrived: (asked: Asked) => Promise<void> | void = () => {};

@@ -6,7 +6,7 @@ const AT_ONCE = 32;
 export const LONG_AMOUNT = '9'.repeat(1_000);
 const LONG_NAME = 'c'.repeat(400);
 
-/** Has `increment` add LONG_AMOUNT to one counter after the other, until the journal in `home` goes on in its other file. */
+/** Adds LONG_AMOUNT to one counter after the other, until the journal in `home` goes on in its other file. */
 export async function turnJournal(
   home: string,
   increment: (counter: string) => Promise<unknown>,
@@ -18,7 +18,7 @@ export async function turnJournal(
   }
 }
 
-/** The latest that has begun in one of the two files. */
+/** The latest generation that has begun in one of the two files. */
 async function generation(home: string): Promise<number> {
   const generations = ['journal-0', 'journal-1'].map(async (name) => {
     const file = await open(join(home, name));

@@ -11,11 +11,11 @@ import type { Operation } from '../history/operation.ts';
 import { examineTraces } from '../trace/examine.ts';
 
 const POLL_MS = 10;
-/** Of the time waited so far, until it is asked again: who is asked may need the processor to get there. */
+/** The pause between attempts, as a share of the time waited so far: the awaited process may need the CPU. */
 const POLL_SHARE = 0.05;
 /** Twenty-one nodes on two busy cores take 20 seconds to start. */
 const PATIENCE_MS = 60_000;
-/** From one attempt to the next: the machine slept, or everything on it was stopped. That is no waiting. */
+/** A longer gap between two attempts means that the machine was suspended. It does not count as waiting. */
 const SUSPENDED_MS = 30_000;
 
 /** Below the ports that the kernel hands out: while a node restarts, any socket of any test could get one of those. */
@@ -40,7 +40,7 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** Asks again until it holds; how long that may take is no measurement, only an end to hopeless waiting. */
+/** Repeats the attempt until it holds. The time limit is no measurement: it only ends hopeless waiting. */
 export async function eventually<T>(
   what: string,
   attempt: () => Promise<T | null>,
@@ -81,10 +81,10 @@ export class NodeProcess {
   readonly #port: number;
   readonly #data: string;
   readonly #flags: readonly string[];
-  /** What the next start runs. */
+  /** The program that the next start runs. */
   program: string;
   #child: ChildProcess | null = null;
-  /** It has ended, and all that it has written is here. */
+  /** Resolves when the process has ended, and all its output is here. */
   #closed: Promise<unknown> = Promise.resolve();
   #log = '';
 
@@ -102,7 +102,7 @@ export class NodeProcess {
     return `${this.protocol}//127.0.0.1:${this.#port}`;
   }
 
-  /** What it has written to stderr, in all its lives. */
+  /** Its output on stderr, over all its starts. */
   get log(): string {
     return this.#log;
   }
@@ -113,7 +113,7 @@ export class NodeProcess {
     return pid;
   }
 
-  /** Starts it, and waits until it answers. `before`: what its shell does first. */
+  /** Starts it, and waits until it answers. `before`: a command that its shell runs first. */
   async start(before = 'true'): Promise<void> {
     const command = [process.execPath, ...NODE_FLAGS, this.program, 'start', this.id, '--data', this.#data];
     const shell = ['-c', `${before} && exec "$@"`, 'sh', ...command, ...this.#flags, ...this.more];
@@ -181,7 +181,7 @@ export class ProcessCluster {
   readonly nodes: NodeProcess[];
   readonly directory: string;
   readonly #flags: Flags;
-  /** Null: there is none, or it tells no longer of all that the nodes did. */
+  /** Null if there are no traces, or they no longer cover all events of the nodes. */
   #traces: readonly string[] | null;
 
   private constructor(
@@ -235,7 +235,7 @@ export class ProcessCluster {
     });
   }
 
-  /** This, once `begin` has settled; nothing of it is left if that fails. */
+  /** Returns this cluster once `begin` has settled. Removes the cluster if `begin` fails. */
   async #once(begin: () => Promise<unknown>): Promise<this> {
     try {
       await begin();
@@ -263,12 +263,12 @@ export class ProcessCluster {
     return added;
   }
 
-  /** What each node logged. */
+  /** The logs of all nodes. */
   get logs(): string {
     return this.nodes.map(({ id, log }) => `node ${id}:\n${log}`).join('\n');
   }
 
-  /** One that is not in the config, with its data beside those of the others; whoever starts it ends it. */
+  /** A node that is not in the config, with its data beside those of the others. The caller has to end it. */
   another(id: string, port: number): NodeProcess {
     return new NodeProcess(id, port, this.directory, []);
   }
@@ -278,7 +278,7 @@ export class ProcessCluster {
     return join(this.directory, node.id);
   }
 
-  /** Its disk is gone. */
+  /** Removes the node's data, as if its disk were lost. */
   async lose(node: NodeProcess): Promise<void> {
     await rm(this.home(node), { recursive: true });
     const isNew = (await stat(this.#traces?.[this.nodes.indexOf(node)] ?? '').catch(() => null))?.size === 0;
@@ -286,7 +286,7 @@ export class ProcessCluster {
     if (!isNew) this.#traces = null;
   }
 
-  /** Ends all nodes, and holds what they did against the specification, and what clients were told against that. */
+  /** Ends all nodes. Checks their traces against the specification, and the answers to clients against the traces. */
   async examineTraces(operations: readonly Operation[] = []): Promise<string[]> {
     const codes = await Promise.all(this.nodes.map((node) => node.end('SIGTERM')));
     if (this.#traces === null) return [];

@@ -1,4 +1,4 @@
-/** Whatever the protocol's words can be, and more. */
+/** Generators for all values of the protocol's types, and some beyond. */
 
 import fc from 'fast-check';
 import type { KeptAnswer, KeyedStep, Keys, KeyVerdict } from '../../src/counter/keys.ts';
@@ -22,7 +22,7 @@ export const natural = fc.oneof(fc.nat(), fc.maxSafeNat());
 const digits = 10n ** 3_000n;
 const edges = [2n ** 52n, 2n ** 53n, 2n ** 56n];
 
-/** Around where its form changes, and up to thousands of digits. */
+/** Integers around the size at which their encoding changes, and up to thousands of digits. */
 export const integer = fc.oneof(
   fc.bigInt({ min: 0n, max: 1_000n }),
   ...edges.map((edge) => fc.bigInt({ min: edge - 3n, max: edge + 3n })),

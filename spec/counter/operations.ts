@@ -1,4 +1,4 @@
-/** Random runs of what a counter does with steps and keys, whatever leaders, their clocks and the network do. */
+/** Random runs of steps and keys on one counter, under changing leaders, wrong clocks and an unreliable network. */
 import { deepStrictEqual } from 'node:assert/strict';
 import fc from 'fast-check';
 import {
@@ -115,7 +115,7 @@ export function changingLeaders(seed: number): void {
     const time = (clocks[leader] ?? 0) + now;
     const batches = network.splice(0, random.below(4)).sort(() => random.below(3) - 1);
     const next = batches.reduce((before, batch) => counterMachine.apply(before, batch, time), state);
-    // The vote is lost: nobody was told of it.
+    // The vote is lost: no client got an answer from it.
     if (random.chance(0.3)) {
       network.push(...batches);
       continue;
@@ -205,7 +205,7 @@ export function repeated(seed: number): void {
       state = taken(state, one.id, one.number, one.step, (clocks[leader] ?? 0) + now, room) ?? state;
     }
     if (random.chance(0.2)) {
-      // The vote is lost, and what was in it comes again.
+      // The vote is lost, and its requests come again.
       state = before;
       network.push(...delivered);
       continue;

@@ -1,4 +1,4 @@
-/** An origin by itself: what it wants is lines. It is `a` of a, b and c. */
+/** An origin by itself, with its effects as lines of text. It is `a` of a, b and c. */
 import { Origin, type OriginEffect, type Pending, type RecordedBatch } from '../../src/counter/origin.ts';
 import { apply, type Batch, type BatchNumber, zero } from '../../src/counter/state.ts';
 import type { Ballot } from '../../src/paxos/ballot.ts';
@@ -50,7 +50,7 @@ export class Originating {
     return this.#lines(this.origin.turn());
   }
 
-  /** What the proposer tells. */
+  /** Delivers the proposer's result. */
   counted(name: string, total: number | bigint, slot = 1): string[] {
     return this.#lines(this.origin.counted({ number: number(name), total: BigInt(total) }, slot));
   }

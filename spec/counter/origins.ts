@@ -1,7 +1,7 @@
 import { type Counted, Origins } from '../../src/counter/state.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
 
-/** Of entries as a Map has them: the last one of an origin counts. */
+/** Builds origins from entries. As in a Map, the last entry of an origin counts. */
 export function originsOf(entries: Iterable<readonly [NodeName, Counted]>): Origins {
   let origins = new Origins();
   for (const [origin, counted] of entries) origins = origins.with(origin, counted);

@@ -1,4 +1,4 @@
-/** What Redis says of a key that holds an integer, and the step that says it of a counter. */
+/** A model of Redis commands on an integer key, and the step that does the same to a counter. */
 import { resultKept } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
 import { type CounterState, lastSteps, valueIn, zero } from '../../src/counter/state.ts';

@@ -5,7 +5,7 @@ import { majority } from '../../src/paxos/environment.ts';
 import { idWords } from '../paxos/words.ts';
 import type { Leaving } from '../transcripts/bench.ts';
 
-/** All that has been answered when a request was made has to be in its answer. */
+/** The answer to a request has to include every increment that was answered before the request was made. */
 interface Asked {
   readonly amount: bigint;
   readonly after: bigint;
@@ -33,7 +33,7 @@ export class Witness {
     return 8n ** BigInt(this.#amounts++);
   }
 
-  /** `amount` is 0 of a read. */
+  /** `amount` is 0 for a read. */
   asked(request: number, amount: bigint): void {
     this.#asked.set(request, { amount, after: this.#answered });
   }

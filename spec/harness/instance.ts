@@ -7,11 +7,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import { exchange, type Target } from '../history/load.ts';
 
-/** As which the instances run: nobody. */
+/** The instances run as the user `nobody`. */
 export const UID = 65_534;
 const PORT = 7777;
 const POLL_MS = 10;
-/** Milliseconds in which an instance has to do what is waited for; no measurement, only an end to hopeless waiting. */
+/** Milliseconds to wait for an instance. It is no measurement: it only ends hopeless waiting. */
 const PATIENCE_MS = 30_000;
 
 export interface InstanceOptions {
@@ -88,7 +88,7 @@ export class Instance implements Target {
     if (status !== 200) throw new Error(`instance ${this.id} answers ${status} to its config: ${body}`);
   }
 
-  /** A majority of the others can be reached. */
+  /** Waits until the instance reaches a majority. */
   async serves(): Promise<void> {
     await this.#until('serves', async () => (await this.ask('/counter/any/consistent_value')).status === 200);
   }

@@ -14,16 +14,16 @@ export interface Side {
   readonly nodes: readonly string[];
 }
 
-/** What the clients of one side saw in one phase. Milliseconds. */
+/** The availability for the clients of one side in one phase. Times are milliseconds. */
 export interface Availability {
   readonly phase: string;
   readonly side: string;
   readonly seconds: number;
-  /** Of the operations that began and ended in the phase: what ends in a cut may have been decided before it. */
+  /** Counts operations that began and ended in the phase: one that ends during a cut may have been decided before it. */
   readonly outcomes: Readonly<Record<string, number>>;
-  /** The longest stretch without an increment that was counted; without one that was counted or recorded. */
+  /** The longest stretch without a counted increment, and without a counted or recorded one. */
   readonly gap: { readonly counted: number; readonly accepted: number };
-  /** How long a client waits for a 200 or 202: half, and all, wait no longer. */
+  /** How long a client waits for a 200 or a 202. */
   readonly counted: Waits;
   readonly recorded: Waits;
 }
@@ -58,7 +58,7 @@ export function availability(operations: readonly Operation[], phase: Phase): Av
   });
 }
 
-/** From the start of the phase, between two that succeed, to its end. */
+/** The longest time without a success, including the start and the end of the phase. */
 function longestGap(successes: readonly Operation[], { start, end }: Phase): number {
   const moments = [start, ...successes.map((operation) => operation.end).sort((a, b) => a - b), end];
   return moments
@@ -72,7 +72,7 @@ function waits(operations: readonly Operation[]): Waits {
   return { p50: at(0.5), p99: at(0.99), max: at(1) };
 }
 
-/** All that was acknowledged before `moment`, per counter. */
+/** The sum of the increments that were acknowledged before `moment`, per counter. */
 export function acknowledged(operations: readonly Operation[], moment: number): Map<string, bigint> {
   const totals = new Map<string, bigint>();
   for (const { counter, amount, outcome, end } of operations) {

@@ -9,7 +9,7 @@ const run = (program: string, args: readonly string[]) => promisify(execFile)(pr
 /** How a packet that must not pass is treated: as if the cable were cut, or by a firewall that refuses. */
 export type Cut = 'drop' | 'reject';
 
-/** Named after the process that made them, so that what a killed one left behind is known to be nobody's. */
+/** Namespaces are named after the process that made them, so that leftovers of a killed process can be recognised. */
 const PREFIX = 'quorate';
 const namespaces = (pid: number) => ({
   hub: `${PREFIX}-${pid}-hub`,
@@ -17,8 +17,8 @@ const namespaces = (pid: number) => ({
 });
 
 /**
- * Within the namespace of a node; its clients are in no set, so they always pass. So do resets: where both sides refuse,
- * neither would hear that it is refused.
+ * The rules within the namespace of a node. Its clients are in no set, so they always pass. So do resets: otherwise,
+ * where both sides refuse, neither would hear that it is refused.
  */
 const RULES = `
 table inet cut {
@@ -67,7 +67,7 @@ export class Network {
     return this.#creating;
   }
 
-  /** Of node n, from 1 on. */
+  /** The address of node n, from 1 on. */
   address(n: number): string {
     return `${this.#subnet}.${n}`;
   }
@@ -76,7 +76,7 @@ export class Network {
     return `/run/netns/${this.#names.of(n)}`;
   }
 
-  /** What `from` sends does not arrive at `to` any more. */
+  /** Packets from `from` no longer arrive at `to`. */
   async cut(from: readonly number[], to: readonly number[], how: Cut): Promise<void> {
     for (const a of from) for (const b of to) if (a !== b) this.#cuts.set(`${a} ${b}`, how);
     await this.#apply(to);
@@ -99,11 +99,11 @@ export class Network {
     await this.#ip(this.#names.of(n), 'link set eth0 up');
   }
 
-  /** Also of a network that is just being created. */
+  /** Removes the network, even while it is being created. */
   async remove(): Promise<void> {
     this.#removed = true;
     await this.#creating.catch(() => {});
-    // It would go with the namespace at its other end, but a while after.
+    // The link would vanish with the namespace at its other end, but only some time later.
     await run('ip', ['link', 'delete', this.#outside]).catch(() => {});
     await removeNamespaces(process.pid);
   }
@@ -138,7 +138,7 @@ export class Network {
     await Promise.all(nodes.map((n) => feed(this.#nft(n), this.#ruleset(n))));
   }
 
-  /** One transaction: what was cut before and is still stays cut throughout. */
+  /** One transaction, so that a link that stays cut is never open in between. */
   #ruleset(n: number): string {
     const of = (how: Cut) =>
       this.#all.filter((from) => this.#cuts.get(`${from} ${n}`) === how).map((from) => this.address(from));

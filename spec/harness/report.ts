@@ -11,10 +11,10 @@ export function missedDemands({ demands }: Report): string[] {
     .map(({ what, measured, limit }) => `${what}: ${ms(measured)}, not ${ms(limit)}`);
 }
 
-/** Phases in which there was time for something to happen. Seconds. */
+/** Seconds that a phase has to last to be shown. */
 const BRIEF_S = 0.2;
 
-/** One scenario for a person. */
+/** Formats the report of one scenario. */
 export function show(report: Report): string {
   const { scenario, nodes, seed, cut, seconds, violations, tally, recoveries, demands, samples } = report;
   const missed = missedDemands(report);

@@ -12,7 +12,7 @@ import { type Recovery, Stage } from './stage.ts';
 export interface RunOptions {
   readonly tarball: string;
   readonly seed: number;
-  /** Else as many as the scenario has by itself. */
+  /** By default the scenario's own number. */
   readonly nodes?: number;
   readonly cut: Cut;
   readonly scale: number;
@@ -20,11 +20,11 @@ export interface RunOptions {
 
 /** All instances together, at one moment. */
 export interface Sample {
-  /** Since the clients began. */
+  /** Seconds since the clients began. */
   readonly seconds: number;
-  /** Of the largest instance. */
+  /** The memory of the largest instance. */
   readonly rssBytes: number;
-  /** Of the instance that has most open. */
+  /** The open descriptors of the instance that has most. */
   readonly fds: number;
   readonly diskBytes: number;
 }
@@ -42,7 +42,7 @@ export interface Report extends Omit<RunOptions, 'tarball'> {
   /** Milliseconds after the clients had stopped. */
   readonly agreedWithin: number;
   readonly samples: readonly Sample[];
-  /** What each instance logged, if something was wrong. */
+  /** The log of each instance, if something was wrong. */
   readonly logs: readonly string[];
 }
 
@@ -57,7 +57,7 @@ const MIXES = [
 const PACE = 20;
 const SAMPLE_EVERY_MS = 1_000;
 
-/** Sets the stage, plays the scenario, looks at what came of it, and removes everything again. */
+/** Sets up the cluster, runs the scenario, checks the result, and removes everything again. */
 export async function runScenario(scenario: Scenario, options: RunOptions): Promise<Report> {
   const { tarball, seed, cut, scale, nodes = scenario.nodes } = options;
   const began = performance.now();
@@ -121,7 +121,7 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
   }
 }
 
-/** What a scenario itself finds wrong is a violation; all else is a fault of the harness, or of the machine. */
+/** An InvariantViolation is a finding of the scenario. Any other error is a fault of the harness, or of the machine. */
 function describeError(error: unknown): string {
   if (error instanceof InvariantViolation) return error.message;
   throw error;

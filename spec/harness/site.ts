@@ -36,7 +36,7 @@ export class Site {
     Site.#all.add(this);
   }
 
-  /** For whoever is interrupted. */
+  /** Removes all sites, after an interrupt. */
   static async removeAll(): Promise<void> {
     await Promise.all([...Site.#all].map((site) => site.remove()));
   }
@@ -61,7 +61,7 @@ export class Site {
     await Promise.all(instances.map((instance) => instance.serves()));
   }
 
-  /** What all instances together have on disk. */
+  /** The bytes that all instances together have on disk. */
   async diskBytes(): Promise<number> {
     const root = join(this.#directory, 'site/challenge');
     const files = await readdir(root, { recursive: true });
@@ -78,7 +78,7 @@ export class Site {
     return sizes.reduce((sum, size) => sum + size, 0);
   }
 
-  /** Ends all instances, and holds what they did against the specification, and what clients were told against that. */
+  /** Ends all instances. Checks their traces against the specification, and the answers to clients against the traces. */
   async examineTraces(operations: readonly Operation[]): Promise<string[]> {
     await Promise.all(this.instances.map((instance) => instance.end('SIGTERM')));
     if (!this.#isTraced) return [];
@@ -91,7 +91,7 @@ export class Site {
     return [...violations, `the traces, and what the clients were told: ${kept}`];
   }
 
-  /** The disk of an instance that does not run is gone. */
+  /** Removes the data of an instance that does not run. */
   async lose({ id }: Instance): Promise<void> {
     const root = join(this.#directory, 'site/challenge');
     const places = (await readdir(root)).filter((name) => name.startsWith('quorate-'));
@@ -119,7 +119,7 @@ export class Site {
     return readFile(instance.logFile, 'utf8').catch(() => '');
   }
 
-  /** Nothing of it is left, whatever state it is in. */
+  /** Removes the whole site, in any state. */
   remove(): Promise<void> {
     this.#removed ??= this.#remove();
     return this.#removed;
@@ -144,7 +144,7 @@ export class Site {
   }
 }
 
-/** Of processes that were killed. */
+/** Removes the sites of processes that were killed. */
 async function removeLeftovers(): Promise<void> {
   for (const name of await readdir(tmpdir())) {
     const pid = name.startsWith(PREFIX) ? name.slice(PREFIX.length).split('-')[0] : undefined;

@@ -19,13 +19,13 @@ export interface Recovery {
   readonly after: string;
   /** Until every instance had counted an increment of a client again. */
   readonly firstSuccess: number;
-  /** Until each counter had been read somewhere, consistently, with all that had been acknowledged. */
+  /** Until a consistent read at some node had included all acknowledged increments, for each counter. */
   readonly firstReads: number;
-  /** Until it had been read so everywhere. */
+  /** Until that held at every node. */
   readonly fullAgreement: number;
 }
 
-/** What a scenario demands beyond correctness; measured when it is over. */
+/** A demand of a scenario beyond correctness. It is measured when the scenario is over. */
 export interface Demand {
   readonly what: string;
   /** Milliseconds. */
@@ -39,11 +39,11 @@ export interface StageOptions {
   readonly load: Load;
   readonly random: SeededRandom;
   readonly cut: Cut;
-  /** By which all durations of the scenario are multiplied. */
+  /** The factor for all durations of the scenario. */
   readonly scale: number;
 }
 
-/** Milliseconds after heal within which all is to be read, of up to 10 instances, and of more on 2 cores. */
+/** Milliseconds after heal in which all increments must be readable: with up to 10 instances, and with more on 2 cores. */
 const RECOVERS_MS = 1_000;
 const RECOVERS_LARGE_MS = 3_000;
 const POLL_MS = 10;
@@ -52,7 +52,7 @@ const RECOVERS_WITHIN_MS = 30_000;
 /** Counters that are read to see whether a cluster has recovered: all, but not thousands. */
 const WATCHED = 8;
 
-/** What a scenario has at hand: instances to hurt, a network to cut, and clients that go on meanwhile. */
+/** The tools of a scenario: instances to kill or stop, a network to cut, and clients that go on meanwhile. */
 export class Stage {
   readonly site: Site;
   readonly nodes: readonly Instance[];
@@ -93,7 +93,7 @@ export class Stage {
     return Math.floor(this.nodes.length / 2) + 1;
   }
 
-  /** From now on these instances can talk to each other, as far as anybody knows. */
+  /** Begins a phase in which the instances of each side can reach each other. */
   phase(name: string, sides: Readonly<Record<string, readonly Instance[]>> = { all: this.nodes }): void {
     this.endPhase();
     const named: Side[] = Object.entries(sides).map(([side, instances]) => ({
@@ -119,18 +119,18 @@ export class Stage {
     await Promise.all([this.cut(some, others, how), this.cut(others, some, how)]);
   }
 
-  /** What `from` sends does not arrive at `to`. */
+  /** Packets from `from` do not arrive at `to`. */
   async cut(from: readonly Instance[], to: readonly Instance[], how = this.#cut): Promise<void> {
     const ids = (nodes: readonly Instance[]) => nodes.map(({ id }) => id);
     await this.site.network.cut(ids(from), ids(to), how);
   }
 
-  /** Makes `node` the leader of the ballots of that counter: nobody else has written it yet. */
+  /** Makes `node` the leader of a counter that no other node has written yet. */
   async hold(node: Instance, counter: string): Promise<void> {
     for (let i = 0; i < 10; i += 1) await this.load.increment(node, counter);
   }
 
-  /** All cuts are gone; waits until the cluster has recovered. The phase ends before the first of them goes. */
+  /** Removes all cuts, and waits until the cluster has recovered. The phase ends before the first cut is removed. */
   async heal(): Promise<void> {
     const after = this.#phase?.name;
     this.endPhase();
@@ -138,7 +138,7 @@ export class Stage {
     await this.recover(after);
   }
 
-  /** Waits until all that was acknowledged is read everywhere, and every instance has served its clients. */
+  /** Waits until every node reads all acknowledged increments, and every instance has served its clients. */
   async recover(after = this.#phase?.name ?? 'start'): Promise<void> {
     const healed = performance.now();
     this.phase(`${after}, recovery`);
@@ -146,7 +146,7 @@ export class Stage {
     const firsts = new Map<string, number>();
     await Promise.all(
       this.members.map(async (node) => {
-        // One counter after the other, each node from another one on: the cluster is measured, not how much it stands.
+        // Each node reads one counter at a time, and begins with another one: this measures recovery, not peak load.
         const from = node.id % Math.max(1, promised.length);
         for (const [counter, amounts] of [...promised.slice(from), ...promised.slice(0, from)]) {
           await this.#reads(node, counter, amounts);

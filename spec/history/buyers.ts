@@ -51,7 +51,7 @@ export class Buyers {
     }
   }
 
-  /** Asks one node after the other, until one knows what became of the request. */
+  /** Asks one node after the other, until one knows the outcome of the request. */
   async #insist(first: number, query: string, body: string, key: string): Promise<Told> {
     for (let at = first; ; at += 1) {
       const url = `${this.#urls[at % this.#urls.length]}${COUNTER}${query}`;

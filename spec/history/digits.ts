@@ -1,7 +1,7 @@
 /** A total in base 8, in which every increment has a digit of its own. */
 const TWICE_OR_MORE = 6n;
 
-/** Whether all that is in `part` is in `whole`. Of totals in which nothing counts twice. */
+/** Whether every increment of `part` is in `whole`. Only for totals in which nothing counts twice. */
 export function isWithin(part: bigint, whole: bigint): boolean {
   return (part & whole) === part;
 }

@@ -20,7 +20,7 @@ export function kept({ operations }: Operations, finals: ReadonlyMap<string, big
   foreign(operations, finals);
 }
 
-/** Nothing is counted that nobody asked for. */
+/** No increment is counted that no client sent. */
 function foreign(operations: readonly Operation[], finals: ReadonlyMap<string, bigint>): void {
   const asked = new Map<string, bigint>();
   for (const { kind, counter, amount } of operations) {

@@ -31,13 +31,16 @@ function formChain(told: readonly Operation[]): void {
   }, null);
 }
 
-/** In a chain a total includes all that are smaller: what began later has to be at least as large as all that had ended. */
+/**
+ * In a chain a total includes all smaller ones. So an operation must see at least the totals of all that ended before
+ * it.
+ */
 function keepToTime(told: readonly Operation[]): void {
   const decrease = firstDecrease(told);
   if (decrease !== null) fail(decrease.earlier, decrease.later, 'go back in time');
 }
 
-/** What a total is the first of the chain to include has begun before the earliest end among it and all larger ones. */
+/** An increment must have begun before the end of any operation whose total includes it. */
 function foretellNothing(told: readonly Operation[], operations: readonly Operation[]): void {
   const asked = new Map<number, Operation>();
   for (const operation of operations) {

@@ -15,7 +15,7 @@ export interface LoadOptions {
   readonly clients: number;
   readonly counters: readonly string[];
   readonly seed: number;
-  /** What clients do; with several, they take turns, so that each target has clients of every kind. */
+  /** The mixes of operations. Clients take them in turns, so that each target has clients of every kind. */
   readonly mixes?: readonly Mix[];
   /** Client n stays at target n (modulo their number); else each operation goes to any. */
   readonly pinned?: boolean;
@@ -37,7 +37,7 @@ const RECONNECT_MS = 10;
 /** Increments of one counter, with a base-8 digit each: 1,000 decimal digits are the limit of one amount. */
 const DIGITS = 1_100;
 
-/** Closed-loop clients, each with a connection of its own to each target; what they are told are the operations. */
+/** Closed-loop clients, each with a connection of its own to each target. `operations` records their answers. */
 export class Load {
   readonly operations: Operation[] = [];
   readonly #options: LoadOptions;
@@ -63,7 +63,7 @@ export class Load {
     );
   }
 
-  /** One increment more, of a client that nobody disturbs. */
+  /** One further increment, by a separate client. */
   increment(target: Target, counter: string): Promise<Outcome> {
     return this.#operate(this.#ownAgent, target, counter, 'increment');
   }
@@ -73,7 +73,7 @@ export class Load {
     this.#targets = targets;
   }
 
-  /** The disk of that node is gone, and with it what only it had recorded. */
+  /** Notes that the node's disk is gone, and with it the increments that only it had recorded. */
   lose({ node }: Target): void {
     for (const operation of this.operations)
       if (operation.node === node && operation.outcome === 'recorded') operation.outcome = 'lost';
@@ -165,7 +165,7 @@ interface Told {
   readonly unreachable: readonly string[];
 }
 
-/** One request of a client: a body is posted, none asks. */
+/** One request of a client: a POST with a body, a GET without. */
 export function exchange(agent: Agent, url: string, body: string | null): Promise<Told> {
   return new Promise((resolve) => {
     const lost = () => resolve({ status: null, body: '', unreachable: [] });

@@ -1,6 +1,6 @@
 import type { Operation } from './operation.ts';
 
-/** In tests: what a client of a did from `start` to `end`. The first increment is 0o1, the second 0o10, the third 0o100. */
+/** For tests: an operation of a client of a, from `start` to `end`. The increments are 0o1, 0o10, 0o100 and so on. */
 export function told(
   kind: Operation['kind'],
   [start, end]: readonly [number, number],

@@ -1,6 +1,6 @@
 import type { NodeName } from '../../src/paxos/ballot.ts';
 
-/** What a client asked of a node, and what it was told. Times are in milliseconds of one clock. */
+/** A client's request to a node, and its answer. Times are in milliseconds of one clock. */
 export interface Operation {
   readonly kind: 'increment' | 'read' | 'value';
   readonly node: NodeName;
@@ -19,7 +19,7 @@ export interface Operation {
 
 export type Outcome = Operation['outcome'];
 
-/** The operations of all clients: what can be seen from outside the nodes. */
+/** The operations of all clients: the view from outside the nodes. */
 export interface Operations {
   readonly operations: readonly Operation[];
 }
@@ -61,7 +61,7 @@ export function describe({ kind, node, counter, amount, outcome, start, end, val
   return `${what} at ${node} ${when}: ${told}`;
 }
 
-/** As its place among the digits, which is shorter. */
+/** Formats an amount as a power of 8, which is shorter. */
 export function power(amount: bigint): string {
   return `8^${amount.toString(8).length - 1}`;
 }

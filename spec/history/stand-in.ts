@@ -21,11 +21,11 @@ export type Flaw =
 const INCREMENTS_ONE_IN = 40;
 const READS_ONE_IN = 3;
 const READ_FLAWS: readonly Flaw[] = ['reads stale', 'lets value go down'];
-/** Of increments: 200 for most, 202 and 503 for some, as a service under faults would. */
+/** A stand-in answers most increments 200, and some 202 or 503, as a service under faults would. */
 const RECORDED_ONE_IN = 5;
 const REFUSED_ONE_IN = 7;
 
-/** A service of several ports and one truth, that is right but for its flaw. It stands in where the checks are checked. */
+/** A fake service with several ports and one state. It is correct but for its flaw, and so tests the checkers. */
 export class StandIn {
   readonly #flaw: Flaw;
   readonly #servers: readonly Server[];
@@ -113,7 +113,7 @@ export class StandIn {
     totals.push((totals.at(-1) ?? 0n) + amount);
   }
 
-  /** Its reads do not include what is only recorded, and say so. */
+  /** Its reads leave out increments that are only recorded, and say so. */
   #unheard(): Record<string, string> {
     const isSilent = this.#healed || this.#flaw === 'reads without what it recorded';
     return isSilent ? {} : { 'counter-unreachable': this.#nodes.join(', ') };

@@ -25,7 +25,7 @@ export function readOutcome(value: bigint, slot: number, unheard: readonly strin
 }
 
 export interface StubService extends CounterService {
-  /** What was asked of it, in order. */
+  /** The calls that it got, in order. */
   readonly calls: string[];
   knownTotal(counter: string): bigint;
 }
@@ -132,7 +132,7 @@ export function stubService(overrides: Partial<CounterService> = {}): StubServic
 export interface Served {
   readonly port: number;
   readonly service: StubService;
-  /** What was told to `onError`. */
+  /** The errors that `onError` got. */
   readonly errors: unknown[];
   stop(boundMs: number): Promise<{ readonly cut: number }>;
 }
@@ -176,7 +176,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
   return { port, service, errors, stop: server.stop };
 }
 
-/** What `/echo` is upgraded to. */
+/** The protocol that `/echo` is upgraded to. */
 export const echo: Upgrades = {
   wants: ({ url }) => url === '/echo',
   accept(_, socket, early) {
@@ -226,11 +226,11 @@ export interface RawClient {
   endWriting(): void;
   /** Goes away with a reset. */
   reset(): void;
-  /** All that was received, as soon as it is as wanted. */
+  /** Resolves with all received text as soon as it matches. */
   received(wanted: string | RegExp | ((text: string) => boolean)): Promise<string>;
-  /** All that was received, as soon as the server has closed the connection. */
+  /** Resolves with all received text when the server has closed the connection. */
   closed(): Promise<string>;
-  /** Was the connection ended by a reset? It may take away what was not yet received. */
+  /** Whether a reset ended the connection. A reset may discard bytes that were not read yet. */
   wasReset(): boolean;
 }
 

@@ -1,9 +1,9 @@
 /** One way to break the code of the protocol. */
 export interface Mutant {
   readonly name: string;
-  /** What it breaks, by its place in docs/protocol.md. */
+  /** The rule that it breaks, by its place in docs/protocol.md. */
   readonly breaks: string;
-  /** A file of src/, and what in it is replaced by what; it has to be there exactly once. */
+  /** A file of src/, in which `from` is replaced by `to`. `from` has to be there exactly once. */
   readonly file: string;
   readonly from: string;
   readonly to: string;
@@ -11,12 +11,12 @@ export interface Mutant {
   readonly areNodesChanged?: boolean;
   /** Whether its runs are the short ones of one counter, with bounds and keys. */
   readonly isOfOperations?: boolean;
-  /** A seed at which the simulation catches it, and the invariant by which. */
+  /** A seed at which the simulation catches it, and the invariant that fails. */
   readonly seed: number;
   readonly caughtBy: string;
 }
 
-/** The source with the mutation; throws if the code has moved on, since the mutant would be none. */
+/** The source with the mutation. Throws if the code no longer has the text to replace. */
 export function mutate(mutant: Pick<Mutant, 'name' | 'file' | 'from' | 'to'>, source: string): string {
   const pieces = source.split(mutant.from);
   if (pieces.length !== 2)

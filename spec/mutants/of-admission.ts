@@ -1,4 +1,4 @@
-/** Mistakes in who belongs to the cluster. The simulation has no hellos, so a test of real nodes has to catch each. */
+/** Mistakes in admitting nodes. The simulation has no hellos, so a test of real nodes has to catch each. */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,6 @@
 import type { Mutant } from './mutant.ts';
 
-/** What is in src/counter and src/runtime. */
+/** The mutants of src/counter and src/runtime. */
 export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: '202 before it is recorded',

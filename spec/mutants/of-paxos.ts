@@ -1,6 +1,6 @@
 import type { Mutant } from './mutant.ts';
 
-/** What is in src/paxos. */
+/** The mutants of src/paxos. */
 export const OF_PAXOS: readonly Mutant[] = [
   {
     name: 'a majority of one',

@@ -4,5 +4,5 @@ import { OF_MEMBERS } from './of-members.ts';
 import { OF_OPERATIONS } from './of-operations.ts';
 import { OF_PAXOS } from './of-paxos.ts';
 
-/** `npm run mutants` finds seeds and invariants anew, for whoever changes what the simulation does. */
+/** After a change to the simulation, `npm run mutants` finds the seeds and invariants anew. */
 export const MUTANTS: readonly Mutant[] = [...OF_PAXOS, ...OF_COUNTERS, ...OF_MEMBERS, ...OF_OPERATIONS];

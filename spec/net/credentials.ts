@@ -1,4 +1,4 @@
-/** Credentials as operators have them, and what becomes of them. */
+/** Credentials for tests, and the Security objects that are made of them. */
 import { certify, type Identity, newAuthority, newKey } from '../../src/commands/certificates.ts';
 import { type Contents, checkCredentials } from '../../src/net/credentials.ts';
 import { Security, type SecurityOptions } from '../../src/net/security.ts';

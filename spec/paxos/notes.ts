@@ -47,7 +47,7 @@ export const noteTaking: Words<Notes> = {
   watermark: String,
 };
 
-/** What the roles want, one line each. */
+/** The effects of the roles, one line each. */
 export function lines(effects: readonly Effect<Notes, ReadReply<Notes>>[]): string[] {
   return effects.flatMap((effect) =>
     effectWords(effect, noteTaking, (answer) => readWords(answer, noteTaking)),
@@ -82,11 +82,11 @@ export interface World extends Environment {
   quorum: NodeName[];
   adaptiveTimeout: number;
   hedge: number;
-  /** What the next rolls of the die are, in [0, 1). */
+  /** The next random number, in [0, 1). */
   dice: number;
 }
 
-/** What `self` sees of `nodes`, all alive, in its first incarnation. */
+/** The environment of `self` in its first incarnation, with all `nodes` alive. */
 export function worldOf(self: NodeName, ...nodes: NodeName[]): World {
   let sequence = 0;
   return {

@@ -1,4 +1,4 @@
-/** A proposer of notes by itself: what it is told is written out, what it wants is lines. */
+/** A proposer of notes by itself. Its inputs are written as text, and its effects come back as lines. */
 import { highestBallot, type Vote } from '../../src/paxos/ballot.ts';
 import type { Known } from '../../src/paxos/environment.ts';
 import { Proposer, type ProposerInput } from '../../src/paxos/proposer.ts';
@@ -16,7 +16,7 @@ export class Proposing {
     this.proposer = new Proposer(notes, this.world, this.known);
   }
 
-  /** What the replica does with every ballot that it meets. */
+  /** Notes a ballot, as the replica does with every ballot that it meets. */
   see(name: string): void {
     this.known.highest = highestBallot(this.known.highest, ballot(name));
   }
@@ -25,7 +25,7 @@ export class Proposing {
     return this.#step({ type: 'command', command: note(text) });
   }
 
-  /** `highest`: what the read heard of. */
+  /** `highest`: the highest vote that the read has heard of. */
   piggyback(reader: string, sequence: number, highest = '9.z/9'): string[] {
     const { ballot, slot } = vote(highest);
     return this.#step({
@@ -61,7 +61,7 @@ export class Proposing {
     return this.#step({ type: 'liveness' });
   }
 
-  /** Holds the counter in ballot 1.a: with the first of its notes accepted by all, if it is given. */
+  /** A proposer that leads in ballot 1.a. If `text` is given, all nodes have accepted that first note. */
   static leading(text: string | null, ...nodes: string[]): Proposing {
     const proposing = new Proposing('a', ...nodes);
     proposing.submit(text ?? 'b1');

@@ -1,9 +1,9 @@
-/** A reader of notes by itself: what it hears is written out, what it wants is lines. */
+/** A reader of notes by itself. Its inputs are written as text, and its effects come back as lines. */
 import type { ReadAnswer, RoundId } from '../../src/paxos/message.ts';
 import { Reader, type ReaderInput } from '../../src/paxos/reader.ts';
 import { ballot, lines, type Notes, notes, vote, type World, worldOf } from './notes.ts';
 
-/** An answer of a node, as text; what is left out is none. */
+/** An answer of a node, as text. A missing field is null. */
 export interface Told {
   readonly vote?: string;
   readonly chosen?: string;

@@ -4,7 +4,7 @@ import type { Effect } from '../../src/paxos/effects.ts';
 import type { Message, RoundId, Shape, VoteOf } from '../../src/paxos/message.ts';
 import type { ReadReply } from '../../src/paxos/reader.ts';
 
-/** How a state machine's own types read. */
+/** Formats a state machine's own types. */
 export interface Words<T extends Shape> {
   state(state: T['state']): string;
   command(command: T['command']): string;
@@ -83,7 +83,7 @@ export function readWords<T extends Shape>(answer: ReadReply<T>, words: Words<T>
     : `${answer.type}${unheard}`;
 }
 
-/** Nothing of what a role observes: that changes when something is done, not what. */
+/** Leaves out observations: they affect only the timing of later steps. */
 export function effectWords<T extends Shape, A>(
   effect: Effect<T, A>,
   words: Words<T>,

@@ -40,7 +40,7 @@ export async function serveResp(
   return { server, port, service, errors, connect, client: await connect() };
 }
 
-/** What a client sends for `line`, whose words are separated by spaces. */
+/** The bytes that a client sends for `line`, whose words are separated by spaces. */
 export function command(line: string): string {
   const args = line.split(' ').map((arg) => Buffer.from(arg).toString('latin1'));
   return `*${args.length}\r\n${args.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`;

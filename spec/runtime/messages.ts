@@ -8,7 +8,7 @@ export function about(counter: string, message: CounterMessage): PeerMessage {
   return { type: 'counter', counter, message };
 }
 
-/** `2.b/3` with the one batch that makes the total, of a node that is in none of the tests: nobody else remembers sending it. */
+/** `2.b/3`, with one batch that makes the total. Its origin is in none of the tests, so no node expects that batch. */
 export function voteOf(id: string, total: number, origin: NodeName = 'z'): Vote<CounterState> {
   const [name = '', slot] = id.split('/');
   const number = { incarnation: 1, sequence: Number(slot) };
@@ -40,7 +40,7 @@ export function ask(counter: string, sequence: number): PeerMessage {
   return about(counter, { type: 'read', epoch: 1, round: { incarnation: 1, sequence } });
 }
 
-/** An answer of who has voted for `id`, which it does not know to be chosen. */
+/** The answer of a node that has voted for `id`, and does not know it to be chosen. */
 export function answer(
   counter: string,
   sequence: number,

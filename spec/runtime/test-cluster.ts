@@ -1,4 +1,4 @@
-/** Several loops whose messages arrive and whose writes finish at once: for what takes many turns. */
+/** Several loops whose messages arrive and whose writes finish at once, for tests that take many turns. */
 import { invited } from '../../src/cluster/membership.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import type { PeerMessage } from '../../src/runtime/ports.ts';
@@ -7,12 +7,12 @@ import { instanceOn, TestNode, type TestNodeOptions } from './test-node.ts';
 
 export class TestCluster {
   readonly nodes = new Map<NodeName, TestNode>();
-  /** What was sent, and lost only if `isLost` says so. */
+  /** All messages that were sent. One is lost only if `isLost` says so. */
   readonly sent: { readonly from: NodeName; readonly to: NodeName; readonly message: PeerMessage }[] = [];
   isLost: (from: NodeName, to: NodeName, message: PeerMessage) => boolean = () => false;
   readonly #links = new Set<string>();
 
-  /** `disks` of lives before, by node. */
+  /** `disks`: the disks of earlier starts, by node. */
   constructor(
     nodes: readonly NodeName[],
     options: Omit<TestNodeOptions, 'self' | 'nodes' | 'disk'> = {},
@@ -70,7 +70,7 @@ export class TestCluster {
     }
   }
 
-  /** Until nobody has anything left to write or to send. */
+  /** Runs until no node has anything left to write or to send. */
   quiet(): void {
     for (let isQuiet = false; !isQuiet; ) {
       isQuiet = true;

@@ -18,9 +18,9 @@ export const READ_TIMEOUT = 300;
 export interface TestNodeOptions {
   readonly self?: NodeName;
   readonly nodes?: readonly NodeName[];
-  /** Else that of a node in the first configuration. */
+  /** By default that of a node in the first configuration. */
   readonly membership?: Membership;
-  /** Of the life before. */
+  /** The disk of an earlier start. */
   readonly disk?: MemoryDisk;
   readonly minority?: 'accept' | 'refuse';
   readonly hotCounters?: number;
@@ -106,7 +106,7 @@ export class TestNode {
     return this;
   }
 
-  /** All that was scheduled. */
+  /** Runs all scheduled turns. */
   turn(): void {
     for (const run of this.#scheduled.splice(0)) run();
   }
@@ -157,7 +157,7 @@ export class TestNode {
     });
   }
 
-  /** What has left since it was last asked, one line a frame. */
+  /** The frames that have left since the last call, one line each. */
   sent(): string[] {
     const lines = this.frames.map(({ to, messages }) => `${to}: ${messages.map(peerWords).join('; ')}`);
     this.frames = [];
@@ -186,7 +186,7 @@ export class TestNode {
   }
 }
 
-/** The first life of that store. */
+/** The first instance on that store. */
 export function instanceOn(identity: string): HeardInstance {
   return { identity, incarnation: 1, boot: `first boot on ${identity}`, protocol: 10 };
 }

@@ -1,4 +1,4 @@
-/** What the clients have asked for, and what they were told: `null` is what was not asked for yet. */
+/** The clients' operations and their answers. `null` stands for one that has not begun. */
 import type { CounterReply } from '../../src/counter/counter.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
@@ -13,7 +13,7 @@ export interface Replied {
   readonly reply: CounterReply;
 }
 
-/** After `self` was given `input`, and replied. Of times only the order matters in which one ends before another begins. */
+/** The operations after `self` has handled `input`. Times only order the end of one operation and the begin of another. */
 export function tell(before: Told, self: NodeName, input: NodeInput, replies: readonly Replied[]): Told {
   const asks = input.type === 'increment' || input.type === 'read';
   if (!asks && input.type !== 'crash' && replies.length === 0) return before;
@@ -38,7 +38,7 @@ export function tell(before: Told, self: NodeName, input: NodeInput, replies: re
   return told;
 }
 
-/** Who asked where for what is in the configuration. */
+/** Leaves out the kind and the node of each operation: the configuration has those. */
 export function textOfTold(told: Told): string {
   return told
     .map((one) => one && `${one.start} ${one.end} ${one.outcome} ${one.value} ${one.unheard}`)

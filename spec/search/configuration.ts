@@ -2,7 +2,7 @@ import type { NodeName } from '../../src/paxos/ballot.ts';
 import type { CounterMessage } from '../../src/runtime/ports.ts';
 import type { Setting } from './node.ts';
 
-/** What a client asks for; with `after`, when that operation is over. */
+/** An operation of a client. With `after`, it begins only when that other operation is over. */
 export interface Asked {
   readonly kind: 'increment' | 'read';
   readonly node: NodeName;
@@ -18,9 +18,9 @@ export interface Configuration {
   readonly setting: Setting;
   /** Each is asked for once, at any time. */
   readonly operations: readonly Asked[];
-  /** How many of them are done first, one after the other, with all that comes of them: there the search begins. */
+  /** This many operations run to their end first, one after the other. The search begins after them. */
   readonly before: number;
-  /** What happens then, in the words of a counterexample. */
+  /** The steps that follow them, in the words of a counterexample. */
   readonly script: readonly string[];
   readonly crashes: { readonly at: readonly NodeName[]; readonly most: number };
   /** How many messages arrive twice. */

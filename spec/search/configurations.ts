@@ -1,4 +1,4 @@
-/** What is searched: each stresses one thing, and has its number of distinct states. */
+/** The worlds that are searched. Each stresses one thing, and has its number of distinct states. */
 import { type Configuration, configuration } from './configuration.ts';
 import { increment, LEFT_BEHIND, read } from './scenes.ts';
 
@@ -6,7 +6,7 @@ export interface Searched {
   readonly configuration: Configuration;
   /** Distinct states, from the first to the deepest that is searched. */
   readonly states: number;
-  /** What happens on the longest of the shortest ways to them. */
+  /** The length of the longest of the shortest paths to them. */
   readonly depth: number;
 }
 

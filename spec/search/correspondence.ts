@@ -28,7 +28,7 @@ type Persisted = Extract<CounterEffect, { type: 'persist' }>['what'];
 type Given = `persist ${Persisted}` | `send ${CounterMessage['type']}` | `reply ${CounterReply['type']}`;
 
 export interface Row {
-  /** Of Quorate.tla; or why it has none. */
+  /** The action of Quorate.tla, or the reason why there is none. */
   readonly action: string;
   readonly steps: readonly Step[];
   /** The messages that lead to it. */
@@ -181,7 +181,7 @@ export const ACTIONS = [
   },
 ] as const satisfies readonly Row[];
 
-/** What no action is needed for, and why. */
+/** The steps that need no action, each with the reason. */
 export const NO_ACTION = [
   {
     action: 'every message is handed to the role that it is for',

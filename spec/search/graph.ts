@@ -1,9 +1,9 @@
 /**
- * All that an object remembers, as one text; and back.
+ * Serialises the whole state of an object as one text, and restores it.
  *
- * An object with methods, functions or getters is a *part*: it is made anew by its constructor, so that its functions see
- * the new parts, and then filled with what the text says. Everything else is data, and written out. Parts are written
- * once, at the first place that leads to them. What is no data and is not made by a constructor has no text: that throws.
+ * An object with methods, functions or getters is a *part*. Its constructor makes it anew, so that its functions see
+ * the new parts, and then it is filled from the text. Everything else is data, and written out. Parts are written once,
+ * at the first place that leads to them. An object that is no data and is not made by a constructor throws.
  */
 import { type Counted, Origins } from '../../src/counter/state.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
@@ -12,23 +12,23 @@ import { originsOf } from '../counter/origins.ts';
 type Data = null | boolean | number | string | readonly Data[] | { readonly [name: string]: Data };
 type Fields = Record<string, unknown>;
 
-/** Without memory. */
+/** Fields without state. */
 const SKIPPED = new Set(['_machine']);
 
-/** Whose order of insertion no role looks at: who was asked, answered what and was not told, and the last batches in a state. */
+/** Collections whose order of insertion no role looks at. */
 const UNORDERED = new Set(['origins', 'promises', 'answers', 'floor', 'asked', 'accepted', '_untold']);
 
 export function write(root: object): string {
   return JSON.stringify(writePart(root, new Set()));
 }
 
-/** Fills `fresh`, as its constructor made it, with what is in `text`. */
+/** Fills `fresh`, as its constructor made it, from `text`. */
 export function read<T extends object>(text: string, fresh: T): T {
   fill(fresh, JSON.parse(text) as Data, new Set());
   return fresh;
 }
 
-/** Of plain data. */
+/** The text of plain data. */
 export function textOf(value: unknown): string {
   return JSON.stringify(writeData('', value));
 }
@@ -47,7 +47,7 @@ function isPart(value: unknown): value is Fields {
   );
 }
 
-/** The names of the fields that it remembers something in, in the order of the alphabet. */
+/** The names of the fields that hold state, in alphabetical order. */
 function fieldsOf(part: object): string[] {
   return Object.entries(Object.getOwnPropertyDescriptors(part))
     .filter(

@@ -9,7 +9,10 @@ import type { SearchedWorld, State } from './world.ts';
 
 export interface Equal {
   readonly configuration: Configuration;
-  /** What differs from: one proposer and origin of three nodes, one round, slot and increment, no learner and no crash. */
+  /**
+   * The constants that differ from: one proposer and origin of three nodes, one round, slot and increment, no learner
+   * and no crash.
+   */
   readonly constants: string;
   /** Distinct states of Quorate.tla with these constants. */
   readonly states: number;
@@ -45,7 +48,7 @@ export const EQUAL: readonly Equal[] = [
 
 type Promised = CounterMessage & { readonly type: 'promise' };
 
-/** What of a node's text is `disk` and `memory` of the model. Each part is where the text comes to it first. */
+/** The parts of a node's text that are `disk` and `memory` of the model. Each is where the text first reaches it. */
 interface Remembered {
   readonly register: unknown;
   readonly pending: unknown;
@@ -135,7 +138,7 @@ function inModel({ from, message }: Envelope): string[] {
 
 /**
  * In the model a promise is given once. Here it is given again, with what the acceptor knows by then: a vote in that very
- * ballot, or a higher chosen vote. Nobody waits for those.
+ * ballot, or a higher chosen vote. No proposer waits for those.
  */
 function firstPromises(envelopes: readonly Envelope[]): string[] {
   const first = new Map<string, { readonly from: NodeName; readonly message: Promised }>();

@@ -7,9 +7,9 @@ export interface Mutant {
   readonly name: string;
   readonly change: Change;
   readonly configuration: Configuration;
-  /** What the search has to find. */
+  /** The violation that the search has to find. */
   readonly broken: RegExp;
-  /** Of the shortest counterexample. */
+  /** The length of the shortest counterexample. */
   readonly length: number;
 }
 

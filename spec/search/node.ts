@@ -1,6 +1,6 @@
 /**
- * One node of a search: the shipped roles of one counter, what is durable of them, and what waits for the flush. It does
- * what src/runtime/loop.ts and flushes.ts do for one counter, of which each input is a turn of its own.
+ * One node of a search: the shipped roles of one counter, their durable state, and the effects that wait for the flush.
+ * It stands in for src/runtime/turns.ts and flushes.ts. Each input is a turn of its own.
  */
 
 import type { CounterEffect, CounterInput, CounterReply } from '../../src/counter/counter.ts';
@@ -13,7 +13,7 @@ import { FIRST_EPOCH } from '../membership.ts';
 import type { Roles } from './shipped.ts';
 
 export interface Setting {
-  /** Who is left what has no live leader; null: nobody, it is proposed where it comes. */
+  /** The node that gets batches without a live leader. Null: the origin proposes them itself. */
   readonly preferredLeader: NodeName | null;
   /** Whether a majority is asked for a vote, and the others when it does not answer; else all are. */
   readonly isThrifty: boolean;
@@ -22,7 +22,7 @@ export interface Setting {
   readonly commitTimeout: number;
   readonly readTimeout: number;
   /**
-   * As in Quorate.tla: the end of a turn is a step of its own, and so is what a node hears from itself; a step and the
+   * As in Quorate.tla: the end of a turn is a step of its own, and so is a node's message to itself. A step and the
    * flush that its answer waits for are one.
    */
   readonly isModel: boolean;
@@ -38,9 +38,9 @@ export type NodeInput =
   | { readonly type: 'alarm' }
   /** The flush under way is done. */
   | { readonly type: 'flush' }
-  /** A flush starts though nobody waits for it. */
+  /** A flush starts though no effect waits for it. */
   | { readonly type: 'leisure' }
-  /** It stops, and starts again. Of a flush under way nobody hears whether it happened. */
+  /** The node stops, and starts again. No other node learns whether a flush under way happened. */
   | { readonly type: 'crash'; readonly flushed: boolean }
   | { readonly type: 'suspect'; readonly node: NodeName }
   | { readonly type: 'trust'; readonly node: NodeName };
@@ -60,7 +60,7 @@ interface Flush {
   readonly held: Leaving[];
 }
 
-/** What a node of the model hears from itself in a step of its own. */
+/** The messages to itself that a node of the model receives in a step of their own. */
 const APART: readonly CounterMessage['type'][] = ['submit', 'accept', 'accepted'];
 
 /** Ticks; a constant, since no claim of the protocol depends on how long one waits. */
@@ -81,7 +81,7 @@ export class SearchedNode {
   readonly world: () => World;
   readonly setting: () => Setting;
 
-  /** The functions keep what is no state of this node out of its text. */
+  /** Functions hold the things that are no state of this node, which keeps them out of its text. */
   constructor(self: NodeName, nodes: readonly NodeName[], roles: Roles, setting: Setting, world: World) {
     this.roles = () => roles;
     this.world = () => world;
@@ -131,7 +131,7 @@ export class SearchedNode {
     this.#turn(this.counter.isBusy ? [{ type: 'liveness' }] : []);
   }
 
-  /** Loop.#run: what a node sends to itself is of the same turn. */
+  /** Turns.run: a node's messages to itself belong to the same turn. */
   #turn(inputs: CounterInput[]): void {
     let touched = inputs.length > 0;
     while (touched) {
@@ -178,7 +178,7 @@ export class SearchedNode {
     if (effect.to === self && !isApart) inbox.push({ type: 'message', from: self, message: effect.message });
   }
 
-  /** Persist before send: what an acceptor says of itself is in its store. */
+  /** Persist before send: an acceptor's promise and vote are in its store before it reports them. */
   #heed(message: CounterMessage): void {
     const { promise, vote } = this.register;
     const isKept =
@@ -237,7 +237,7 @@ export class SearchedNode {
     const { self, nodes, incarnation } = this.environment;
     this.environment = environmentOf(self, nodes, incarnation + 1, this.setting());
     this.counter = this.#load();
-    // It comes with pending increments: they are to be sent again.
+    // The node has loaded pending increments, and has to send them again.
     if (this.counter.isBusy) this.#turn([{ type: 'liveness' }]);
   }
 

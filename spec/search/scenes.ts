@@ -1,4 +1,4 @@
-/** What configurations and mutants have in common. */
+/** Parts that configurations and mutants share. */
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import type { Asked } from './configuration.ts';
 
@@ -10,7 +10,7 @@ export function read(node: NodeName, after: number | null = null): Asked {
   return { kind: 'read', node, after };
 }
 
-/** a holds ballot 1.a, and has the vote 1.a/1 that nobody else has heard of. */
+/** a leads in ballot 1.a, and has the vote 1.a/1 that no other node has heard of. */
 export const LEFT_BEHIND = [
   'a client increments at a by 0o1',
   "a's flush is done",

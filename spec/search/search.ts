@@ -18,7 +18,7 @@ export interface SearchReport {
   readonly counterexample: { readonly actions: readonly string[]; readonly broken: string } | null;
 }
 
-/** What led to each state: its predecessor, and the action there. */
+/** The predecessor of each state, and the action that led from there. */
 interface Found {
   readonly parents: number[];
   readonly actions: number[];
@@ -94,7 +94,7 @@ function pathTo(world: SearchedWorld, root: State, { parents, actions }: Found, 
   });
 }
 
-/** Where the search begins: after the first operations, a calm in which all that comes of them happens, and the script. */
+/** The first state of the search: the first operations have run to their end, and then the script. */
 function begin(world: SearchedWorld): State {
   const { before, script } = world.configuration;
   let state = world.first();
@@ -102,7 +102,7 @@ function begin(world: SearchedWorld): State {
     let action: Action | null = world.asking(request);
     for (; action !== null; action = world.calming(state)) {
       const { takes } = action;
-      // A message that nothing comes of is taken away all the same.
+      // A message without any effect is removed all the same.
       const next: State | null = world.take(state, action);
       state = next ?? { ...state, flying: state.flying.filter((one) => one !== takes) };
     }

@@ -20,7 +20,7 @@ const SOURCES = new URL('../../src/', import.meta.url).href;
 const PARAMETER = 'search';
 const changes = new Map<string, readonly Change[]>();
 
-/** The parameter by which modules of one loading find each other; null if `url` is none of theirs. */
+/** The URL parameter by which the modules of one loading find each other; null if `url` has none. */
 function loadingOf(url: string | undefined): string | null {
   return url?.startsWith(SOURCES) ? new URL(url).searchParams.get(PARAMETER) : null;
 }
@@ -54,7 +54,7 @@ function change(file: string, text: string, wanted: readonly Change[]): string {
   }, text);
 }
 
-/** `name` is of this loading: another name loads the modules anew. */
+/** `name` identifies this loading: another name loads the modules anew. */
 export async function loadRoles(name = 'as-shipped', wanted: readonly Change[] = []): Promise<Roles> {
   changes.set(name, wanted);
   return (await import(`${SOURCES}counter/counter.ts?${PARAMETER}=${name}`)) as Roles;

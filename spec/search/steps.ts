@@ -1,4 +1,4 @@
-/** What a node does in one of its states, worked out once for each input: a step depends on nothing else. */
+/** The steps of a node, computed once for each state and input: a step depends on nothing else. */
 import type { CounterReply } from '../../src/counter/counter.ts';
 import type { CounterState } from '../../src/counter/state.ts';
 import type { NodeName, Vote } from '../../src/paxos/ballot.ts';
@@ -16,20 +16,20 @@ export interface Envelope {
   readonly message: CounterMessage;
 }
 
-/** A state of one node, and what of it the world has to know. */
+/** A state of one node, and the parts of it that the world needs. */
 export interface Local {
   readonly text: string;
   readonly hasAlarm: boolean;
   readonly isFlushing: boolean;
   readonly isUnwritten: boolean;
   readonly alive: ReadonlySet<NodeName>;
-  /** What is durable here of what was answered 202. */
+  /** The sum of the durable pending increments at this node. */
   readonly recorded: bigint;
   /** The chosen votes here, in memory and durable, by the names of the votes. */
   readonly chosen: readonly Vote<CounterState>[];
 }
 
-/** What a step comes to. */
+/** The result of a step. */
 export interface Outcome {
   readonly number: number;
   readonly local: number;
@@ -59,7 +59,7 @@ export class Steps {
     return this.#intern(this.#fresh(self, NOBODY));
   }
 
-  /** Of `self` in the state of number `before`; `key` is the same for equal inputs. */
+  /** The step of `self` in the state of number `before`. `key` is the same for equal inputs. */
   outcomeOf(self: NodeName, before: number, input: NodeInput, key: string): Outcome {
     const name = `${self} ${before} ${key}`;
     const known = this.#outcomes.get(name);

@@ -1,6 +1,6 @@
 /**
- * What is known from outside of all that has happened: which votes were proposed, who has made which durable, which
- * batches have left, and what clients were told. It is a part of a state, since what is right later depends on it.
+ * The history as seen from outside: which votes were proposed, which node has made which durable, which batches have
+ * left, and the answers to clients. It is a part of a state, since later checks depend on it.
  */
 import type { CounterState } from '../../src/counter/state.ts';
 import {
@@ -52,7 +52,7 @@ export interface Accepted {
   readonly id: VoteId;
 }
 
-/** With what one step has added; throws if that breaks an invariant. */
+/** Adds the events of one step. Throws if that breaks an invariant. */
 export function witness(
   before: Votes,
   nodes: number,
@@ -101,7 +101,7 @@ function chosenOf(witnessed: ReadonlyMap<string, Witnessed>, nodes: number) {
   return { chosen: new Set(votes.map(nameOf)), counted };
 }
 
-/** What clients were told does not contradict itself, nor what is chosen. */
+/** The answers to clients contradict neither each other nor the chosen votes. */
 export function checkTold(told: Told, { witnessed, chosen, counted }: Votes): void {
   const operations = told.filter((one) => one !== null);
   linearizable({ operations });
@@ -115,7 +115,7 @@ export function checkTold(told: Told, { witnessed, chosen, counted }: Votes): vo
   }
 }
 
-/** What was answered 202 is in a chosen state, or durable at its origin; what was refused is in no state at all. */
+/** An increment that was answered 202 is in a chosen state, or durable at its origin. A refused one is in no state. */
 export function checkKept(
   told: Told,
   { counted, witnessed }: Votes,

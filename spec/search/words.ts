@@ -1,4 +1,4 @@
-/** What happens in a search, in words: the lines of a counterexample. */
+/** Describes the steps of a search in words, for the lines of a counterexample. */
 
 import type { CounterState } from '../../src/counter/state.ts';
 import type { NodeName, Vote } from '../../src/paxos/ballot.ts';

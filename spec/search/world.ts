@@ -12,13 +12,13 @@ import { inputWords } from './words.ts';
 
 /** Everything by the number that it was given when it was first met. */
 export interface State {
-  /** Of each node. */
+  /** The state of each node. */
   readonly locals: readonly number[];
   /** Messages under way: a set, in order of their numbers. */
   readonly flying: readonly number[];
   readonly votes: number;
   readonly told: number;
-  /** What may still happen to them. */
+  /** How many faults and alarms of each kind may still happen. */
   readonly left: readonly number[];
 }
 
@@ -30,11 +30,11 @@ export interface Action {
   readonly key: string;
   /** The message that is taken away by it. */
   readonly takes: number | null;
-  /** The place in `left` of what it uses up. */
+  /** The index in `left` of the budget that it uses. */
   readonly uses: number | null;
 }
 
-/** NodeDictionary in `left`; the alarms of each node come after them. */
+/** Indexes into `left`. The alarms of each node come after them. */
 const [CRASHES, DOUBLES, SUSPICIONS, ALARMS] = [0, 1, 2, 3];
 
 export class SearchedWorld {
@@ -55,7 +55,7 @@ export class SearchedWorld {
     return this.#steps.locals.values.length;
   }
 
-  /** All that one node remembers. */
+  /** The whole state of one node. */
   textOf(state: State, node: number): string {
     return this.#steps.locals.at(state.locals[node] ?? 0).text;
   }
@@ -93,7 +93,7 @@ export class SearchedWorld {
     ];
   }
 
-  /** What lets the world come to rest without any fault; null if it is at rest. */
+  /** The next action that brings the world to rest without any fault; null if it is at rest. */
   calming(state: State): Action | null {
     const [delivery] = this.#deliveries(state);
     if (delivery !== undefined) return delivery;
@@ -182,7 +182,7 @@ export class SearchedWorld {
     if (action.takes !== null) flying.delete(action.takes);
     const rest = flying.size;
     for (const sent of outcome.sent) flying.add(sent);
-    // With a message less, and else the same, less can happen: it is as if it were lost.
+    // A step that only removes a message equals its loss, and leads to no new behaviour.
     const isNothing =
       outcome.local === before && votes === state.votes && told === state.told && flying.size === rest;
     if (isNothing) return null;
@@ -218,7 +218,7 @@ export class SearchedWorld {
     return this.#told.numberOf(textOfTold(told), () => told);
   }
 
-  /** What was right once stays right, as far as only `told` and `votes` say. */
+  /** A state that passed once passes again, for the checks that depend only on `told` and `votes`. */
   #check(state: State, node: number): void {
     const [told, votes] = [this.#told.at(state.told), this.#votes.at(state.votes)];
     const key = `${state.told} ${state.votes}`;

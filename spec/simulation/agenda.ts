@@ -4,7 +4,7 @@ interface Due {
   readonly run: () => void;
 }
 
-/** Virtual time: what happens when, in milliseconds. What is due at the same time happens in the order it was planned. */
+/** Virtual time, in milliseconds. Events that are due at the same time happen in the order in which they were planned. */
 export class Agenda {
   #heap: Due[] = [];
   #order = 0;

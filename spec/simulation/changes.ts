@@ -44,7 +44,7 @@ function unmet(random: SeededRandom, nodes: readonly NodeName[]): Step {
   return { kind: 'cut', at: 0, for: random.between(300, FAULTS_FOR), ways };
 }
 
-/** Each from the nodes that the last one asked for; it may have come to nothing. */
+/** Each change starts from the list that the last one asked for, although that one may have failed. */
 function* changes(
   random: SeededRandom,
   nodes: readonly NodeName[],
@@ -65,7 +65,7 @@ function* changes(
       const voters = [...stay, ...spares.slice(used, used + more)].slice(0, MOST_NODES);
       used += more;
       if (voters.length === 0) continue;
-      // Whoever may be a node of the cluster by now can drive.
+      // Any machine that may be a node of the cluster by now can drive.
       for (const driver of new Set([node, ...wanted])) {
         yield { kind: 'change', at, node: driver, voters, forgets };
         if (random.chance(0.5)) break;

@@ -79,7 +79,7 @@ export function drawRivals(random: SeededRandom): Drawn {
         forgets: false,
       });
     }
-    // The flush of what it has just decided may be the last thing that it does for a while.
+    // The driver may stop at the flush of the configuration that it has just decided.
     const moment = random.pick(['begins a flush', 'ends a flush'] as const);
     const stops = {
       kind: 'ambush',

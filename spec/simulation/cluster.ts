@@ -22,7 +22,7 @@ import type { Sending } from './sending.ts';
 import { must, Violation } from './violation.ts';
 import type { World } from './world.ts';
 
-/** Held against every message that leaves. */
+/** The invariants that are checked for every message that leaves. */
 const WATCHED: readonly (readonly [string, (sending: Sending) => void])[] = [
   ['durable', durable],
   ['promised', promised],
@@ -59,7 +59,7 @@ export class Cluster {
   readonly #asked: Asked[] = [];
   /** The machines that took the places of those that have lost their disks. */
   readonly #replaced = new Map<NodeName, Host>();
-  /** What the client does with a request that has a key, if it is not served. */
+  /** For each request with a key: the repeat that its client sends if it is not served. */
   readonly #repeats = new Map<Operation, () => void>();
   readonly #repeated = new Set<Operation>();
   readonly #retries = new Map<Operation, () => void>();
@@ -90,7 +90,7 @@ export class Cluster {
     if (world.spares.length > 0) this.#invite();
   }
 
-  /** Those that have not lost their disk: the others are kept out for good. */
+  /** The voters that have not lost their disk: the others are kept out for good. */
   get members(): readonly NodeName[] {
     return this.voters.filter((node) => !this.host(node).isWiped);
   }
@@ -105,13 +105,13 @@ export class Cluster {
     return this.#world.history.latest?.epoch ?? 1;
   }
 
-  /** What may still be decided. */
+  /** The requested lists that may still be decided. */
   get #askedNow(): readonly Asked[] {
     return this.#asked.filter(({ epoch }) => epoch >= this.epoch);
   }
 
   /**
-   * Has `driver` ask for other nodes. What they are in the end shows the history. `forgets`: it gives up the removed nodes that
+   * Lets `driver` ask for other nodes. The history shows the result. With `forgets`, it gives up the removed nodes that
    * do not run.
    */
   change(driver: NodeName, voters: readonly NodeName[], forgets: boolean): void {
@@ -152,7 +152,7 @@ export class Cluster {
     return [...strangers, ...named.flatMap((name) => this.#nodesAt(name))];
   }
 
-  /** Who a node means that names another one by its id, or by its address if it has never met it. */
+  /** The nodes that a name can mean: an id, or the address of a node that was never met. */
   #nodesAt(name: string): NodeName[] {
     const found = [...this.#hosts.values()].filter(({ node, address }) => node === name || address === name);
     return found.map(({ node }) => node);
@@ -221,8 +221,8 @@ export class Cluster {
   }
 
   /**
-   * `node` loses its disk, if that is a fault that the cluster is made for: a majority stays, and the others know the
-   * store. Who was never heard of cannot be missed. What it had answered 202 is lost with the disk.
+   * `node` loses its disk, if the cluster is made for that fault: a majority stays, and the others know the store. They
+   * cannot miss a store that they never heard of. The node's pending increments are lost with the disk.
    */
   wipe(node: NodeName): void {
     const { history } = this.#world;
@@ -253,7 +253,7 @@ export class Cluster {
     return !isWiped && disk.membership !== null;
   }
 
-  /** All faults stop; the weather is fine. */
+  /** Stops all faults, also those of the network. */
   heal(): void {
     this.isHealed = true;
     this.#late.clear();
@@ -290,7 +290,7 @@ export class Cluster {
     return this.#world.areBounded && placeOf(amount) % 4 === 2 ? 'never' : 'if late';
   }
 
-  /** The client asks another node with the same key. What it is told is the outcome of both requests. */
+  /** The client asks another node with the same key. That answer is the outcome of both requests. */
   #repeat(
     operation: Operation,
     node: NodeName,
@@ -395,7 +395,7 @@ export class Cluster {
 
   #stepped(operation: Operation, { type, before, value: { total } }: StepResult): void {
     if (type === 'too large') {
-      // A key does not keep how large.
+      // A key does not keep the total that was too large.
       this.#end(operation, 'refused');
       return;
     }
@@ -447,7 +447,7 @@ export class Cluster {
     for (const message of messages) {
       // Something may have happened to it in the midst of the frame.
       if (from.life !== life) return;
-      // What nobody hears tells what it did all the same: that it accepted a vote, durably.
+      // A lost message still shows what its sender did: that it accepted a vote, durably.
       if (message.type === 'counter') this.#watch(from, message);
       if (!this.network.isUp(from.node, to)) continue;
       this.network.carry(from.node, to, message);
@@ -474,7 +474,7 @@ const ADD = { type: 'add', min: 0n, saturates: false, limits: [] } as const;
 /** Longer than any run. */
 const YEARS: Expiry = { type: 'in', time: MAX_WINDOW_MS, keepsFirst: false };
 
-/** Of a power of 8. */
+/** The exponent of a power of 8. */
 function placeOf(amount: bigint): number {
   return amount.toString(8).length - 1;
 }
@@ -499,7 +499,7 @@ function boundsOf(amount: bigint): (Pick<Step, 'only' | 'expiry'> & { readonly m
   return place % 2 === 1 ? { max, expiry: null, only: ['existing'] } : null;
 }
 
-/** What a read of `counter` alone would have been told. */
+/** The reply that a read of `counter` alone would have got. */
 function readOf({ values, unheard }: PageReply & { readonly type: 'page' }, counter: string): LoopReply {
   const [, total] = values.find(([name]) => name === counter) ?? [];
   const state = { total: total ?? 0n, origins: new Origins() };

@@ -4,16 +4,16 @@ import type { Cluster } from './cluster.ts';
 import { unchanged } from './invariants/changed.ts';
 import type { World } from './world.ts';
 
-/** Milliseconds of virtual time that a healed cluster has to answer what is under way, to count, and to agree. */
+/** Milliseconds of virtual time that a healed cluster has to answer open requests, to count, and to agree. */
 const SETTLES_IN = 8_000;
 const SERVES_IN = 1_000;
 const READS_IN = 4_000;
 const SHOWS_IN = 1_000;
-/** Milliseconds that two proposers which duelled when the faults stopped may take to end that, before clients count it. */
+/** Milliseconds in which two proposers must end a duel that began before the faults stopped. */
 const CALMS_IN = 3_000;
 /**
- * Milliseconds that a 202 may take to be counted. A leader that has no majority yet may drop what it is sent; who sent it
- * sends it again after twice the longest adaptive timeout of its own, slow, clock.
+ * Milliseconds that a 202 may take to be counted. A leader that has no majority yet may drop a batch. The origin sends
+ * it again after twice the longest adaptive timeout, by its own slow clock.
  */
 const COUNTS_IN = 15_000;
 /** Milliseconds until the last change is carried over and the removed nodes have ended, after all the above. */
@@ -27,7 +27,7 @@ function passes({ agenda }: World, within: number, isTrue: () => boolean): boole
   return isTrue();
 }
 
-/** Everything is answered, and whoever can be linked is. */
+/** Waits until every request is answered, and all links are up that can be. */
 export function converge(world: World, cluster: Cluster): void {
   const { operations } = world.history;
   const pending = () => operations.find(({ outcome }) => outcome === 'pending');
@@ -41,7 +41,7 @@ export function converge(world: World, cluster: Cluster): void {
   if (lost !== undefined) throw new InvariantViolation(`${describe(lost)}, and not counted after heal`);
 }
 
-/** What was answered 202 is counted as soon as a majority can be reached: before anybody asks for that counter again. */
+/** An increment that was answered 202 must be counted once a majority can be reached, without any further request. */
 function uncounted({ history }: World): Operation | undefined {
   const total = (counter: string) => history.chosen.get(counter)?.at(-1)?.state.total ?? 0n;
   return history.recorded.find(
@@ -49,7 +49,7 @@ function uncounted({ history }: World): Operation | undefined {
   );
 }
 
-/** Every node counts again, in time. A change of the nodes that was left behind may be finished just now: then they try again. */
+/** Every node counts again, in time. An abandoned change of the nodes may be finished just now: then clients try again. */
 export function serveEverywhere(world: World, cluster: Cluster, counters: readonly string[]): void {
   passes(world, SETTLES_IN, () => cluster.network.isSettled);
   const { operations, latest } = world.history;
@@ -65,7 +65,7 @@ export function serveEverywhere(world: World, cluster: Cluster, counters: readon
   if (unserved !== undefined) throw new InvariantViolation(`after heal, ${describe(unserved)}`);
 }
 
-/** What every node answers, which has to be one total for each counter, consistent or not. */
+/** Reads at every node. Each counter must have one total, in consistent and in local reads. */
 export function readEverywhere(
   world: World,
   cluster: Cluster,

@@ -5,14 +5,14 @@ import type { CounterMessage, CounterRegister } from '../../src/runtime/ports.ts
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
 import { Violation } from './violation.ts';
 
-/** All that can be seen from outside the nodes: clients' operations, what becomes durable, and every message that left. */
+/** The view from outside the nodes: the clients' operations, the durable writes, and every message that left. */
 export class History {
   readonly operations: Operation[] = [];
   /** Increments that were answered 202. */
   readonly recorded: Operation[] = [];
   /** Nodes that operators asked to give up. */
   readonly forgotten = new Set<NodeName>();
-  /** How often which fault struck, as far as it depends on what the nodes do. */
+  /** How often each fault struck, for faults that depend on the nodes' actions. */
   readonly struck = new Map<string, number>();
   /** Chosen votes per counter. */
   readonly chosen = new Map<string, Vote<CounterState>[]>();
@@ -27,7 +27,7 @@ export class History {
   readonly #increments = new Map<string, number>();
 
   constructor(nodes: number) {
-    // Not by the function of the protocol: that one is under test.
+    // Not computed by the protocol's `majority`: that function is under test.
     this.#majority = (nodes >> 1) + 1;
   }
 
@@ -41,7 +41,10 @@ export class History {
     return this.#configurations.get(epoch) ?? null;
   }
 
-  /** A node is in that epoch now: there is one configuration of each. Returns whether it is the first one there. */
+  /**
+   * Notes that a node has entered that epoch, which must have one configuration. Returns whether it is the first node
+   * there.
+   */
   enter(configuration: Configuration): boolean {
     const { epoch } = configuration;
     if (epoch === 1) return false;
@@ -57,7 +60,7 @@ export class History {
     return this.forgotten.has(node) && this.latest?.gone.includes(node) === true;
   }
 
-  /** What `node` had answered 202 may be lost from now on. */
+  /** From now on, the increments that `node` has answered 202 may be lost. */
   release(node: NodeName): void {
     for (const operation of this.recorded)
       if (operation.node === node && operation.outcome === 'recorded') operation.outcome = 'unknown';
@@ -86,9 +89,9 @@ export class History {
     else if (message.type === 'accepted') this.accepted(from, counter, message);
   }
 
-  /** `node` has that on its disk from now on. */
+  /** Notes that `node` has this register on its disk. */
   stored(node: NodeName, counter: string, { promise, vote, chosen }: CounterRegister): void {
-    // One of an earlier epoch was carried over: nobody has accepted it there.
+    // A vote of an earlier epoch was carried over: the node has not accepted it.
     if (vote !== null && promise !== null && epochOf(promise) === epochOf(vote.ballot)) {
       this.#stored.set(`${node} ${counter}`, vote);
       // A cluster of one node proposes without a message.
@@ -115,8 +118,8 @@ export class History {
   }
 
   /**
-   * Whether the vote that somebody says is chosen, is. A proposer hears of its own acceptor without a message; and two
-   * votes which that took one after the other may get durable at once, of which the disk has but the second.
+   * Whether a vote that a node reports as chosen really is. A proposer hears of its own acceptor without a message. Two
+   * votes that this acceptor took in a row may become durable in one flush, and then the disk has only the second.
    */
   isChosen(counter: string, id: VoteId): boolean {
     if (this.chosenVote(counter, id) !== null) return true;

@@ -22,14 +22,14 @@ export interface Life {
 
 export type DiskFault = 'write error' | 'full' | 'unreadable';
 
-/** What a node does at which something can be made to happen to it, just then. */
+/** An action of a node at which a fault can be made to strike. */
 export type Moment = `sends ${string}` | 'begins a flush' | 'ends a flush';
 
 export interface HostOptions extends Pick<LoopOptions, 'minority' | 'hotCounters' | 'pageSize'> {
   readonly send: (host: Host, life: Life, ...message: Parameters<LoopOptions['transport']['send']>) => void;
   /** The process ended, with these operations of clients under way. */
   readonly ended: (operations: Iterable<Operation>) => void;
-  /** How far it has caught up with others is on its disk. */
+  /** The node has stored how far it has caught up with its peers. */
   readonly remembered: (host: Host) => void;
   readonly inEpoch: (host: Host, configuration: Configuration) => void;
   /** Others may be able to reach it now, or no longer; `atOnce`: its links are closed. */
@@ -43,14 +43,14 @@ const READ_TIMEOUT = ticks(3_000);
 /** Where a node is reached, if the nodes are told apart by more than their addresses. */
 const addressOf = (node: NodeName): Address => `host of ${node}`;
 
-/** The machine of one node: its process, its clock and its disk, and all that can happen to them. */
+/** The machine of one node: its process, its clock and its disk, with their faults. */
 export class Host {
   readonly node: NodeName;
-  /** Of the machine whose lost disk this one replaces, if it replaces one. */
+  /** A machine that replaces a lost disk takes the address of the former one. */
   address: Address;
   disk: MemoryDisk;
   life: Life | null = null;
-  /** In which its process is. The configuration on its disk may be a later one that it is about to enter. */
+  /** The epoch of its process. The configuration on its disk may be a later one that it is about to enter. */
   epoch = 1;
   isPaused = false;
   isWiped = false;
@@ -59,14 +59,14 @@ export class Host {
   /** Milliseconds of its clock per millisecond. */
   clockRate = 1;
   diskFault: DiskFault | null = null;
-  /** Of a flush, times that of the climate. */
+  /** A factor for the climate's time of a flush. */
   diskSlowness = 1;
   readonly #flushGroup: number;
   #ambush: { readonly moment: Moment; readonly spring: () => void } | null = null;
   readonly #world: World;
   readonly #options: HostOptions;
   readonly #dice: { readonly disk: SeededRandom; readonly loop: SeededRandom };
-  /** What waits to be done, in order, while it is paused or slow. */
+  /** The actions that wait, in order, while the node is paused or slow. */
   #mailbox: (() => void)[] = [];
   #isWorking = false;
 
@@ -94,7 +94,7 @@ export class Host {
   start(): void {
     if (this.life !== null) return;
     const { membership } = this.disk;
-    // Nobody has told it of a cluster, or it was removed from one.
+    // No node has told it of a cluster, or it was removed from one.
     if (membership === null || this.hasLeft) return;
     this.#options.inEpoch(this, membership.configuration);
     const current = () => (this.life?.store === store ? this.life : null);
@@ -143,7 +143,7 @@ export class Host {
     this.#options.changed(this, false);
   }
 
-  /** All that was not flushed is gone; a flush under way has happened, or not. */
+  /** Loses all unflushed writes. A flush under way has happened, or not. */
   crash(): void {
     const { life } = this;
     if (life === null) return;
@@ -181,7 +181,7 @@ export class Host {
     this.#options.changed(this, false);
   }
 
-  /** Its disk is replaced by an empty one. Those who knew the store that was on it will not let it in. */
+  /** Replaces the disk by an empty one. Nodes that knew the former store will not admit the new one. */
   wipe(): void {
     this.crash();
     this.#world.journal?.note(`${this.node} loses its disk`);
@@ -221,7 +221,7 @@ export class Host {
     this.start();
   }
 
-  /** Has `life` do something: now, after what waits already, or never if that life is over. */
+  /** Runs `act` in `life`: now, after the actions that wait already, or never if that life is over. */
   run(life: Life | null, act: (life: Life) => void): void {
     if (life === null || this.life !== life) return;
     if (!this.isPaused && this.slowness === 0 && this.#mailbox.length === 0) {
@@ -262,7 +262,7 @@ export class Host {
     if (this.#ambush !== null) this.#world.agenda.after(0, () => this.comesTo('begins a flush'));
     this.#world.agenda.after(takes, () => {
       const life = current();
-      // Of a flush under way at a crash nobody hears whether it happened.
+      // After a crash, no node knows whether the flush under way happened.
       if (life === null) {
         if (dice.chance(0.5)) finish();
         return;
@@ -286,7 +286,7 @@ export class Host {
     return () => {
       // A later life has begun without it.
       if (disk.incarnation !== store.incarnation) return;
-      // Seen before it is told: what leaves next may rest on it.
+      // The history sees the write before the loop does: the next messages may depend on it.
       for (const { counter, register } of write?.counters ?? [])
         this.#world.history.stored(this.node, counter, register);
       finish();

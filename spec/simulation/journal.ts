@@ -4,7 +4,7 @@ import type { CounterMessage, PeerMessage } from '../../src/runtime/ports.ts';
 import { counting } from '../counter/words.ts';
 import type { Agenda } from './agenda.ts';
 
-/** What happened, for people; kept only of the run that is to be read. */
+/** The events of a run, for people. It is kept only for the run that is printed. */
 export class Journal {
   readonly lines: string[] = [];
   readonly #withMessages: boolean;

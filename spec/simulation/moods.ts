@@ -53,7 +53,7 @@ export function drawRecoveries(random: SeededRandom): Drawn {
   return { nodes, counters: [COUNTER], climate, steps, minority: 'accept' };
 }
 
-/** Slow disks, a fast network, and crashes between what a node says and what it has on its disk. */
+/** Slow disks, a fast network, and crashes between a node's message and its flush. */
 export function drawSlowPromises(random: SeededRandom): Drawn {
   const nodes = named(random.pick([3, 3, 4, 5]), 'node');
   const steps: Step[] = [];
@@ -75,7 +75,7 @@ export function drawSlowPromises(random: SeededRandom): Drawn {
   return { nodes, counters: [COUNTER], climate, steps, minority: random.pick(['accept', 'refuse']) };
 }
 
-/** Leaders vanish while their vote is at some acceptors only, and everybody reads. */
+/** Leaders vanish while their vote is at some acceptors only, and all nodes read. */
 export function drawAmbushes(random: SeededRandom): Drawn {
   const nodes = named(random.pick([3, 3, 5]), 'node');
   const steps: Step[] = [];
@@ -102,7 +102,10 @@ export function drawAmbushes(random: SeededRandom): Drawn {
   return { nodes, counters: [COUNTER], climate, steps, minority: random.pick(['accept', 'refuse']) };
 }
 
-/** What two of three have chosen is on one disk that is lost, and on one that is away: the third must not go on with the first. */
+/**
+ * Two of three nodes have chosen a vote. One loses its disk, the other is away: the third must not go on with the
+ * emptied one.
+ */
 export function drawLostDisks(random: SeededRandom): Drawn {
   const nodes = named(3, 'node');
   const [lost = '', away = '', last = ''] = nodes;

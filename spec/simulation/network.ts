@@ -21,7 +21,7 @@ interface Way {
 const DIALS_IN = 200;
 const NOTICES_IN = 600;
 
-/** Links of each with each. Messages are lost, doubled, delayed and overtaken, each direction by itself. */
+/** The links between all nodes. Messages are lost, doubled, delayed and overtaken, each direction by itself. */
 export class Network {
   readonly #world: World;
   readonly #ways = new Map<NodeName, Map<NodeName, Way>>();
@@ -89,7 +89,7 @@ export class Network {
     for (let i = 0; i < copies; i += 1) {
       if (loss > 0 && random.chance(loss)) continue;
       this.#world.agenda.after(random.next() * delay + way.slowness, () => {
-        // To whatever life the receiver is in by now, but to that store.
+        // The message reaches any later life of the receiver, but only on the same store.
         if (way.isCut || way.to.disk !== disk) return;
         this.#world.journal?.arrived(from, to, message);
         way.to.run(way.to.life, ({ loop }) => loop.receive(from, [message]));
@@ -107,7 +107,7 @@ export class Network {
     });
   }
 
-  /** Up for both, if both admit the other's store (see src/service/service.ts). */
+  /** Brings the link up at both ends, if each admits the other's store (see src/service/admission.ts). */
   #up(way: Way): void {
     if (!this.#admit(way)) {
       this.#world.history.strike('link refused');
@@ -115,7 +115,7 @@ export class Network {
     }
     for (const one of this.#both(way)) {
       one.isUp = true;
-      // Of the store that was admitted: a slow node hears of it late, when there may be another.
+      // The instance of the store that was admitted: a slow node hears of it late, when there may be another.
       const instance = { ...instanceOf(one.to), protocol: 10 };
       one.from.run(one.from.life, ({ loop }) => loop.linkUp(one.to.node, instance, one.to.address));
     }

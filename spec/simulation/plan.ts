@@ -14,7 +14,7 @@ import type { Step } from './steps.ts';
 import { drawSwarm } from './swarm.ts';
 import { type Climate, die } from './world.ts';
 
-/** All of one run but the dice of the network, the disks and the loops, which `seed` throws. */
+/** Describes one run. `seed` decides the random numbers of the network, the disks and the loops. */
 export interface Plan extends Omit<ClusterOptions, 'late'> {
   readonly seed: number;
   readonly nodes: readonly NodeName[];
@@ -32,13 +32,13 @@ export interface Plan extends Omit<ClusterOptions, 'late'> {
 /** Milliseconds of virtual time that a run has for its faults. */
 export const FAULTS_FOR = 6_000;
 
-/** What a mood decides: how the world is, and what is done to it. */
+/** The part of a plan that a mood draws: the world, and its steps. */
 export type Drawn = Pick<
   Plan,
   'nodes' | 'spares' | 'areStrangers' | 'counters' | 'climate' | 'steps' | 'minority'
 >;
 
-/** Many runs are a swarm of whatever may happen; the others look for trouble where it is known to be. */
+/** Many runs are a swarm of random faults. The others aim at known weak spots. */
 const MOODS = [
   ...[drawSwarm, drawSwarm, drawSwarm, drawSwarm, drawRestartedLearners, drawAmbushes, drawAmbushes],
   ...[drawSlowPromises, drawRecoveries, drawComebacks, drawLeftBehind, drawRestartedReaders, drawLostDisks],

@@ -22,7 +22,7 @@ export function drawLeftBehind(random: SeededRandom): Drawn {
       node === left ? [] : [[left, node] as const, [node, left] as const],
     );
     const [cutAt, cutFor] = [at + 300, random.between(700, 1_000)];
-    // The leader is away for a moment, so that the counter is the other's.
+    // The leader is away for a moment, so that the other node leads the counter.
     steps.push({ kind: 'crash', at, for: 50, nodes: [next] });
     steps.push({ kind: 'cut', at: cutAt, for: cutFor, ways });
     for (const time of [at + 1, cutAt - 1])
@@ -40,8 +40,8 @@ export function drawLeftBehind(random: SeededRandom): Drawn {
 }
 
 /**
- * A node comes back with a 202 on record. The leader counts it and says so; what it says is chosen is late. A reader far
- * from the leader has heard the others from before, and now hears that node.
+ * A node comes back with a pending increment. The leader counts it and says so, but its chosen notice is late. A reader
+ * far from the leader has earlier answers of the others, and now hears that node.
  */
 export function drawComebacks(random: SeededRandom): Drawn {
   const nodes = named(5, 'node');
@@ -93,8 +93,8 @@ export function drawRestartedReaders(random: SeededRandom): Drawn {
 }
 
 /**
- * A node that catches up over slow links, and restarts between a question and its answer, which comes to a life that has forgotten
- * what the one before had learned. Somebody is away all the time, so that what changed is asked for every second.
+ * A node catches up over slow links, and restarts between a question and its answer. The answer reaches a life that has
+ * forgotten what the former one had learned. Some node is always away, so that nodes ask for changes every second.
  */
 export function drawRestartedLearners(random: SeededRandom): Drawn {
   const nodes = named(5, 'node');
@@ -107,7 +107,7 @@ export function drawRestartedLearners(random: SeededRandom): Drawn {
   ];
   for (let at = random.between(1_000, 2_500); at < FAULTS_FOR; at += random.between(1_000, 2_500)) {
     steps.push({ kind: 'crash', at, for: random.between(1, 30), nodes: [learner] });
-    // Who is linked anew asks, too, and what is asked is made durable first.
+    // A node with a new link asks, too, and its peer first makes its chosen votes durable.
     const asksAt = at + random.between(0, 2 * far.takes);
     steps.push({ kind: 'crash', at: asksAt, for: 1, nodes: [random.pick(others)] });
   }

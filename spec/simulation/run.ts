@@ -31,7 +31,7 @@ const AT_THE_END = { chain, once, shown, linearizable, recorded, monotone };
 
 export interface Reading {
   readonly withMessages: boolean;
-  /** Is handed the journal before the run begins, so that it has it whatever becomes of the run. */
+  /** Gets the journal before the run begins, so that the caller has it even if the run fails. */
   readonly journal: (journal: Journal) => void;
   readonly tracing?: World['tracing'];
 }

@@ -9,8 +9,8 @@ const MOST_TRIES = 4_000;
 const DICE = 8;
 
 /**
- * The shortest run found that breaks the same invariant: leaves out ever smaller parts of what is done to the cluster
- * (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input), and the weather.
+ * The shortest run found that breaks the same invariant. It leaves out ever smaller parts of the steps, and the faults
+ * of the network (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input).
  */
 export function shrink(
   plan: Plan,
@@ -57,7 +57,7 @@ function brokenBy(plan: Plan): string | null {
   }
 }
 
-/** The run as a person reads it: the world, what was done to it, and what came of that. */
+/** The run as text for a person: the world, the steps, and their effects. */
 export function transcribe(plan: Plan, withMessages: boolean): string {
   const { nodes, climate, minority, steps } = plan;
   const lines: string[] = [];

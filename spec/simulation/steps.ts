@@ -4,7 +4,7 @@ import type { Cluster } from './cluster.ts';
 import type { DiskFault, Moment } from './host.ts';
 import type { Climate, World } from './world.ts';
 
-/** What is done to a cluster, and when: a run is a list of these, and a shorter list is a shorter run. Milliseconds. */
+/** An operation or a fault, and its time in milliseconds. A run is a list of these, and a shorter list is a shorter run. */
 export type Step = { readonly at: number } & (Operate | Fault);
 
 type Operate =
@@ -28,7 +28,7 @@ type Operate =
       readonly forgets: boolean;
     };
 
-/** What ends after a while; or when all faults stop. */
+/** A fault ends after `for` milliseconds, or when all faults stop. */
 type Fault = { readonly for: number } & (
   | { readonly kind: 'crash'; readonly nodes: readonly NodeName[] }
   | { readonly kind: 'pause'; readonly node: NodeName }
@@ -115,7 +115,7 @@ function strike(step: Step & { kind: 'ambush' }, cluster: Cluster): () => void {
   }
 }
 
-/** Returns how it ends. */
+/** Begins the fault, and returns a function that ends it. */
 function begin(step: Step & Exclude<Fault, { kind: 'ambush' }>, cluster: Cluster, world: World): () => void {
   const { network } = cluster;
   switch (step.kind) {
@@ -174,7 +174,7 @@ function befall(
       host.diskFault = step.fault;
       return () => {
         host.diskFault = null;
-        // Its store has failed for good; somebody starts it anew.
+        // Its store has failed for good, and a supervisor starts it anew.
         host.crash();
         host.start();
       };

@@ -36,7 +36,7 @@ export function drawSwarm(random: SeededRandom): Drawn {
   return { nodes, counters, climate: drawWeather(random), steps, minority };
 }
 
-/** What is so with a node in the whole run: its clock, its disk, when it gets its config. */
+/** The traits of a node for the whole run: its clock, its disk, and when it gets its config. */
 function* disposition(random: SeededRandom, node: NodeName): Generator<Step> {
   const of = { at: 0, node, for: FAULTS_FOR };
   if (random.chance(0.2)) yield { ...of, kind: 'clock', rate: random.pick([0.3, 0.9, 1.1, 3]) };
@@ -119,7 +119,7 @@ function drawWays(random: SeededRandom, nodes: readonly NodeName[]): (readonly [
   return direction === 'one way' ? pairs : backwards;
 }
 
-/** Where what a node knows, what it has told and what is on its disk come apart. */
+/** A fault at a moment in which a node's memory, its messages and its disk differ. */
 export function drawAmbush(
   random: SeededRandom,
   nodes: readonly NodeName[],

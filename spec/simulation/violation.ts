@@ -9,7 +9,7 @@ export class Violation extends Error {
   }
 }
 
-/** What `check` throws is a violation of `invariant`, unless it is one of something else already. */
+/** Turns an error of `check` into a violation of `invariant`, unless it is a violation already. */
 export function must<T>(invariant: string, check: () => T): T {
   try {
     return check();

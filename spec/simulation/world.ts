@@ -10,13 +10,13 @@ import type { Journal } from './journal.ts';
 export interface Climate {
   readonly loss: number;
   readonly duplication: number;
-  /** Of a message, at the most; each draws its own, so that they overtake each other. */
+  /** The longest delay of a message. Each draws its own, so that they overtake each other. */
   readonly delay: number;
-  /** Of a flush, at the most. */
+  /** The longest time of a flush. */
   readonly flush: number;
 }
 
-/** What the parts of one simulated cluster share. */
+/** The state that the parts of one simulated cluster share. */
 export interface World {
   readonly nodes: readonly NodeName[];
   /** Machines that belong to no cluster yet. */
@@ -28,7 +28,7 @@ export interface World {
   readonly agenda: Agenda;
   readonly history: History;
   readonly journal: Journal | null;
-  /** Of each life, if what the nodes do is traced. */
+  /** Makes the tracing of each life, if the nodes are traced. */
   readonly tracing?: ((node: NodeName, store: Store) => Tracing) | undefined;
   climate: Climate;
   /** A die for one purpose, so that a run that leaves out a fault throws the others as before. */

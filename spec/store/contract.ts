@@ -1,11 +1,11 @@
-/** What every store promises to the runtime. One suite for all of them. */
+/** The contract of a store with the runtime: one suite for all implementations. */
 import test, { type ExecutionContext } from 'ava';
 import type { Membership } from '../../src/cluster/membership.ts';
 import type { Store } from '../../src/runtime/ports.ts';
 import { membershipOf } from '../membership.ts';
 import { allPendingOf, chosen, counterWrite, nothing, pending, persist, vote, writeOf } from './samples.ts';
 
-/** Where a store lives; what is durable there survives the stores that are opened on it. */
+/** Where a store lives. Its durable data survive the stores that are opened on it. */
 export interface Place {
   open(): Promise<Store>;
   remove(): Promise<void>;

@@ -1,4 +1,4 @@
-/** In place of LMDB: the same, of which every transaction is recorded. */
+/** Wraps LMDB, and records every transaction. */
 import { readFileSync } from 'node:fs';
 import { type Key, open as openLmdb, type RootDatabase, type RootDatabaseOptionsWithPath } from 'lmdb';
 import { record } from './simulated-disk.ts';

@@ -1,6 +1,7 @@
 /**
- * What a disk may hold after a kill or a power cut: the store runs on real files, and whatever it does to its journal and
- * to LMDB is recorded. LMDB's own transactions are checkpointed at their word: all of one is durable when it has been flushed.
+ * The contents that a disk may hold after a kill or a power cut. The store runs on real files, and its writes to the
+ * journal and to LMDB are recorded. LMDB's transactions are trusted: each is durable as a whole once it has been
+ * flushed.
  */
 import fs from 'node:fs';
 import fsPromises from 'node:fs/promises';
@@ -12,7 +13,7 @@ const PAGE = 4_096;
 const DATA = 'quorate.mdb';
 const MANIFEST = 'quorate.sqlite';
 
-/** A file of the journal: what is durable, and in order what was written since. */
+/** A file of the journal: its durable bytes, and the later writes in order. */
 interface File {
   durable: Buffer;
   pending: Write[];
@@ -31,7 +32,7 @@ type Event =
   | { readonly type: 'manifest written'; readonly content: Buffer }
   | { readonly type: 'LMDB begins' }
   | { readonly type: 'LMDB has it'; readonly content: Buffer }
-  /** What the test itself records. */
+  /** Events that the test itself records. */
   | { readonly type: 'opened' | 'begun' | 'acknowledged'; readonly number: number };
 
 let events: Event[] = [];
@@ -48,7 +49,7 @@ export function watchRecords(listener: () => void): void {
   watch = listener;
 }
 
-/** What has been recorded since. */
+/** The events since the last call. */
 export function recorded(): Event[] {
   const all = events;
   events = [];
@@ -129,10 +130,10 @@ export class SimulatedDisk {
   #names = new Map<string, File>();
   #durableNames = new Map<string, File>();
   #data: { cached: Buffer; durable: Buffer };
-  /** SQLite's transactions are checkpointed at their word, too. */
+  /** SQLite's transactions are trusted, too. */
   #manifest: Buffer;
 
-  /** All that is in a directory, durably. */
+  /** Begins with the files of `directory`, all durable. */
   constructor(directory: string) {
     const read = (name: string) => fs.readFileSync(join(directory, name));
     for (const name of ['journal-0', 'journal-1'])
@@ -142,7 +143,7 @@ export class SimulatedDisk {
     this.#manifest = read(MANIFEST);
   }
 
-  /** As a process that starts now sees it. */
+  /** Writes the files into `directory` as a process that starts now would see them. */
   async show(directory: string): Promise<void> {
     await fsPromises.mkdir(directory);
     const write = (name: string, bytes: Buffer) => fsPromises.writeFile(join(directory, name), bytes);
@@ -156,7 +157,10 @@ export class SimulatedDisk {
     await write(MANIFEST, this.#manifest);
   }
 
-  /** A process did all this, and was killed. What LMDB was about to have, it may have: in memory only, or durably. */
+  /**
+   * Applies the events of a process that was killed. LMDB's transaction under way may be there: in memory only, or
+   * durably.
+   */
   kill(past: readonly Event[], next: Buffer | null, draw: Draw): void {
     const open = new Map<number, File>();
     let isUnderWay = false;
@@ -213,7 +217,7 @@ export class SimulatedDisk {
     if (reached > 1) this.#data.durable = next;
   }
 
-  /** Of each page, and of each directory entry, what was flushed last or anything since. */
+  /** Each page and each directory entry keeps its last flushed content, or any later one. */
   cutPower(draw: Draw): void {
     for (const name of new Set([...this.#names.keys(), ...this.#durableNames.keys()])) {
       const file = (draw(2) === 0 ? this.#names : this.#durableNames).get(name);

@@ -2,15 +2,15 @@
 (*********************************************************************************************)
 (* The protocol of docs/protocol.md for one counter, in its words.                           *)
 (*                                                                                           *)
-(* Each action is one step of a role, named after the role and what it is given, as in       *)
-(* src/paxos and src/counter: AcceptorAccept is what an acceptor does with an `accept`.      *)
-(* A step and the flush that its answer waits for are one action: before the flush nobody    *)
-(* has seen anything of it.                                                                  *)
+(* Each action is one step of a role, named after the role and its input, as in src/paxos    *)
+(* and src/counter: AcceptorAccept is an acceptor's step on an `accept`. A step and the      *)
+(* flush that its answer waits for are one action: no other node sees the step before the    *)
+(* flush.                                                                                    *)
 (*                                                                                           *)
-(* Messages are never taken away. Whom one concerns may receive it at any time, before or    *)
-(* after any other, again and again: that is delay, reordering and duplication. Never to     *)
-(* receive it is loss. A batch that was submitted may reach any proposer: that is also all   *)
-(* that forwarding, handing over and sending again can do.                                   *)
+(* Messages are never taken away. A node may receive its messages at any time, in any order, *)
+(* again and again: that is delay, reordering and duplication. Never to receive one is loss. *)
+(* A submitted batch may reach any proposer: that covers forwarding, handing over and        *)
+(* sending again.                                                                            *)
 (*********************************************************************************************)
 EXTENDS Words
 
@@ -30,8 +30,8 @@ CONSTANTS
   IsLazy          \* whether chosen votes are written later than they are known
 
 VARIABLES
-  disk,           \* per node, what survives a crash
-  memory,         \* per node, what does not
+  disk,           \* per node, the state that survives a crash
+  memory,         \* per node, the state that a crash loses
   sent,           \* all messages that were ever sent, by type
   increments,     \* what clients know of their increments
   reads,          \* the read rounds, and what clients know of their reads
@@ -84,9 +84,9 @@ IsRecorded(a, batch) ==
   batch # NoBatch /\ batch.number \in {disk[a].sealed.number, disk[a].open.number}
 
 ----------------------------------------------------------------------------------------------
-(* What is durable: src/runtime/flushes.ts *)
+(* Durability: src/runtime/flushes.ts      *)
 
-\* A flush takes along all that waited for one: the chosen vote, and that it has settled a record.
+\* A flush also writes the lazy changes: the chosen vote, and the records that it has settled.
 Flushed(a) ==
   [disk[a] EXCEPT !.chosen = memory[a].chosen,
                   !.sealed = IF memory[a].sealed.number = @.number THEN @ ELSE NoBatch]
@@ -125,7 +125,7 @@ ProposerPrepare(a) ==
      /\ sent' = [sent EXCEPT !.prepare = @ \cup {ballot}, !.promise = @ \cup {PromiseOf(a, ballot)}]
      /\ UNCHANGED <<increments, reads>>
 
-\* `batches` is what waits at the proposer: one per origin, counted in an earlier state perhaps.
+\* `batches` wait at the proposer, one per origin. An earlier state may have counted some.
 IsOnePerOrigin(batches) == \A b, c \in batches : b.origin = c.origin => b = c
 
 VoteAfter(latest, ballot, batches) ==
@@ -148,7 +148,7 @@ ProposerPromised(a, quorum, batches) ==
            /\ sent' = IF isNews THEN [sent EXCEPT !.accept = @ \cup {vote}] ELSE sent
      /\ UNCHANGED <<disk, increments, reads, shown>>
 
-\* Phase 2, 4: what arrived while no accept was under way, or while the last one was.
+\* Phase 2, 4: the batches that arrived while no accept was under way, or during the last one.
 ProposerSubmitted(a, batches) ==
   LET latest == memory[a].latest
       vote == VoteAfter(latest, memory[a].ballot, batches)
@@ -209,14 +209,14 @@ ProposerAccepted(a) ==
      /\ sent' = [sent EXCEPT !.chosen = @ \cup {vote}]
      /\ UNCHANGED reads
 
-\* A notice carries no state: who holds that very vote learns it ...
+\* A notice carries no state: a node that holds that very vote learns it ...
 LearnerNotice(a, v) ==
   /\ VoteBelow(memory[a].chosen, v)
   /\ SameVote(disk[a].vote, v)
   /\ Learn(a, disk[a].vote, memory[a].phase)
   /\ UNCHANGED <<sent, reads>>
 
-\* ... and who does not fetches the state from one that learned it.
+\* ... and any other node fetches the state from one that learned it.
 LearnerLearn(a, v) ==
   /\ VoteBelow(memory[a].chosen, v)
   /\ Learn(a, v, memory[a].phase)
@@ -249,13 +249,13 @@ OriginTurn(a) ==
      /\ sent' = [sent EXCEPT !.submit = @ \cup {batch}]
      /\ UNCHANGED <<increments, reads>>
 
-\* What is under way is sent again until it is counted. Here that adds something only after a crash.
+\* The batch under way is sent again until it is counted. Here that adds something only after a crash.
 OriginTick(a) ==
   /\ memory[a].sealed \notin sent.submit \cup {NoBatch}
   /\ sent' = [sent EXCEPT !.submit = @ \cup {memory[a].sealed}]
   /\ UNCHANGED <<disk, memory, increments, reads, shown>>
 
-\* The time is over, or no majority is reachable: what the 202 covers is durable before it is given.
+\* The time is over, or no majority is reachable. The batch is durable before the 202 is given.
 OriginRecord(a, which) ==
   LET batch == memory[a][which]
   IN /\ MayRecord
@@ -264,7 +264,7 @@ OriginRecord(a, which) ==
      /\ increments' = Answered202(batch)
      /\ UNCHANGED <<memory, sent, reads>>
 
-\* The proposer's word answers what waits, before the chosen vote is known here. It does not settle a record.
+\* The proposer's word answers waiting clients before the chosen vote is known here. It does not settle a record.
 OriginCounted(a, v) ==
   LET batch == memory[a].sealed
       isRecorded == IsRecorded(a, batch)
@@ -283,7 +283,7 @@ Told ==
   {<<>>} \cup {increments[i].total : i \in {j \in 1..Len(increments) : increments[j].answer = "200"}}
          \cup {reads[r].total : r \in {s \in Readers : reads[s].stage = "answered"}}
 
-\* `due` and `recorded` are what the read has to include; only the invariants look at them.
+\* The read has to include `due` and `recorded`. Only the invariants look at them.
 ReaderAsk(r) ==
   LET told == Told
   IN /\ reads[r].stage = "none"
@@ -307,20 +307,20 @@ ReplicaAsked(a, r) ==
      /\ reads' = [reads EXCEPT ![r].answers = @ \cup {answer}]
      /\ UNCHANGED <<disk, memory, sent, increments, shown>>
 
-\* consistent_value, 2: m, and the exact rule for it. No vote at all is known to be chosen by all.
+\* consistent_value, 2: m, and the exact rule for it. If there is no vote at all, the zero state counts as chosen.
 HighestHeard(r) == HighestVote({x.vote : x \in reads[r].answers})
 
 IsKnownToBeChosen(r, m) ==
   \/ \E x \in reads[r].answers : SameVote(x.chosen, m)
   \/ Majority({x.from : x \in {y \in reads[r].answers : SameVote(y.vote, m)}})
 
-\* consistent_value, 4, and the chosen votes that were told of.
+\* consistent_value, 4, and the chosen votes that the answers named.
 Covers(v, r) ==
   \A x \in reads[r].answers :
     /\ ~VoteBelow(v, x.chosen)
     /\ x.watermark # NoNumber => Counts(v.state, x.from, x.watermark)
 
-\* A reader learns what it finds chosen.
+\* A reader learns the vote that it finds chosen.
 ReaderFinds(r, m) ==
   /\ r \in Answered
   /\ IsKnownToBeChosen(r, m)
@@ -328,7 +328,7 @@ ReaderFinds(r, m) ==
   /\ Learn(r, m, memory[r].phase)
   /\ UNCHANGED <<sent, reads>>
 
-\* The answer is m, if it is known to be chosen, or what became the chosen vote here since, if that is not below m.
+\* The answer is m if it is known to be chosen, or else this node's later chosen vote if that is not below m.
 ReaderSettles(r, m, v) ==
   /\ r \in Answered
   /\ \/ v = m /\ IsKnownToBeChosen(r, m)
@@ -339,7 +339,7 @@ ReaderSettles(r, m, v) ==
   /\ UNCHANGED <<disk, memory, sent, increments, shown>>
 
 ----------------------------------------------------------------------------------------------
-(* Lives *)
+(* Crashes *)
 
 Awake(register, incarnation) ==
   [incarnation |-> incarnation, sequence |-> 0, phase |-> "idle", ballot |-> NoBallot, latest |-> NoVote,
@@ -351,8 +351,8 @@ CrashesOf(nodes) ==
   ELSE LET one == CHOOSE a \in nodes : TRUE
        IN memory[one].incarnation - 1 + CrashesOf(nodes \ {one})
 
-\* The node stops and comes back with what it made durable. Who stays away is one that takes no steps. What
-\* an origin has sent may be lost with it: then nobody else can be relied on to have it.
+\* The node stops and comes back with its durable state. A node that stays down takes no steps. An origin's submitted
+\* batches may be lost with it: then no other node can be relied on to have them.
 Crash(a) ==
   /\ CrashesOf(Nodes) < MaxCrashes
   /\ \E lost \in {{}, {batch \in sent.submit : batch.origin = a}} : sent' = [sent EXCEPT !.submit = @ \ lost]
@@ -377,14 +377,14 @@ Init ==
      /\ reads = [r \in Readers |-> read]
      /\ shown = [a \in Nodes |-> NoVote]
 
-\* What follows `\E a \in` only spares a checker the look at steps that cannot be taken.
+\* The sets after `\E a \in` only spare a checker the steps that cannot be taken.
 In(phase, nodes) == {a \in nodes \cap Proposers : memory[a].phase = phase}
 
 FirstMajorities(a) ==
   {q \in SUBSET {m.from : m \in {p \in sent.promise : p.ballot = memory[a].ballot}} :
     a \in q /\ Majority(q) /\ \A b \in q : ~Majority(q \ {b})}
 
-\* What the nodes do by themselves.
+\* The steps that the nodes take by themselves.
 Steps(nodes) ==
   \/ \E a \in In("idle", nodes) : ProposerPrepare(a)
   \/ \E a \in In("preparing", nodes) : \E quorum \in FirstMajorities(a) : \E batches \in SUBSET sent.submit :
@@ -408,7 +408,7 @@ Steps(nodes) ==
        ReaderSettles(r, m, v)
   \/ \E r \in nodes \cap Answered : \E m \in {HighestHeard(r)} : ReaderFinds(r, m)
 
-\* What happens to them.
+\* The steps that happen to them.
 Events ==
   \/ \E a \in IF Len(increments) < MaxIncrements THEN Origins ELSE {} : OriginIncrement(a)
   \/ \E a \in IF MayRecord THEN Origins ELSE {} : \E which \in {"sealed", "open"} : OriginRecord(a, which)
@@ -420,11 +420,13 @@ Next == Steps(Nodes) \/ Events
 
 Spec == Init /\ [][Next]_vars
 
-\* Who is connected does what it can do, and receives what it is sent.
+\* A connected node takes every step that it can, and receives every message that it is sent.
 FairSpec == Spec /\ WF_vars(Steps(Connected))
 
 ----------------------------------------------------------------------------------------------
-(* What holds *)
+(* Invariants *)
+(* and        *)
+(* properties *)
 
 \* A ballot and slot never carry two states.
 OneStatePerVote == \A u, v \in sent.accept : SameVote(u, v) => u = v
@@ -456,14 +458,14 @@ Kept202 ==
     \/ i \in Elements(disk[increments[i].at].open.amount)
     \/ \E v \in Chosen : i \in Elements(v.state.total)
 
-\* A chosen vote, and so `value`, is a chosen vote.
+\* Each node's chosen vote, and so `value`, really is chosen.
 LearnedIsChosen == \A a \in Nodes : memory[a].chosen \in Chosen \cup {NoVote}
 
 \* Chosen votes only grow: `value` never goes down, restart or not.
 ChosenOnlyGrows == \A a \in Nodes : disk[a].chosen = shown[a] /\ ~VoteBelow(memory[a].chosen, shown[a])
 
 \* Consistent reads are linearizable. So are the results of increments: they are totals of the same chain, and
-\* end with an increment that nobody could have been told of before it was made.
+\* end with an increment that no client could have seen before it was made.
 ReadsAreLinearizable ==
   \A r \in Readers : reads[r].stage = "answered" =>
     /\ \E v \in Chosen \cup {NoVote} : v.state.total = reads[r].total
@@ -480,6 +482,6 @@ IsLost(i) == i <= Len(increments) /\ increments[i].answer = "lost"
 
 IsCounted(i) == \E v \in Chosen : i \in Elements(v.state.total)
 
-\* Of FairSpec: what is made at a connected node is counted, unless a crash took it before it was answered.
+\* With FairSpec: an increment at a connected node is counted, unless a crash took it before it was answered.
 EveryIncrementIsCounted == \A i \in 1..MaxIncrements : IsMade(i) ~> (IsCounted(i) \/ IsLost(i))
 ==============================================================================================

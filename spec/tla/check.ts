@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { check_spec_with_options, initSync } from 'tla-checker';
 
-/** What tla-checker found. It tells neither how many states it generated nor how deep the state graph is: TLC does. */
+/** The result of tla-checker. Unlike TLC, it reports neither the number of generated states nor the depth. */
 export interface Verdict {
   readonly ok: boolean;
   /** Distinct states found: all that there are, if it is ok. */
@@ -26,7 +26,7 @@ const LIMITS = { max_states: 200_000, max_depth: 1_000 };
 const here = new URL('.', import.meta.url);
 let isReady = false;
 
-/** tla-checker takes one text: for the module that this one extends, what it defines. */
+/** tla-checker takes one text. So the definitions of the extended module are inserted into this one. */
 export function readModule(): string {
   const read = (file: string) => readFileSync(new URL(file, here), 'utf8');
   const defined = read('Words.tla')
@@ -56,7 +56,7 @@ export function check(module: string, config: string): Verdict {
   return { ok: answer.success, distinct: answer.states_explored, violation, trace };
 }
 
-/** An invariant is told by its place in the config. */
+/** tla-checker names an invariant by its place in the config. */
 function violationOf({ error_type: type, error_message: message }: Answer, config: string): string {
   const place = /^Invariant (\d+) violated$/.exec(message ?? '')?.[1];
   const names =

@@ -1,4 +1,4 @@
-/** What a complete search of a model has found. */
+/** The result of a complete search of a model. */
 export interface Model {
   /** Those that take a second or two run in `npm test`, by tla-checker; all of them in `npm run tlc`. */
   readonly isSmall: boolean;

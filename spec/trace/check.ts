@@ -14,7 +14,7 @@ export interface CheckOptions {
   readonly heard?: (line: Line) => void;
 }
 
-/** Up to the first event that no action of the specification allows. */
+/** Checks up to the first event that no action of the specification allows. */
 export function check(traces: readonly Iterable<Placed>[], { killed, heard }: CheckOptions): Check {
   const checker = new Checker(heard);
   for (const placed of merge(traces.map((trace) => checker.follow(trace)))) {
@@ -24,7 +24,7 @@ export function check(traces: readonly Iterable<Placed>[], { killed, heard }: Ch
   return { violation: checker.end(killed), summary: checker.summary };
 }
 
-/** For a person. */
+/** Formats a violation for a person. */
 export function describe({ guard, detail, event, state, last }: Violation): string {
   const where = event === null ? 'at the end' : `${event.file}:${event.place}`;
   return [

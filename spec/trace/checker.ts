@@ -28,7 +28,7 @@ const RULES: Rules<CounterEvent['event']> = {
 
 const ACCOUNTS: readonly Accounts[] = [replicaAccounts, originAccounts, readerAccounts];
 
-/** Of each node, in what is told of a violation. */
+/** The events of each node that the report of a violation shows. */
 const LAST_EVENTS = 6;
 
 export interface Violation {
@@ -36,7 +36,7 @@ export interface Violation {
   readonly detail: string;
   /** Null at the end of the trace. */
   readonly event: Placed | null;
-  /** What the specification knew, line by line. */
+  /** The state of the specification, line by line. */
   readonly state: readonly string[];
   /** The last events of that counter, the refused one included. */
   readonly last: readonly string[];
@@ -150,7 +150,7 @@ function applyRule<E extends CounterEvent['event']>(
   }
 }
 
-/** In a new life, only what is durable is left. */
+/** A new life has only the durable state. */
 function revive(site: Site, { event, incarnation }: CounterLine): void {
   demand(
     event === 'loaded',

@@ -1,4 +1,4 @@
-/** The client's side: what clients were told, held against what the nodes say that they have told. */
+/** Checks the answers that clients got against the answers in the nodes' traces. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { monotone } from '../history/monotone.ts';
 import { describe, InvariantViolation, isLinearized, type Operation } from '../history/operation.ts';
@@ -20,7 +20,7 @@ export function readHistory(file: string): Operation[] {
   return lines.filter((line) => line !== '').map((line) => operationOf(JSON.parse(line)));
 }
 
-/** `end` of what was never answered is null in JSON. */
+/** In JSON, `end` is null for an operation that was never answered. */
 function operationOf(
   read: Omit<Operation, 'amount' | 'value'> & { readonly amount: string; readonly value: string },
 ): Operation {
@@ -28,9 +28,9 @@ function operationOf(
 }
 
 /**
- * Each answer that a client got has to be one that its node gave, and none is given twice, nor to an increment that nobody
- * asked for; and together they keep to real time, which no trace knows: what begins after another has ended tells at least
- * as much.
+ * Each answer that a client got has to be one that its node gave. No answer is given twice, nor to an increment that no
+ * client sent. The answers also keep to real time, which no trace knows: an operation that begins after another one has
+ * ended sees at least its total.
  */
 export class Client {
   readonly #operations: readonly Operation[];
@@ -68,7 +68,7 @@ export class Client {
       this.#give(answer(node, counter, 'value', 'read', 0n, amountOf(line.total)));
   }
 
-  /** To be asked after the trace. One line each. */
+  /** Call it after the trace. Returns one line for each contradiction. */
   contradictions(): string[] {
     const operations = this.#operations;
     const found: string[] = [];
@@ -106,7 +106,7 @@ export class Client {
   }
 }
 
-/** What was told by an end is in what has begun after it, even before that adds anything. */
+/** An operation that begins after another one has ended must see its total, even before it adds its own amount. */
 function firstAnachronism(operations: readonly Operation[]): Decrease | null {
   const whole = new Map<Operation, Operation>();
   for (const operation of operations) {

@@ -7,7 +7,7 @@ function viewAt(lines: readonly Forged[], place: number) {
   return lines.findLast((line, at) => at < place && line.event === 'entered');
 }
 
-/** Where the node hears of the nodes with which it does something with a counter in the second epoch. */
+/** The event at which the node enters the second epoch with the nodes that it then uses for a counter. */
 function actsIn2(lines: readonly Forged[]): Forged | undefined {
   return lines.find((line, at) => {
     const next = lines
@@ -17,7 +17,7 @@ function actsIn2(lines: readonly Forged[]): Forged | undefined {
   });
 }
 
-/** What is told of changes of the nodes. */
+/** Corruptions of the events about changes of the nodes. */
 export const corruptions: readonly Case[] = [
   [
     'an epoch with other nodes',

@@ -1,6 +1,6 @@
 import { type Case, change, changeAfter, type Event, type Forged, roundBy } from './forgery.ts';
 
-/** What is handed to the store, and what is told of it. */
+/** Corruptions of the events about writes to the store. */
 export const ofWrites: readonly Case[] = [
   [
     'a promise that is written goes down',

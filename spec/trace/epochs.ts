@@ -6,16 +6,16 @@ import { demand } from './refusal.ts';
 /** Which nodes there are in which epoch, and in which epoch each node is, at one moment of the merged traces. */
 export class Epochs {
   readonly #views = new Map<NodeName, EpochText>();
-  /** As the first node tells it that has done something with a counter in it. */
+  /** Each epoch as the first node sees it that has handled a counter in it. */
   readonly #known = new Map<number, EpochText>();
-  /** Those that have done something with a counter in the first epoch, whose nodes learn each other's names. */
+  /** The nodes that have handled a counter in the first epoch, in which nodes learn each other's names. */
   readonly #first = new Set<NodeName>();
 
   enter(node: NodeName, view: EpochText): void {
     this.#views.set(node, view);
   }
 
-  /** `node` does something with a counter: what it sees has to be what the others see. */
+  /** `node` handles a counter: its view of the epoch has to match that of the others. */
   confirm(node: NodeName): void {
     const view = this.viewOf(node);
     const known = this.#known.get(view.epoch) ?? view;
@@ -39,7 +39,7 @@ export class Epochs {
     return view;
   }
 
-  /** The nodes that decide on `vote`. */
+  /** The size of a majority of the nodes that decide on `vote`. */
   majorityOf({ ballot }: Pick<VoteId, 'ballot'>): number {
     return majority(this.#known.get(epochOf(ballot))?.nodes.length ?? 0);
   }
@@ -49,7 +49,7 @@ export class Epochs {
     return epoch === 1 || this.#known.get(epoch)?.nodes.includes(node) === true;
   }
 
-  /** Who has drained, or was given up, before the epoch of `vote`. */
+  /** The nodes that had drained, or were given up, before the epoch of `vote`. */
   goneIn({ ballot }: Pick<VoteId, 'ballot'>): readonly NodeName[] {
     return this.#known.get(epochOf(ballot))?.gone ?? [];
   }

@@ -1,4 +1,4 @@
-/** What is done to a trace by hand, to see whether the checker sees it. */
+/** Forges traces, to test that the checker notices. */
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import { type Line, parse } from './line.ts';
 import type { Recorded } from './simulated.ts';
@@ -7,13 +7,13 @@ export type Event = Line['event'];
 /** A line as a corruption may change it. */
 export type Forged = Line & { vote?: unknown; total?: unknown } & Record<string, unknown>;
 
-/** What is done to a trace: true if there was something to do it to. */
+/** Changes a trace. Returns true if it found something to change. */
 export type Corruption = (lines: Forged[], node: NodeName, all: ReadonlyMap<NodeName, Forged[]>) => boolean;
 
 /** The guard is the one that has to refuse it. */
 export type Case = readonly [title: string, corrupt: Corruption, guard: RegExp];
 
-/** The numbers and clocks follow the lines again, as a forger would see to it. */
+/** Renumbers the lines and their clocks, as a careful forger would. */
 function renumbered(lines: readonly Forged[]): Forged[] {
   const numbers = new Map<number, number>();
   let clock = 0;
@@ -60,7 +60,7 @@ export const change =
     return line !== undefined;
   };
 
-/** Of the first event of a kind that follows one of which `had` is true. */
+/** Changes the first event of a kind that follows one for which `had` is true. */
 export const changeAfter =
   (event: Event, had: (line: Forged) => boolean, fields: (line: Forged) => object): Corruption =>
   (lines) => {
@@ -95,7 +95,7 @@ export const advance =
     return line !== undefined;
   };
 
-/** Said again, right after the first time, with other fields. */
+/** Repeats an event right after itself, with other fields. */
 export const repeat =
   (event: Event, which: (line: Forged) => boolean, fields: (line: Forged) => object): Corruption =>
   (lines) => {

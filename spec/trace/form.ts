@@ -1,4 +1,4 @@
-/** What the lines of a trace look like: fields of the right kind, and names as `src/runtime/trace.ts` writes them. */
+/** The form of the lines of a trace: fields of the right kind, and names as `src/runtime/trace.ts` writes them. */
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import type { TraceEvent } from '../../src/runtime/trace.ts';
 import type { Line } from './line.ts';
@@ -23,14 +23,14 @@ const orNull =
   (form: Form): Form =>
   (value, nodes) =>
     value === null || form(value, nodes);
-/** Nothing twice. */
+/** A list without duplicates. */
 const list =
   (form: Form): Form =>
   (value, nodes) =>
     Array.isArray(value) &&
     new Set(value).size === value.length &&
     value.every((one: unknown) => form(one, nodes));
-/** Of some node: its name follows what `pattern` takes, up to what `rest` takes. */
+/** A text that names a known node, in the group `node` of `pattern`. */
 const named =
   (pattern: RegExp): Form =>
   (value, nodes) =>
@@ -43,12 +43,12 @@ const batch = like(/^[1-9]\d*\.(0|[1-9]\d*)\+(0|[1-9]\d*|0x[1-9a-f][\da-f]*)$/);
 const sent = named(
   /^(?<node>\S+) ([1-9]\d*\.(0|[1-9]\d*)(\+(0|[1-9]\d*|0x[1-9a-f][\da-f]*))?|[\w-]{22}\/[1-9]\d*#\d+)$/,
 );
-/** Of steps, or of a step with a key. */
+/** The name of a batch of steps, or of a step with a key. */
 const steps = like(/^([1-9]\d*\.(0|[1-9]\d*)|[\w-]{22}\/[1-9]\d*#\d+)$/);
 const ballot = named(/^(([2-9]|[1-9]\d+):)?(0|[1-9]\d*)\.(?<node>[^/]+)$/);
 const id = named(/^(([2-9]|[1-9]\d+):)?(0|[1-9]\d*)\.(?<node>[^/]+)\/[1-9]\d*$/);
 const vote = named(/^(([2-9]|[1-9]\d+):)?(0|[1-9]\d*)\.(?<node>[^/]+)\/[1-9]\d*#[\da-z]+$/);
-/** Who has carried a counter over promises the first ballot of the epoch, in which nobody proposes. */
+/** A node that has carried a counter over promises the first ballot of the epoch, in which no node proposes. */
 const start = like(/^([2-9]|[1-9]\d+):0\.$/);
 const promise: Form = (value, nodes) => ballot(value, nodes) || start(value, nodes);
 
@@ -105,7 +105,7 @@ const FORMS: {
   shown: { vote: orNull(vote), total: amount },
 };
 
-/** Of the node itself; all others are of a counter. */
+/** The events about the node itself. All others are about a counter. */
 const OWN: readonly string[] = ['started', 'ended', 'failed', 'link up', 'link down', 'entered'];
 
 /** `nodes`: those that any trace has named. */
@@ -172,7 +172,7 @@ function stepsAnswered({ status }: Line & { readonly event: 'steps answered' }):
   };
 }
 
-/** 503 tells nothing; and of no round, only that can be told. */
+/** A 503 has no result. A read without a round can only be answered 503. */
 function readFinished({ status, round }: Line & { readonly event: 'read finished' }): Fields {
   const isOfNone = round === null;
   const told =

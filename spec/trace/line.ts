@@ -2,7 +2,7 @@ import type { NodeName } from '../../src/paxos/ballot.ts';
 import type { CounterEvent, TraceEvent } from '../../src/runtime/trace.ts';
 import type { Refusal } from './refusal.ts';
 
-/** Who did it, in which life, as the how manieth event of that life, and when by Lamport's clock. */
+/** The node of an event, its life, the event's number in that life, and its Lamport clock. */
 interface Head {
   readonly node: NodeName;
   readonly incarnation: number;
@@ -15,14 +15,14 @@ interface Head {
 export type Line = Head & { readonly counter?: string } & TraceEvent;
 export type CounterLine = Head & { readonly counter: string } & CounterEvent;
 
-/** A line, with where it stands and as it stands there. */
+/** A line, with its place in its file and its text. */
 export interface Placed {
   readonly file: string;
   readonly place: number;
   readonly text: string;
   /** Null: it is no event. */
   readonly line: Line | null;
-  /** It does not agree with what was written before it, whatever the specification says to it. */
+  /** Set if the line contradicts the earlier lines of its file, whatever the specification says. */
   readonly refusal?: Refusal;
 }
 

@@ -1,4 +1,4 @@
-/** Whether what a node has written is all that it did: numbers without gaps, lives that begin and end. */
+/** Checks that a node's trace is complete: numbers without gaps, lives that begin and end. */
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import type { EpochText } from '../../src/runtime/trace.ts';
 import { isWellFormed } from './form.ts';
@@ -13,13 +13,13 @@ interface Life {
   nodes: readonly NodeName[];
   readonly store: string;
   readonly peersUp: Set<NodeName>;
-  /** It began anew, with other nodes; of links meanwhile nothing was noted. */
+  /** The node began anew, with other nodes. Changes of links meanwhile were not traced. */
   isAnew: boolean;
 }
 
 export class Lives {
   readonly #lives = new Map<NodeName, Life>();
-  /** All that any trace has named. */
+  /** All nodes that any trace has named. */
   #names: readonly NodeName[] = [];
   #crashes = 0;
 
@@ -28,7 +28,7 @@ export class Lives {
     return this.#crashes;
   }
 
-  /** The same trace; what is wrong with it by itself is said as soon as it is read. */
+  /** Passes the trace through, and flags each line that contradicts the trace's own earlier lines. */
   *follow(trace: Iterable<Placed>): Generator<Placed> {
     for (const placed of trace) {
       const { line } = placed;
@@ -93,7 +93,7 @@ export class Lives {
     }
   }
 
-  /** The trace is over. `mayBeCut`: the last lives, too, may be. */
+  /** Checks the end of the trace. With `mayBeCut`, the last lives may lack their end, too. */
   end(mayBeCut: boolean): void {
     for (const [node, { incarnation, number, hasEnded }] of this.#lives) {
       if (hasEnded) continue;
@@ -146,6 +146,6 @@ function namesIn(line: EpochText): readonly NodeName[] {
 }
 
 function configured({ store }: Line & { readonly event: 'started' }, before: string): void {
-  // Who has lost its disk is not the same node any more.
+  // A node that has lost its disk is not the same node any more.
   demand(store === before, 'a node keeps its store', () => `it was ${before}`);
 }

@@ -1,4 +1,4 @@
-/** `npm run trace -- FILE… [--history FILE]`: whether what the nodes did is what the specification allows. */
+/** `npm run trace -- FILE… [--history FILE]`: checks the traces of nodes against the specification. */
 import { Command } from 'commander';
 import { check, describe } from './check.ts';
 import { Client, readHistory } from './client.ts';

@@ -5,8 +5,8 @@ const CHUNK = 1_048_576;
 const NEWLINE = 10;
 
 /**
- * The lines of a file, one by one, in bounded memory. The last line of a life may be torn: nobody has seen the effect of an
- * event that was being written when its node was killed.
+ * The lines of a file, one by one, in bounded memory. The last line of a life may be torn: no other node or client has
+ * seen the effect of an event that was being written when its node was killed.
  */
 export function* readTrace(file: string): Generator<Placed> {
   let torn: Placed | null = null;
@@ -14,7 +14,7 @@ export function* readTrace(file: string): Generator<Placed> {
     const placed: Placed = { file, place, text, line: parse(text) };
     if (torn !== null && placed.line?.event !== 'started') yield torn;
     torn = placed.line === null ? placed : null;
-    // The end of a line is what says that it is whole, even if what there is of it can be read.
+    // Only its line end proves that a line is whole, even if its text can be parsed.
     if (torn === null && isWhole) yield placed;
   }
 }
@@ -41,14 +41,14 @@ function* linesOf(file: string): Generator<{ text: string; place: number; isWhol
   }
 }
 
-/** Of traces in memory, as files would be read. */
+/** Reads a trace from memory, as `readTrace` reads a file. */
 export function* traceOf(file: string, texts: readonly string[]): Generator<Placed> {
   for (const [index, text] of texts.entries()) yield { file, place: index + 1, text, line: parse(text) };
 }
 
 /**
- * One order of the events of all nodes in which causes go before effects: whoever receives a frame has a greater clock
- * than what was before it at its sender. Any such order will do, since nobody could tell it from what happened.
+ * Orders the events of all nodes so that causes go before effects: the receiver of a frame has a greater clock than the
+ * sender's earlier events. Any such order will do, since no node could tell it from the real one.
  */
 export function* merge(traces: readonly Iterator<Placed>[]): Generator<Placed> {
   const heads: { trace: Iterator<Placed>; placed: Placed; clock: number }[] = [];

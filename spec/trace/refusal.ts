@@ -9,7 +9,7 @@ export class Refusal extends Error {
   }
 }
 
-/** It does not agree with what else was told, though the specification would allow it. */
+/** The event contradicts other events, though the specification would allow it. */
 export class Contradiction extends Refusal {
   override readonly name = 'Contradiction';
 }

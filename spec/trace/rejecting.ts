@@ -3,7 +3,7 @@ import { check, describe } from './check.ts';
 import { type Case, corrupted } from './forgery.ts';
 import { type Recorded, recordSeed, tracesOf } from './simulated.ts';
 
-/** Seeds whose traces are tried in turn until one has what is to be corrupted. */
+/** Seeds whose traces are tried in turn, until one has the event to corrupt. */
 const SEEDS = [11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26];
 /** A test for each: the checker rejects it by that guard. */
 export function testRejections(cases: readonly Case[], record = (seed: number) => recordSeed(seed)): void {

@@ -1,4 +1,4 @@
-/** What the specification knows of one counter at one moment of the trace. Bounded, however long the trace is. */
+/** The specification's state of one counter at one moment of the trace. Bounded, however long the trace is. */
 import {
   type BatchNumber,
   type CountedSteps,
@@ -26,16 +26,16 @@ import { demand, Refusal } from './refusal.ts';
 export interface Proposal extends VoteId {
   readonly name: string;
   readonly digest: string;
-  /** Null if what it was built on is forgotten. */
+  /** Null if its base is forgotten. */
   readonly state: CounterState | null;
-  /** Who holds it, durably. */
+  /** The nodes that hold it, durably. */
   readonly leaders: Set<NodeName>;
-  /** Who has told its proposer so. */
+  /** The nodes that have told its proposer so. */
   readonly accepted: Set<NodeName>;
   isChosen: boolean;
 }
 
-/** What is durable of the counter at one node. */
+/** The durable state of the counter at one node. */
 export interface Disk {
   readonly promise: Ballot | null;
   readonly vote: Voted | null;
@@ -47,7 +47,7 @@ export interface Disk {
 /** A ballot that its proposer has not given up. */
 export interface Leading {
   readonly ballot: Ballot;
-  /** What each acceptor reported to have voted for. */
+  /** The vote that each acceptor has reported. */
   readonly promises: Map<NodeName, Voted | null>;
   isElected: boolean;
   /** The last proposal, or the base. */
@@ -56,9 +56,9 @@ export interface Leading {
 
 /** A batch that has been sealed. */
 export interface Seal extends Part {
-  /** In which life, the last time. */
+  /** The life in which it was last sealed. */
   life: number;
-  /** Of its amount. */
+  /** The part of its amount that was answered. */
   answered: bigint;
   /** The last result told. */
   told: bigint | null;
@@ -75,9 +75,9 @@ export interface StepSeal {
 
 export interface Round {
   reads: number;
-  /** What was chosen when it began. */
+  /** The highest chosen vote when the round began. */
   readonly floor: VoteId | null;
-  /** What each node had answered 202 when it began. */
+  /** The last batch that each node had answered 202 when the round began. */
   readonly recorded: ReadonlyMap<NodeName, BatchNumber>;
 }
 
@@ -88,29 +88,29 @@ export interface Site {
   disk: Disk;
   /** Handed to the store, and not known to be durable. */
   pending: Disk | null;
-  /** It may be durable, since nobody heard of its end before the end of that life. */
+  /** A write that may be durable: its life ended before its flush was reported. */
   maybe: Disk | null;
   /** The highest ballot that it has prepared. */
   prepared: Ballot | null;
   /** The highest of those that its own acceptor has promised, durably: only then others hear of it. */
   ownPromise: Ballot | null;
   leading: Leading | null;
-  /** The highest ballot that it has told anybody to have promised. */
+  /** The highest ballot that it has reported as promised. */
   promised: Ballot | null;
-  /** The highest vote that it has told anybody to have accepted. */
+  /** The highest vote that it has reported as accepted. */
   accepted: Voted | null;
   chosen: Voted | null;
-  /** What it told last to a voter that carries the counter over, and in which epoch. */
+  /** Its last answer to a voter that carries the counter over, and the epoch of that answer. */
   told: { readonly epoch: number; readonly vote: Voted | null } | null;
   shown: Voted | null;
-  /** The last ones. */
+  /** The last sealed batches. */
   readonly seals: Seal[];
   readonly stepSeals: StepSeal[];
   /** The highest number of those that are forgotten. */
   forgotten: BatchNumber | null;
   /** The highest number of a batch answered 202. */
   recorded: BatchNumber | null;
-  /** What was answered 202 of that batch. */
+  /** The amount of that batch that was answered 202. */
   recordedAmount: bigint;
   readonly rounds: Map<string, Round>;
   readonly account: Account;
@@ -120,13 +120,13 @@ export interface Site {
 interface CountedBatch {
   readonly number: BatchNumber;
   readonly total: bigint;
-  /** The lowest one of a chosen state that counts it. */
+  /** The lowest slot of a chosen state that counts it. */
   slot: number;
 }
 
 const NOTHING: Disk = { promise: null, vote: null, chosen: null, sealed: null, open: null };
 
-/** Proposals, batches: what is older is forgotten, and what is told of it is believed. */
+/** How many proposals and batches are kept. Older ones are forgotten, and events about them are believed. */
 const PROPOSALS = 128;
 export const BATCHES = 8;
 /** Steps with keys. */
@@ -303,7 +303,7 @@ export class CounterSpec {
     }
   }
 
-  /** What is below the highest chosen vote, and on no disk, nobody needs but who lags far behind. */
+  /** Forgets proposals below the highest chosen vote that are on no disk. Only a node that lags far behind needs them. */
   #forget(): void {
     const needed = new Set<string>();
     for (const { disk, pending, maybe, chosen, leading } of this.sites.values()) {

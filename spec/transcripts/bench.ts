@@ -1,4 +1,4 @@
-/** Some nodes with one counter, on a bench: time, network and disks move by hand, and all that happens is written down. */
+/** Some nodes with one counter. The test moves time, network and disks, and every event is written down. */
 import { Counter, type CounterEffect, type CounterInput } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
 import type { Pending } from '../../src/counter/origin.ts';
@@ -19,7 +19,7 @@ export interface InFlight {
 interface Life {
   readonly world: World;
   readonly counter: Counter;
-  /** What leaves when all that was to be persisted before it is durable. */
+  /** The effects that leave when all earlier writes are durable. */
   held: Leaving[];
   hasToFlush: boolean;
 }
@@ -108,7 +108,7 @@ export class Bench {
     for (const message of messages) this.#options.note(`lost: ${wayOf(message)}`);
   }
 
-  /** The copies are behind all that is under way. */
+  /** The copies follow all messages that are under way. */
   duplicate(messages: readonly InFlight[]): void {
     this.inFlight.push(...messages.map((message) => ({ ...message })));
     for (const message of messages) this.#options.note(`doubled: ${wayOf(message)}`);
@@ -127,7 +127,7 @@ export class Bench {
     }
   }
 
-  /** Both suspect each other, and what is under way between them is lost. */
+  /** Both suspect each other, and the messages under way between them are lost. */
   cut(a: NodeName, b: NodeName): void {
     this.#cuts.add([a, b].sort().join(' '));
     this.drop(this.inFlight.filter(({ from, to }) => this.#isCut(from, to)));
@@ -144,7 +144,7 @@ export class Bench {
     this.#reviewLiveness();
   }
 
-  /** A new life, from what was durable in the last one. */
+  /** Starts a new life from the durable state of the last one. */
   restart(node: NodeName): void {
     const { register, pending, incarnation } = this.#host(node);
     const world = Object.assign(worldOf(node, ...this.nodes), {
@@ -184,7 +184,7 @@ export class Bench {
     }
   }
 
-  /** Returns what the node sends to itself. */
+  /** Returns the node's messages to itself. */
   #take(node: NodeName, effect: CounterEffect): CounterInput[] {
     const life = this.#life(node);
     if (effect.type === 'observe') return [];
@@ -212,7 +212,7 @@ export class Bench {
     return [];
   }
 
-  /** Who can be heard: a link that is cut, or closed by a crash, is suspicion at once. */
+  /** Updates which nodes are alive: a link that is cut, or closed by a crash, is suspicion at once. */
   #reviewLiveness(restarted: NodeName | null = null): void {
     for (const [node, { life }] of this.#hosts) {
       if (life === null) continue;

@@ -5,8 +5,8 @@
  *   cluster a b c [refuse]      nodes with a counter, all alive; `refuse`: increments without a majority
  *   increment a 5 7             increments of one turn at a
  *   read a [all]                a consistent read at a
- *   show a b                    what they hold, and who they think holds the counter
- *   deliver [from to [type]]    what is under way: all of it, or what matches (`*`: any)
+ *   show a b                    their registers, and the leader that each one knows
+ *   deliver [from to [type]]    the messages under way: all, or those that match (`*`: any)
  *   drop | duplicate …          the same, lost, or sent twice (the copy is behind all others)
  *   flush [a …]                 the disks of those, or of all
  *   settle                      flushes and delivers until nothing is left to do

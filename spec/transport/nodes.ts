@@ -34,10 +34,10 @@ export interface TestNode {
   readonly server: Server;
   readonly happened: Happening[];
   readonly logged: Logged[];
-  /** What Koa reported as failed, with the path. */
+  /** The errors that Koa reported, each with its path. */
   readonly failures: { readonly path: string | undefined; readonly error: unknown }[];
   readonly invitations: Invitation[];
-  /** What it tells nodes that have none. */
+  /** The configuration that it tells nodes without one. */
   configuration: Configuration;
   /** Replace it to refuse. */
   admit: (hello: Hello) => string | null;

@@ -1,4 +1,4 @@
-/** Peers that are no nodes: they say what a test makes them say. */
+/** Fake peers that send whatever a test tells them to. */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import { connect, createServer as createNetServer, type Server as NetServer, type Socket } from 'node:net';
@@ -28,12 +28,12 @@ export function helloOf(
 }
 
 export interface Call {
-  /** A link's, if it was not refused. */
+  /** The socket of the link, if it was not refused. */
   readonly socket: Socket;
   readonly response: IncomingMessage;
   /** The payloads received so far. */
   readonly payloads: Buffer[];
-  /** What a refusal says. */
+  /** The text of a refusal. */
   readonly text: Promise<string>;
   readonly closed: Promise<unknown>;
 }
@@ -80,7 +80,7 @@ export interface RawServer {
 }
 
 export interface Handling {
-  /** Who calls; else calls are requests like others. */
+  /** Handles requests for a link. Without it, they are requests like others. */
   readonly called?: (request: IncomingMessage, socket: Duplex) => void;
   readonly asked?: (request: IncomingMessage, response: ServerResponse) => void;
 }

@@ -107,7 +107,7 @@ const badInput: Scenario = {
   },
 };
 
-/** As an error of the client's, or by hanging up on what is too long to be heard out. */
+/** Expects a client error, or a closed connection for a request that is too long to read. */
 async function isRefused(node: Instance, path: string, body: string | null): Promise<void> {
   const { status } = await node.ask(path, body);
   const isFine = status === null || (status >= 400 && status < 500);

@@ -22,7 +22,10 @@ const LOAD = {
   ],
 };
 
-/** Has `driver` make these the nodes. All the time, clients of each node that stays are answered, and then all. `fault` comes first, and counts for the gaps. */
+/**
+ * Asks `driver` to make these the nodes. Clients of each node that stays must be answered throughout, and afterwards
+ * those of all nodes. `fault` comes first, and counts for the gaps.
+ */
 async function change(
   stage: Stage,
   name: string,

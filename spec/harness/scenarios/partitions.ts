@@ -5,7 +5,7 @@ import { HOT, type Scenario } from './scenario.ts';
 
 /** Milliseconds without a 200 that the majority side may have when the leader is cut off. */
 const FAILOVER_MS = 1_500;
-/** The same where resets tell of it, at the next beat at the latest. */
+/** The same if resets reveal the cut, at the next beat at the latest. */
 const RESET_FAILOVER_MS = 500;
 /** Milliseconds after which an instance that knows that it has no majority answers 202. */
 const RECORDED_MS = 100;

@@ -3,16 +3,16 @@ import type { Stage } from '../stage.ts';
 
 export interface Scenario {
   readonly name: string;
-  /** What it is to show, and how. */
+  /** The purpose of the scenario, and its method. */
   readonly goal: string;
   readonly nodes: number;
-  /** Where it differs from what clients usually do. */
+  /** Deviations from the usual load. */
   readonly load?: Partial<LoadOptions>;
-  /** Instances that are not started, and get no config, at first: the last so many. */
+  /** This many instances, the last ones, are at first neither started nor configured. */
   readonly late?: number;
-  /** Instances that are started, but belong to the cluster only once a change says so: the last so many. */
+  /** This many instances, the last ones, are started but join the cluster only by a change. */
   readonly spare?: number;
-  /** Before the clients begin. */
+  /** Runs before the clients begin. */
   prepare?(stage: Stage): Promise<void>;
   run(stage: Stage): Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** What each client does. Programs in other languages do the same, and print the same line. */
+/** The test program of each client. Programs in other languages do the same, and print the same line. */
 export interface Client {
   readonly name: string;
   increment(key: string): Promise<number>;

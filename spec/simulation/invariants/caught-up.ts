@@ -4,8 +4,8 @@ import { InvariantViolation } from '../../history/operation.ts';
 import type { MemoryDisk } from '../../store/memory-store.ts';
 
 /**
- * Whose disk says that it knows the changes of a peer up to N has their chosen votes on it (protocol.md, "Learning and catching
- * up"): it will not ask for them again.
+ * A node whose disk says that it knows the changes of a peer up to N also has their chosen votes on disk (protocol.md,
+ * "Learning and catching up"): it will not ask for them again.
  */
 export function caughtUp(node: NodeName, own: MemoryDisk, disks: ReadonlyMap<NodeName, MemoryDisk>): void {
   for (const [peer, { identity, since }] of Object.entries(own.membership?.peers ?? {})) {

@@ -3,8 +3,9 @@ import { compareVotes } from '../../../src/paxos/ballot.ts';
 import type { Cluster } from '../cluster.ts';
 
 /**
- * After a change, all voters are in the latest epoch and have carried all counters over, and no other change is half decided. The
- * removed nodes have ended, and a majority knows that nothing of those is left to count. Null if that is so, else what is not.
+ * After a change, all voters are in the latest epoch and have carried all counters over, and no other change is half
+ * decided. The removed nodes have ended, and a majority knows that they have drained. Returns the first violation, or
+ * null.
  */
 export function unchanged(cluster: Cluster): string | null {
   const { voters, epoch } = cluster;

@@ -3,8 +3,8 @@ import { describe, InvariantViolation } from '../../history/operation.ts';
 import type { Sending } from '../sending.ts';
 
 /**
- * What a node has answered 202 is below the watermark or in the chosen vote that it tells a read round: one of them always has
- * it (protocol.md, "Where the code is more precise", "consistent_value, 4").
+ * Each increment that a node has answered 202 is covered by the watermark or by the chosen vote that it tells a read
+ * round (protocol.md, "Where the code is more precise", "consistent_value, 4").
  */
 export function covered({ from, counter, message, history, now }: Sending): void {
   if (message.type !== 'readReply' || message.watermark !== null) return;
@@ -13,7 +13,7 @@ export function covered({ from, counter, message, history, now }: Sending): void
   for (const operation of history.recorded) {
     const { node, outcome, end, amount } = operation;
     if (outcome !== 'recorded' || node !== from || operation.counter !== counter) continue;
-    // In one and the same moment the answer was written before.
+    // If both happened at the same moment, the read's answer was written first.
     if (end < now && !isWithin(amount, total))
       throw new InvariantViolation(`${from} conceals from a read: ${describe(operation)}`);
   }

@@ -2,7 +2,7 @@ import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';
 import { InvariantViolation } from '../../history/operation.ts';
 import type { Sending } from '../sending.ts';
 
-/** Promise and vote become durable before anybody is told of them (protocol.md, "Phase 1" 2 and "Phase 2" 5). */
+/** Promise and vote become durable before any node hears of them (protocol.md, "Phase 1" 2 and "Phase 2" 5). */
 export function durable({ from, counter, message, durable: disk }: Sending): void {
   const promise = message.type === 'promise' ? message.ballot : null;
   const vote =

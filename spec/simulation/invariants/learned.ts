@@ -4,7 +4,7 @@ import { InvariantViolation } from '../../history/operation.ts';
 import { nameOf } from '../history.ts';
 import type { Sending } from '../sending.ts';
 
-/** What a node says is chosen, is chosen (protocol.md, "Words": chosen vote). That its disk says so is seen by the history. */
+/** A vote that a node reports as chosen is chosen (protocol.md, "Words"). The history checks the same for its disk. */
 export function learned({ from, counter, message, history }: Sending): void {
   const id = told(message);
   if (id !== null && !history.isChosen(counter, id))

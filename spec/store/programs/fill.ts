@@ -1,6 +1,6 @@
 /**
- * Writes until the disk is full, and prints what the store says then, as JSON: the last acknowledged number, the error,
- * what the next write is answered, and what is still read.
+ * Writes until the disk is full. Then it prints JSON: the last acknowledged number, the error, the answer to the next
+ * write, and the data that can still be read.
  */
 import { openLmdbStore } from '../../../src/store/lmdb-store.ts';
 import { chosen, counterWrite, persist, writeOf } from '../samples.ts';

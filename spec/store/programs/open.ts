@@ -1,6 +1,4 @@
-/**
- * Checks each directory in turn, opens it, reads all that is in it, and prints what came of it: one JSON object a line.
- */
+/** Checks each directory in turn, opens it, reads all its records, and prints the result: one JSON object a line. */
 import { explain } from '../../../src/observe/explain.ts';
 import { checkStore } from '../../../src/store/check.ts';
 import { openLmdbStore } from '../../../src/store/lmdb-store.ts';

@@ -1,16 +1,17 @@
 -------------------------------------- MODULE Decision --------------------------------------
 (*********************************************************************************************)
 (* Which configuration follows on an epoch: Paxos among the nodes of that epoch, one value  *)
-(* for each. Who was asked for a change drives it; another may ask for another one at the    *)
-(* same time. A driver that dies takes no more steps, in any phase; a lost disk is a node  *)
-(* that is lost. That all counters are carried over is one bit here (Membership.tla).        *)
+(* for each. The node that was asked for a change drives it; another node may drive another *)
+(* change at the same time. A driver that dies takes no more steps, in any phase; a lost    *)
+(* disk is a lost node. That all counters are carried over is one bit here                  *)
+(* (Membership.tla).                                                                        *)
 (*********************************************************************************************)
 EXTENDS Naturals, FiniteSets
 CONSTANTS Nodes, First, Drivers, AreApart, MaxEpoch, MaxRound, MaxLost
 VARIABLES disk, driver, sent, took, decided
 vars == <<disk, driver, sent, took, decided>>
 
-\* What each driver was asked for: sets that have nothing in common, or a replacement and a removal.
+\* The request of each driver: sets that have nothing in common, or a replacement and a removal.
 Wanted(d) == IF AreApart THEN (IF d = 1 THEN {1} ELSE {3}) ELSE (IF d = 1 THEN {1, 2, 4} ELSE {2, 3})
 
 Below(b, c) == b[1] < c[1] \/ (b[1] = c[1] /\ b[2] < c[2])
@@ -43,7 +44,7 @@ Promise(a, d) ==
   /\ driver' = [driver EXCEPT ![d].promises = @ \cup {Vote(a)}]
   /\ UNCHANGED <<sent, took, decided>>
 
-\* What was voted for before goes first; then the driver's own wish is refused (409).
+\* An earlier vote goes first; then the driver's own request is refused (409).
 Propose(d) ==
   LET highest == CHOOSE m \in driver[d].promises : \A n \in driver[d].promises : ~Below(m.ballot, n.ballot)
       value == IF highest.ballot = None THEN Wanted(d) ELSE highest.value
@@ -62,7 +63,7 @@ Accept(a, m) ==
                 THEN decided \cup {[epoch |-> m.epoch + 1, nodes |-> m.value, before |-> m.of]} ELSE decided
   /\ UNCHANGED <<driver, sent>>
 
-\* Anybody may learn what was decided, and closes all epochs before.
+\* Any node may learn a decided configuration, and then closes all epochs before.
 Close(a, c) ==
   /\ disk[a].epoch < c.epoch
   /\ disk' = [disk EXCEPT ![a] = Blank(c.epoch, c.nodes, c.before, FALSE)]

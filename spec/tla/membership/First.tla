@@ -8,9 +8,9 @@
 EXTENDS Naturals, FiniteSets, Sequences
 CONSTANTS
   Seats, Proposers, MaxRound, MaxSlot,
-  Makers,     \* whose clients ask for increments
+  Makers,     \* the nodes whose clients ask for increments
   Wipeable, MaxWipes,
-  Tells,      \* nodes tell each other all stores that they know of; FALSE: each remembers only whom it met (as in 2026-11)
+  Tells,      \* nodes tell each other all stores that they know of; FALSE: each remembers only the stores that it met (as in 2026-11)
   ByAddress,  \* ballots and origins are named by address, not by store
   Apart       \* pairs of seats that never have a link
 VARIABLES
@@ -21,7 +21,7 @@ VARIABLES
   sent,       \* accepts that left
   made,       \* batches that are durable at their origin: stores that made one
   chosen,     \* votes that a proposer knows to be chosen: what was answered 200
-  blind       \* a majority was counted that would be none without a second store, and nobody in it had heard of the first
+  blind       \* a majority was counted that would be none without a second store, and no node in it had heard of the first
 vars == <<store, known, acc, prop, sent, made, chosen, blind>>
 
 Majority(s) == 2 * Cardinality(s) > Cardinality(Seats)
@@ -88,7 +88,7 @@ Prepare(a) ==
                                   answers |-> {Answer(a, acc[a].vote)}]]
   /\ UNCHANGED <<store, known, sent, made, chosen, blind>>
 
-\* What a knows goes to p before its answer.
+\* a's known stores reach p before its answer.
 Promise(a, p) ==
   /\ a # p /\ prop[p].phase = "preparing" /\ Linked(a, p) /\ HasSeat(a) /\ Below(acc[a].promise, prop[p].ballot)
   /\ acc' = [acc EXCEPT ![a].promise = prop[p].ballot]
@@ -149,7 +149,7 @@ OneChain ==
     /\ u.slot = v.slot => u = v
 \* Without a second store in a deciding place, all is as in one epoch of fixed stores.
 ChainUnlessBlind == blind \/ OneChain
-\* What is answered 200: over a link, the batch's origin is told that a chosen state counts it. Then it must be in it.
+\* A 200: over a link, the batch's origin is told that a chosen state counts it. Then the batch must be in that state.
 Told200 == blind \/ \A o, c \in Seats :
   (o # c /\ Linked(o, c) /\ HasSeat(o) /\ <<o, store[o]>> \in made /\ acc[c].vote \in chosen /\ Counts(acc[c].vote.state, <<o, store[o]>>))
     => <<o, store[o]>> \in Elements(acc[c].vote.state)

@@ -6,7 +6,7 @@
 EXTENDS Naturals, FiniteSets
 CONSTANTS Nodes, First, Second,
   Slow,   \* others may vote between the answers and the vote: two databases may begin at the same moment
-  Heeds   \* whose other list keeps a node from voting: "nobody" (as written), "voters" or "counters", who know a chosen vote
+  Heeds   \* whose other list keeps a node from voting: "nobody" (as written), "voters" or "counters", which know a chosen vote
 VARIABLES list, known, asked, voted, beside
 vars == <<list, known, asked, voted, beside>>
 Majority(s) == Cardinality(s) >= 2
@@ -26,7 +26,7 @@ MayVote(n) == list[n] # {} /\ n \notin voted /\ Majority(In(list[n]) \cap known[
 Ask(n) == Slow /\ n \notin asked /\ MayVote(n) /\ asked' = asked \cup {n} /\ UNCHANGED <<list, known, voted, beside>>
 Vote(n) == /\ n \notin voted /\ (IF Slow THEN n \in asked ELSE MayVote(n))
            /\ voted' = voted \cup {n}
-           \* Now its list counts increments, and one who counts them elsewhere is named in it.
+           \* Now its list counts increments, and a node that counts them elsewhere is named in it.
            /\ beside' = (beside \/ (Majority(In(list[n]) \cap voted') /\ ~Serves(list[n]) /\ \E m \in Others(n) : Serves(list[m])))
            /\ UNCHANGED <<list, known, asked>>
 Next == (\E n \in Nodes : Ask(n) \/ Vote(n) \/ (\E l \in Lists : Post(n, l))) \/ \E a, b \in Nodes : Meet(a, b)

@@ -8,22 +8,22 @@
 EXTENDS Naturals, FiniteSets, Sequences
 
 CONSTANTS
-  Nodes,      \* all that there ever are, each with a store of its own
+  Nodes,      \* all nodes that there ever are, each with a store of its own
   First,       \* the nodes of epoch 1
   Plan,        \* names which sets of nodes may be asked for after epoch 1, 2, ...: see Plans
   Proposers, Origins, Readers,
   MaxRound,    \* in each epoch
   MaxSlot, MaxBatches,
-  Losable,     \* whose disk may be lost
+  Losable,     \* the nodes whose disk may be lost
   MaxLost,
-  Restorable   \* whose disk may be exchanged for an old copy of it: only in mutants
+  Restorable   \* the nodes whose disk may be exchanged for an old copy of it: only in mutants
 
 VARIABLES
   chain,       \* the configurations that were decided, by epoch
-  disk,        \* what each node has durably
+  disk,        \* each node's durable state
   memory,      \* each proposer's ballot
   sent,        \* every accept that ever left
-  took,        \* who took which
+  took,        \* which node took which accept
   chosen,      \* the votes that a majority took at some moment
   made,        \* how many batches each origin has durably: all are answered 202 at least
   reads, copies
@@ -94,7 +94,7 @@ Close(a, e) ==
   /\ memory' = [memory EXCEPT ![a] = Idle]
   /\ UNCHANGED <<chain, votes, made, reads, copies>>
 
-\* a hears b's vote, once, and whether b has carried in this epoch. b has closed what was before, as a has.
+\* a hears b's vote, once, and whether b has carried in this epoch. b has closed the earlier epochs, as a has.
 Hear(a, b) ==
   /\ disk[b].epoch = disk[a].epoch
   /\ b \in Members(disk[a].epoch - 1) \/ (HasSeat(b) /\ disk[b].carried)
@@ -140,7 +140,7 @@ Promise(a, p) ==
   /\ memory' = [memory EXCEPT ![p].promises = @ \cup {[from |-> a, vote |-> disk[a].vote]}]
   /\ UNCHANGED <<chain, votes, made, reads, copies>>
 
-\* Batches of who is listed, at most one of each origin; the entries of all others are dropped.
+\* Batches of listed nodes, at most one of each origin; the entries of all others are dropped.
 Deliverable(e) == {b \in {<<o, n>> : o \in Origins \cap Listed(e), n \in 1..MaxBatches} : b[2] <= made[b[1]]}
 
 RECURSIVE Apply(_, _)
@@ -178,7 +178,7 @@ Submitted(a, batches) ==
   /\ \E b \in batches : b[2] > memory[a].latest.state.last[b[1]]
   /\ Propose(a, memory[a].latest, batches)
 ----------------------------------------------------------------------------------------------
-(* Clients, and what goes wrong *)
+(* Clients and faults           *)
 
 \* The next batch of an origin is made when the one before is known to be counted.
 Make(o) ==
@@ -199,7 +199,7 @@ Answer(a, r) ==
   /\ reads' = [reads EXCEPT ![r].answers = @ \cup {[from |-> a, vote |-> disk[a].vote]}]
   /\ UNCHANGED <<chain, disk, memory, votes, made, copies>>
 
-\* Known to be chosen: by a mark, which is a fact; or a majority has taken exactly this vote, in this epoch.
+\* Known to be chosen: by a node's chosen vote, which is a fact; or a majority has taken exactly this vote, in this epoch.
 IsKnown(r, m) ==
   \/ m \in chosen \cup {NoVote}
   \/ /\ m.ballot[1] = reads[r].epoch
@@ -282,11 +282,13 @@ InitSplit ==
   /\ copies = [a \in Restorable |-> <<>>]
 SplitSpec == InitSplit /\ [][Next]_vars
 ----------------------------------------------------------------------------------------------
-(* What holds *)
+(* Invariants *)
+(* and        *)
+(* properties *)
 
 OneStatePerVote == \A u, v \in sent : (u.ballot = v.ballot /\ u.slot = v.slot) => u = v
 
-\* Agreement, across epochs: chosen states form one chain; one state per slot. What was answered 200 stays counted.
+\* Agreement, across epochs: chosen states form one chain; one state per slot. An increment that was answered 200 stays counted.
 OneChain ==
   \A u, v \in chosen :
     /\ VoteBelow(u, v) => (IsPrefix(u.state.total, v.state.total) /\ u.slot < v.slot)
@@ -304,11 +306,11 @@ ReadsAreLinearizable ==
     /\ \E v \in chosen \cup {NoVote} : v.state.total = reads[r].total
     /\ IsPrefix(reads[r].due, reads[r].total)
 
-\* What was read is never taken back.
+\* A value that was read is never taken back.
 ReadsStay ==
   \A r \in Readers : reads[r].stage = "answered" =>
     \A v \in chosen : IsPrefix(reads[r].total, v.state.total) \/ IsPrefix(v.state.total, reads[r].total)
 
-\* Of FairSpec, if nothing is lost and nothing else happens: all have carried, whoever asked for the change.
+\* With FairSpec, if nothing is lost and nothing else happens: all nodes carry over, whichever one drove the change.
 ChangesEnd == <>[](\A a \in Members(Epoch) : disk[a].epoch = Epoch /\ disk[a].carried)
 ==============================================================================================

@@ -5,7 +5,7 @@
 (* Left out: copies, later epochs (Strangers.tla), and which address a peer dials.                    *)
 EXTENDS Naturals, FiniteSets
 CONSTANTS Machines, MaxMoves, MayEmpty,
-  Looks,  \* a store that a node has not heard of, and that is where it took the list, is compared with who was last reached there, too
+  Looks,  \* a store that a node has not heard of, and that is where it took the list, is compared with the store last reached there, too
   By   \* "place": the address at which a store took the list, for good. "address": where it is now, as rule 1 was written.
        \* "latest": where it is now, and a store that has moved leaves its old address free
 VARIABLES at, moves, emptied, place, known, reached, took, acked
@@ -54,15 +54,16 @@ Ack == /\ ~acked /\ emptied # 1 /\ Majority({m \in took : Linked(m, 1)}) /\ acke
 Next == Ack \/ (\E m \in Machines : Empty(m) \/ Accept(m)) \/ \E a, b \in Machines : Meet(a, b) \/ Swap(a, b)
 Spec == Init /\ [][Next]_vars
 ----------------------------------------------------------------------------------------------
-\* While no disk is emptied, all machines can link, wherever they are and whoever is down.
+\* While no disk is emptied, all machines can link, wherever they are and whichever are down.
 \* With Looks one may have to wait, after two moves, until the store that was at its address before has said hello again.
 Waits(p, q) == \E m \in Machines \ {q} : reached[p][m] = at[q] /\ at[m] # at[q]
 MayLink(p, q) == Accepts(p, q) \/ (Looks /\ Waits(p, q))
 MovedNodesServe == emptied = Nobody => \A a, b \in Machines : Linked(a, b) \/ (MayLink(a, b) /\ MayLink(b, a))
-\* Who last reached the store of an emptied disk where the disk is does not count what is there now.
+\* A node that last reached the former store at an emptied disk's address does not count the new store there.
 Remembers(a) == a # emptied /\ reached[a][emptied] = place
 EmptiedDiskIsRefused == emptied # Nobody => \A a \in Machines : Remembers(a) => ~Linked(a, emptied)
-\* A majority that answers p has nothing of what was answered 200. It is excused if it has the emptied disk, and nobody in it remembers.
+\* A majority that answers p lacks an increment that was answered 200. It is excused if it has the emptied disk, and
+\* none of its nodes remembers the former store.
 Without(p) == LET who == {m \in Machines : Linked(p, m)} \ took IN
   p \in who /\ Majority(who) /\ (emptied \notin who \/ \E m \in who : Remembers(m))
 No200IsLost == acked => \A p \in Machines : ~Without(p)

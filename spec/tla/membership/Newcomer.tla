@@ -1,8 +1,8 @@
 -------------------------------------- MODULE Newcomer --------------------------------------
 (* A change lists two stores that have a list of their own: emptied disks that were refused late, or    *)
-(* new nodes that were sent a wrong list. They may count increments there while the change goes on.      *)
-(* What a newcomer drops when it closes must not have been answered 200. Left out: what the driver's      *)
-(* majority does (Decision.tla), and a driver that stops: then the stores wait for the next change.       *)
+(* new nodes that were sent a wrong list. They may count increments there while the change goes on. A   *)
+(* newcomer must not drop an increment that was answered 200. Left out: the steps of the driver's       *)
+(* majority (Decision.tla), and a driver that stops: then the stores wait for the next change.          *)
 EXTENDS FiniteSets
 CONSTANTS New,
   Checks,  \* a store that holds a vote is no newcomer: the change is answered 409
@@ -26,6 +26,6 @@ Next == Decide \/ \E n \in New : Vote(n) \/ Refuse(n) \/ Ask(n) \/ Close(n)
 Spec == Init /\ [][Next]_vars
 \* While both held a vote, an increment was answered 200.
 No200IsDropped == told200 => voted = New
-\* Whom the voters have decided on can follow.
+\* The stores that the voters have decided on can follow the configuration.
 NewcomersCanJoin == decided => \A n \in New : n \in closed \/ MayClose(n)
 =============================================================================================

@@ -10,7 +10,7 @@ vars == <<promised, voted, heard, base, met>>
 Nodes == 1..5
 Majority(s) == 2 * Cardinality(s) > 5
 Init == promised = {} /\ voted = {} /\ heard = {} /\ base = "none" /\ met = {3}
-\* Ballot 2. `heard` is who has answered, and whether it had voted in ballot 1. `met`: the stores that node 3 knows.
+\* Ballot 2. `heard`: the nodes that have answered, and whether each had voted in ballot 1. `met`: the stores that node 3 knows.
 Promise(n) == /\ base = "none" /\ n \notin promised /\ promised' = promised \cup {n}
               /\ heard' = heard \cup {<<n, n \in voted>>} /\ met' = (IF n = 3 THEN met \cup {2} ELSE met)
               /\ UNCHANGED <<voted, base>>
@@ -23,6 +23,6 @@ Return == /\ 3 \notin voted /\ ~Majority(met) /\ met # {3} /\ met' = {3}
           /\ promised' = (IF Keeps THEN promised ELSE promised \ {3}) /\ UNCHANGED <<voted, heard, base>>
 Next == Prepared \/ Return \/ \E n \in Nodes : Promise(n) \/ Vote(n)
 Spec == Init /\ [][Next]_vars
-\* What is chosen in ballot 1 is in the base of ballot 2.
+\* A vote that is chosen in ballot 1 is in the base of ballot 2.
 No200IsLost == Majority(voted) => base # "without"
 =============================================================================================

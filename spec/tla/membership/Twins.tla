@@ -4,7 +4,7 @@
 (* another peer, both make a majority. Numbers of flushes and of lives are left out: the copy is fresh.   *)
 EXTENDS Naturals, FiniteSets
 CONSTANTS
-  Asks,   \* whom a peer asks about another process of that id: "itself" (as written), "peers" too, or "peers, and tells them": whom it hears now
+  Asks,   \* the nodes that a peer asks about another process of that id: "itself" (as written), "peers" too, or "peers, and tells them": which process it hears now
   MayCut,      \* links between a process and a peer that may be cut
   PeersApart   \* the two peers may be cut off from each other
 VARIABLES up, state, cut, apart, hears, greeted

@@ -1,6 +1,6 @@
 /**
- * Beside the specification: what the events of one counter at one node have told, so that what they tell later, and what
- * others tell of it, agrees with that.
+ * Book-keeping beside the specification: the earlier events of one counter at one node. Later events of this node and
+ * of others have to agree with them.
  */
 import { type BatchNumber, compareNumbers } from '../../../src/counter/state.ts';
 import type { Ballot, NodeName } from '../../../src/paxos/ballot.ts';
@@ -14,9 +14,9 @@ export type Accounts = Partial<Rules<CounterEvent['event']>>;
 
 /** A read round, under all its identifiers. */
 export interface Reading {
-  /** Who has answered. */
+  /** The nodes that have answered. */
   readonly heard: Set<NodeName>;
-  /** All its reads are told. */
+  /** All its reads are answered. */
   isOver: boolean;
 }
 
@@ -28,12 +28,12 @@ export interface Owing extends Part {
 export interface Account {
   /** The chosen vote that was durable after the last flush. */
   durable: Voted | null;
-  /** No chosen vote that it tells now is lower. */
+  /** The node must not report a lower chosen vote than this one any more. */
   told: Voted | null;
   readonly prepared: Recent<Ballot, null>;
-  /** Of its own ballot: the accept that is not chosen yet. */
+  /** The accept of its own ballot that is not chosen yet. */
   accepting: string | null;
-  /** Of its own ballot: the vote that was chosen last. */
+  /** The vote of its own ballot that was chosen last. */
   chosen: string | null;
   /** The batch that was sealed last, and in which life. */
   sealed: (Part & { readonly life: number }) | null;
@@ -41,11 +41,11 @@ export interface Account {
   readonly answered: Recent<BatchNumber, { sum: bigint }>;
   owing: Owing[];
   readonly asked: Recent<BatchNumber, Reading>;
-  /** The round of which not all reads are told yet, though one is. */
+  /** The round of which some reads are answered, but not all. */
   telling: string | null;
   /** The batches of others that were sent here, by origin. */
   received: Map<NodeName, Recent<BatchNumber, null>> | null;
-  /** Of its own batches, those of which it was told that they are counted. */
+  /** Its own batches that it knows to be counted. */
   readonly counted: Recent<BatchNumber, null>;
 }
 
@@ -74,11 +74,11 @@ export function openAccount(): Account {
 
 const NONE: readonly never[] = [];
 
-/** The highest ones: what is lower is forgotten, and what is told of it is believed. */
+/** Keeps the highest entries. Lower ones are forgotten, and events about them are believed. */
 export class Recent<N, V> {
   readonly #compare: (a: N, b: N) => number;
   readonly #most: number;
-  /** None is shared by all: most have none. */
+  /** All empty instances share one array: most are empty. */
   #known: readonly { readonly number: N; readonly value: V }[] = NONE;
   #forgotten: N | null = null;
 
@@ -95,7 +95,7 @@ export class Recent<N, V> {
     return this.#known.findLast((one) => this.#compare(one.number, number) === 0)?.value;
   }
 
-  /** Or it may be forgotten. */
+  /** Also true if the number may be forgotten. */
   has(number: N): boolean {
     return this.isForgotten(number) || this.find(number) !== undefined;
   }

@@ -1,4 +1,4 @@
-/** Batches at their origin: each increment is answered once, and what is on record is what was answered 202. */
+/** Batches at their origin: each increment is answered once, and the records match the answers 202. */
 import { type BatchNumber, compareNumbers, counts, zero } from '../../../src/counter/state.ts';
 import type { NodeName } from '../../../src/paxos/ballot.ts';
 import { numberText } from '../../../src/runtime/trace.ts';
@@ -8,7 +8,7 @@ import { type Account, type Accounts, agree, Recent } from './account.ts';
 
 /** Answers that wait for a flush leave with the one that is under way, or the next. */
 const FLUSHES = 2;
-/** Of one origin. */
+/** The batches that are remembered of one origin. */
 const RECEIVED = 8;
 
 export const originAccounts: Accounts = {
@@ -30,7 +30,7 @@ export const originAccounts: Accounts = {
     const before = account.sealed;
     if (before !== null && compareNumbers(batch.number, before.number) <= 0) return;
     account.sealed = batch;
-    // Of those on record who asked may be gone.
+    // The clients of recorded batches may be gone.
     if (before?.life !== line.incarnation || before.number.incarnation !== line.incarnation) return;
     account.owing.push({ ...before, flushes: 0 });
     owesNothing(account);
@@ -125,7 +125,7 @@ function isSealed(site: Site, number: BatchNumber): boolean {
   return isForgotten(site, number) || site.seals.some((one) => compareNumbers(one.number, number) === 0);
 }
 
-/** By the proposer, or by its chosen vote. */
+/** Checks that the origin was told of the count: by the proposer, or by its chosen vote. */
 function isTold(spec: CounterSpec, { node, account, chosen }: Site, number: BatchNumber, slot: number): void {
   const state = chosen === null ? zero : (spec.proposal(chosen)?.state ?? null);
   agree(
@@ -141,7 +141,7 @@ function isTold(spec: CounterSpec, { node, account, chosen }: Site, number: Batc
   );
 }
 
-/** What is put on record is under way or open: it is sealed last, or later; and as it was sealed. */
+/** A recorded batch is under way or open: it is the last sealed one, with its sealed amount, or a later one. */
 function isOpen({ account, seals, disk }: Site, { number, amount }: Part, life: number): void {
   const seal = seals.find((one) => compareNumbers(one.number, number) === 0);
   agree(
@@ -158,7 +158,7 @@ function isOpen({ account, seals, disk }: Site, { number, amount }: Part, life: 
   );
 }
 
-/** Of a batch that is settled every increment is answered; what was put on record, after its flush. */
+/** Every increment of a settled batch is answered. For a recorded batch, that happens after its flush. */
 function owesNothing(account: Account): void {
   account.owing = account.owing.filter(({ number, amount, flushes }) => {
     if (account.answered.isForgotten(number)) return false;

@@ -1,4 +1,4 @@
-/** Read rounds: who is said to be heard has answered, and only what was asked. */
+/** Read rounds: each node that counts as heard has answered, and nodes answer only rounds that were begun. */
 import { compareNumbers } from '../../../src/counter/state.ts';
 import type { NodeName } from '../../../src/paxos/ballot.ts';
 import { numberText } from '../../../src/runtime/trace.ts';
@@ -58,7 +58,7 @@ export function isAsked(
   agree(isKnown, 'what is answered was asked', () => `${to} has not asked ${round}`);
 }
 
-/** All reads of a round are told at once: nothing happens between. To be asked before any event. */
+/** All reads of a round are answered at once, with no event in between. Call it before each event. */
 export function tellsAll({ telling }: Account, line: CounterLine): void {
   const isNext = telling === null || (line.event === 'read finished' && line.round === telling);
   agree(isNext, 'all reads of a round are told', () => `of ${telling} there are more`);

@@ -1,4 +1,4 @@
-/** Ballots, votes and chosen votes: what a node tells of its own, and what its ballots were told. */
+/** Ballots, votes and chosen votes: a node's reports of its own, and the answers to its ballots. */
 import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';
 import { ballotText, numberText } from '../../../src/runtime/trace.ts';
 import {
@@ -32,7 +32,7 @@ export const replicaAccounts: Accounts = {
     );
   },
 
-  /** What was told waited for this flush at the most: it knew by then what the one before had written. */
+  /** A message waits for this flush at the most. So later messages know the chosen vote of the flush before. */
   flushed(_spec, { account, disk }) {
     if (compareVotes(account.durable, account.told) > 0) account.told = account.durable;
     account.durable = disk.chosen;
@@ -83,7 +83,7 @@ export const replicaAccounts: Accounts = {
 
   piggybackedReply(spec, site, line) {
     const vote = votedOf(line.vote);
-    // By who knows a chosen vote that answers the read, or by who holds the ballot.
+    // The sender knows a chosen vote that answers the read, or it leads the ballot.
     if (compareVotes(vote, site.chosen) !== 0) {
       isUnderWay(site.account.accepting, vote);
       isAccepted(spec, vote);
@@ -95,7 +95,7 @@ export const replicaAccounts: Accounts = {
     spec.site(line.to).account.counted.add(numberOf(line.batch), null);
     agree(leading !== null, 'a leader tells what is counted', () => 'it has prepared no ballot in this life');
     const { latest } = leading;
-    // Who has nothing to add to its base tells without an accept, and so without having told who elected it.
+    // A proposer with nothing to add to its base answers without an accept, and so without an `elected` event.
     if (!leading.isElected || latest === null) return;
     agree(
       line.slot === latest.slot,
@@ -117,8 +117,8 @@ export const replicaAccounts: Accounts = {
   },
 
   /**
-   * To who asks for it; or, by who had it chosen, to who was not asked for a vote: before it has learned it, or when it knows a
-   * higher chosen vote already.
+   * A node sends it to a node that asks for it. A proposer also sends it to nodes that were not asked for a vote:
+   * before it has learned the vote itself, or when it knows a higher chosen vote already.
    */
   learn(_spec, site, line) {
     const vote = votedOf(line.vote);
@@ -130,7 +130,7 @@ export const replicaAccounts: Accounts = {
     agree(line.to !== line.node, 'who asked is another', () => `it is ${line.to}`);
   },
 
-  /** It waits for nothing, so it tells what is durable, and the chosen vote that is known, at this very moment. */
+  /** The answer waits for nothing. So it has the durable register and the chosen vote of this very moment. */
   'read answered'(spec, { disk, chosen }, line) {
     if (line.promised !== null) wasPrepared(spec, line.promised);
     agree(
@@ -163,7 +163,7 @@ function isUnderWay(accepting: string | null, { name }: Voted): void {
   agree(accepting === name, 'the accept is under way', () => `under way is ${accepting ?? 'none'}`);
 }
 
-/** Its proposer was told so by a majority. */
+/** A majority has told the proposer that it accepted the vote. */
 function isAccepted(spec: CounterSpec, vote: Voted): void {
   const accepted = spec.proposal(vote)?.accepted;
   agree(

@@ -96,7 +96,7 @@ export const acceptorRules: Rules<
   },
 };
 
-/** Who has closed an epoch begins nothing in it any more. */
+/** A node that has closed an epoch begins nothing in it any more. */
 export function isOfItsEpoch({ epochs }: CounterSpec, node: NodeName, ballot: Ballot): void {
   const { epoch } = epochs.viewOf(node);
   demand(
@@ -114,7 +114,7 @@ function notBelow({ promised }: Site, ballot: NonNullable<Site['promised']>, gua
   );
 }
 
-/** What an acceptor tells to be its vote is durable, and not lower than what it told before. */
+/** The vote that an acceptor reports is durable, and not lower than one that it reported before. */
 export function reports(spec: CounterSpec, site: Site, vote: Voted | null): void {
   if (vote !== null) spec.proposal(vote);
   demand(

@@ -1,4 +1,4 @@
-/** What is durable: what a node hands to its store, and what it reads back. */
+/** Durability: the writes of a node to its store, and the records that it reads back. */
 import { compareNumbers } from '../../../src/counter/state.ts';
 import { type Ballot, compareBallots, compareVotes, epochOf } from '../../../src/paxos/ballot.ts';
 import { ballotText, type CounterEvent, idText, numberText } from '../../../src/runtime/trace.ts';
@@ -20,7 +20,7 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
     });
     become(spec, site, read);
     site.maybe = null;
-    // What a proposer, and a learner, had in memory is gone.
+    // The memory of the proposer and the learner is gone.
     site.leading = null;
     site.chosen = read.chosen;
     // A ballot that its own acceptor had not promised durably was never heard of.
@@ -64,7 +64,7 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
     if (disk.sealed !== null) keeps(spec, site, next, disk.sealed);
     if (disk.open !== null) keeps(spec, site, next, leastOf(site, disk.open));
     site.pending = next;
-    // It came with a page of what was carried over.
+    // The chosen vote came with a page of carried-over counters.
     if (spec.epochs.viewOf(line.node).epoch > 1 && compareVotes(chosen, site.chosen) > 0)
       site.chosen = chosen;
   },
@@ -80,7 +80,7 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
 function become(spec: CounterSpec, site: Site, disk: Disk): void {
   site.disk = disk;
   if (disk.promise?.node === site.node) site.ownPromise = disk.promise;
-  // One of an earlier epoch was carried over: it was not accepted here, or not while that counted.
+  // A vote of an earlier epoch was carried over: it was not accepted here, or not while that counted.
   const { promise, vote } = disk;
   if (vote !== null && promise !== null && epochOf(vote.ballot) === epochOf(promise))
     spec.hold(site.node, vote);
@@ -91,7 +91,7 @@ export function isStart(ballot: Ballot): boolean {
   return ballot.node === '';
 }
 
-/** In its epoch, a node takes part with a vote that has all that was chosen before. */
+/** In its epoch, a node takes part only with a vote at least as high as every vote chosen before. */
 export function isCarriedOver(spec: CounterSpec, vote: Voted | null, epoch: number): void {
   const before = spec.chosenBefore(epoch);
   demand(

@@ -1,4 +1,4 @@
-/** Steps with idempotency keys: whoever sends one is answered by what a chosen state says to its key. */
+/** Steps with idempotency keys: each sender gets the verdict of a chosen state on its key. */
 import { type KeyUse, type KeyVerdict, NO_KEYS, verdictOn } from '../../../src/counter/keys.ts';
 import { digestOf } from '../../../src/counter/steps.ts';
 import type { CounterEvent } from '../../../src/runtime/trace.ts';
@@ -40,7 +40,7 @@ export function keyAnswered(spec: CounterSpec, name: string, { status, value = '
   );
 }
 
-/** Null: what the highest chosen state says is forgotten. */
+/** Null if the highest chosen state is forgotten. */
 export function keyDecided({ chosen }: CounterSpec, use: KeyUse): KeyVerdict | null {
   const state = chosen?.state ?? null;
   if (state === null) return null;

@@ -165,7 +165,7 @@ function holdingOf({ leading }: Site, ballot: string): Leading {
   return leading;
 }
 
-/** Of the voters of the ballot's epoch. */
+/** Demands a majority of the voters of the ballot's epoch. */
 function isMajority({ epochs }: CounterSpec, nodes: readonly NodeName[], ballot: Ballot): void {
   const distinct = new Set(nodes.filter((node) => epochs.isVoter(node, { ballot })));
   demand(
@@ -206,7 +206,7 @@ function commandOf(spec: CounterSpec, text: string): Command | null {
   return { origin, number, amount };
 }
 
-/** Of numbers that may be forgotten nothing is asked. */
+/** Numbers that may be forgotten are not checked. */
 export function isSealed(spec: CounterSpec, origin: NodeName, { number, amount }: Part): void {
   const site = spec.site(origin);
   if (isForgotten(site, number)) return;

@@ -14,7 +14,7 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     const recorded = [...spec.sites.values()].flatMap(({ node, recorded: number }) =>
       number === null ? [] : [[node, number] as const],
     );
-    // It is asked again.
+    // The round is repeated.
     if (site.rounds.has(line.round)) return;
     const { chosen } = spec;
     const floor = chosen === null ? null : { ballot: chosen.ballot, slot: chosen.slot };
@@ -33,7 +33,7 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     const { recorded } = site;
     if (recorded === null) return;
     const isBelow = line.watermark !== null && compareNumbers(numberOf(line.watermark), recorded) >= 0;
-    // Of a chosen vote that is forgotten nothing is asked.
+    // A chosen vote that is forgotten is not checked.
     const state = chosen === null ? zero : proposal?.state;
     demand(
       isBelow || state == null || counts(state, line.node, recorded),
@@ -98,7 +98,7 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
   },
 };
 
-/** Of a vote that is chosen, and of the total that was told; null if it is forgotten. */
+/** The state of a chosen vote, checked against the reported total; null if it is forgotten. */
 function stateOf(spec: CounterSpec, vote: Voted | null, total: string) {
   const proposal = vote === null ? null : spec.chosenProposal(vote);
   const state = vote === null ? zero : (proposal?.state ?? null);

@@ -1,4 +1,4 @@
-/** Batches of steps: what each step of a batch is answered follows from the state before it. */
+/** Batches of steps: the answer to each step of a batch follows from the state before it. */
 import { type BatchNumber, compareNumbers } from '../../../src/counter/state.ts';
 import { takeAll } from '../../../src/counter/steps.ts';
 import type { NodeName } from '../../../src/paxos/ballot.ts';
