@@ -12,7 +12,7 @@ async function temporary(t: ExecutionContext): Promise<string> {
   return directory;
 }
 
-/** NodeDictionary in parents that are there, and an attempt that fails in some of them. */
+/** Places in parents that are there, and an attempt that fails in some of them. */
 async function given(t: ExecutionContext, failing: readonly string[] = []) {
   const directory = await temporary(t);
   const [first, second] = ['first', 'second'].map((name) => join(directory, name));

@@ -42,7 +42,7 @@ test('a batch is settled by the chosen notice of a vote that counts it, though i
   t.false(own.isBusy);
 });
 
-test('told by the proposer, the origin answers before it knows the chosen', (t) => {
+test('told by the proposer, the origin answers before it knows the chosen vote', (t) => {
   const { counter: own } = counter();
   count(own, 1);
   const told = own.step({
@@ -81,7 +81,7 @@ test('register and pending are what they were when it was made of them', (t) => 
   t.is(own.chosen, vote);
 });
 
-test('a chosen of a life before settles what was on record, at the first that is learned', (t) => {
+test('a chosen vote of a life before settles what was on record, at the first that is learned', (t) => {
   const { counter: own } = counter(
     { ...NOTHING, chosen: vote },
     { sealed: recorded('1.1 +5'), open: null },

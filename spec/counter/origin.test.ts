@@ -45,7 +45,7 @@ test('one batch under way at a time; what arrives meanwhile is gathered in the n
   ]);
 });
 
-test('a chosen that counts the batch settles it as well, whoever told', (t) => {
+test('a chosen vote that counts the batch settles it as well, whoever told', (t) => {
   const originating = new Originating();
   originating.increments(5, 7);
   t.deepEqual(originating.learned('1.1', 12, 100, 8), [

@@ -68,7 +68,7 @@ export class Witness {
     const nodes = this.#accepted.get(name) ?? new Set();
     this.#accepted.set(name, nodes.add(node));
     const vote = this.proposed.get(name);
-    if (vote === undefined) throw new Error(`${name} is accepted, but nobody proposed it`);
+    if (vote === undefined) throw new Error(`${name} is accepted, but no node proposed it`);
     if (nodes.size < majority(this.#nodes) || this.chosen.has(name)) return;
     if (/[2-7]/.test(vote.state.total.toString(8))) throw new Error(`${name} counts a batch twice`);
     this.chosen.set(name, vote);

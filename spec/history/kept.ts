@@ -28,7 +28,7 @@ function foreign(operations: readonly Operation[], finals: ReadonlyMap<string, b
   }
   for (const [counter, total] of finals) {
     if (!isWithin(total, asked.get(counter) ?? 0n))
-      throw new InvariantViolation(`${counter} counts what nobody asked for: 0o${total.toString(8)}`);
+      throw new InvariantViolation(`${counter} counts what no client asked for: 0o${total.toString(8)}`);
   }
 }
 

@@ -52,7 +52,7 @@ function foretellNothing(told: readonly Operation[], operations: readonly Operat
   }
   for (const [place, first] of seen) {
     const increment = asked.get(place);
-    if (increment === undefined) fail(first, first, `include 8^${place}, for which nobody asked`);
+    if (increment === undefined) fail(first, first, `include 8^${place}, for which no client asked`);
     else if (first.end < increment.start) fail(first, increment, 'foretell');
   }
 }

@@ -14,7 +14,7 @@ const CAUGHT: Readonly<Record<Exclude<Flaw, 'none'>, RegExp>> = {
   'answers an old result': /miss themselves/,
   'lets value go down': /goes down after/,
   'lets value disagree': /value of stock-\d at 127.0.0.1:\d+ is not \d+ within/,
-  'counts what nobody asked for': /nobody asked/,
+  'counts what no client asked for': /no client asked/,
 };
 
 async function judge(flaw: Flaw, seed: number): Promise<readonly string[]> {

@@ -16,7 +16,7 @@ export type Flaw =
   | 'answers an old result'
   | 'lets value go down'
   | 'lets value disagree'
-  | 'counts what nobody asked for';
+  | 'counts what no client asked for';
 
 const INCREMENTS_ONE_IN = 40;
 const READS_ONE_IN = 3;
@@ -102,7 +102,7 @@ export class StandIn {
     if (this.#cheats('loses a 200')) return { status: 200, body: String(before + amount) };
     this.#add(counter, amount);
     if (this.#cheats('doubles')) this.#add(counter, amount);
-    if (this.#flaw === 'counts what nobody asked for' && before === 0n) this.#add(counter, 8n ** 1_200n);
+    if (this.#flaw === 'counts what no client asked for' && before === 0n) this.#add(counter, 8n ** 1_200n);
     if (this.#cheats('answers an old result')) return { status: 200, body: String(before) };
     return { status: 200, body: String(this.#totals.get(counter)?.at(-1)) };
   }

@@ -93,7 +93,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'serves',
   },
   {
-    name: 'value of a chosen that is not durable',
+    name: 'value of a chosen vote that is not durable',
     breaks: 'value',
     file: 'runtime/values.ts',
     from: 'const isDurable = turns.failure !== null || entry.counter.chosen === entry.durable.register.chosen;',

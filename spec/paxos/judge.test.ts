@@ -55,7 +55,7 @@ const CASES: readonly Case[] = [
     vote: '2.b/2 b1',
   },
   {
-    title: 'a chosen at least as high is not enough: it is the chosen of another vote',
+    title: 'a chosen vote at least as high is not enough: it names another vote',
     of: 5,
     answers: [{ vote: '1.a/1 a1', chosen: '2.b/1 b1' }, { vote: '1.a/1 a1' }, {}],
     verdict: 'open',

@@ -26,7 +26,7 @@ test('who holds no vote has to fetch it (a notice may overtake its accept)', (t)
 });
 
 for (const known of ['2.b/3 a1 b1', '2.b/4 a1 b1 c1', '3.a/1 a1 b1']) {
-  test(`with the chosen ${known}, the notice of 2.b/3 is nothing new, and the chosen never goes down`, (t) => {
+  test(`with the chosen ${known}, the notice of 2.b/3 is nothing new, and the chosen vote never goes down`, (t) => {
     const learner = new Learner(vote(known));
     t.is(learner.notice(id, chosen), 'known');
     t.false(learner.learn(chosen));

@@ -97,7 +97,7 @@ test('a batch that a chosen state counts already needs no accept: its origin is 
   t.deepEqual(
     proposing.submit('b1'),
     ['to b: counted as number 1, slot 1', 'to b: learn 1.a/1 = [b1]'],
-    'and of its chosen, which it may not have heard of',
+    'and of its chosen vote, which it may not have heard of',
   );
   t.false(proposing.proposer.busy);
 });

@@ -173,7 +173,7 @@ test('chosen: who does not hold it fetches the state from who told (a notice may
   t.deepEqual(replicating.replica.register.vote, vote('2.c/2'), 'what it learns it has not accepted');
 });
 
-test('fetch is answered with the chosen, at or above what was asked for; else not at all', (t) => {
+test('fetch is answered with the chosen vote, at or above what was asked for; else not at all', (t) => {
   const replicating = new Replicating({ promise: '2.c', vote: '2.c/5', chosen: '2.c/4 c1' });
   t.deepEqual(replicating.fetch('b', '2.c/3'), ['to b: learn 2.c/4 = [c1]']);
   t.deepEqual(replicating.fetch('b', '2.c/4'), ['to b: learn 2.c/4 = [c1]']);
@@ -188,7 +188,7 @@ test('asked by a reader: promise, vote, chosen and watermark; nothing is written
   ]);
 });
 
-test('asked by a reader while a vote is written: what is durable, and the chosen that it knows', (t) => {
+test('asked by a reader while a vote is written: what is durable, and the chosen vote that it knows', (t) => {
   const replicating = new Replicating({ promise: '1.b', vote: '1.b/1 b1', chosen: '1.b/1 b1' });
   replicating.accept('c', '2.c/2 b1 c1');
   replicating.chosen('c', '2.c/2');
@@ -233,7 +233,7 @@ test('a read is carried where a batch would go', (t) => {
   t.deepEqual(replicating.piggyback('b', '1.b/2', '3.c'), ['to a: prepare 4.a']);
 });
 
-test('whoever knows a chosen at or above what a read heard of answers it, and nobody else', (t) => {
+test('whoever knows a chosen vote at or above what a read heard of answers it, and nobody else', (t) => {
   const replicating = new Replicating({ promise: '3.c', vote: '2.c/5', chosen: '2.c/4 c1' });
   const answer = ['to b: piggybackedReply round 1.5: 2.c/4 = [c1]'];
   t.deepEqual(replicating.piggyback('b', '1.b/9', '1.b'), answer);

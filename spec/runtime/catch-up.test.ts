@@ -228,7 +228,7 @@ test('what leaves the chosen as it was is no change', (t) => {
   t.is(testNode.store.lastChange(), 1);
 });
 
-test('who was cut off is told all chosen that are known, when they are durable, and so among the changes', (t) => {
+test('who was cut off is told all chosen votes that are known, when they are durable, and so among the changes', (t) => {
   const testNode = new TestNode();
   testNode.connect();
   testNode.loop.receive('c', [learn('x', '1.c/1', 3)]);
@@ -261,7 +261,7 @@ test('when a node is lost, all chosen are written soon: what it would have told 
   t.is(known(testNode), 1);
 });
 
-test('who asks now and then is told the chosen that are durable, and nothing is flushed for it', (t) => {
+test('who asks now and then is told the chosen votes that are durable, and nothing is flushed for it', (t) => {
   const testNode = new TestNode().connect();
   ask(testNode);
   t.deepEqual(testNode.sent(), ['b: changed until 0: 0']);

@@ -58,7 +58,7 @@ test('what is promised, voted and learned survives eviction', (t) => {
   testNode.quiet();
   testNode.loop.receive('b', [chosen('hits', '2.b/1')]);
   testNode.turn();
-  t.is(testNode.loop.counters.size, 1, 'its chosen is not written yet');
+  t.is(testNode.loop.counters.size, 1, 'its chosen vote is not written yet');
   testNode.quiet();
   t.is(testNode.loop.counters.size, 0);
   testNode.sent();

@@ -37,7 +37,7 @@ test('a change that cannot be read after a flush fails the store, not the proces
   t.is(testNode.failures.length, 1);
 });
 
-test('a chosen that cannot be read fails the store, whether a peer asks for changes or tells of them', (t) => {
+test('a chosen vote that cannot be read fails the store, whether a peer asks for changes or tells of them', (t) => {
   const before = new TestNode().connect();
   before.loop.receive('b', [learn('hits', '2.b/1', 3)]);
   before.tick(CHOSEN_FLUSH_AFTER + 1);

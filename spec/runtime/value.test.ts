@@ -92,7 +92,7 @@ test('a few ticks in which nobody waits for the disk are not the end of a load',
   t.true(testNode.isWriting, 'that was its end');
 });
 
-test('while nobody waits for the disk, the first chosen that is due takes the others with it', (t) => {
+test('while nobody waits for the disk, the first chosen vote that is due takes the others with it', (t) => {
   const testNode = new TestNode();
   testNode.loop.receive('c', [learn('early', '1.c/1', 3)]);
   testNode.quiet();
@@ -108,7 +108,7 @@ test('while nobody waits for the disk, the first chosen that is due takes the ot
   );
 });
 
-test('the chosen of many counters are not written all at once', (t) => {
+test('the chosen votes of many counters are not written all at once', (t) => {
   const testNode = new TestNode({ hotCounters: 2 * CHOSEN_A_TICK });
   const counters = Array.from({ length: CHOSEN_A_TICK + 1 }, (_, i) => `counter-${i}`);
   testNode.loop.receive(
@@ -124,7 +124,7 @@ test('the chosen of many counters are not written all at once', (t) => {
   t.is(testNode.disk.changes.size, counters.length);
 });
 
-test('value waits for a chosen that is being written, not for one that comes after it', (t) => {
+test('value waits for a chosen vote that is being written, not for one that comes after it', (t) => {
   const testNode = learned();
   testNode.tick(CHOSEN_FLUSH_AFTER);
   t.true(testNode.isWriting);
@@ -134,7 +134,7 @@ test('value waits for a chosen that is being written, not for one that comes aft
   t.deepEqual(testNode.answers, ['1: 3 {z#1.1}']);
 });
 
-test('a chosen that is learned while another is written is waited for as well', (t) => {
+test('a chosen vote that is learned while another is written is waited for as well', (t) => {
   const testNode = learned();
   testNode.tick(CHOSEN_FLUSH_AFTER);
   testNode.loop.receive('b', [learn('hits', '1.b/2', 4)]);
@@ -242,7 +242,7 @@ test('a vote is not in doubt as long as who proposed it may be about to say that
   t.false(asked(), 'it is being found out');
 });
 
-test('value asks nobody about a counter whose vote is its chosen, if it was heard of in this life', (t) => {
+test('value asks nobody about a counter whose vote is its chosen vote, if it was heard of in this life', (t) => {
   const testNode = learned().connect();
   testNode.tick(CHOSEN_FLUSH_AFTER);
   testNode.finish();

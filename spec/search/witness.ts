@@ -68,7 +68,7 @@ export function witness(
   }
   for (const { node, id } of accepted) {
     const one = witnessed.get(nameOf(id));
-    if (one === undefined) throw new InvariantViolation(`${nameOf(id)} is accepted, but nobody proposed it`);
+    if (one === undefined) throw new InvariantViolation(`${nameOf(id)} is accepted, but no node proposed it`);
     const acceptors = [...new Set([...one.acceptors, node])].sort();
     witnessed.set(nameOf(id), { vote: one.vote, acceptors });
   }

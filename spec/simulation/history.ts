@@ -152,7 +152,7 @@ export class History {
     const majority = voters === undefined ? this.#majority : (voters.length >> 1) + 1;
     if (!isNews || acceptors.size !== majority) return;
     const vote = this.#proposed.get(key);
-    if (vote === undefined) throw new InvariantViolation(`${key} is accepted, but nobody proposed it`);
+    if (vote === undefined) throw new InvariantViolation(`${key} is accepted, but no node proposed it`);
     this.#chosen.set(key, vote);
     const chosen = this.chosen.get(counter) ?? [];
     this.chosen.set(counter, chosen);

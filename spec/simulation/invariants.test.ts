@@ -48,7 +48,7 @@ test('a (ballot, slot) with two different states is caught', (t) => {
 });
 
 test('a vote that is accepted and was never proposed is caught', (t) => {
-  t.throws(() => accepted(new History(NODES), '1.a', 1, 'a', 'b'), violation(/nobody proposed it/));
+  t.throws(() => accepted(new History(NODES), '1.a', 1, 'a', 'b'), violation(/no node proposed it/));
 });
 
 test('chain: chosen states that do not carry each other on are caught, in whatever order they were chosen', (t) => {

@@ -53,7 +53,7 @@ test('promised: a ballot that its proposer has not promised durably, or of anoth
   );
 });
 
-test('learned: a chosen that was not chosen is caught, in messages and on disks', (t) => {
+test('learned: a chosen vote that was not chosen is caught, in messages and on disks', (t) => {
   const { ballot: promise, slot } = high;
   t.notThrows(() => learned(sending({ type: 'learn', chosen: low })));
   for (const message of [
@@ -67,7 +67,7 @@ test('learned: a chosen that was not chosen is caught, in messages and on disks'
   });
 });
 
-test('covered: a 202 that is neither below the watermark nor in the chosen is caught', (t) => {
+test('covered: a 202 that is neither below the watermark nor in the chosen vote is caught', (t) => {
   const answer = { type: 'readReply', round, promised: null, vote: null, watermark: null } as const;
   const hidden = sending({ ...answer, chosen: null });
   hidden.history.recorded.push(told('increment', [0, 10], 'recorded', 0n, { amount: 0o1n }));

@@ -74,7 +74,7 @@ roundTrip(
   fc.record({ identity: fc.uuid(), incarnation: natural, membership: orNull(memberships) }),
 );
 
-test('a chosen that is the vote costs no second state, and is the same object again', (t) => {
+test('a chosen vote that is the vote costs no second state, and is the same object again', (t) => {
   const bytes = (register: CounterRegister) => encodeContent(counterOf, { register, change: 1 });
   const same = bytes(chosen(5));
   t.true(same.length < bytes({ ...chosen(5), chosen: sampleVote(4) }).length - 20);
@@ -115,7 +115,7 @@ for (const [what, content, cause] of [
   ['that says too much', fields(0, 0, 0, 1, 1), /record: expected its end, found "more bytes"/],
   ['of a promise that is that of no vote', fields(0, 1, 0, 1), /promise: expected a vote, as it is the same/],
   [
-    'of a chosen that is no vote',
+    'of a chosen vote that is no vote',
     fields(0, 0, 1, 1),
     /chosen: expected a vote, as it is the same, found null/,
   ],

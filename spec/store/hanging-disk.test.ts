@@ -27,7 +27,7 @@ test('a process that was stopped for long does not take its disk for hanging', a
   t.is(await waiting, 'done');
 });
 
-test('a disk that hangs is a failing disk: reads go on, nothing more is written, the store stays checkpointed', async (t) => {
+test('a disk that hangs is a failing disk: reads go on, nothing more is written, the store stays locked', async (t) => {
   const { directory, store } = await openHanging(t, 4_096);
   let slot = 0;
   let error: unknown = null;
@@ -47,7 +47,7 @@ test('a disk that hangs is a failing disk: reads go on, nothing more is written,
   await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), { instanceOf: StoreInUseError });
 });
 
-test('closing does not wait for a disk that hangs, and says so; the store stays checkpointed', async (t) => {
+test('closing does not wait for a disk that hangs, and says so; the store stays locked', async (t) => {
   const { directory, store } = await openHanging(t, 1);
   // It begins a generation, and LMDB is to take over the one before.
   await persist(store, writeOf(counterWrite('a', chosen(1))));

@@ -153,7 +153,7 @@ for (const [what, { damage, message }] of Object.entries({
   });
 }
 
-test('a name of a counter that looks like an entry of a later generation is not checkpointed for one', async (t) => {
+test('a name of a counter that looks like an entry of a later generation is not taken for one', async (t) => {
   const directory = await temporaryDirectory(t);
   const killed = join(await temporaryDirectory(t), 'killed');
   const store = await reopen(directory);

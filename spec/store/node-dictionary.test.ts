@@ -41,7 +41,7 @@ test('what is no place of a node is refused', (t) => {
   }
 });
 
-test('each place is checkpointed once', (t) => {
+test('each place is taken once', (t) => {
   const places = new NodeDictionary();
   t.deepEqual(places.takeNew(), []);
   places.place('a');

@@ -27,7 +27,7 @@ function change(database: Database, ...changes: Change[]): void {
 
 const all = ({ changes }: Database) => changes.entries({ after: null, limit: Infinity });
 
-test('what was put and removed since the last takeover is not checkpointed over', async (t) => {
+test('what was put and removed since the last checkpoint is not written to LMDB', async (t) => {
   const database = (await place(t))();
   await takeOver(database, 1);
   change(database, [1, 'a'], [2, 'b'], [1, null], [3, 'a']);
@@ -58,7 +58,7 @@ test('what LMDB has, or is taking over, is removed there', async (t) => {
   await database.root.close();
 });
 
-test('what a takeover that was cut off has left is removed when its journal is read again', async (t) => {
+test('the remains of an interrupted checkpoint are removed when its journal is read again', async (t) => {
   const open = await place(t);
   const before = open();
   change(before, [1, 'a'], [2, 'b']);
@@ -75,7 +75,7 @@ test('what a takeover that was cut off has left is removed when its journal is r
   await database.root.close();
 });
 
-test('each transaction of a takeover has time of its own; one that takes too long ends it', async (t) => {
+test('each transaction of a checkpoint has time of its own; one that takes too long ends it', async (t) => {
   const database = (await place(t))();
   const many = Array.from({ length: 2 * CHECKPOINTED_AT_ONCE + 1 }, (_, index): Change => [index + 1, 'a']);
   change(database, ...many);
@@ -88,7 +88,7 @@ test('each transaction of a takeover has time of its own; one that takes too lon
   change(database, ...many);
   const late = takeOver(database, 2, () => Promise.reject(new Error('too late')));
   await t.throwsAsync(late, { message: 'too late' });
-  t.is(all(database).length, many.length, 'what is not checkpointed over is read all the same');
+  t.is(all(database).length, many.length, 'a record that is not checkpointed is read all the same');
   await database.root.close();
 });
 

@@ -53,8 +53,8 @@ for (const [title, operation, pattern] of [
   });
 }
 
-test('contradicts the trace: an answer to an increment that nobody asked for', (t) => {
-  t.regex(contradictions(counted, read).join(), /0x4 of hits at a: 1 answered that nobody asked for/);
+test('contradicts the trace: an answer to an increment that no client asked for', (t) => {
+  t.regex(contradictions(counted, read).join(), /0x4 of hits at a: 1 answered that no client asked for/);
   t.deepEqual(contradictions(counted, { ...recorded, outcome: 'lost', end: Infinity }), []);
   t.is(contradictions(counted, { ...recorded, outcome: 'refused' }).length, 1);
 });

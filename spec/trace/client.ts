@@ -84,7 +84,7 @@ export class Client {
       if (kind === 'increment' && mayBeAnswered) take(this.#answered, increment(node, counter, amount));
     }
     for (const [key, left] of this.#answered) {
-      if (left > 0) found.push(`${key}: ${left} answered that nobody asked for`);
+      if (left > 0) found.push(`${key}: ${left} answered that no client asked for`);
     }
     for (const ofOne of Map.groupBy(operations, ({ counter }) => counter).values()) {
       const decrease = firstAnachronism(ofOne);

@@ -63,7 +63,7 @@ export const corruptions: readonly Case[] = [
       lines.splice(index + 1, 0, { ...entered, ...head }, { ...head, counter, ...told } as unknown as Forged);
       return true;
     },
-    /who has told what it holds takes no vote of an earlier epoch/,
+    /a node that has told its vote takes no vote of an earlier epoch/,
   ],
   [
     'a ballot of an epoch that is closed',

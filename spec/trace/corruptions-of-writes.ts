@@ -34,16 +34,16 @@ export const ofWrites: readonly Case[] = [
     /a vote is replaced by a higher one only/,
   ],
   [
-    'a chosen that is written goes down',
+    'a chosen vote that is written goes down',
     changeAfter(
       'writing',
       (line) => line.chosen != null,
       () => ({ chosen: null }),
     ),
-    /a chosen never goes down/,
+    /a chosen vote never goes down/,
   ],
   [
-    'a chosen is written before it is chosen',
+    'a chosen vote is written before it is chosen',
     change(
       'writing',
       (line) => line.vote != null && line.chosen === null,

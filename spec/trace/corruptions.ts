@@ -51,7 +51,7 @@ export const corruptions: readonly Case[] = [
     /the state is the base with the batches/,
   ],
   [
-    'a batch that nobody sealed',
+    'a batch that no node sealed',
     change(
       'accept',
       (line) => String(line.batches).includes('+'),
@@ -89,7 +89,7 @@ export const corruptions: readonly Case[] = [
     /a key gets its first answer/,
   ],
   [
-    'steps that nobody sealed',
+    'steps that no node sealed',
     change(
       'steps counted',
       ({ batch }) => !text(batch).includes('#'),
@@ -148,7 +148,7 @@ export const corruptions: readonly Case[] = [
     /promises never go down/,
   ],
   [
-    'a ballot that nobody prepared',
+    'a ballot that no node prepared',
     (lines) => {
       const promise = lines.find((line) => line.event === 'promise' && line.to === line.node);
       const index = lines.findLastIndex(
@@ -246,9 +246,9 @@ export const corruptions: readonly Case[] = [
     },
     /it takes a majority/,
   ],
-  ['a chosen that goes down', repeat('learned', any, () => ({})), /a chosen never goes down/],
+  ['a chosen vote that goes down', repeat('learned', any, () => ({})), /a chosen vote never goes down/],
   [
-    'a chosen that is not chosen',
+    'a chosen vote that is not chosen',
     (lines) => {
       const index = lines.findIndex((line) => line.event === 'accept');
       const accept = lines[index];

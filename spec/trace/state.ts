@@ -29,7 +29,7 @@ export interface Proposal extends VoteId {
   /** Null if its base is forgotten. */
   readonly state: CounterState | null;
   /** The nodes that hold it, durably. */
-  readonly leaders: Set<NodeName>;
+  readonly acceptors: Set<NodeName>;
   /** The nodes that have told its proposer so. */
   readonly accepted: Set<NodeName>;
   isChosen: boolean;
@@ -192,7 +192,7 @@ export class CounterSpec {
     const proposal = this.proposals.get(vote.name);
     if (proposal === undefined) {
       if (compareVotes(this.#forgotten, vote) >= 0) return null;
-      throw new Refusal('the vote was proposed', `nobody proposed ${vote.name}`);
+      throw new Refusal('the vote was proposed', `no node proposed ${vote.name}`);
     }
     demand(
       vote.digest === null || vote.digest === proposal.digest,
@@ -206,8 +206,8 @@ export class CounterSpec {
   chosenProposal(vote: Voted): Proposal | null {
     const proposal = this.proposal(vote);
     demand(proposal?.isChosen !== false, 'the vote is chosen', () => {
-      const leaders = [...(proposal?.leaders ?? [])].join(', ') || 'nobody';
-      return `${vote.name} is held by ${leaders}, it takes ${this.epochs.majorityOf(vote)}`;
+      const acceptors = [...(proposal?.acceptors ?? [])].join(', ') || 'no node';
+      return `${vote.name} is held by ${acceptors}, it takes ${this.epochs.majorityOf(vote)}`;
     });
     return proposal;
   }
@@ -221,8 +221,8 @@ export class CounterSpec {
   hold(node: NodeName, vote: Voted): void {
     const proposal = this.proposal(vote);
     if (proposal === null || !this.epochs.isVoter(node, vote)) return;
-    proposal.leaders.add(node);
-    if (proposal.isChosen || proposal.leaders.size < this.epochs.majorityOf(vote)) return;
+    proposal.acceptors.add(node);
+    if (proposal.isChosen || proposal.acceptors.size < this.epochs.majorityOf(vote)) return;
     proposal.isChosen = true;
     const epoch = epochOf(vote.ballot);
     const { ballot, slot } = proposal;
@@ -261,7 +261,7 @@ export class CounterSpec {
   /** Null: it was forgotten. */
   sealed(name: string): Step | null {
     const step = this.#keyed.get(name) ?? null;
-    demand(step !== null || this.#hasForgottenKeys, 'a step is as it was sent', () => `nobody sent ${name}`);
+    demand(step !== null || this.#hasForgottenKeys, 'a step is as it was sent', () => `no node sent ${name}`);
     return step;
   }
 

@@ -45,7 +45,7 @@ test('messages that were encoded one by one are read as those that were encoded 
   );
 });
 
-test('a chosen that is the vote travels once', (t) => {
+test('a chosen vote that is the vote travels once', (t) => {
   const vote = {
     ballot: { round: 3, node: '10.0.0.1' },
     slot: 9,
@@ -146,11 +146,11 @@ const malformed: readonly [string, Buffer, RegExp][] = [
   ['a node beyond the list as the origin of a batch', fields(9, c, 0, 3, 1, 1, 2), /^origin of a batch: /],
   ['a leader that is none of two', fields(9, c, 2, ballot, 1, 1, 1, 2), /^leader: .* below 2, found 2/],
   [
-    'a chosen that is the same as no vote',
+    'a chosen vote that is the same as no vote',
     fields(2, c, ballot, 0, 1),
     /^chosen of a promise: expected a vote/,
   ],
-  ['a chosen that is none of three', fields(2, c, ballot, 0, 3), /^chosen of a promise: .* below 3, found 3/],
+  ['a chosen vote that is none of three', fields(2, c, ballot, 0, 3), /^chosen of a promise: .* below 3, found 3/],
   ['a vote without a state', fields(3, c, id), /^total of a state: expected more bytes/],
   ['a total of no bytes', fields(3, c, id, 1, 0), /^total of a state: expected no more bytes/],
   [

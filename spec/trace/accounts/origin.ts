@@ -130,8 +130,8 @@ function isTold(spec: CounterSpec, { node, account, chosen }: Site, number: Batc
   const state = chosen === null ? zero : (spec.proposal(chosen)?.state ?? null);
   agree(
     account.counted.has(number) || state === null || counts(state, node, number),
-    'who answers 200 was told',
-    () => `nobody told it that ${numberText(number)} is counted`,
+    'an origin that answers 200 was told',
+    () => `no node told it that ${numberText(number)} is counted`,
   );
   const highest = spec.chosen;
   agree(

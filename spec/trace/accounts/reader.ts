@@ -43,7 +43,7 @@ export const readerAccounts: Accounts = {
     for (const node of [...nodes, ...leavers.filter((leaver) => !drained.includes(leaver))]) {
       agree(
         line.unheard.includes(node) || reading.heard.has(node),
-        'who was heard has answered',
+        'a node that was heard has answered',
         () => `${node} has not`,
       );
     }

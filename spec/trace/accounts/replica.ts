@@ -27,7 +27,7 @@ export const replicaAccounts: Accounts = {
     if (line.chosen === undefined) return;
     agree(
       compareVotes(votedOrNone(line.chosen), site.chosen) === 0,
-      'the chosen that is written is its own',
+      'the chosen vote that is written is its own',
       () => `that is ${site.chosen?.name ?? 'none'}`,
     );
   },
@@ -63,14 +63,14 @@ export const replicaAccounts: Accounts = {
 
   accept(_spec, { account }, line) {
     const { accepting } = account;
-    agree(accepting === null, 'one accept is under way', () => `nobody was told that ${accepting} is chosen`);
+    agree(accepting === null, 'one accept is under way', () => `no node was told that ${accepting} is chosen`);
     account.accepting = votedOf(line.vote).name;
     for (const text of line.batches) {
       const { origin, number } = sentOf(text);
       agree(
         number === null || origin === line.node || account.received?.get(origin)?.has(number) === true,
         'a batch was sent to its proposer',
-        () => `nobody sent ${text} to ${line.node}`,
+        () => `no node sent ${text} to ${line.node}`,
       );
     }
   },
@@ -127,7 +127,7 @@ export const replicaAccounts: Accounts = {
       'the chosen it tells is its own',
       () => `that is ${site.chosen?.name ?? 'none'}`,
     );
-    agree(line.to !== line.node, 'who asked is another', () => `it is ${line.to}`);
+    agree(line.to !== line.node, 'the node that asked is another one', () => `it is ${line.to}`);
   },
 
   /** The answer waits for nothing. So it has the durable register and the chosen vote of this very moment. */
@@ -169,7 +169,7 @@ function isAccepted(spec: CounterSpec, vote: Voted): void {
   agree(
     accepted === undefined || accepted.size >= spec.epochs.majorityOf(vote),
     'a majority has said that it accepted',
-    () => `${vote.name} was accepted by ${[...(accepted ?? [])].join(', ') || 'nobody'}`,
+    () => `${vote.name} was accepted by ${[...(accepted ?? [])].join(', ') || 'no node'}`,
   );
 }
 

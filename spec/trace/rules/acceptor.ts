@@ -42,7 +42,7 @@ export const acceptorRules: Rules<
     const { told } = site;
     demand(
       told === null || epochOf(vote.ballot) >= told.epoch || compareVotes(vote, told.vote) <= 0,
-      'who has told what it holds takes no vote of an earlier epoch',
+      'a node that has told its vote takes no vote of an earlier epoch',
       () => `it has told ${told?.vote?.name ?? 'none'} in epoch ${told?.epoch}`,
     );
     notBelow(site, vote.ballot, 'no vote below a promise');
@@ -72,7 +72,7 @@ export const acceptorRules: Rules<
     spec.chosenProposal(vote);
     demand(
       compareVotes(vote, site.chosen) > 0,
-      'a chosen never goes down',
+      'a chosen vote never goes down',
       () => `it was ${site.chosen?.name}`,
     );
     site.chosen = vote;

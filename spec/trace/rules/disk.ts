@@ -57,7 +57,7 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
     } else if (vote !== null && vote.digest !== disk.vote?.digest) spec.proposal(vote);
     demand(
       compareVotes(chosen, disk.chosen) >= 0,
-      'a chosen never goes down',
+      'a chosen vote never goes down',
       () => `${disk.chosen?.name} is durable`,
     );
     if (chosen !== null) spec.chosenProposal(chosen);

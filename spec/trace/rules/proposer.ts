@@ -49,7 +49,7 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
     const votes = line.promised.map((node) => {
       const vote = leading.promises.get(node);
       if (vote !== undefined) return vote;
-      throw new Refusal('who elected has promised', `${node} has not promised ${line.ballot}`);
+      throw new Refusal('each electing node has promised', `${node} has not promised ${line.ballot}`);
     });
     const highest = highestVote(votes);
     demand(
@@ -124,7 +124,7 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
       slot: vote.slot,
       digest: vote.digest ?? '',
       state,
-      leaders: new Set(),
+      acceptors: new Set(),
       accepted: new Set(),
       isChosen: false,
     });
@@ -144,7 +144,7 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
     for (const node of line.accepted) {
       demand(
         proposal?.accepted.has(node) !== false,
-        'who accepted has said so',
+        'each accepting node has said so',
         () => `${node} has not accepted ${vote.name}`,
       );
     }
@@ -171,7 +171,7 @@ function isMajority({ epochs }: CounterSpec, nodes: readonly NodeName[], ballot:
   demand(
     distinct.size >= epochs.majorityOf({ ballot }),
     'it takes a majority',
-    () => `${[...distinct].join(', ') || 'nobody'}, it takes ${epochs.majorityOf({ ballot })}`,
+    () => `${[...distinct].join(', ') || 'no node'}, it takes ${epochs.majorityOf({ ballot })}`,
   );
 }
 
@@ -223,7 +223,7 @@ export function isCounted(spec: CounterSpec, origin: NodeName, number: Part['num
   demand(
     spec.isCounted(origin, number),
     'the batch is in a chosen state',
-    () => `the highest chosen is ${spec.chosen?.name ?? 'none'}`,
+    () => `the highest chosen vote is ${spec.chosen?.name ?? 'none'}`,
   );
   const counted = spec.counted(origin, number);
   demand(
