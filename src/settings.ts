@@ -160,7 +160,7 @@ export function tlsCaOption(description: string): Option {
 }
 
 /** An id is also the name of a directory. */
-export function parseId(text: string): string {
+function parseId(text: string): string {
   if (/^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/.test(text)) return text;
   throw new InvalidArgumentError('Expected 1 to 64 letters, digits, "-" or "_", like 1.');
 }

@@ -49,7 +49,7 @@ function redraw(text: string): void {
   console.log(process.stdout.isTTY ? `\x1b[H\x1b[J${text}` : `${text}\n`);
 }
 
-export function inWords(view: View, node: Address): string {
+function inWords(view: View, node: Address): string {
   const { headline, detail } = verdictOn(view);
   if (view.nodes.length === 0)
     return `${headline}. Tell it the nodes of the cluster: quorate members add ADDRESS… --node ${node}`;

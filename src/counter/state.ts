@@ -198,7 +198,7 @@ export function totalAt(state: CounterState, time: number): bigint {
 }
 
 /** `state` without the windows that have ended at `time`. */
-export function stateAt(state: CounterState, time: number): CounterState {
+function stateAt(state: CounterState, time: number): CounterState {
   if (state.steps === undefined) return state;
   return stateOf(valueAt(valueIn(state), time), state.origins, state.steps.keys, state.steps.batches);
 }

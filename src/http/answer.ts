@@ -10,7 +10,7 @@ import { typeOf } from './problems.ts';
 
 export type Headers = Readonly<Record<string, string>>;
 
-export const PLAIN_TEXT = 'text/plain; charset=utf-8';
+const PLAIN_TEXT = 'text/plain; charset=utf-8';
 
 export interface Answer {
   readonly status: number;

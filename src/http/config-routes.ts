@@ -70,7 +70,7 @@ function readNodes(entries: readonly unknown[]): { readonly nodes: NodeName[]; r
   return { nodes: [...first.keys()], faults };
 }
 
-export function parseConfig(body: Buffer): ConfigRequest {
+function parseConfig(body: Buffer): ConfigRequest {
   const result = Config.safeParse(parseJson(body));
   if (result.success) {
     const { actors: addresses, forget, epoch } = result.data;

@@ -21,8 +21,8 @@ import { EVENT_STREAM, watch } from './watch-route.ts';
 
 /** They capture the segment of the counter's name as it was sent. */
 export const INCREMENT_PATH = /^\/counter\/([^/]+)$/;
-export const VALUE_PATH = /^\/counter\/([^/]+)(?:\/value)?$/;
-export const CONSISTENT_VALUE_PATH = /^\/counter\/([^/]+)\/consistent_value$/;
+const VALUE_PATH = /^\/counter\/([^/]+)(?:\/value)?$/;
+const CONSISTENT_VALUE_PATH = /^\/counter\/([^/]+)\/consistent_value$/;
 
 export interface Increment {
   /** The path segment with the name, as it was sent. */

@@ -77,7 +77,7 @@ export async function locate(
 }
 
 /** The address of this machine that packets to `peer` come from. None is sent. Null if there is no way to it. */
-export async function addressTowards(peer: Address): Promise<string | null> {
+async function addressTowards(peer: Address): Promise<string | null> {
   const { host, port } = nodeEndpoint(peer);
   const { address, family } = await lookup(host).catch(() => ({ address: null, family: 4 }));
   if (address === null) return null;
