@@ -150,7 +150,11 @@ const malformed: readonly [string, Buffer, RegExp][] = [
     fields(2, c, ballot, 0, 1),
     /^chosen of a promise: expected a vote/,
   ],
-  ['a chosen vote that is none of three', fields(2, c, ballot, 0, 3), /^chosen of a promise: .* below 3, found 3/],
+  [
+    'a chosen vote that is none of three',
+    fields(2, c, ballot, 0, 3),
+    /^chosen of a promise: .* below 3, found 3/,
+  ],
   ['a vote without a state', fields(3, c, id), /^total of a state: expected more bytes/],
   ['a total of no bytes', fields(3, c, id, 1, 0), /^total of a state: expected no more bytes/],
   [

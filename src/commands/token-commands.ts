@@ -20,7 +20,9 @@ const gather = (text: string, earlier: string[]) => [...earlier, text];
 export function addTokenCommands(program: Command): void {
   const tokens = program
     .command('tokens')
-    .description('Manage the tokens that may read and change counters. Nodes follow the file within a second.');
+    .description(
+      'Manage the tokens that may read and change counters. Nodes follow the file within a second.',
+    );
   tokens
     .command('add')
     .description('Make a token, and print it.')

@@ -102,7 +102,9 @@ export function admit(gate: Gate): Middleware {
     if (FOR_ALL.test(path)) return next();
     const client = gate.clientFrom(ctx.req);
     if (!isRead(ctx.method) && !OF_COUNTERS.test(path) && client.rights?.admin !== true)
-      throw forbidden(`this is for administrators, and the token ${quote(client.name)} is not an administrator's`);
+      throw forbidden(
+        `this is for administrators, and the token ${quote(client.name)} is not an administrator's`,
+      );
     return next();
   };
 }

@@ -63,7 +63,11 @@ export const replicaAccounts: Accounts = {
 
   accept(_spec, { account }, line) {
     const { accepting } = account;
-    agree(accepting === null, 'one accept is under way', () => `no node was told that ${accepting} is chosen`);
+    agree(
+      accepting === null,
+      'one accept is under way',
+      () => `no node was told that ${accepting} is chosen`,
+    );
     account.accepting = votedOf(line.vote).name;
     for (const text of line.batches) {
       const { origin, number } = sentOf(text);
