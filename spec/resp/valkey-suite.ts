@@ -3,7 +3,7 @@
  * FOLDER is a copy of https://github.com/valkey-io/valkey. It needs tclsh 8.5 or newer.
  */
 import { spawnSync } from 'node:child_process';
-import { cp, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { createDirectory } from '../store/temporary.ts';
@@ -22,6 +22,9 @@ const copy = await createDirectory();
 const cluster = await RedisCluster.start();
 try {
   await cp(join(folder, 'tests'), join(copy, 'tests'), { recursive: true });
+  // The runner looks for this program, though it starts none.
+  await mkdir(join(copy, 'src'));
+  await writeFile(join(copy, 'src/valkey-server'), '', { mode: 0o755 });
   const helper = join(copy, 'tests/support/server.tcl');
   const removal = 'foreach key [lindex [r scan 0 count 1000] 1] { r del $key }';
   const flushing = /^ *r flushall\n *r function flush$/m;
