@@ -54,6 +54,22 @@ test('a quota in a window tells what is left of it, and when there is more', asy
   t.is(JSON.parse(refused.text).type, 'https://iana.org/assignments/http-problem-types#quota-exceeded');
 });
 
+test('what no window has room for is refused without Retry-After', async (t) => {
+  const { port } = await serve(t);
+  for (const path of ['/counter/a?limit=2/1m', '/counter/b?max=2&window=1m']) {
+    const waits = [];
+    for (const body of ['1', '2', '3'])
+      waits.push('retry-after' in (await ask(port, 'POST', path, { body })).headers);
+    t.deepEqual(waits, [false, true, false], path);
+  }
+});
+
+test('a bound below 0 is no quota', async (t) => {
+  const { port } = await serve(t);
+  const { status, headers } = await ask(port, 'POST', '/counter/a?min=-9&max=-1&window=1m', { body: '-3' });
+  t.deepEqual([status, headers['ratelimit-policy']], [200, undefined]);
+});
+
 test('several limits, each in a window of its own', async (t) => {
   const { port } = await serve(t);
   const limited = '/counter/bob?limit=100/60s&limit=2/1d';

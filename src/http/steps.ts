@@ -130,8 +130,9 @@ export function stepAnswer(name: string, here: Here, step: Add, outcome: Outcome
   // A key keeps no windows of limits.
   const limits = rateLimits(isKeyed ? { ...step, limits: [] } : step, result, now);
   if (result.type !== 'counted') {
-    const refused = refusalOf(name, step, result, now);
-    const isOver = isKeyed && result.retryAt !== null && result.retryAt <= now;
+    const retryAt = fitsNoWindow(step, result.value) ? null : result.retryAt;
+    const refused = refusalOf(name, step, { ...result, retryAt }, now);
+    const isOver = isKeyed && retryAt !== null && retryAt <= now;
     return isOver ? refusedForGood(refused) : { ...refused, headers: { ...refused.headers, ...limits } };
   }
   const answer = countedAnswer(name, self, result.value.total, outcome.slot);
@@ -139,6 +140,12 @@ export function stepAnswer(name: string, here: Here, step: Add, outcome: Outcome
   if (applied === NO_HEADERS && limits === NO_HEADERS) return answer;
   const headers = { ...answer.headers, ...applied, ...limits };
   return { ...answer, headers, json: { ...answer.json, applied: `${result.applied}` } };
+}
+
+/** Whether a new window would refuse the amount, too. A client that waits for it would never be done. */
+function fitsNoWindow({ amount, max, saturates, limits }: Add, { total }: Value): boolean {
+  if (saturates) return false;
+  return (max !== null && amount > max && total + amount > max) || limits.some((limit) => amount > limit.max);
 }
 
 function resultOf(
@@ -237,7 +244,8 @@ function rateLimits({ max, expiry, limits }: Add, { value }: StepResult, now: nu
     const spent = value.spent.find(({ length }) => length === limit.window);
     return { ...limit, used: spent?.amount ?? 0n, ends: spent?.ends ?? null };
   });
-  if (window !== null && max !== null)
+  // A quota is never negative.
+  if (window !== null && max !== null && max >= 0n)
     policies.unshift({ max, window, used: value.total, ends: value.period?.ends ?? null });
   if (policies.length === 0) return NO_HEADERS;
   const units = (amount: bigint) => (amount > MOST_UNITS ? MOST_UNITS : amount);
