@@ -24,7 +24,7 @@ export function outcomeOf(reply: LoopReply, { addressOf, doubts, refusal }: Reas
         `no majority of the nodes can be reached, and this node refuses increments without one${doubts()}`,
       );
     case 'step refused':
-      return unavailable('no majority of the nodes can be reached, and a change within bounds needs one');
+      return unavailable('no majority of the nodes can be reached, and this change needs one');
     case 'step unknown':
     case 'key unknown':
       return { type: 'unknown' };

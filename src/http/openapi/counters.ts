@@ -118,7 +118,7 @@ const CHANGE = {
     503,
     `The node cannot serve the request now. This request changed nothing. The outcome is \`unknown\` if it has an
 Idempotency-Key: an earlier request with the key may count.`,
-    'no majority of the nodes can be reached, and a change within bounds needs one',
+    'no majority of the nodes can be reached, and this change needs one',
     { headers: ['Counter-Outcome', 'Counter-Node?', 'Retry-After'] },
   ),
   520: refused(
