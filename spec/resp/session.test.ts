@@ -129,6 +129,8 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['EXEC', '-ERR EXEC without MULTI'],
     ['MULTI', '+OK'],
     ['MULTI', '-ERR MULTI calls can not be nested'],
+    ['EXEC', '*0'],
+    ['MULTI', '+OK'],
     ['DISCARD', '+OK'],
     ['MULTI', '+OK'],
     ['INCR a', '+QUEUED'],
@@ -140,6 +142,8 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
   ],
   RESP3: [
     ['HELLO 4', '-NOPROTO unsupported protocol version'],
+    ['HELLO x', '-ERR Protocol version is not an integer or out of range'],
+    ['HELLO 3 foo', "-ERR Syntax error in HELLO option 'FOO'"],
     ['HELLO 3 SETNAME me', /^%7 \$6 server \$5 redis .* \$5 proto :3 /],
     ['GET a', '_'],
     ['CLIENT GETNAME', '$2 me'],

@@ -105,7 +105,8 @@ function at(reply: string): Prepared {
 
 const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
   MULTI(session) {
-    if (session.transaction !== null) throw new CommandError('ERR MULTI calls can not be nested');
+    // The transaction goes on, as in Redis.
+    if (session.transaction !== null) return at(error('ERR MULTI calls can not be nested'));
     session.transaction = { commands: [], isBroken: false };
     return at(OK);
   },

@@ -33,15 +33,15 @@ function hello(args: readonly string[], session: Session, { access }: CommandCon
   let version = session.version;
   let { name } = session;
   if (options.areLeft) {
-    const asked = options.value();
-    if (asked !== '2' && asked !== '3') throw new CommandError('NOPROTO unsupported protocol version');
-    version = asked === '2' ? 2 : 3;
+    const asked = integerIn(options.value(), 'Protocol version is not an integer or out of range');
+    if (asked !== 2n && asked !== 3n) throw new CommandError('NOPROTO unsupported protocol version');
+    version = asked === 2n ? 2 : 3;
   }
   while (options.areLeft) {
     const word = options.word();
     if (word === 'AUTH') authenticate(session, access, options.value(), options.value());
     else if (word === 'SETNAME') name = clientName(options.value());
-    else throw new CommandError(`${SYNTAX} in HELLO option '${word}'`);
+    else throw new CommandError(`ERR Syntax error in HELLO option '${word}'`);
   }
   if (!isAuthenticated(session)) throw new CommandError(`NOAUTH ${HELLO_FIRST}`);
   Object.assign(session, { version, name });
