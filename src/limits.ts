@@ -22,7 +22,7 @@ export const MAX_WINDOWS = 4;
 /** Bytes of the idempotency keys in a state. With 25 nodes, totals and windows take up to 4,300 more. */
 export const KEYS_BYTES = 11_600;
 /** Bytes that the keys keep at least, however much room long totals take. */
-export const MIN_KEYS_BYTES = 1_000;
+export const MIN_KEYS_BYTES = 600;
 /** Requests with keys that one node has under way for a counter. The others wait. */
 export const KEYS_AT_ONCE = 256;
 /** Milliseconds for which a key is kept at least after its birth and after its last use. */
@@ -217,7 +217,7 @@ export const COUNTERS_AN_IMPORT = 1_000;
 /** Bytes of such a request. */
 export const MAX_IMPORT_BODY = 2_097_152;
 /** Decimal digits of an imported value. A total can have some digits more than the largest increment. */
-export const MAX_IMPORT_DIGITS = 2 * MAX_DIGITS;
+export const MAX_IMPORT_DIGITS = MAX_DIGITS + 20;
 /** Imports that a node remembers, so that it takes none twice. */
 export const MAX_IMPORTS = 1_000;
 /** Requests for a page of consistent values that may be under way at one node. */

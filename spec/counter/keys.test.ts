@@ -2,9 +2,10 @@ import test from 'ava';
 import { NodeList } from '../../src/codec/node-list.ts';
 import { encodeState } from '../../src/codec/protocol.ts';
 import { birthOf, NO_KEYS } from '../../src/counter/keys.ts';
-import { apply, type CounterState, zero } from '../../src/counter/state.ts';
+import { counterMachine } from '../../src/counter/machine.ts';
+import { apply, type Command, type CounterState, zero } from '../../src/counter/state.ts';
 import { digestOf, NOTHING, RESET } from '../../src/counter/steps.ts';
-import { KEY_LIVES_MS, KEYS_BYTES, MAX_WINDOW_MS } from '../../src/limits.ts';
+import { KEY_LIVES_MS, KEYS_BYTES, MAX_IMPORT_DIGITS, MAX_WINDOW_MS } from '../../src/limits.ts';
 import { written } from '../codec/written.ts';
 import { SeededRandom } from '../history/random.ts';
 import { keyBorn, uuidBorn } from './born.ts';
@@ -128,6 +129,61 @@ test('a state stays below 16 kB when 25 nodes are sent the longest numbers, wind
   }
   t.log(`${largest} bytes`);
   t.true(largest > 10_000 && largest < 16_000, `${largest}`);
+});
+
+/** The bytes of the largest state when each of 25 nodes adds the longest amount, and deletes or reads it. */
+function largestState(sign: bigint): number {
+  const now = 1_798_000_000_000;
+  const origins = Array.from({ length: 25 }, (_, node) => uuidBorn(now, node));
+  const limits = [1, 2, 3, 4].map((window) => ({ max: 10n ** 29n, window: MAX_WINDOW_MS - window }));
+  const limited = { ...add(10n ** 28n), limits, expiry: window(MAX_WINDOW_MS) };
+  const read = { ...add(0n), only: ['existing'] } as const;
+  let state: CounterState = zero;
+  let sequence = 2 ** 32;
+  let largest = 0;
+  const take = (command: Command) => {
+    state = apply(state, command, now);
+    largest = Math.max(largest, written((to) => encodeState(to, state, new NodeList(origins))).length);
+  };
+  const next = (origin: string) => ({ origin, number: { incarnation: 1_000, sequence: ++sequence } });
+  const addLongest = (origin: string) =>
+    take({ ...next(origin), amount: sign * 9n * 10n ** BigInt(MAX_IMPORT_DIGITS - 1) });
+  for (let at = 0; at < 500; at += 1) {
+    const key = { id: keyBorn(now + at, at), number: 1, digest: digestOf(limited) };
+    take({ origin: origins[0] ?? '', ...key, step: limited });
+  }
+  for (const last of [RESET, read]) {
+    for (const origin of origins) {
+      take({ ...next(origin), steps: [RESET, limited] });
+      addLongest(origin);
+      take({ ...next(origin), steps: [last] });
+    }
+  }
+  for (const origin of [...origins, ...origins]) take({ ...next(origin), steps: [RESET, limited] });
+  addLongest(origins[0] ?? '');
+  take({ ...next(origins[0] ?? ''), steps: [read] });
+  return largest;
+}
+
+test('a state stays below 16 kB when 25 nodes delete and read the longest totals', (t) => {
+  // An import can add a negative amount.
+  for (const bytes of [1n, -1n].map(largestState)) t.true(bytes < 16_000, `${bytes}`);
+});
+
+test('a batch whose long result was forgotten has no outcome, and does not count again', (t) => {
+  const number = { incarnation: 1, sequence: 1 };
+  const resets = Array.from({ length: 25 }, (_, node) => ({ origin: `${node}`, number, steps: [RESET] }));
+  let state: CounterState = zero;
+  for (const reset of resets) {
+    const added = apply(state, { origin: reset.origin, number, amount: 10n ** 999n }, 0);
+    state = apply(added, reset, 0);
+    t.like(counterMachine.outcome(state, reset), { before: { total: 10n ** 999n } }, 'the last one is kept');
+  }
+  t.deepEqual(
+    resets.slice(0, 2).map((reset) => counterMachine.outcome(state, reset)),
+    [null, null],
+  );
+  for (const reset of resets) t.is(apply(state, reset, 0), state);
 });
 
 test('a key that gives way to long totals does not count again', (t) => {

@@ -63,7 +63,7 @@ test('an import names what is wrong with it, and takes nothing then', async (t) 
     [{ import: 'a b' }, /^import: expected 1 to 64 letters/],
     [{ from: -1 }, /^from: /],
     [{ counters: [{ name: '', value: '5' }] }, /^counters\.0\.name: expected the name of a counter/],
-    [{ counters: [{ name: 'a', value: '5x' }] }, /^counters\.0\.value: expected up to 2000 decimal digits/],
+    [{ counters: [{ name: 'a', value: '5x' }] }, /^counters\.0\.value: expected up to 1020 decimal digits/],
     [{ counters: new Array(1_001).fill({ name: 'a', value: '5' }) }, /^counters: /],
   ];
   for (const [wrong, reason] of refusals) {

@@ -17,7 +17,7 @@ import {
   unpack,
   withoutAnswer,
 } from './answers.ts';
-import { type Step, type StepResult, TOO_LARGE, take, type Value } from './steps.ts';
+import { isTooLarge, type Step, type StepResult, TOO_LARGE, take, type Value } from './steps.ts';
 
 export type { KeptAnswer, Key, KeyUse } from './answers.ts';
 
@@ -104,7 +104,7 @@ export function takeKeyed(
 /** The bytes for keys in a state with these totals. Only plain increments make totals long enough to matter. */
 export function roomBeside(totals: readonly bigint[]): number {
   let room = KEYS_BYTES;
-  for (const total of totals) if (total >= TOO_LARGE) room -= 3 + total.toString(16).length / 2;
+  for (const total of totals) if (isTooLarge(total)) room -= 3 + total.toString(16).length / 2;
   return Math.max(MIN_KEYS_BYTES, room);
 }
 

@@ -1,6 +1,7 @@
+import { MIN_KEYS_BYTES } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { fitted, type KeyedStep, type Keys, NO_KEYS, roomBeside, takeKeyed, verdictOn } from './keys.ts';
-import { type Step, TOO_LARGE, takeAll, type Value, valueAt } from './steps.ts';
+import { isTooLarge, NOTHING, type Step, TOO_LARGE, takeAll, type Value, valueAt } from './steps.ts';
 
 /** Identifies a batch of one origin. It always grows, even across restarts: each incarnation is higher. */
 export interface BatchNumber {
@@ -95,6 +96,13 @@ export interface CounterState {
 
 export const zero: CounterState = { total: 0n, origins: new Origins() };
 
+/** Stands for a value that the state has no room for. No counter has it: one that does not exist has the total 0. */
+const FORGOTTEN: Value = { ...NOTHING, total: -1n };
+
+function isForgotten({ exists, total }: Value): boolean {
+  return !exists && total === FORGOTTEN.total;
+}
+
 export function compareNumbers(a: BatchNumber, b: BatchNumber): number {
   return a.incarnation - b.incarnation || a.sequence - b.sequence;
 }
@@ -109,8 +117,8 @@ export function counts(state: CounterState, origin: NodeName, number: BatchNumbe
 export function includes(state: CounterState, command: Command): boolean {
   if ('amount' in command) return counts(state, command.origin, command.number);
   if ('id' in command) return verdictOn(state.steps?.keys ?? NO_KEYS, command) !== null;
-  const last = lastSteps(state, command.origin);
-  return last !== null && compareNumbers(command.number, last.number) <= 0;
+  const last = lastBatch(state, command.origin);
+  return last !== undefined && compareNumbers(command.number, last.number) <= 0;
 }
 
 /**
@@ -146,10 +154,21 @@ function taken(state: CounterState, { origin, number, steps }: StepBatch, time: 
   return bounded(stateOf(value, state.origins, keys, batches), before.total);
 }
 
-/** Makes room for `total`, which `state` has just got: if it is long, the state forgets keys. */
+/** `state` has just got `total`. If that is long, keys give way to it, and then the long values before earlier batches. */
 function bounded(state: Required<CounterState>, total: bigint): CounterState {
-  if (total < TOO_LARGE) return state;
-  return { ...state, steps: { ...state.steps, keys: fitted(state.steps.keys, roomForKeys(state)) } };
+  if (!isTooLarge(total)) return state;
+  const { keys, batches } = state.steps;
+  const room = roomForKeys(state);
+  const oldest = batches.slice(0, -1).find(({ before }) => isLong(before.total));
+  if (room > MIN_KEYS_BYTES || oldest === undefined)
+    return { ...state, steps: { ...state.steps, keys: fitted(keys, room) } };
+  const fewer = batches.map((batch) => (batch === oldest ? { ...batch, before: FORGOTTEN } : batch));
+  return bounded({ ...state, steps: { ...state.steps, batches: fewer } }, total);
+}
+
+/** TOO_LARGE itself takes few bytes, and stands for all totals that no result tells. */
+function isLong(total: bigint): boolean {
+  return isTooLarge(total) && total !== TOO_LARGE;
 }
 
 function roomForKeys({ total, origins, steps }: CounterState): number {
@@ -175,9 +194,14 @@ function stateOf(
   return { total, origins, steps: { exists, period, spent, keys, batches } };
 }
 
-/** The last batch of steps of `origin` that `state` includes. */
+function lastBatch(state: CounterState, origin: NodeName): CountedSteps | undefined {
+  return state.steps?.batches.find((batch) => batch.origin === origin);
+}
+
+/** The last batch of steps of `origin` that `state` includes. Null if there is none, or its results are forgotten. */
 export function lastSteps(state: CounterState, origin: NodeName): CountedSteps | null {
-  return state.steps?.batches.find((batch) => batch.origin === origin) ?? null;
+  const last = lastBatch(state, origin);
+  return last === undefined || isForgotten(last.before) ? null : last;
 }
 
 export function valueIn({ total, origins, steps }: CounterState): Value {

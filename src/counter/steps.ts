@@ -92,6 +92,11 @@ export type StepRefusal =
 
 /** A total of this size can be set, but not added to. */
 export const TOO_LARGE = 10n ** BigInt(MAX_STEP_DIGITS);
+const TOO_SMALL = -TOO_LARGE;
+
+export function isTooLarge(total: bigint): boolean {
+  return total >= TOO_LARGE || total <= TOO_SMALL;
+}
 
 export const NOTHING: Value = { total: 0n, exists: false, period: null, spent: [] };
 
@@ -148,7 +153,7 @@ export function take(given: Value, step: Step, now: number): StepResult {
   if (!step.only.every((condition) => isMet(condition, value, period))) return refused('not met', null);
   if (step.type === 'set')
     return counted(step.total === null ? NOTHING : { total: step.total, exists: true, period, spent: [] });
-  if (value.total >= TOO_LARGE || value.total <= -TOO_LARGE) return refused('too large', null);
+  if (isTooLarge(value.total)) return refused('too large', null);
 
   const { amount, min, max, saturates, limits } = step;
   const asked = value.total + amount;

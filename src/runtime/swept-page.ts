@@ -81,7 +81,7 @@ function higher(a: SweptCounter, b: SweptCounter): SweptCounter {
 
 /** About the bytes of an encoded state. Most totals take a few, but one may have thousands of digits. */
 function weightOf({ total, origins, steps }: CounterState): number {
-  const digits = total < SMALL_TOTAL ? 8 : total.toString(16).length / 2;
+  const digits = total < SMALL_TOTAL && total > -SMALL_TOTAL ? 8 : total.toString(16).length / 2;
   const ofSteps =
     steps === undefined ? 0 : steps.keys.packed.length + steps.batches.length * (digits + WINDOWS_BYTES);
   return (origins.size + 1) * (digits + 8) + ofSteps;
