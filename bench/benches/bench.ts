@@ -50,7 +50,7 @@ export class Violated extends Error {
 /** Runs a cluster for one bench. If it was traced, its traces are checked afterwards. */
 export async function withQuorate<T>(
   { isTraced }: Settings,
-  options: Pick<QuorateOptions, 'nodes' | 'durability' | 'more'>,
+  options: Pick<QuorateOptions, 'nodes' | 'durability' | 'more' | 'tokens'>,
   use: (running: RunningQuorate) => Promise<T>,
 ): Promise<T> {
   if (options.durability === 'disk') demandDisk();

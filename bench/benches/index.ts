@@ -10,6 +10,7 @@ import { pairs } from './pairs.ts';
 import { reads } from './reads.ts';
 import { redis } from './redis.ts';
 import { scale } from './scale.ts';
+import { secured } from './secured.ts';
 import { soak } from './soak.ts';
 import { throughput } from './throughput.ts';
 
@@ -19,6 +20,7 @@ export const benches: readonly Bench[] = [
   reads,
   hot,
   changes,
+  secured,
   failover,
   scale,
   join,

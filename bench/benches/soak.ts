@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/observe/explain.ts';
-import { during, endingEarly } from '../during.ts';
+import { endingEarly } from '../during.ts';
 import { rssOf } from '../load/usage.ts';
 import type { LineOf } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
@@ -29,16 +29,13 @@ export const soak: Bench = {
   goal: 'hours at a constant rate, with faults: whether memory, descriptors, disk or latency grow',
   seconds: 4 * 3_600,
   run: (settings, report) =>
-    during(
-      Certificates.make(),
-      (certificates) => certificates.remove(),
-      (certificates) =>
-        withQuorate(
-          settings,
-          { nodes: settings.nodes, durability: 'disk', more: certificates.flags },
-          ({ cluster }) =>
-            endingEarly((interrupted) => last({ cluster, certificates }, settings, report, interrupted)),
-        ),
+    Certificates.with((certificates) =>
+      withQuorate(
+        settings,
+        { nodes: settings.nodes, durability: 'disk', more: certificates.flags },
+        ({ cluster }) =>
+          endingEarly((interrupted) => last({ cluster, certificates }, settings, report, interrupted)),
+      ),
     ),
 };
 

@@ -18,23 +18,24 @@ interface Waiting {
 export class Client {
   readonly #hostname: string;
   readonly #port: number;
-  readonly #host: string;
+  /** What the head of each request has. */
+  readonly #fields: string;
   readonly #isSecured: boolean;
   #socket: Socket | null = null;
   #received = '';
   #waiting: Waiting | null = null;
 
   /** Connects with the first request. */
-  constructor(url: string) {
+  constructor(url: string, token?: string) {
     const { hostname, port, host, protocol } = new URL(url);
     this.#isSecured = protocol === 'https:';
     this.#hostname = hostname;
     this.#port = Number(port);
-    this.#host = host;
+    this.#fields = `Host: ${host}\r\n${token === undefined ? '' : `Authorization: Bearer ${token}\r\n`}`;
   }
 
-  static async open(url: string): Promise<Client> {
-    const client = new Client(url);
+  static async open(url: string, token?: string): Promise<Client> {
+    const client = new Client(url, token);
     client.#socket = await client.#connect();
     return client;
   }
@@ -42,12 +43,12 @@ export class Client {
   /** `fields`: further header lines, each with its line end. */
   post(path: string, body: string, fields = ''): Promise<Answer> {
     return this.#send(
-      `POST ${path} HTTP/1.1\r\nHost: ${this.#host}\r\n${fields}Content-Length: ${body.length}\r\n\r\n${body}`,
+      `POST ${path} HTTP/1.1\r\n${this.#fields}${fields}Content-Length: ${body.length}\r\n\r\n${body}`,
     );
   }
 
   get(path: string, fields = ''): Promise<Answer> {
-    return this.#send(`GET ${path} HTTP/1.1\r\nHost: ${this.#host}\r\n${fields}\r\n`);
+    return this.#send(`GET ${path} HTTP/1.1\r\n${this.#fields}${fields}\r\n`);
   }
 
   /** Rejects the request under way. */

@@ -3,6 +3,7 @@ import { begin, type Operation } from '../../spec/history/operation.ts';
 import type { Peer, PeerClient, RunningPeer } from '../peers/peer.ts';
 import { type Address, openCounting, type RunningResp } from '../peers/resp.ts';
 import { Client } from './client.ts';
+import type { Tokens } from './tokens.ts';
 
 export type Durability = 'disk' | 'process';
 
@@ -13,6 +14,8 @@ export interface QuorateOptions {
   readonly isTraced?: boolean;
   /** Further options of each node. */
   readonly more?: readonly string[];
+  /** The nodes ask for these, and clients of HTTP show one. */
+  readonly tokens?: Tokens;
 }
 
 /** Where nodes speak the Redis protocol, each on the port that it has for HTTP on 127.0.0.1. */
@@ -21,9 +24,11 @@ const REDIS_HOST = '127.0.0.2';
 export class RunningQuorate implements RunningPeer {
   readonly cluster: ProcessCluster;
   readonly #operations: Operation[] | null;
+  readonly #token: string | undefined;
 
-  constructor(cluster: ProcessCluster, isTraced: boolean) {
+  constructor(cluster: ProcessCluster, isTraced: boolean, token?: string) {
     this.cluster = cluster;
+    this.#token = token;
     this.#operations = isTraced ? [] : null;
   }
 
@@ -39,7 +44,7 @@ export class RunningQuorate implements RunningPeer {
   }
 
   connect(index: number): Promise<QuorateClient> {
-    return QuorateClient.open(this.node(index), this.#operations);
+    return QuorateClient.open(this.node(index), this.#operations, this.#token);
   }
 
   /** The same nodes, for clients of the Redis protocol. */
@@ -79,8 +84,12 @@ export class QuorateClient implements PeerClient {
     this.#operations = operations;
   }
 
-  static async open({ url, node }: Pick<NodeProcess, 'url' | 'node'>, operations: Operation[] | null = null) {
-    return new QuorateClient(await Client.open(url), node, operations);
+  static async open(
+    { url, node }: Pick<NodeProcess, 'url' | 'node'>,
+    operations: Operation[] | null = null,
+    token?: string,
+  ) {
+    return new QuorateClient(await Client.open(url, token), node, operations);
   }
 
   /** `recorded`: it will be counted, but no majority had done so in time. */
@@ -139,10 +148,11 @@ const GUARANTEES: Readonly<Record<Durability, string>> = {
   process: 'linearizable; a majority has written it, not flushed',
 };
 
-export function quorate({ nodes, durability, isTraced = false, more = [] }: QuorateOptions) {
+export function quorate({ nodes, durability, isTraced = false, more = [], tokens }: QuorateOptions) {
   const flags = (port: number) => [
     ...['--durability', durability, '--log-level', 'warn'],
     ...['--redis', `${REDIS_HOST}:${port}`],
+    ...(tokens?.flags ?? []),
     ...more,
   ];
   return {
@@ -150,6 +160,9 @@ export function quorate({ nodes, durability, isTraced = false, more = [] }: Quor
     guarantees: GUARANTEES[durability],
     version: async () => ({ version: 'of this commit' }),
     // A cluster of processes has a temporary directory of its own.
-    start: async () => new RunningQuorate(await ProcessCluster.start(nodes, flags, isTraced), isTraced),
+    async start() {
+      const cluster = await ProcessCluster.spawn(nodes, flags, isTraced);
+      return new RunningQuorate(await cluster.configure(tokens?.admin), isTraced, tokens?.client);
+    },
   } satisfies Peer;
 }

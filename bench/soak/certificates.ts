@@ -1,4 +1,4 @@
-/** The certificates of a soak, made and renewed as an operator does it. */
+/** The certificates of a cluster, made and renewed as an operator does it. */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { connect, setDefaultCACertificates } from 'node:tls';
 import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { quorate } from '../../spec/commands/quorate.ts';
+import { during } from '../during.ts';
 
 const HOST = '127.0.0.1';
 
@@ -31,12 +32,18 @@ export class Certificates {
     this.flags = ['--tls-cert', this.#certificate, '--tls-key', key, '--tls-ca', this.authority];
   }
 
-  /** From now on this process trusts the new authority, and no other. */
-  static async make(): Promise<Certificates> {
-    const made = new Certificates(await mkdtemp(join(tmpdir(), 'quorate-certs-')));
-    await operate('certs', '--dir', made.#directory, HOST);
-    setDefaultCACertificates([await readFile(made.authority, 'utf8')]);
-    return made;
+  /** From now on this process trusts the new authority, and no other. The files are removed after their use. */
+  static with<T>(use: (certificates: Certificates) => Promise<T>): Promise<T> {
+    return during(
+      mkdtemp(join(tmpdir(), 'quorate-certs-')),
+      (directory) => rm(directory, { recursive: true }),
+      async (directory) => {
+        const made = new Certificates(directory);
+        await operate('certs', '--dir', directory, HOST);
+        setDefaultCACertificates([await readFile(made.authority, 'utf8')]);
+        return use(made);
+      },
+    );
   }
 
   /** Resolves when each node shows the new certificate. */
@@ -48,10 +55,6 @@ export class Certificates {
         (await serialNumberOf(node)) === serialNumber ? true : null,
       );
     }
-  }
-
-  remove(): Promise<void> {
-    return rm(this.#directory, { recursive: true });
   }
 }
 

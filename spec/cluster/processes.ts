@@ -149,9 +149,15 @@ export class NodeProcess {
     return child?.exitCode ?? null;
   }
 
-  async ask(method: 'GET' | 'POST' | 'DELETE', path: string, body?: string): Promise<Response> {
+  async ask(
+    method: 'GET' | 'POST' | 'DELETE',
+    path: string,
+    body?: string,
+    token?: string,
+  ): Promise<Response> {
     const response = await fetch(`${this.url}${path}`, {
       method,
+      headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
       ...(body === undefined ? {} : { body }),
     }).catch((error: Error) => {
       error.message += `: ${method} ${path} at node ${this.id}: ${error.cause}\n${this.#log}`;
@@ -228,10 +234,14 @@ export class ProcessCluster {
     isTraced = false,
     program = LAUNCHER,
   ): Promise<ProcessCluster> {
-    const cluster = await ProcessCluster.spawn(size, flags, isTraced, program);
-    return cluster.#once(async () => {
-      await Promise.all(cluster.nodes.map((node) => node.ask('POST', '/config', cluster.config)));
-      await Promise.all(cluster.nodes.map((node) => node.ready()));
+    return (await ProcessCluster.spawn(size, flags, isTraced, program)).configure();
+  }
+
+  /** Sends the first config, and waits until all nodes are ready. */
+  configure(token?: string, config = this.config): Promise<this> {
+    return this.#once(async () => {
+      await Promise.all(this.nodes.map((node) => node.ask('POST', '/config', config, token)));
+      await Promise.all(this.nodes.map((node) => node.ready()));
     });
   }
 

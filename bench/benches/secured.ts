@@ -1,0 +1,66 @@
+import { alternate } from '../load/alternate.ts';
+import { Increments } from '../load/increments.ts';
+import { perSecond, ratioOf } from '../load/measured.ts';
+import type { Durability, QuorateOptions } from '../load/quorate.ts';
+import { runIn } from '../load/run-in.ts';
+import { withTokens } from '../load/tokens.ts';
+import type { Report } from '../report/report.ts';
+import { Certificates } from '../soak/certificates.ts';
+import { type Bench, reportAll, type Settings, verified, withQuorate } from './bench.ts';
+
+const CLIENTS = 64;
+const COUNTERS = 100;
+const ROUNDS = 6;
+
+interface Rival extends Pick<QuorateOptions, 'more' | 'tokens'> {
+  readonly name: string;
+}
+
+export const secured: Bench = {
+  name: 'secured',
+  goal: `increments a second of ${CLIENTS} clients with a token, and with a token and TLS, beside an open cluster`,
+  seconds: 18,
+  run: (settings, report) =>
+    withTokens((tokens) =>
+      Certificates.with(async ({ flags }) => {
+        const rivals = [
+          { name: 'open' },
+          { name: 'a token', tokens },
+          { name: 'a token and TLS', tokens, more: flags },
+        ];
+        for (const durability of settings.durabilities) await start(rivals, [], durability, settings, report);
+      }),
+    ),
+};
+
+/** Starts a cluster for each rival, and compares them when all run. */
+function start(
+  [rival, ...others]: readonly Rival[],
+  loads: readonly Increments[],
+  durability: Durability,
+  settings: Settings,
+  report: Report,
+): Promise<void> {
+  if (rival === undefined) return compare(loads, durability, settings, report);
+  return withQuorate(settings, { ...rival, nodes: settings.nodes, durability }, async (running) => {
+    const name = `${durability}, ${rival.name}`;
+    await runIn(name, running, settings, report.progress);
+    const load = await Increments.open({ ...settings, name, running, clients: CLIENTS, counters: COUNTERS });
+    await start(others, [...loads, load], durability, settings, report);
+  });
+}
+
+async function compare(
+  loads: readonly Increments[],
+  durability: Durability,
+  settings: Settings,
+  report: Report,
+): Promise<void> {
+  const measured = await alternate(loads, { ...settings, rounds: ROUNDS }, report.progress);
+  reportAll(loads, measured, report, { clients: CLIENTS, durability });
+  const [open, token, tls] = measured;
+  if (open === undefined || token === undefined || tls === undefined) return;
+  report.atLeast(0.95, `${durability}, a token, of open`, ratioOf(perSecond, token, open));
+  report.atLeast(0.6, `${durability}, a token and TLS, of open`, ratioOf(perSecond, tls, open));
+  for (const load of loads) await verified(load, report);
+}

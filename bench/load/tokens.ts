@@ -1,0 +1,33 @@
+/** A file of tokens, made as an operator does it. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { quorate } from '../../spec/commands/quorate.ts';
+import { during } from '../during.ts';
+
+export interface Tokens {
+  /** The options of a node. */
+  readonly flags: readonly string[];
+  readonly admin: string;
+  /** Reads and changes the counters that begin with `bench-`. */
+  readonly client: string;
+}
+
+export function withTokens<T>(use: (tokens: Tokens) => Promise<T>): Promise<T> {
+  return during(
+    mkdtemp(join(tmpdir(), 'quorate-tokens-')),
+    (directory) => rm(directory, { recursive: true }),
+    async (directory) => {
+      const file = join(directory, 'tokens.json');
+      const admin = await add(file, 'admin', '--admin');
+      const client = await add(file, 'client', '--read', 'bench-', '--add', 'bench-');
+      return use({ flags: ['--tokens', file], admin, client });
+    },
+  );
+}
+
+async function add(file: string, ...args: readonly string[]): Promise<string> {
+  const { code, output, errors } = await quorate('tokens', 'add', ...args, '--file', file);
+  if (code !== 0) throw new Error(errors);
+  return output.trim();
+}
