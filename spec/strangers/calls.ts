@@ -1,0 +1,120 @@
+/** What strangers send. None of it may change a counter. */
+import { connect } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import type { SeededRandom } from '../history/random.ts';
+
+export interface Target {
+  readonly http: { readonly host: string; readonly port: number };
+  readonly redis: { readonly host: string; readonly port: number };
+  /** Of a node with TLS and tokens: one that may change the counters of strangers. */
+  readonly token?: string | undefined;
+  /** What another node has sent over its link, without TLS. */
+  readonly link: Buffer;
+  /** What nodes and clients have sent to the node with TLS. An increment with a token is among it. */
+  readonly tls: readonly Buffer[];
+}
+
+export interface Call {
+  readonly kind: string;
+  readonly to: Target['http'];
+  readonly bytes: Buffer;
+  /** The stranger makes a handshake first, without a certificate. */
+  readonly isInTls: boolean;
+  readonly ending: 'close' | 'reset' | 'silence';
+}
+
+/** A stranger gives up after so many milliseconds. */
+const PATIENCE_MS = 2_000;
+const NAME = 'bench-stranger';
+
+const http = (line: string, fields = '', body = '') =>
+  `${line} HTTP/1.1\r\nHost: node\r\n${fields}${body && `Content-Length: ${body.length}\r\n`}\r\n${body}`;
+const resp = (...words: string[]) =>
+  `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+
+/** Each has its change at its very end, so none of its beginnings asks for one. */
+function changes(token?: string) {
+  const field = token === undefined ? '' : `Authorization: Bearer ${token}\r\n`;
+  const auth = token === undefined ? '' : resp('AUTH', token);
+  return {
+    http: [
+      http(`POST /counter/${NAME}`, field, '123'),
+      http(`POST /counter/${NAME}?max=999`, `${field}Idempotency-Key: "k"\r\n`, '123'),
+      http('POST /counters', field, `${NAME} 1\n${NAME}-2 23\n`),
+      `${http(`POST /counter/${NAME}`, `${field}Transfer-Encoding: chunked\r\n`)}1\r\n1\r\n2\r\n23\r\n0\r\n\r\n`,
+    ],
+    redis: [
+      auth + resp('INCRBY', NAME, '123'),
+      `${auth}INCRBY ${NAME} 123\r\n`,
+      auth + resp('MULTI') + resp('INCR', NAME) + resp('EXEC'),
+    ],
+  };
+}
+
+/** A few wrong bytes make no change of these. */
+const QUESTIONS = {
+  http: [
+    ...['/', '/status', '/metrics', '/config', '/counters?prefix=b&limit=5', '/export?limit=5'],
+    ...[`/counter/${NAME}`, `/counter/${NAME}/consistent_value`, '/peer/hello', '/peer/link', '/peer/id'],
+    ...['http://node:7777/status', 'http://[::1]/counter/a', '*'],
+  ].map((path) => http(`GET ${path}`, 'Accept: */*\r\nAuthorization: Bearer quorate_0\r\n')),
+  redis: [['PING'], ['HELLO', '3'], ['AUTH', 'a', 'b'], ['MGET', NAME, 'b'], ['SCAN', '0', 'MATCH', '*']].map(
+    (words) => resp(...words),
+  ),
+};
+
+export function callOf(random: SeededRandom, target: Target): Call {
+  const noise = (most: number) =>
+    Buffer.from(Array.from({ length: 1 + random.below(most) }, () => random.below(256)));
+  const cut = (whole: Buffer | string) => Buffer.from(whole).subarray(0, random.below(whole.length));
+  const garbled = (whole: Buffer | string) => {
+    const bytes = Buffer.from(whole);
+    for (const byte of noise(3)) bytes[random.below(bytes.length)] = byte;
+    return bytes;
+  };
+  const port = random.chance(0.7) ? 'http' : 'redis';
+  const { token, link, tls } = target;
+  const hello = link.subarray(0, link.indexOf('\r\n\r\n') + 4);
+  const kinds: Record<string, () => Buffer> = {
+    'random bytes': () => noise(random.pick([8, 256, 20_000])),
+    'replayed TLS': () => random.pick(tls),
+    'cut TLS': () => cut(random.pick(tls)),
+    'garbled TLS': () => garbled(random.pick(tls).subarray(0, 2_048)),
+    'cut change': () => cut(random.pick(changes(token)[port])),
+    'cut question': () => cut(random.pick(QUESTIONS[port])),
+    'garbled question': () => garbled(random.pick(QUESTIONS[port])),
+    'replayed link': () => link,
+    'cut link': () => cut(link),
+    'link of random bytes': () => Buffer.concat([hello, Buffer.alloc(4), noise(256)]),
+    // An open node takes these for what they then say: everybody may change its counters, and pose as a node.
+    ...(token !== undefined && {
+      'change without a token': () => Buffer.from(random.pick(changes()[port])),
+      'garbled change': () => garbled(random.pick(changes()[port])),
+      'garbled link': () => garbled(link.subarray(0, 2_048)),
+    }),
+  };
+  const [kind, make] = random.pick(Object.entries(kinds));
+  const isInTls = token !== undefined && !kind.endsWith('TLS') && random.chance(0.7);
+  const ending = random.pick(['close', 'close', 'reset', 'silence'] as const);
+  return { kind, to: target[port], bytes: make(), isInTls, ending };
+}
+
+/** Resolves when the connection has ended. */
+export function send({ to, bytes, isInTls, ending }: Call): Promise<void> {
+  const plain = connect(to);
+  const socket = isInTls ? connectTls({ socket: plain, rejectUnauthorized: false }) : plain;
+  const timer = setTimeout(() => plain.destroy(), PATIENCE_MS);
+  socket.on('error', () => {}).resume();
+  socket.once(isInTls ? 'secureConnect' : 'connect', () => {
+    if (ending === 'close') socket.end(bytes);
+    else socket.write(bytes, () => ending === 'reset' && !plain.destroyed && plain.resetAndDestroy());
+  });
+  return new Promise((resolve) =>
+    plain
+      .on('error', () => {})
+      .once('close', () => {
+        clearTimeout(timer);
+        resolve();
+      }),
+  );
+}

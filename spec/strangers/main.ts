@@ -1,0 +1,80 @@
+/** Sends garbage, cut and replayed data to a node of an open cluster, and to one with TLS and tokens. All on loopback. */
+import { randomInt } from 'node:crypto';
+import { loadavg } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Command } from 'commander';
+import { stopAll } from '../../bench/during.ts';
+import { withTokens } from '../../bench/load/tokens.ts';
+import { Certificates } from '../../bench/soak/certificates.ts';
+import { integer } from '../command-line.ts';
+import { SeededRandom } from '../history/random.ts';
+import { callOf, send } from './calls.ts';
+import { Site } from './site.ts';
+
+const SAMPLES = 120;
+/** Between two increments of the client, and between two groups of calls. */
+const PAUSE_MS = 20;
+
+const { seconds, rate, seed } = new Command('strangers')
+  .description('Sends garbage to nodes of its own, and tells whether they bear it.')
+  .option('--seconds <count>', 'how long', integer(1, 86_400), 600)
+  .option('--rate <count>', 'connections a second to each of two nodes, at most', integer(1, 10_000), 200)
+  .option('--seed <number>', 'of what is sent', integer(0, 1_000_000), randomInt(1_000_000))
+  .parse()
+  .opts<{ seconds: number; rate: number; seed: number }>();
+
+for (const signal of ['SIGINT', 'SIGTERM']) {
+  process.on(signal, () => void stopAll().finally(() => process.exit(130)));
+}
+
+console.log(`seed ${seed}, ${seconds} s, ${rate} connections a second to each of two nodes`);
+const holds = await withTokens((tokens) =>
+  Certificates.with(({ flags }) =>
+    Site.with({ name: 'open' }, (open) =>
+      Site.with({ name: 'TLS and tokens', flags, tokens }, async (secured) => {
+        // The link of one node only: who poses as both others can cut an open node off.
+        const link = open.tap.recordings.findLast((bytes) => bytes.includes('GET /peer/link'));
+        if (link === undefined) throw new Error('no link was recorded');
+        const tls = secured.tap.recordings.filter(({ length }) => length > 0);
+        return (await Promise.all([open, secured].map((site) => visit(site, link, tls)))).every(Boolean);
+      }),
+    ),
+  ),
+);
+console.log(`\n${holds ? 'passed' : 'FAILED'} with seed ${seed}, at a load of ${loadavg()[0]?.toFixed(1)}`);
+process.exitCode = holds ? 0 : 1;
+
+async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<boolean> {
+  const random = new SeededRandom(seed);
+  const target = { ...site.target, link, tls };
+  const sent = new Map<string, number>();
+  const underWay = new Set<Promise<void>>();
+  const since = performance.now();
+  const now = () => (performance.now() - since) / 1_000;
+  const repeat = async (everyMs: number, step: () => unknown) => {
+    for (; now() < seconds; await pause(everyMs)) await step();
+  };
+  let calls = 0;
+  const call = () => {
+    // A busy machine sends less. To catch up in one burst would stall the taps, and so the links.
+    const due = Math.min(now() * rate, calls + (2 * rate * PAUSE_MS) / 1_000);
+    for (; calls < due; calls += 1) {
+      const next = callOf(random, target);
+      sent.set(next.kind, (sent.get(next.kind) ?? 0) + 1);
+      const sending = send(next);
+      underWay.add(sending);
+      void sending.then(() => underWay.delete(sending));
+    }
+  };
+  await Promise.all([
+    repeat((seconds * 1_000) / SAMPLES, () => site.sample(now())),
+    repeat(PAUSE_MS, () => site.count()),
+    repeat(PAUSE_MS, call),
+  ]);
+  await Promise.all(underWay);
+  const findings = await site.findings();
+  const kinds = [...sent].map(([kind, count]) => `${kind} ${count}`).sort();
+  console.log(`\n${site.name}: ${calls} connections: ${kinds.join(', ')}`);
+  for (const [holds, text] of findings) console.log(`  ${holds ? 'ok    ' : 'FAILED'} ${text}`);
+  return findings.every(([holds]) => holds);
+}

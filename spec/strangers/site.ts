@@ -1,0 +1,160 @@
+/** Three nodes on loopback. Strangers call the last one, and a client counts there meanwhile. */
+import { readdirSync } from 'node:fs';
+import { during } from '../../bench/during.ts';
+import { Client } from '../../bench/load/client.ts';
+import type { Tokens } from '../../bench/load/tokens.ts';
+import { rssOf } from '../../bench/load/usage.ts';
+import { type Point, trendOf } from '../../bench/soak/trend.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
+import type { Target } from './calls.ts';
+import { Tap } from './tap.ts';
+
+const REDIS_HOST = '127.0.0.2';
+const COUNTER = 'bench-client';
+/** In a shorter run, memory still grows because V8 compiles. */
+const SECONDS_FOR_A_TREND = 300;
+/** Connections between nodes come and go. */
+const SPARE_DESCRIPTORS = 4;
+/** So many increments may wait more than a second for a majority: six nodes and the strangers share the machine. */
+const LATE_SHARE = 0.01;
+
+export type Finding = readonly [holds: boolean, text: string];
+
+export class Site {
+  readonly name: string;
+  readonly tap: Tap;
+  readonly #cluster: ProcessCluster;
+  readonly #node: NodeProcess;
+  readonly #token: string | undefined;
+  readonly #admin: string | undefined;
+  readonly #client: Client;
+  readonly #memory: Point[] = [];
+  readonly #descriptors: number[] = [];
+  readonly #failures: string[] = [];
+  #acknowledged = 0;
+  #late = 0;
+  #longestMs = 0;
+
+  private constructor(name: string, cluster: ProcessCluster, node: NodeProcess, tap: Tap, tokens?: Tokens) {
+    this.name = name;
+    this.tap = tap;
+    this.#cluster = cluster;
+    this.#node = node;
+    this.#token = tokens?.client;
+    this.#admin = tokens?.admin;
+    this.#client = new Client(node.url, this.#token);
+  }
+
+  static with<T>(
+    { name, flags = [], tokens }: { name: string; flags?: readonly string[]; tokens?: Tokens },
+    use: (site: Site) => Promise<T>,
+  ): Promise<T> {
+    const all = (port: number) => ['--redis', `${REDIS_HOST}:${port}`, ...flags, ...(tokens?.flags ?? [])];
+    return during(
+      ProcessCluster.spawn(3, all),
+      (cluster) => cluster.dispose(),
+      async (cluster) => {
+        const [first, second, node] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
+        // The port of the tap is the highest, so the other nodes open their links through it.
+        const tap = await Tap.before(portOf(node));
+        const site = new Site(name, cluster, node, tap, tokens);
+        try {
+          await cluster.configure(
+            tokens?.admin,
+            JSON.stringify({ actors: [first.node, second.node, tap.address] }),
+          );
+          await site.#record();
+          return await use(site);
+        } finally {
+          site.#client.close();
+          tap.close();
+        }
+      },
+    );
+  }
+
+  get target(): Pick<Target, 'http' | 'redis' | 'token'> {
+    const port = portOf(this.#node);
+    return { http: { host: '127.0.0.1', port }, redis: { host: REDIS_HOST, port }, token: this.#token };
+  }
+
+  /** One increment. The node has to answer it with the sum of all. */
+  async count(client = this.#client): Promise<void> {
+    const began = performance.now();
+    const { status, body } = await client
+      .post(`/counter/${COUNTER}`, '1')
+      .catch((error: Error) => ({ status: 0, body: error.message }));
+    this.#longestMs = Math.max(this.#longestMs, performance.now() - began);
+    if (status === 200 || status === 202) this.#acknowledged += 1;
+    if (status === 202) this.#late += 1;
+    else if (status !== 200 || Number(body) !== this.#acknowledged) this.#failures.push(`${status} ${body}`);
+  }
+
+  sample(seconds: number): void {
+    this.#memory.push([seconds, rssOf(this.#node.pid) / 1e6]);
+    this.#descriptors.push(this.#open());
+  }
+
+  /** To be called when the strangers have gone. */
+  async findings(): Promise<Finding[]> {
+    return [this.#service(), await this.#counts(), this.#growth(), await this.#leftOpen(), this.#log()];
+  }
+
+  /** Gives the tap increments to record: a client's with its token, and what nodes make of them. */
+  async #record(): Promise<void> {
+    for (const url of [`${this.#node.protocol}//${this.tap.address}`, ...this.#cluster.nodes.map(urlOf)]) {
+      const client = new Client(url, this.#token);
+      for (let count = 0; count < 10; count += 1) await this.count(client);
+      client.close();
+    }
+  }
+
+  #open(): number {
+    return readdirSync(`/proc/${this.#node.pid}/fd`).length;
+  }
+
+  #service(): Finding {
+    const [first] = this.#failures;
+    const failed = first === undefined ? 'none failed' : `${this.#failures.length} failed, first: ${first}`;
+    const longest = `the slowest took ${Math.round(this.#longestMs)} ms`;
+    return [
+      first === undefined && this.#late <= LATE_SHARE * this.#acknowledged,
+      `service: ${this.#acknowledged} increments, ${this.#late} of them answered 202, ${failed}, ${longest}`,
+    ];
+  }
+
+  async #counts(): Promise<Finding> {
+    const { body } = await this.#node.ask('GET', '/export', undefined, this.#admin);
+    const counters = body.trim().split('\n').slice(0, -1).join(' ');
+    const asked = JSON.stringify({ name: COUNTER, value: String(this.#acknowledged) });
+    return [counters === asked, `counters: ${counters || body}`];
+  }
+
+  #growth(): Finding {
+    const [seconds = 0, last = 0] = this.#memory.at(-1) ?? [];
+    const trend = seconds < SECONDS_FOR_A_TREND ? null : trendOf(this.#memory);
+    const thirds = [1, 2].map((third) => this.#memory[Math.floor((third * this.#memory.length) / 3)]?.[1]);
+    const course = [this.#memory[0]?.[1], ...thirds, last].map((mb) => mb?.toFixed(0)).join(', ');
+    const verdict = trend === null ? 'too short to tell' : trend.grows ? 'grows' : 'flat';
+    return [trend?.grows !== true, `memory: ${verdict}; ${course} MB at the start and after each third`];
+  }
+
+  async #leftOpen(): Promise<Finding> {
+    const [before = 0] = this.#descriptors;
+    const isBack = async () => (this.#open() <= before + SPARE_DESCRIPTORS ? true : null);
+    const holds = await eventually('descriptors are closed', isBack).catch(() => false);
+    const most = Math.max(...this.#descriptors);
+    return [holds, `descriptors: ${before} before, at most ${most}, ${this.#open()} after`];
+  }
+
+  #log(): Finding {
+    const lines = [...this.#cluster.logs.matchAll(/"level":"(\w+)","message":"([^"]+)"/g)];
+    const events = Map.groupBy(lines, ([, , event]) => event);
+    const text = [...events].map(([event, { length }]) => `${event} ${length}`).join(', ');
+    const [error] = /^.*"level":"error".*$/m.exec(this.#cluster.logs) ?? [];
+    return [error === undefined, `log of all nodes: ${text}${error === undefined ? '' : `\n${error}`}`];
+  }
+}
+
+const urlOf = ({ url }: NodeProcess) => url;
+const portOf = ({ url }: NodeProcess) => Number(new URL(url).port);
