@@ -78,3 +78,21 @@ test('increments that wait together for one new counter begin it once', (t) => {
   for (const name of 'aaabac') as('greedy').increment(name, 1n, () => {});
   t.is(waiting.length, 5);
 });
+
+test('the limits of a token are those of the node, not of each protocol', (t) => {
+  const { as, tokens, service } = shared();
+  const told: Outcome[] = [];
+  const tell = (outcome: Outcome) => told.push(outcome);
+  const [http, redis = service] = [as('greedy'), tokens.clientWith('greedy', null)?.use({ ...service })];
+  for (let count = 0; count < MAX_WATCHERS_A_TOKEN; count += 1) http.watch('a', tell);
+  redis.watch('a', tell);
+  t.true(isRefused(told.pop()), 'streams');
+  tokens.replace(listOf({ greedy: { ...ALL, newCounters: 1 } }));
+  http.increment('a', 1n, tell);
+  redis.increment('b', 1n, tell);
+  t.true(isRefused(told.pop()), 'new counters');
+  for (let count = 1; count < MAX_WAITING_A_TOKEN; count += 1) http.increment('a', 1n, tell);
+  redis.increment('a', 1n, tell);
+  t.true(isRefused(told.pop()), 'requests');
+  t.deepEqual(told, []);
+});

@@ -21,6 +21,8 @@ export class Client {
   rights: Rights | null;
   /** Lists and sums under way. */
   lists = 0;
+  /** What it has at this node, by all protocols together. `begun`: new counters `since` then, by `performance.now()`. */
+  readonly taken = { requests: 0, streams: 0, begun: new Set<string>(), since: -Infinity };
   readonly #services = new WeakMap<CounterService, CounterService>();
 
   constructor(name: string, rights: Rights) {

@@ -8,11 +8,7 @@ import type { CounterService, Outcome, Unavailable } from './service.ts';
 type Done<T> = (outcome: T | Unavailable) => void;
 
 export function limited(service: CounterService, client: Client): CounterService {
-  let underWay = 0;
-  let watching = 0;
-  /** The counters created after `since`, which is a time of `performance.now()`. */
-  let begun = new Set<string>();
-  let since = -Infinity;
+  const { taken } = client;
 
   const refusal = (what: string) =>
     unavailable(
@@ -20,13 +16,13 @@ export function limited(service: CounterService, client: Client): CounterService
     );
 
   function request<T>(done: Done<T>, ask: (done: Done<T>) => void): void {
-    if (underWay >= MAX_WAITING_A_TOKEN) {
-      done(refusal(`${underWay} requests under way`));
+    if (taken.requests >= MAX_WAITING_A_TOKEN) {
+      done(refusal(`${taken.requests} requests under way`));
       return;
     }
-    underWay += 1;
+    taken.requests += 1;
     ask((outcome) => {
-      underWay -= 1;
+      taken.requests -= 1;
       done(outcome);
     });
   }
@@ -39,7 +35,8 @@ export function limited(service: CounterService, client: Client): CounterService
     }
     service.value(counter, (found) => {
       const now = performance.now();
-      if (now - since >= NEW_COUNTERS_WITHIN_MS) [begun, since] = [new Set(), now];
+      if (now - taken.since >= NEW_COUNTERS_WITHIN_MS) [taken.begun, taken.since] = [new Set(), now];
+      const { begun } = taken;
       const isNew = found.type === 'read' && found.vote === null && !begun.has(counter);
       if (isNew && begun.size >= most) {
         done(refusal(`begun ${begun.size} counters within a minute`));
@@ -65,14 +62,14 @@ export function limited(service: CounterService, client: Client): CounterService
     consistentValue: (counter, options, done) =>
       request(done, (told) => service.consistentValue(counter, options, told)),
     watch(counter, watcher) {
-      if (watching >= MAX_WATCHERS_A_TOKEN) {
-        watcher(refusal(`${watching} streams of changes`));
+      if (taken.streams >= MAX_WATCHERS_A_TOKEN) {
+        watcher(refusal(`${taken.streams} streams of changes`));
         return () => {};
       }
-      watching += 1;
+      taken.streams += 1;
       const end = service.watch(counter, watcher);
       return () => {
-        watching -= 1;
+        taken.streams -= 1;
         end();
       };
     },
