@@ -243,3 +243,15 @@ test('the same problems are RFC 9457 problems for who asks for JSON', async (t) 
   }
   t.deepEqual(service.calls, []);
 });
+
+test('a host in front of the path is ignored, also one that is no host', async (t) => {
+  const { port, errors } = await serve(t);
+  for (const host of ['http://a', 'http://[', 'http://a:b', 'http://%@a']) {
+    t.is((await ask(port, 'GET', `${host}/nothing`)).status, 404, host);
+    t.is((await ask(port, 'POST', host)).status, 404, host);
+    const { status, headers } = await ask(port, 'POST', `${host}/counter/a`, { body: 'x' });
+    t.deepEqual([status, headers['counter-outcome']], [400, 'not-counted'], host);
+  }
+  t.is((await ask(port, 'GET', 'ftp://[/a')).status, 404);
+  t.deepEqual(errors, []);
+});

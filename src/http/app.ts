@@ -66,6 +66,12 @@ export function createApp({
   peerRoutes?.(router);
 
   const app = new Koa();
+  // The router goes by the path as it was sent. Koa's own changes some characters, and throws if a host is malformed.
+  Object.defineProperty(app.context, 'path', {
+    get(this: Koa.Context) {
+      return targetOf(this.url).path;
+    },
+  });
   // Koa reports errors of a response after the middleware here. Nearly always the client has gone away.
   app.on('error', (error: unknown) => {
     if (!isDisconnect(error)) onError(error);
@@ -74,16 +80,10 @@ export function createApp({
   app.use(allowOrigins(origins));
   app.use(admit(gate));
   app.use(dashboard({ service, usage, answerList, gate, agent }));
-  app.use(routeByPathAsSent);
   app.use(router.routes());
   app.use(answerUnrouted);
   return app;
 }
-
-const routeByPathAsSent: Middleware = (ctx, next) => {
-  ctx.newRouterPath = targetOf(ctx.url).path;
-  return next();
-};
 
 const refuseUnknownParameters: Middleware = (ctx, next) => {
   const { path, query } = targetOf(ctx.url);

@@ -50,9 +50,17 @@ export function isRead(method: string | undefined): boolean {
 
 export const OF_COUNTERS = /^\/counter(?:\/|s(?:\?|$))/;
 
+/** What a request sent through a proxy begins with. */
+const SCHEME_AND_HOST = /^https?:\/\/[^/?#]*/i;
+
+/** The path and query. */
+export function withoutHost(url: string): string {
+  return url.startsWith('/') ? url : url.replace(SCHEME_AND_HOST, '');
+}
+
 /** A refused change of a counter also gets its `Counter-Outcome`. */
-export function withOutcome({ method, headers }: IncomingMessage, path: string, answer: Answer): Answer {
-  return isRead(method) || !OF_COUNTERS.test(path) ? answer : toChange(answer, hasKey(headers));
+export function withOutcome({ method, headers, url = '' }: IncomingMessage, answer: Answer): Answer {
+  return isRead(method) || !OF_COUNTERS.test(withoutHost(url)) ? answer : toChange(answer, hasKey(headers));
 }
 
 export function answerErrors(onError: OnError): Middleware {
@@ -60,7 +68,7 @@ export function answerErrors(onError: OnError): Middleware {
     try {
       await next();
     } catch (error) {
-      respond(ctx, withOutcome(ctx.req, ctx.path, answerTo(error, isRead(ctx.method), onError)));
+      respond(ctx, withOutcome(ctx.req, answerTo(error, isRead(ctx.method), onError)));
     }
   };
 }

@@ -58,7 +58,7 @@ const TOKEN_FULL = problem(503, 'this token has half of the connections of this 
 });
 
 function refuseRequest(request: IncomingMessage, response: ServerResponse, answer: Answer): void {
-  send(request, response, withOutcome(request, request.url ?? '', answer), 'text');
+  send(request, response, withOutcome(request, answer), 'text');
 }
 
 export function createHttpServer(

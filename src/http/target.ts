@@ -3,7 +3,7 @@
 import { InvalidName, nameOf } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
 import { MAX_URL_BYTES } from '../limits.ts';
-import { HttpProblem } from './errors.ts';
+import { HttpProblem, withoutHost } from './errors.ts';
 
 export interface Target {
   /** Not decoded. */
@@ -11,9 +11,6 @@ export interface Target {
   /** Not decoded, without its question mark. */
   readonly query: string;
 }
-
-/** A request that is sent through a proxy begins with scheme and host. */
-const SCHEME_AND_HOST = /^https?:\/\/[^/?#]*/i;
 
 export function targetOf(url: string): Target {
   if (url.length > MAX_URL_BYTES) {
@@ -28,7 +25,7 @@ export function targetOf(url: string): Target {
       "a '#' begins a fragment, which is not sent; inside a counter's name it is written %23",
     );
   }
-  const local = url.startsWith('/') ? url : url.replace(SCHEME_AND_HOST, '');
+  const local = withoutHost(url);
   const mark = local.indexOf('?');
   if (mark === -1) return { path: local, query: '' };
   return { path: local.slice(0, mark), query: local.slice(mark + 1) };
