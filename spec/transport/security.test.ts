@@ -118,11 +118,23 @@ test.serial('a node verifies its callers, too, and logs each reason once', async
   // This one takes any certificate of nodes that it calls, and shows its own.
   const caller = securityOf({ own: foreign, ca: `${foreignCa}${ca}` });
   const [first] = await pair(t, caller, security);
-  t.regex(String(await refusalAt(first)), /^only for nodes: the caller has no certificate by the authority/);
+  const reason = await refusalAt(first);
+  t.regex(String(reason), /^only for nodes: .*SELF_SIGNED_CERT_IN_CHAIN$/);
   t.deepEqual(
-    security.logged.map(({ event, fields }) => [event, fields.from, fields.certificate]),
-    [['caller refused', '127.0.0.1', 'SELF_SIGNED_CERT_IN_CHAIN']],
+    security.logged.map(({ event, fields }) => [event, fields.from, fields.reason]),
+    [['caller refused', '127.0.0.1', reason]],
   );
+});
+
+test.serial('a node whose certificate has expired is told so, and what to do', async (t) => {
+  const [first] = await pair(t, securityOf({ own: expired, ca }), securityOf({ own, ca }));
+  t.regex(String(await refusalAt(first)), /CERT_HAS_EXPIRED$/);
+  t.regex(String(first.logged.find(({ event }) => event === 'link refused')?.fields.advice), /--tls-cert/);
+});
+
+test.serial('a node without TLS is not told that the other one lacks the secret', async (t) => {
+  const [first] = await pair(t, securityOf({ secret }), securityOf({ own, secret }));
+  t.regex(String(await refusalAt(first)), /speaks TLS only/);
 });
 
 test.serial('what a node has sent to prove itself proves nothing when it is sent again', async (t) => {

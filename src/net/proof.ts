@@ -29,7 +29,8 @@ export async function prove(socket: Socket, secret: Buffer): Promise<void> {
   const nonce = randomBytes(LENGTH);
   socket.write(Buffer.concat([Buffer.of(PROOF), nonce]));
   const [first] = await take(socket, 1);
-  if (first !== PROOF) throw new StrangerError('it has no secret');
+  if (first !== PROOF)
+    throw new StrangerError('it has no secret, or it speaks TLS only and the caller does not');
   const proofOf = prover(socket, secret, nonce, await take(socket, LENGTH));
   socket.write(proofOf('caller'));
   const answer = await take(socket, LENGTH);

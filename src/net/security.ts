@@ -89,10 +89,7 @@ export class Security {
     const { tls, secret } = this.credentials;
     if (this.acceptsUnsecured) return null;
     if (tls?.pem.ca !== undefined && !(caller instanceof TLSSocket && caller.authorized))
-      return this.refuse(
-        caller,
-        'only for nodes: the caller has no certificate by the authority in --tls-ca',
-      );
+      return this.refuse(caller, `only for nodes: ${certificateProblem(caller)}`);
     if (secret !== null && !this.#proven.has(caller))
       return this.refuse(caller, 'only for nodes: the caller has not proven that it knows the secret');
     return null;
@@ -100,17 +97,16 @@ export class Security {
 
   /** Logs each reason once a while: strangers can call as often as they like. Returns `reason`. */
   refuse(caller: Socket, reason: string): string {
-    if (!this.#refusals.isDue(reason)) return reason;
-    const problem = caller instanceof TLSSocket ? caller.authorizationError : null;
-    const certificate = problem ? { certificate: String(problem) } : {};
-    this.#log('warn', 'caller refused', {
-      from: caller.remoteAddress,
-      reason,
-      ...certificate,
-      advice: CALLER_ADVICE,
-    });
+    if (this.#refusals.isDue(reason))
+      this.#log('warn', 'caller refused', { from: caller.remoteAddress, reason, advice: CALLER_ADVICE });
     return reason;
   }
+}
+
+function certificateProblem(caller: Socket): string {
+  return caller instanceof TLSSocket && caller.getPeerX509Certificate() !== undefined
+    ? `the certificate of the caller fails the check against --tls-ca: ${caller.authorizationError}`
+    : 'the caller has no certificate by the authority in --tls-ca';
 }
 
 /** Every connection is plain, and every caller may be a node. */

@@ -169,7 +169,7 @@ export function doubts(
   greetings: ReadonlyMap<Address, GreetingResult>,
 ): string {
   const refusals = [...greetings].flatMap(([peer, greeting]) =>
-    typeof greeting === 'object' ? [`; ${peer} refuses this node: ${greeting.reason}`] : [],
+    typeof greeting === 'object' ? [`; the link to ${peer} is refused: ${greeting.reason}`] : [],
   );
   if (refusals.length > 0) return refusals.join('');
   const isHeard = greetings.size > 0 || Object.keys(peers).length > 0 || configuration.voters.length === 1;

@@ -1,6 +1,6 @@
 /** Logs why a peer has no link: each reason once until the link is up. */
 import type { Address } from '../cluster/configuration.ts';
-import { TOO_EARLY, UNCONFIGURED } from './hello.ts';
+import { FORBIDDEN, TOO_EARLY, UNCONFIGURED } from './hello.ts';
 import type { LinkLog } from './link.ts';
 
 export interface LinkFailure {
@@ -11,6 +11,11 @@ export interface LinkFailure {
 
 /** Reasons logged per peer. The peer writes the text, so it could vary without end. */
 const MAX_LOGGED = 16;
+
+/** The statuses of a peer that is secured in another way. A port with TLS answers 400 to a caller without. */
+const UNPROVEN = [400, FORBIDDEN];
+const ADVICE =
+  'Compare --tls-cert, --tls-ca and --secret of both nodes, and their clocks. The log of the peer may say more.';
 
 export class Failures {
   readonly #log: LinkLog;
@@ -28,8 +33,9 @@ export class Failures {
     logged.add(said);
     // Expected while a cluster is being set up, and when a node has just started.
     const isExpected = status === UNCONFIGURED || status === TOO_EARLY;
+    const advice = status !== null && UNPROVEN.includes(status) ? { advice: ADVICE } : {};
     if (status === null) this.#log('debug', 'peer not reached', { peer, reason });
-    else this.#log(isExpected ? 'info' : 'warn', 'link refused', { peer, status, reason });
+    else this.#log(isExpected ? 'info' : 'warn', 'link refused', { peer, status, reason, ...advice });
   }
 
   /** To be called when the peer has a link, or was removed. */
