@@ -224,8 +224,8 @@ export const MAX_IMPORTS = 1_000;
 export const PAGES_AT_ONCE = 16;
 /** Approximate bytes of the states in one page. A frame may have MAX_OUTBOX_BYTES. */
 export const BYTES_A_PAGE = 1_048_576;
-/** The pause after a page while clients count, in times of that page. New nodes come first: they lack the data. */
-export const PAUSES_OF_NEW_NODES = 1;
+/** The pause after a page while clients count, in times of that page. */
+export const PAUSES_OF_NEW_NODES = 2;
 export const PAUSES_OF_OLD_NODES = 8;
 /** Ticks between two pages of changes that a new node has carried over already. */
 export const KNOWN_CHANGES_PAUSE = ticks(100);

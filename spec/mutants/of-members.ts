@@ -30,6 +30,15 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'shown',
   },
   {
+    name: 'a new node takes a page without a look at its store',
+    breaks: 'Changing the nodes: carrying over',
+    file: 'runtime/counters.ts',
+    from: 'stored.has(name) || this.#adopted.has(name) ? this.load(name) : EMPTY',
+    to: 'EMPTY',
+    seed: 20,
+    caughtBy: 'caught up',
+  },
+  {
     name: 'the first page is taken for the last',
     breaks: 'Changing the nodes: carrying over',
     file: 'runtime/sweep.ts',

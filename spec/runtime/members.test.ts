@@ -160,6 +160,27 @@ test('a node that stays pauses between pages only while clients count', (t) => {
   t.true(underLoad > 300 && underLoad < 1_000, `${underLoad}`);
 });
 
+test('while clients count, the nodes that stay leave the time to a new node', (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 1 });
+  cluster.connectAll();
+  for (let at = 0; at < 100; at += 1) cluster.testNode('a').increment(`${at}`, 1);
+  cluster.quiet();
+  cluster.change('a', ['a', 'b', 'd']);
+  cluster.connectAll();
+  const carriedOver = (node: string) => cluster.testNode(node).loop.members.carriedOver(node);
+  const countUntilWhole = (node: string) => {
+    for (let ticks = 0; ticks < 2_000 && carriedOver(node) < 1; ticks += 1) {
+      cluster.testNode('b').increment('0', 1);
+      cluster.tick(1);
+    }
+  };
+  countUntilWhole('d');
+  t.is(carriedOver('d'), 1);
+  t.true(carriedOver('a') < 0.1, `${carriedOver('a')}`);
+  countUntilWhole('a');
+  t.is(carriedOver('a'), 1);
+});
+
 test('a page has the vote that its sender gave itself while it closed the epoch', (t) => {
   const cluster = new TestCluster(['a', 'b', 'c']);
   cluster.connectAll();

@@ -146,6 +146,17 @@ export class Counters {
     return this.#adopted.get(name) ?? this.#store.load(name) ?? EMPTY;
   }
 
+  /**
+   * `load` for many counters after the name `after`, until the next write. If the store has few of them, one look
+   * at its next `limit` names costs less than a look for each counter.
+   */
+  loadAfter(after: string | null, limit: number): (name: string) => StoredCounter {
+    const names = [...this.#store.names(after, limit), ...this.#store.allPending(after, limit)];
+    if (names.length >= limit) return (name) => this.load(name);
+    const stored = new Set(names);
+    return (name) => (stored.has(name) || this.#adopted.has(name) ? this.load(name) : EMPTY);
+  }
+
   register(name: string): CounterRegister {
     return this.peek(name)?.counter.register ?? this.load(name).register;
   }

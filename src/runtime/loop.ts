@@ -109,6 +109,7 @@ export class Loop {
       pageSize: options.pageSize,
       isInUse: () => this.#environment.now - this.#turns.steppedAt <= TELL_PAUSE,
       load: (counter) => this.#counters.load(counter),
+      loadAfter: (after, limit) => this.#counters.loadAfter(after, limit),
       isCarriedOver: (counter) => this.#counters.isCarriedOver(counter),
       inMemory: (counter) => this.#counters.peek(counter)?.counter.register ?? null,
       carryOver: (counter) => this.#turns.put(this.#turns.load(counter), { type: 'carryOver' }),

@@ -19,18 +19,7 @@ import { Succession } from './succession.ts';
 import { Sweep, type SweepMessage, type SweepOptions } from './sweep.ts';
 
 interface MembersOptions
-  extends Pick<
-    SweepOptions,
-    | 'registers'
-    | 'size'
-    | 'pageSize'
-    | 'isInUse'
-    | 'load'
-    | 'isCarriedOver'
-    | 'inMemory'
-    | 'carryOver'
-    | 'store'
-  > {
+  extends Omit<SweepOptions, 'environment' | 'cursor' | 'send' | 'advanced' | 'isNewNodeBehind'> {
   readonly membership: Membership;
   readonly environment: NodeEnvironment;
   readonly send: (to: NodeName, message: MemberMessage) => void;
@@ -310,6 +299,8 @@ export class Members {
       });
     };
     const send = (to: NodeName, message: SweepMessage) => options.send(to, message);
-    return new Sweep({ ...options, environment, cursor, send, advanced });
+    const isBehind = (node: NodeName) => !environment.before.includes(node) && this.carriedOver(node) < 1;
+    const isNewNodeBehind = () => [...environment.alive].some(isBehind);
+    return new Sweep({ ...options, environment, cursor, send, advanced, isNewNodeBehind });
   }
 }

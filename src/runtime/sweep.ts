@@ -28,12 +28,16 @@ export interface SweepOptions {
   readonly registers: (after: string | null, limit: number) => readonly NamedRegister[];
   /** Whether clients of any node use counters now. */
   readonly isInUse: () => boolean;
+  /** Whether a new node that can be reached still lacks counters. */
+  readonly isNewNodeBehind: () => boolean;
   /** About how many counters there are. */
   readonly size: () => number;
   /** Counters in a page. */
   readonly pageSize?: number | undefined;
   /** Reads a counter that is not in memory. */
   readonly load: (counter: string) => StoredCounter;
+  /** The same for the counters after the name `after`. It is faster if the store has few of them. */
+  readonly loadAfter: (after: string | null, limit: number) => (counter: string) => StoredCounter;
   readonly isCarriedOver: (counter: string) => boolean;
   readonly inMemory: (counter: string) => CounterRegister | null;
   /** Has the counter carried over by itself. */
@@ -202,7 +206,8 @@ export class Sweep {
 
   /** `held`: votes that this node has, in the same order. Most are the highest, and need not be read again. */
   #take(highest: readonly SweptCounter[], held: readonly SweptCounter[]): void {
-    const { environment, load, inMemory, carryOver } = this.#options;
+    const { environment, loadAfter, inMemory, carryOver, pageSize = COUNTERS_A_PAGE } = this.#options;
+    const load = held.length > 0 ? this.#options.load : loadAfter(this.#cursor || null, pageSize);
     const start = startOf(environment.epoch);
     const adopted: Adopted[] = [];
     this.#lacksStates = false;
@@ -265,9 +270,12 @@ export class Sweep {
 
   /** Ticks that are left to clients. They grow with the time that the last page took, and so with the load. */
   get #pause(): number {
-    const { environment, isInUse } = this.#options;
+    const { environment, isInUse, isNewNodeBehind } = this.#options;
     if (!isInUse()) return 0;
-    const factor = environment.before.includes(environment.self) ? PAUSES_OF_OLD_NODES : PAUSES_OF_NEW_NODES;
+    const isNew = !environment.before.includes(environment.self);
+    // New nodes come first: they lack the data.
+    if (!isNew && isNewNodeBehind()) return SWEEP_REPEATS_AFTER;
+    const factor = isNew ? PAUSES_OF_NEW_NODES : PAUSES_OF_OLD_NODES;
     return Math.min(SWEEP_REPEATS_AFTER, factor * Math.max(1, environment.now - this.#askedAt));
   }
 
