@@ -1,4 +1,4 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
@@ -76,4 +76,24 @@ test('an import that fails on its way does not claim that nothing was changed', 
   const file = join(directory, 'counters.ndjson');
   await writeFile(file, '{"name":"a","value":"1"}\n');
   t.like(await t.throwsAsync(importCounters(file, `127.0.0.1:${port}`)), { kind: 'unknown' });
+});
+
+test('a pipe is refused: it would be empty after the check of its lines', async (t) => {
+  const { port } = await serve(t);
+  await t.throwsAsync(importCounters('/dev/null', `127.0.0.1:${port}`), {
+    message: /^\/dev\/null is no regular file/,
+  });
+});
+
+test('a node that has taken nothing is not remembered', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-import-'));
+  t.teardown(() => rm(directory, { recursive: true, force: true }));
+  const { port, service } = await serve(t);
+  service.import = () => {
+    throw new Error('broken');
+  };
+  const file = join(directory, 'counters.ndjson');
+  await writeFile(file, '{"name":"a","value":"1"}\n');
+  await t.throwsAsync(importCounters(file, `127.0.0.1:${port}`));
+  t.deepEqual(await readdir(directory), ['counters.ndjson']);
 });

@@ -1,7 +1,7 @@
 /** `quorate import`: adds the values of an export to the counters of a cluster. */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { open, readFile, writeFile } from 'node:fs/promises';
+import { open, readFile, stat, writeFile } from 'node:fs/promises';
 import * as z from 'zod';
 import { ImportLine } from '../api/import-line.ts';
 import type { Address } from '../cluster/configuration.ts';
@@ -24,9 +24,10 @@ const PAGE_LENGTH = MAX_IMPORT_BODY / 4;
  * failure, and goes on where it was.
  */
 export async function importCounters(file: string, node: Address, json = false): Promise<void> {
+  if (!(await stat(file)).isFile())
+    throw new Error(`${file} is no regular file. An import reads it several times: save the export first.`);
   // Checks all lines first. A corrected file is another import, which would add the first lines again.
   await pagesOf(file, Infinity).next();
-  await stayWith(file, node);
   const name = await digestOf(file);
   const send = async (from: number, counters: readonly Line[]) => {
     const { body } = await insist(node, '/import', { import: name, from, counters });
@@ -34,6 +35,7 @@ export async function importCounters(file: string, node: Address, json = false):
   };
   const progress = new Progress();
   const before = await send(0, []);
+  await stayWith(file, node);
   let taken = before;
   try {
     for await (const { from, counters } of pagesOf(file, before)) {
