@@ -4,7 +4,7 @@ import type { CheckOptions } from './commands/check.ts';
 import { addCounterCommands } from './commands/counter-commands.ts';
 import type { ClusterOptions } from './commands/local-cluster.ts';
 import { addOperatorCommands } from './commands/operator.ts';
-import { runNode, runProgram } from './commands/run.ts';
+import { runNode, runProgram, tellMistake } from './commands/run.ts';
 import { addTokenCommands } from './commands/token-commands.ts';
 import { MAX_NODES } from './limits.ts';
 import { admitsAnyNode, idArgument, isOpen, parseCount, type Settings, settingOptions } from './settings.ts';
@@ -14,6 +14,7 @@ const program = new Command('quorate')
   .version(manifest.version, '--version', 'print the version')
   .helpCommand(false)
   .showHelpAfterError('(more with --help)')
+  .configureOutput({ outputError: tellMistake })
   .configureHelp({ showGlobalOptions: true });
 
 const TO_CLOSE =
@@ -25,7 +26,7 @@ const TO_ADMIT =
 
 const start = program
   .command('start')
-  .description('Run one node. It serves counters once a node has received all addresses by POST /config.')
+  .description('Run one node. It serves counters once `quorate members add` has named all nodes.')
   .addArgument(idArgument)
   .action(async (id: string, options: Omit<Settings, 'id'>) => {
     const log = await runNode({ ...options, id });

@@ -40,8 +40,8 @@ test.serial('the exit code tells whether an increment was counted', async (t) =>
   const [refused, refusedCode] = await run('add', 'stock', '-1', '--min', '0', '--json');
   t.is(refusedCode, 2, refused);
   t.like(JSON.parse(refused), { outcome: 'refused' });
-  const [malformed, malformedCode] = await run('add', 'stock', 'many');
-  t.regex(malformed, /Expected an integer of at most 30 digits, like 5/);
+  const [malformed, malformedCode] = await run('add', 'stock', 'many', '--json');
+  t.regex(JSON.parse(malformed).error, /Expected an integer of at most 30 digits, like 5/);
   t.is(malformedCode, 1);
   const [port = 0] = await freePorts(1);
   const nowhere = await quorate('add', 'stock', '--timeout', '2s', '--node', `127.0.0.1:${port}`);

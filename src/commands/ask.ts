@@ -11,6 +11,8 @@ import { peerUrl } from '../transport/hosts.ts';
 
 /** Milliseconds. A change of the nodes may be answered after 15 seconds. */
 const TIMEOUT = { connect: 5_000, request: 60_000 };
+/** A node answers these from its memory. If it takes longer, it hangs. */
+const AT_ONCE = { paths: ['/config', '/readyz', '/dashboard/nodes'], timeout: { request: 5_000 } };
 
 /** An agent of our own: the global agent of Node.js may go through a company's proxy. */
 let agent = { http: OPEN.agent({ keepAlive: true }) };
@@ -54,7 +56,7 @@ export async function ask(node: Address, path: string, json?: unknown): Promise<
       ...(json === undefined ? {} : { method: 'POST', json }),
       headers: AUTHORIZED,
       retry: { limit: 0 },
-      timeout: TIMEOUT,
+      timeout: json === undefined && AT_ONCE.paths.includes(path) ? AT_ONCE.timeout : TIMEOUT,
       throwHttpErrors: false,
       followRedirect: false,
       agent,

@@ -4,6 +4,7 @@ import { Client } from '../../bench/load/client.ts';
 import { closedLoop } from '../../bench/load/closed-loop.ts';
 import { count, time } from '../../dashboard/format.ts';
 import type { Address } from '../cluster/configuration.ts';
+import { explain } from '../observe/explain.ts';
 import { expect, token, urlOf } from './ask.ts';
 import { Failure } from './failure.ts';
 import { Progress } from './progress.ts';
@@ -37,8 +38,10 @@ export async function bench(options: BenchOptions): Promise<void> {
       Client.open(urlOf(reached[index % reached.length]?.address ?? options.node)),
     ),
   );
+  let hasBegun = false;
   try {
     const before = await sumOf(connected, names);
+    hasBegun = true;
     let counted = 0;
     const workers = connected.map((client, index) => {
       let next = index;
@@ -64,14 +67,15 @@ export async function bench(options: BenchOptions): Promise<void> {
           `Half of them took up to ${time(median).join(' ')}, 99 % up to ${time(p99).join(' ')}.`,
       );
     if (added !== BigInt(counted))
-      throw new Failure(
+      throw new Error(
         `${counted} increments were answered, but the counters grew by ${added}. Did another bench run?`,
-        'unknown',
       );
     if (!json)
       console.log(
         `All ${count(counted)} increments, with those of the first second, are in the counters bench/….`,
       );
+  } catch (error) {
+    throw hasBegun ? new Failure(`the bench has failed: ${explain(error)}`, 'unknown') : error;
   } finally {
     progress.end();
     for (const client of connected) client.close();

@@ -86,6 +86,14 @@ function shown(name: string): string {
   return name.replace(/\p{C}/gu, (character) => quote(character).slice(1, -1));
 }
 
+/** The advice of a node is for clients of HTTP. */
+function forCommands(advice: string): string {
+  return advice
+    .replace('send "Authorization: Bearer TOKEN"', 'set QUORATE_TOKEN')
+    .replace(/POST \/config \{.*\}/, 'quorate members add ADDRESS…')
+    .replace('like ?min=0', 'like --min 0');
+}
+
 type Print = (text: string, content: object) => void;
 
 async function ask(
@@ -108,8 +116,7 @@ async function ask(
   } catch (error) {
     const isRefused = error instanceof OutOfBounds;
     throw new Failure(
-      // The node's advice is for clients of HTTP.
-      explain(error).trim().replace('send "Authorization: Bearer TOKEN"', 'set QUORATE_TOKEN'),
+      forCommands(explain(error).trim()),
       isRefused ? 'refused' : error instanceof Unknown ? 'unknown' : 'not changed',
     );
   } finally {

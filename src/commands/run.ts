@@ -17,6 +17,13 @@ const BUG_ADVICE =
 const SYSTEMD_ADVICE =
   'This node serves, but systemd will end it, as it waits for a word. Install systemd-notify, or set Type=exec.';
 
+/** A mistake in the command line is a failure like any other to a script. */
+export function tellMistake(text: string, write: (text: string) => void): void {
+  write(text);
+  if (process.argv.includes('--json'))
+    console.log(JSON.stringify({ outcome: 'not changed', error: text.replace('error: ', '').trim() }));
+}
+
 export function runProgram(program: Command): void {
   let isJson = false;
   program.hook('preAction', (_, command) => {
