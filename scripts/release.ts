@@ -40,6 +40,8 @@ async function files(): Promise<Entry[]> {
   ];
 }
 
+// npm packs files with the modes that they have.
+process.umask(0o022);
 // Nothing of an earlier build may come along.
 for (const directory of ['dist', 'client/dist'])
   await rm(join(root, directory), { recursive: true, force: true });
