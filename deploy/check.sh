@@ -2,11 +2,11 @@
 # Runs what is in this directory. After `npm run release`, as root on Debian 12:
 #
 #     apt install --no-install-recommends systemd-sysv dbus curl iproute2 \
-#       podman buildah crun netavark aardvark-dns iptables busybox-static
+#       podman buildah crun netavark aardvark-dns iptables busybox-static docker-compose
 #     deploy/check.sh
 #
-# It boots systemd on a copy of this machine, in namespaces, and changes nothing outside. The compose file is checked if
-# docker-compose is there, the manifests if kube-apiserver, etcd and kubectl are.
+# It boots systemd on a copy of this machine, in namespaces, and changes nothing outside. The manifests are checked if
+# kube-apiserver, etcd and kubectl are in PATH, outside /tmp.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -60,6 +60,7 @@ boot() {
 After=basic.target
 [Service]
 Type=oneshot
+Environment=PATH=$PATH
 StandardOutput=file:/check.log
 StandardError=file:/check.log
 ExecStart=$PWD/deploy/check.sh inside

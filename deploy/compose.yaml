@@ -1,8 +1,7 @@
 # Three nodes on one machine, with their data in volumes. After `npm run release`:
 #
-#     docker compose --file deploy/compose.yaml up --build
+#     docker compose --project-name quorate --file deploy/compose.yaml up --build
 #     curl -d 5 http://127.0.0.1:7777/counter/apples
-name: quorate
 
 x-node: &node
   image: quorate
