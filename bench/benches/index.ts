@@ -2,6 +2,7 @@ import type { Bench } from './bench.ts';
 import { changes } from './changes.ts';
 import { check } from './check.ts';
 import { compare } from './compare.ts';
+import { dashboard } from './dashboard.ts';
 import { failover } from './failover.ts';
 import { hot } from './hot.ts';
 import { join } from './join.ts';
@@ -27,6 +28,7 @@ export const benches: readonly Bench[] = [
   compare,
   redis,
   pairs,
+  dashboard,
   check,
   soak,
 ];

@@ -1,0 +1,54 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { alternate, type Load } from '../load/alternate.ts';
+import { Client } from '../load/client.ts';
+import { Increments } from '../load/increments.ts';
+import { perSecond, ratioOf, type Worker } from '../load/measured.ts';
+import { runIn } from '../load/run-in.ts';
+import { type Bench, reportAll, verified, withQuorate } from './bench.ts';
+
+const CLIENTS = 64;
+const COUNTERS = 100;
+/** The difference is small, and the speed of a machine changes. */
+const ROUNDS = 20;
+/** What an open page asks, and the milliseconds between two of its questions. A browser would take CPU from the nodes. */
+const QUESTIONS = [
+  ['/dashboard/nodes', 200],
+  ['/dashboard/counters?limit=20', 1_000],
+] as const;
+
+export const dashboard: Bench = {
+  name: 'dashboard',
+  goal: `increments a second of ${CLIENTS} clients while a dashboard is open, beside those without one`,
+  seconds: 60,
+  async run(settings, report) {
+    await withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
+      await runIn('disk', running, settings, report.progress);
+      const name = 'without a dashboard';
+      const alone = await Increments.open({
+        ...settings,
+        running,
+        clients: CLIENTS,
+        counters: COUNTERS,
+        name,
+      });
+      const page = QUESTIONS.map(([path, ms]) => ({ path, ms, client: new Client(running.node(0).url) }));
+      const beside = page.map(
+        ({ path, ms, client }): Worker =>
+          async () => {
+            const { status, body } = await client.get(path);
+            if (status !== 200) throw new Error(`${path} was answered ${status}: ${body}`);
+            await pause(ms);
+          },
+      );
+      const watched: Load = { name: 'with a dashboard', workers: alone.workers, pids: alone.pids, beside };
+      const loads = [watched, alone];
+      const measured = await alternate(loads, { ...settings, rounds: ROUNDS }, report.progress);
+      for (const { client } of page) client.close();
+      reportAll(loads, measured, report, { clients: CLIENTS });
+      const [one, other] = measured;
+      if (one === undefined || other === undefined) return;
+      report.atLeast(0.98, 'with a dashboard, of without one', ratioOf(perSecond, one, other));
+      await verified(alone, report);
+    });
+  },
+};
