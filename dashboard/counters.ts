@@ -169,7 +169,7 @@ export class Counters {
             columns.map(({ number, isOwn }) => {
               const value = values[number - 1] ?? null;
               const kind = `number${isOwn ? '' : ' wide'}${value === usual ? '' : ' differs'}`;
-              return h('td', { class: kind }, value === null ? '–' : digits(value));
+              return h('td', { class: kind }, wrapped(value));
             }),
           );
         }),
@@ -235,7 +235,7 @@ export class Counters {
       plot(
         {
           title: name,
-          caption: () => h('b', {}, value === null ? '–' : digits(value)),
+          caption: () => h('b', {}, wrapped(value)),
           points: [...points, now],
           lines: [(point) => point.value],
           scale: (most) => digits(most.toFixed(0)),
@@ -272,6 +272,15 @@ export class Counters {
     }
     this.#show();
   }
+}
+
+/** A long value goes on in the next line after a comma. */
+function wrapped(value: string | null): Child {
+  return value === null
+    ? '–'
+    : digits(value)
+        .split(/(?<=,)/)
+        .map((group) => [group, h('wbr')]);
 }
 
 function outcomeOf(outcome: string | null, text: string): string {

@@ -45,6 +45,8 @@ function linkTo(address: string): Child {
   return h('a', { href: `${location.protocol}//${hasPort ? host : `${host}:7777`}/` }, address);
 }
 
+const counters = (many: number) => `${count(many)} ${many === 1 ? 'counter' : 'counters'}`;
+
 const figure = (value: string, unit = '') => [h('b', {}, value), unit === '' ? null : h('small', {}, unit)];
 
 export function plots({ points }: View, redraw: () => void): Child {
@@ -89,7 +91,7 @@ export function plots({ points }: View, redraw: () => void): Child {
         title: 'Pending increments',
         caption: latest(({ waiting, pending }) => [
           figure(count(waiting), 'waiting'),
-          pending === 0 ? null : h('small', { class: 'second' }, `${count(pending)} counters recorded`),
+          pending === 0 ? null : h('small', { class: 'second' }, `${counters(pending)} recorded`),
         ]),
         points,
         lines: [({ waiting }) => waiting, ({ pending }) => pending || null],
@@ -228,9 +230,9 @@ export function membership({ told: { own }, nodes }: View): Child {
 }
 
 export function imprint({ told: { own } }: View): Child {
-  const { version, epoch, counters, node } = own;
+  const { version, epoch, node } = own;
   return [
-    `Quorate ${version}, as ${node ?? 'a node without a config'} sees it. Epoch ${epoch}, ${count(counters)} counters. `,
+    `Quorate ${version}, as ${node ?? 'a node without a config'} sees it. Epoch ${epoch}, ${counters(own.counters)}. `,
     ['/status', '/metrics', '/openapi.json'].map((path) => [h('a', { href: path }, path), ' ']),
   ];
 }

@@ -109,6 +109,12 @@ async function look(site: Site, browser: Browser, { seconds, screenshots }: Opti
   await site.network.heal();
   await says(page, 'All 3 nodes reach each other');
 
+  await site.network.cut([1], [3], 'drop');
+  await site.network.cut([3], [1], 'drop');
+  await seen(page, 'Nodes 1 and 3 do not reach each other', 'a cut link of the node that serves the page');
+  await site.network.heal();
+  await says(page, 'All 3 nodes reach each other');
+
   await site.instances[2]?.end('SIGKILL');
   await seen(page, 'Node 3 does not answer', 'a killed node');
   await page.getByText('Increments are counted: a majority answers.').waitFor();

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import { eventually } from '../cluster/processes.ts';
 import { ask, serve } from './harness.ts';
@@ -76,4 +77,20 @@ test('the node asks the others for the dashboard, but not those without a link',
   t.deepEqual(counters, { own: { counters: [], next: null }, others: { [reached]: null, '10.0.0.3': null } });
   t.deepEqual([...asked], ['/status', '/counters?prefix=a&limit=2']);
   t.is((await ask(port, 'GET', '/dashboard/counters?limit=0')).status, 400);
+});
+
+test('a link that is lost while the node waits for the others is told at once', async (t) => {
+  let link: object = { reachableSince: '' };
+  const peer = createServer(({ socket }) => {
+    link = { unreachableSince: '' };
+    socket.destroy();
+  }).listen(0, '127.0.0.1');
+  t.teardown(() => peer.close());
+  await once(peer, 'listening');
+  const node = { id: 'a', carriedOver: 1, address: `127.0.0.1:${(peer.address() as AddressInfo).port}` };
+  const { port } = await serve(t, {
+    configuration: () => ({ actors: [], epoch: 1, nodes: [{ ...node, ...link }], leavers: [] }),
+  });
+  const { own } = JSON.parse((await ask(port, 'GET', '/dashboard/nodes')).text);
+  t.like(own.nodes[0], { unreachableSince: '' });
 });

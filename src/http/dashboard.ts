@@ -46,11 +46,13 @@ export function dashboard({ service, usage, answerList, gate, agent }: Dashboard
       const { type, text } = file;
       answer({ status: 200, headers: { ...SECURITY, 'Content-Type': type }, text, json: {} }, 'text');
     } else if (name === 'nodes') {
-      const own = { status: 200, headers: {}, text: '', json: statusOf(service, usage) };
-      answer(await withOthers(own, '/status', authorization), 'json');
+      // The others first: a link may be lost while this node waits for them.
+      const others = await askOthers('/status', authorization);
+      answer(told(statusOf(service, usage), others), 'json');
     } else if (name === 'counters') {
       const own = await answerList(gate.clientFrom(ctx.req), query);
-      answer(await withOthers(own, `/counters?${query}`, authorization), 'json');
+      if (own.status !== 200) answer(own, 'json');
+      else answer(told(own.json, await askOthers(`/counters?${query}`, authorization)), 'json');
     } else await next();
 
     function answer(what: Answer, form: 'text' | 'json'): void {
@@ -60,11 +62,10 @@ export function dashboard({ service, usage, answerList, gate, agent }: Dashboard
   };
 
   /**
-   * Adds the answers of the other reachable nodes to a GET of `path`. They get the browser's token, so they reveal no
+   * The answers of the other reachable nodes to a GET of `path`. They get the browser's token, so they reveal no
    * more than if the browser had asked them.
    */
-  async function withOthers(own: Answer, path: string, authorization: string | undefined): Promise<Answer> {
-    if (own.status !== 200) return own;
+  async function askOthers(path: string, authorization: string | undefined): Promise<object> {
     const others = service.configuration().nodes.filter(({ address }) => address !== service.self);
     const answers = await Promise.all(
       others.map(async ({ address, reachableSince }) => [
@@ -72,6 +73,10 @@ export function dashboard({ service, usage, answerList, gate, agent }: Dashboard
         reachableSince === undefined ? null : await askPeer(agent, address, path, authorization),
       ]),
     );
-    return { ...own, headers: {}, json: { own: own.json, others: Object.fromEntries(answers) } };
+    return Object.fromEntries(answers);
   }
+}
+
+function told(own: Answer['json'], others: object): Answer {
+  return { status: 200, headers: {}, text: '', json: { own, others } };
 }
