@@ -222,7 +222,9 @@ export function membership({ told: { own }, nodes }: View): Child {
         h('span', { class: 'number' }, `${Math.floor(100 * carriedOver)} %`),
       ),
     ),
-    behind.length === 0 ? null : h('p', {}, 'So much of the counters has each of them taken over.'),
+    behind.length === 0
+      ? null
+      : h('p', {}, 'A bar shows the share of the counters that the node has taken over.'),
     leaving.map(({ address }) =>
       h('p', {}, `${address} was removed. Let it run: some of its increments are not counted yet.`),
     ),
