@@ -60,7 +60,7 @@ boot() {
 After=basic.target
 [Service]
 Type=oneshot
-Environment=PATH=$PATH
+Environment=PATH=/usr/local/bin:/usr/sbin:$PATH
 StandardOutput=file:/check.log
 StandardError=file:/check.log
 ExecStart=$PWD/deploy/check.sh inside
