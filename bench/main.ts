@@ -84,9 +84,7 @@ async function main(): Promise<number> {
   const impossible = chosen.find(({ nodes = options.nodes }) => nodes !== options.nodes);
   if (impossible !== undefined) {
     const { name, nodes } = impossible;
-    console.error(
-      `error: ${name} takes --nodes ${nodes}, as its peers have as many nodes, not ${options.nodes}`,
-    );
+    console.error(`error: ${name} runs with --nodes ${nodes} only, not ${options.nodes}`);
     return USAGE;
   }
   try {

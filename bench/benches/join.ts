@@ -1,11 +1,13 @@
-import { configOf } from '../../spec/cluster/processes.ts';
+import { configOf, eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
 import { quorate } from '../../spec/commands/quorate.ts';
 import { closedLoop } from '../load/closed-loop.ts';
 import { Increments } from '../load/increments.ts';
 import { type Measured, merge, perSecond } from '../load/measured.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
 import { cpuOf, peakRssOf } from '../load/usage.ts';
-import { type Bench, Violated, verified, withQuorate } from './bench.ts';
+import type { RunningPeer } from '../peers/peer.ts';
+import type { Report } from '../report/report.ts';
+import { type Bench, type Settings, Violated, verified, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
 /** Counters that are written all the time. */
@@ -13,62 +15,94 @@ const SOME = 100;
 const MILLION = 1_000_000;
 const MB = 1e6;
 
+interface Run {
+  readonly name: string;
+  readonly running: RunningQuorate;
+  readonly load: Increments;
+  readonly settings: Settings;
+  readonly report: Report;
+}
+
 export const join: Bench = {
   name: 'join',
-  goal: 'a node joins a cluster with 1,000,000 counters: time until it holds them all, increments meanwhile, memory',
+  goal: 'a new node in a cluster with 1,000,000 counters: time until it holds them all, increments meanwhile, memory',
   seconds: 10,
+  nodes: 3,
   async run(settings, report) {
-    const { nodes, seed, isBrief, limit, seconds, warmUp } = settings;
+    const { nodes, seed, isBrief, limit } = settings;
     const counters = Math.min(isBrief ? MILLION / 10 : MILLION, limit);
     await withQuorate({ ...settings, isTraced: false }, { nodes, durability: 'disk' }, async (running) => {
       const name = `${counters.toLocaleString('en')} counters`;
-      const common = { running, clients: CLIENTS, seed };
+      const staying = running.cluster.nodes.slice(0, -1);
+      const atStaying: RunningPeer = {
+        pids: [],
+        connect: (index) => running.connect(index % staying.length),
+        stop: () => running.stop(),
+      };
+      const common = { running: atStaying, clients: CLIENTS, seed };
       report.progress.show(`${name}: each written once`);
       const all = await Increments.open({ ...common, name, counters });
-      const some = await Increments.open({
-        ...common,
-        name: `${SOME} of them, all the time`,
-        counters: SOME,
-      });
-      const cpu = () => cpuOf(running.pids);
-      const before = await closedLoop(some.workers, { seconds, warmUp, cpu });
+      const load = await Increments.open({ ...common, name: `${SOME} more, all the time`, counters: SOME });
+      const run = { running, load, settings, report };
 
-      const { cluster } = running;
-      const [added] = await cluster.add(1);
-      if (added === undefined) throw new RangeError('no node was added');
-      report.progress.show(`${name}: a node joins`);
-      const since = performance.now();
-      let whole = 0;
-      const joining = running
-        .node(0)
-        .ask('POST', '/config', configOf(cluster.nodes))
-        .then(() => added.ready())
-        .then(() => {
-          whole = (performance.now() - since) / 1_000;
-        });
-      const parts: Measured[] = [];
-      while (whole === 0) parts.push(await closedLoop(some.workers, { seconds: 1, warmUp: 0, cpu }));
-      await joining;
-      const during = merge(parts);
-      const memory = Math.max(...running.pids.map(peakRssOf)) / MB;
+      const before = await usualRate(run);
+      const three = await change(staying, { ...run, name: `${name}, a node is replaced` });
+      const after = await usualRate(run);
+      rate(`${name}, a node is replaced`, three.during, merge([before, after]), report);
+      const four = await change(three.nodes, { ...run, name: `${name}, a fourth node` });
+      rate(`${name}, a fourth node`, four.during, await usualRate(run), report);
 
-      const params = { counters, clients: CLIENTS };
-      report.measurement(`${name}: increments before`, before, params);
-      report.measurement(`${name}: increments while a node joins`, during, params);
-      report.atMost(30, `${name}: a new node holds them all after, s`, whole);
-      report.atLeast(0.7, `${name}: increments while it joins, of those before`, {
-        value: perSecond(during) / perSecond(before),
-      });
+      const memory = Math.max(...four.nodes.map(({ pid }) => peakRssOf(pid))) / MB;
       report.atMost(400, `${name}: peak memory of the largest node, MB`, memory);
       report.progress.show(`${name}: export`);
       report.atMost(60, `${name}: quorate export, s`, await exportSeconds(running, counters + SOME));
-      for (const load of [some, all]) await verified(load, report);
+      for (const one of [load, all]) await verified(one, report);
     });
   },
 };
 
+function usualRate({ running, load, settings: { seconds, warmUp } }: Omit<Run, 'name'>): Promise<Measured> {
+  return closedLoop(load.workers, { seconds, warmUp, cpu: () => cpuOf(running.pids) });
+}
+
+/** Makes `staying` and a new node the cluster. Clients count until the new node is whole. Resolves when all nodes are. */
+async function change(staying: readonly NodeProcess[], { name, running, load, report }: Run) {
+  const added = await running.cluster.add(1);
+  const nodes = [...staying, ...added];
+  report.progress.show(name);
+  const since = performance.now();
+  let whole = 0;
+  const joining = running
+    .node(0)
+    .ask('POST', '/config', configOf(nodes))
+    .then(() => added[0]?.ready())
+    .finally(() => {
+      whole = (performance.now() - since) / 1_000;
+    });
+  const parts: Measured[] = [];
+  const second = { seconds: 1, warmUp: 0, cpu: () => cpuOf(running.pids) };
+  while (whole === 0) parts.push(await closedLoop(load.workers, second));
+  await joining;
+  report.atMost(30, `${name}: the new node holds them all after, s`, whole);
+  await eventually('all nodes are whole', async () => {
+    const { status } = await running.node(0).ask('POST', '/config', configOf(nodes));
+    return status === 200 || null;
+  });
+  return { nodes, during: merge(parts) };
+}
+
+/** `usual`: of a cluster with as many nodes. Each further node costs the shared processors more. */
+function rate(name: string, during: Measured, usual: Measured, report: Report): void {
+  report.measurement(`${name}: meanwhile`, during, { clients: CLIENTS });
+  report.measurement(`${name}: usually`, usual, { clients: CLIENTS });
+  report.atLeast(
+    0.7,
+    `${name}: increments meanwhile, of the usual ones`,
+    perSecond(during) / perSecond(usual),
+  );
+}
+
 async function exportSeconds(running: RunningQuorate, counters: number): Promise<number> {
-  await Promise.all(running.cluster.nodes.map((node) => node.ready()));
   const since = performance.now();
   const { output, errors } = await quorate('export', '--node', running.node(0).node);
   const seconds = (performance.now() - since) / 1_000;

@@ -9,7 +9,6 @@ import { alternate } from '../load/alternate.ts';
 import { Increments } from '../load/increments.ts';
 import { type Measured, merge, perSecond, ratioOf } from '../load/measured.ts';
 import { RunningQuorate } from '../load/quorate.ts';
-import { runIn } from '../load/run-in.ts';
 import type { Report } from '../report/report.ts';
 import type { Bench, Settings } from './bench.ts';
 
@@ -47,27 +46,37 @@ export const pairs: Bench = {
 };
 
 /** Starts a cluster of each code, in this order, and has them take turns. */
-async function measure(codes: readonly Code[], settings: Settings, report: Report): Promise<void> {
-  const start = async (loads: readonly Increments[]): Promise<void> => {
-    const code = codes[loads.length];
-    if (code === undefined) return inTurns(loads);
-    const cluster = ProcessCluster.start(settings.nodes, ['--log-level', 'warn'], false, code.program);
-    await during(
-      cluster.then((started) => new RunningQuorate(started, false)),
-      (running) => running.stop(),
-      async (running) => {
-        const { name } = code;
-        await runIn(name, running, settings, report.progress);
-        const options = { name, running, clients: CLIENTS, counters: COUNTERS, seed: settings.seed };
-        await start([...loads, await Increments.open(options)]);
-      },
-    );
-  };
-  const inTurns = async (loads: readonly Increments[]) => {
-    const rounds = { seconds: settings.seconds, warmUp: settings.warmUp / 6, rounds: ROUNDS };
-    const measured = await alternate(loads, rounds, report.progress);
-    for (const [at, one] of measured.entries()) codes[at]?.measured.push(one);
-    for (const load of loads) await load.close();
-  };
-  await start([]);
+function measure(
+  [first, second]: readonly [Code, Code],
+  settings: Settings,
+  { progress }: Report,
+): Promise<void> {
+  return withLoad(first, settings, (one) =>
+    withLoad(second, settings, async (other) => {
+      const inTurns = (seconds: number) =>
+        alternate([one, other], { seconds, warmUp: settings.warmUp / 10, rounds: ROUNDS }, progress);
+      // They also run in by turns: else the cluster that starts first is up to a tenth slower.
+      await inTurns(settings.runIn);
+      const measured = await inTurns(settings.seconds);
+      for (const [at, part] of measured.entries()) [first, second][at]?.measured.push(part);
+    }),
+  );
+}
+
+function withLoad(
+  { name, program }: Code,
+  { nodes, seed }: Settings,
+  use: (load: Increments) => Promise<void>,
+) {
+  const start = async () =>
+    new RunningQuorate(await ProcessCluster.start(nodes, ['--log-level', 'warn'], false, program), false);
+  return during(
+    start(),
+    (running) => running.stop(),
+    async (running) => {
+      const load = await Increments.open({ name, running, clients: CLIENTS, counters: COUNTERS, seed });
+      await use(load);
+      await load.close();
+    },
+  );
 }
