@@ -202,7 +202,7 @@ export const CATCH_UP_AT_EASE = ticks(5_000);
 /** Ticks between two such requests while a peer has more changes than fitted into its last page. */
 export const CATCH_UP_PAUSE = ticks(500);
 /** Ticks after which a node gives up a page of changes whose states did not arrive, and asks again. */
-export const CATCH_UP_ADAPTIVE_TIMEOUT = ticks(2_000);
+export const CATCH_UP_TIMEOUT = ticks(2_000);
 
 /** Ticks between two attempts to have the next configuration decided. */
 export const SUCCESSION_REPEATS_AFTER = ticks(500);

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { eventually } from '../../spec/cluster/processes.ts';
 import type { Version } from './peer.ts';
 
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const LOG_TAIL = 2_000;
 
 export const run = promisify(execFile);
@@ -109,7 +109,7 @@ export class Servers {
           if (this.#children.some(isOver)) throw new Error(`a server ended, but ${what} was awaited`);
           return result;
         },
-        PATIENCE_MS,
+        TIMEOUT_MS,
       );
     } catch (error) {
       const logs = await Promise.all(this.#logs.map((log) => readFile(log, 'utf8')));

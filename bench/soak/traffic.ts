@@ -14,7 +14,7 @@ const OPERATIONS_A_READ = 10;
 const STAY = 200;
 /** Milliseconds until a client that was refused asks again, and until it gives up. */
 const RETRY_MS = 50;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 /** Milliseconds after which this process was not late, but suspended with all others: nothing fell due meanwhile. */
 const SUSPENDED_MS = 2_000;
 
@@ -59,7 +59,7 @@ class Roamer implements PeerClient {
       const said = isError ? answer.message : `${answer.status} ${answer.body.trim()}`;
       const isUnknown = isError ? answer.code !== 'ECONNREFUSED' : answer.status === 520;
       if (isUnknown && !isRepeatable) throw new Error(said);
-      if (performance.now() - since > PATIENCE_MS) throw new Unserved(said);
+      if (performance.now() - since > TIMEOUT_MS) throw new Unserved(said);
       await pause(RETRY_MS);
     }
   }

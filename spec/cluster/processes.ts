@@ -14,7 +14,7 @@ const POLL_MS = 10;
 /** The pause between attempts, as a share of the time waited so far: the awaited process may need the CPU. */
 const POLL_SHARE = 0.05;
 /** Twenty-one nodes on two busy cores take 20 seconds to start. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 /** A longer gap between two attempts means that the machine was suspended. It does not count as waiting. */
 const SUSPENDED_MS = 30_000;
 
@@ -44,7 +44,7 @@ export async function freePorts(count: number): Promise<number[]> {
 export async function eventually<T>(
   what: string,
   attempt: () => Promise<T | null>,
-  within = PATIENCE_MS,
+  within = TIMEOUT_MS,
 ): Promise<T> {
   let since = performance.now();
   for (let last = since; ; ) {

@@ -18,7 +18,7 @@ import { Load } from './load.ts';
 
 /** Milliseconds in which the page has to show that a node or a link is gone. */
 const SEEN_WITHIN_MS = 1_000;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 /** Without these Chromium asks for servers of its makers. */
 const FLAGS = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking'];
 const WIDE = { width: 1_200, height: 940 };
@@ -62,7 +62,7 @@ function chromiumPath(): string {
 async function look(site: Site, browser: Browser, { seconds, screenshots }: Options): Promise<void> {
   const faults: string[] = [];
   const page = await browser.newPage({ viewport: WIDE });
-  page.setDefaultTimeout(PATIENCE_MS);
+  page.setDefaultTimeout(TIMEOUT_MS);
   page.on('pageerror', (error) => faults.push(`${error.stack}`));
   page.on('console', (message) => {
     if (message.type() === 'error') faults.push(message.text());

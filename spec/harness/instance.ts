@@ -12,7 +12,7 @@ export const UID = 65_534;
 const PORT = 7777;
 const POLL_MS = 10;
 /** Milliseconds to wait for an instance. It is no measurement: it only ends hopeless waiting. */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 export interface InstanceOptions {
   readonly id: number;
@@ -137,13 +137,13 @@ export class Instance implements Target {
   }
 
   async #until(what: string, holds: () => Promise<boolean>): Promise<void> {
-    const deadline = performance.now() + PATIENCE_MS;
+    const deadline = performance.now() + TIMEOUT_MS;
     while (!(await holds())) {
       const child = this.#child;
       const hasEnded = child === null || child.exitCode !== null || child.signalCode !== null;
       if (hasEnded) throw new Error(`instance ${this.id} has ended; its log is ${this.logFile}`);
       if (performance.now() > deadline)
-        throw new Error(`not within ${PATIENCE_MS} ms: instance ${this.id} ${what}`);
+        throw new Error(`not within ${TIMEOUT_MS} ms: instance ${this.id} ${what}`);
       await pause(POLL_MS);
     }
   }

@@ -2,7 +2,7 @@ import { uuidBorn } from '../counter/born.ts';
 import { InvariantViolation } from './operation.ts';
 
 /** Milliseconds after which a client asks another node. */
-const PATIENCE_MS = 200;
+const TIMEOUT_MS = 200;
 const COUNTER = '/counter/stock';
 
 interface Told {
@@ -61,7 +61,7 @@ export class Buyers {
           method: 'POST',
           body,
           headers,
-          signal: AbortSignal.timeout(PATIENCE_MS),
+          signal: AbortSignal.timeout(TIMEOUT_MS),
         });
         const told = { status: response.status, text: await response.text() };
         if (told.status === 200 || told.status === 409) return told;

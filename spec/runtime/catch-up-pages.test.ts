@@ -1,9 +1,9 @@
 import test from 'ava';
 import {
-  CATCH_UP_ADAPTIVE_TIMEOUT,
   CATCH_UP_AT_EASE,
   CATCH_UP_EVERY,
   CATCH_UP_PAUSE,
+  CATCH_UP_TIMEOUT,
   CHANGES_A_PAGE,
   CHOSEN_FLUSH_AFTER,
 } from '../../src/limits.ts';
@@ -99,7 +99,7 @@ const isState = (message: PeerMessage) =>
   message.type === 'counter' && message.message.type === 'learn' && message.counter === 'counter-7';
 
 for (const [what, isIt, ticks] of [
-  ['a state of the first page', isState, CATCH_UP_ADAPTIVE_TIMEOUT],
+  ['a state of the first page', isState, CATCH_UP_TIMEOUT],
   ['the first page', (message: PeerMessage) => message.type === 'changed', CATCH_UP_EVERY],
   ['the first question', (message: PeerMessage) => message.type === 'changes', CATCH_UP_EVERY],
 ] as const) {

@@ -1,8 +1,8 @@
 import test from 'ava';
 import {
-  CATCH_UP_ADAPTIVE_TIMEOUT,
   CATCH_UP_AT_EASE,
   CATCH_UP_EVERY,
+  CATCH_UP_TIMEOUT,
   CHANGES_A_PAGE,
   CHOSEN_FLUSH_AFTER,
   CHOSEN_FLUSH_LATEST,
@@ -209,7 +209,7 @@ test('a page whose states do not come is not done: after a while it is asked for
   testCluster.tick(CHOSEN_FLUSH_AFTER);
   t.is(known(testCluster.testNode('b')), 1);
   t.is(testCluster.testNode('b').disk.membership?.peers.a?.since, 0);
-  testCluster.tick(CATCH_UP_ADAPTIVE_TIMEOUT + CATCH_UP_EVERY);
+  testCluster.tick(CATCH_UP_TIMEOUT + CATCH_UP_EVERY);
   t.is(known(testCluster.testNode('b')), 2);
   testCluster.tick(CHOSEN_FLUSH_AFTER);
   t.is(testCluster.testNode('b').disk.membership?.peers.a?.since, 2);

@@ -3,9 +3,9 @@ import test, { type ExecutionContext } from 'ava';
 import {
   apply,
   CHECKPOINTED_AT_ONCE,
+  checkpoint,
   type Database,
   openDatabase,
-  takeOver,
 } from '../../src/store/database.ts';
 import { temporaryDirectory } from './temporary.ts';
 
@@ -29,7 +29,7 @@ const all = ({ changes }: Database) => changes.entries({ after: null, limit: Inf
 
 test('what was put and removed since the last checkpoint is not written to LMDB', async (t) => {
   const database = (await place(t))();
-  await takeOver(database, 1);
+  await checkpoint(database, 1);
   change(database, [1, 'a'], [2, 'b'], [1, null], [3, 'a']);
   t.deepEqual(all(database), [
     [2, 'b'],
@@ -42,9 +42,9 @@ test('what was put and removed since the last checkpoint is not written to LMDB'
 test('what LMDB has, or is taking over, is removed there', async (t) => {
   const database = (await place(t))();
   change(database, [1, 'a'], [2, 'b']);
-  await takeOver(database, 1);
+  await checkpoint(database, 1);
   change(database, [1, null], [3, 'a'], [4, 'c']);
-  const takingOver = takeOver(database, 2);
+  const checkpointing = checkpoint(database, 2);
   change(database, [3, null], [5, 'a']);
   const left: Change[] = [
     [2, 'b'],
@@ -52,8 +52,8 @@ test('what LMDB has, or is taking over, is removed there', async (t) => {
     [5, 'a'],
   ];
   t.deepEqual(all(database), left);
-  await takingOver;
-  await takeOver(database, 3);
+  await checkpointing;
+  await checkpoint(database, 3);
   t.deepEqual(all(database), left);
   await database.root.close();
 });
@@ -62,12 +62,12 @@ test('the remains of an interrupted checkpoint are removed when its journal is r
   const open = await place(t);
   const before = open();
   change(before, [1, 'a'], [2, 'b']);
-  await takeOver(before, 1);
+  await checkpoint(before, 1);
   await before.root.close();
 
   const database = open();
   change(database, [1, 'a'], [2, 'b'], [1, null], [3, 'a']);
-  await takeOver(database, 1);
+  await checkpoint(database, 1);
   t.deepEqual(all(database), [
     [2, 'b'],
     [3, 'a'],
@@ -80,13 +80,13 @@ test('each transaction of a checkpoint has time of its own; one that takes too l
   const many = Array.from({ length: 2 * CHECKPOINTED_AT_ONCE + 1 }, (_, index): Change => [index + 1, 'a']);
   change(database, ...many);
   let transactions = 0;
-  await takeOver(database, 1, (transaction) => {
+  await checkpoint(database, 1, (transaction) => {
     transactions += 1;
     return transaction;
   });
   t.is(transactions, 4, 'three of records, one of how far it has come');
   change(database, ...many);
-  const late = takeOver(database, 2, () => Promise.reject(new Error('too late')));
+  const late = checkpoint(database, 2, () => Promise.reject(new Error('too late')));
   await t.throwsAsync(late, { message: 'too late' });
   t.is(all(database).length, many.length, 'a record that is not checkpointed is read all the same');
   await database.root.close();
@@ -104,7 +104,7 @@ test('LMDB gives back names of any bytes and records of any length', async (t) =
     database,
     records.toReversed().map(([name, pending]) => allPending.put(name, pending)),
   );
-  await takeOver(database, 1);
+  await checkpoint(database, 1);
   t.deepEqual(allPending.entries({ after: null, limit: Infinity }), records);
   for (const [at, [name, pending]] of records.entries()) {
     t.deepEqual(allPending.read(name), pending);

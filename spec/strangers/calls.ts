@@ -24,7 +24,7 @@ export interface Call {
 }
 
 /** A stranger gives up after so many milliseconds. */
-const PATIENCE_MS = 2_000;
+const TIMEOUT_MS = 2_000;
 const NAME = 'bench-stranger';
 
 const http = (line: string, fields = '', body = '') =>
@@ -103,7 +103,7 @@ export function callOf(random: SeededRandom, target: Target): Call {
 export function send({ to, bytes, isInTls, ending }: Call): Promise<void> {
   const plain = connect(to);
   const socket = isInTls ? connectTls({ socket: plain, rejectUnauthorized: false }) : plain;
-  const timer = setTimeout(() => plain.destroy(), PATIENCE_MS);
+  const timer = setTimeout(() => plain.destroy(), TIMEOUT_MS);
   socket.on('error', () => {}).resume();
   socket.once(isInTls ? 'secureConnect' : 'connect', () => {
     if (ending === 'close') socket.end(bytes);

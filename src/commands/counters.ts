@@ -28,7 +28,7 @@ export interface ListOptions extends AskOptions {
 }
 
 /** Milliseconds without an answer after which the command says that it is waiting. */
-const PATIENCE_MS = 500;
+const SHOW_WAITING_AFTER_MS = 500;
 
 export function add(name: string, amount: bigint, options: AddOptions): Promise<void> {
   return ask(options, async (quorate, print) => {
@@ -102,7 +102,7 @@ async function ask(
 ): Promise<void> {
   process.stdout.on('error', endUnheard);
   const progress = new Progress();
-  const timer = setTimeout(() => progress.show(`Waiting for ${node}`), PATIENCE_MS);
+  const timer = setTimeout(() => progress.show(`Waiting for ${node}`), SHOW_WAITING_AFTER_MS);
   const answered = () => {
     clearTimeout(timer);
     progress.end();

@@ -1,10 +1,10 @@
 import type { HeardInstance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import {
-  CATCH_UP_ADAPTIVE_TIMEOUT,
   CATCH_UP_AT_EASE,
   CATCH_UP_EVERY,
   CATCH_UP_PAUSE,
+  CATCH_UP_TIMEOUT,
   CHANGES_A_PAGE,
   CHOSEN_FLUSH_AFTER,
   KNOWN_CHANGES_PAUSE,
@@ -198,7 +198,7 @@ export class CatchUp {
       if (!this.#isFetched(counter, chosen)) this.#options.notice(from, counter, chosen);
     }
     const pause = more && missing.size === 0 && this.#swept.has(from) ? KNOWN_CHANGES_PAUSE : 0;
-    const page = { identity, until, more, missing, pause, ticksLeft: CATCH_UP_ADAPTIVE_TIMEOUT };
+    const page = { identity, until, more, missing, pause, ticksLeft: CATCH_UP_TIMEOUT };
     this.#pages.set(from, page);
     this.#review(from, page);
   }

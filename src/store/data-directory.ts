@@ -11,12 +11,12 @@ import type { NodeRecord } from './codec.ts';
 import { examineDataFile } from './data-file.ts';
 import {
   apply,
+  checkpoint,
   type Database,
   type Durability,
   GENERATION,
   NODE,
   openDatabase,
-  takeOver,
 } from './database.ts';
 import { expectRoom } from './directory.ts';
 import { CorruptStoreError, StoreError, withoutManifest } from './errors.ts';
@@ -58,14 +58,14 @@ export async function openDataDirectory(
     const recovered = await recover(place, generation);
     replay(file, database, recovered);
     // This frees the older file of the journal. LMDB may have had its content in memory only.
-    await takeOver(database, recovered.generation);
+    await checkpoint(database, recovered.generation);
     const node = enter(database, last, before);
     const identification = { ...before, incarnation: node.incarnation };
     // Until here, an earlier version could still open its store.
     await manifest.write(identification);
     if (found !== null && found.format !== FORMAT) migrated(found.format, FORMAT);
     journal = await Journal.begin(place, recovered.generation + 1, recovered.entries);
-    await takeOver(database, journal.generation);
+    await checkpoint(database, journal.generation);
     await journal.makeNext();
     return { database, journal, identification, node, lastChange: database.changes.lastKey() ?? 0 };
   } catch (error) {
@@ -122,7 +122,7 @@ async function create(file: string, manifest: Manifest, bytes: number): Promise<
   const place = { directory, identity, durability: 'disk', bytes } as const;
   try {
     apply(database, [database.meta.put(NODE, { identity, incarnation: 0, membership: null })]);
-    await takeOver(database, FIRST_GENERATION);
+    await checkpoint(database, FIRST_GENERATION);
     const journal = await Journal.begin(place, FIRST_GENERATION, 0);
     journal.close();
   } catch (cause) {

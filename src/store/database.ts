@@ -81,7 +81,7 @@ export function apply(database: Database, operations: readonly Operation[]): voi
  * takes several transactions; after a crash between them, the journal replays everything. `timed` wraps each
  * transaction with a timeout, as a slow disk may need long for all of them.
  */
-export async function takeOver(
+export async function checkpoint(
   database: Database,
   generation: number,
   timed = (transaction: Promise<void>) => transaction,
@@ -90,8 +90,8 @@ export async function takeOver(
   const tables = [registers, nodes, changes, allPending, meta];
   const checkpoints = tables.map((table) => table.checkpoint());
   const puts: (() => void)[] = [];
-  for (const checkpoint of checkpoints) {
-    for (const put of checkpoint)
+  for (const table of checkpoints) {
+    for (const put of table)
       if (puts.push(put) === CHECKPOINTED_AT_ONCE) await timed(commit(root, puts.splice(0)));
   }
   if (puts.length > 0) await timed(commit(root, puts));

@@ -11,7 +11,7 @@ import type {
   StoreWrite,
 } from '../runtime/ports.ts';
 import { type Migrated, type OpenedStore, openDataDirectory } from './data-directory.ts';
-import { apply, type Database, type Durability, NODE, takeOver } from './database.ts';
+import { apply, checkpoint, type Database, type Durability, NODE } from './database.ts';
 import { expectRoom, prepareDirectory } from './directory.ts';
 import { FullDiskError, StoreError, StoreInUseError } from './errors.ts';
 import { JOURNAL_BYTES, type Journal } from './journal.ts';
@@ -92,7 +92,7 @@ class LmdbStore implements NodeStore {
   #checkedAt = performance.now();
   #condition: Condition = { kind: 'idle' };
   /** The checkpoint under way: it moves the older generation from the journal to LMDB. */
-  #takingOver: Promise<void> = Promise.resolve();
+  #checkpointing: Promise<void> = Promise.resolve();
 
   constructor(
     directory: string,
@@ -186,9 +186,9 @@ class LmdbStore implements NodeStore {
       throw this.#condition.error;
     }
     this.#condition = { kind: 'closed', error: new StoreError(`${this.#directory}: the store is closed`) };
-    const takenOver = await this.#takingOver.catch((error: unknown) => error);
+    const outcome = await this.#checkpointing.catch((error: unknown) => error);
     this.#watchdog.end();
-    if (takenOver instanceof HangingError) throw takenOver;
+    if (outcome instanceof HangingError) throw outcome;
     await this.#database.root.close();
     this.#journal.close();
     this.#manifest.release();
@@ -238,13 +238,13 @@ class LmdbStore implements NodeStore {
 
   /** Begins the next generation of the journal, while LMDB takes over the one before. */
   async #beginNext(): Promise<void> {
-    await this.#takingOver;
+    await this.#checkpointing;
     await this.#watchdog.within(this.#journal.beginNext());
-    this.#takingOver = takeOver(this.#database, this.#journal.generation, (transaction) =>
+    this.#checkpointing = checkpoint(this.#database, this.#journal.generation, (transaction) =>
       this.#watchdog.within(transaction),
     );
     // The next caller that awaits it gets the error.
-    this.#takingOver.catch(() => {});
+    this.#checkpointing.catch(() => {});
   }
 
   #operations({ counters, allPending, membership }: StoreWrite): Operation[] {
