@@ -6,6 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { checkOut, hasCommit } from './check-out.ts';
 
 export const VERSION_0_2_0 = '5cbee3d4';
+export const VERSION_0_3_0 = 'ddf79449';
 /** The last commit whose stores have format 7. */
 export const FORMAT_7 = '1c6dd9ca';
 

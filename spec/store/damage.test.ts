@@ -229,8 +229,8 @@ const markers: Record<string, { readonly edit: string; readonly message: RegExp 
       /quorate\.mdb: quorate\.sqlite is missing beside it: .* removed, or an earlier version wrote the data$/,
   },
   'of a later format': {
-    edit: 'PRAGMA user_version = 10',
-    message: /quorate\.sqlite: expected a store of format 9, found format 10/,
+    edit: 'PRAGMA user_version = 11',
+    message: /quorate\.sqlite: expected a store of format 10, found format 11/,
   },
   'without identity': {
     edit: `UPDATE store SET identification = json_remove(identification, '$.identity')`,

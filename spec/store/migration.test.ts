@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { Membership } from '../../src/cluster/membership.ts';
 import type { Store } from '../../src/runtime/ports.ts';
-import { FORMAT_7, testWithFormer, VERSION_0_2_0 } from '../former-version.ts';
+import { FORMAT_7, testWithFormer, VERSION_0_2_0, VERSION_0_3_0 } from '../former-version.ts';
 import { run } from './programs/child.ts';
 import { chosen, counterWrite, pending, persist, writeOf } from './samples.ts';
 import { recordEverything, watchRecords } from './simulated-disk.ts';
@@ -16,6 +16,7 @@ const { openLmdbStore } = await import('../../src/store/lmdb-store.ts');
 const former = [
   { format: 7, commit: FORMAT_7, file: 'quorate.json', peer: { incarnation: 0, boot: '' } },
   { format: 8, commit: VERSION_0_2_0, file: 'quorate.sqlite', peer: { incarnation: 3, boot: 'a process' } },
+  { format: 9, commit: VERSION_0_3_0, file: 'quorate.sqlite', peer: { incarnation: 3, boot: 'a process' } },
 ] as const;
 
 const voters = ['10.0.0.1', '10.0.0.2', '10.0.0.3:7778'];
@@ -69,7 +70,8 @@ for (const { format, commit, file, peer } of former) {
     async (t, code) => {
       const above = await temporaryDirectory(t);
       const directory = join(above, 'store');
-      const live = (life: string) => run(t, 'write-former', code, directory, life);
+      const given = format < 9 ? [] : [JSON.stringify(membership(peer))];
+      const live = (life: string) => run(t, 'write-former', code, directory, life, ...given);
       t.is((await live('1')).end, 0);
       t.is((await live('2')).end, 'SIGKILL');
 
@@ -93,7 +95,7 @@ for (const { format, commit, file, peer } of former) {
       });
       const { store, formats } = await open(directory);
       watchRecords(() => {});
-      t.deepEqual(formats, [[format, 9]]);
+      t.deepEqual(formats, [[format, 10]]);
       t.is(store.incarnation, 3);
       expectContent(t, store, membership(peer));
       await persist(store, writeOf(counterWrite('new', chosen(1))));

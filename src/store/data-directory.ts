@@ -86,7 +86,11 @@ export function identified(file: string, { meta, progress }: Database, identity:
 
 /** Applies the journal to the tables in memory. They are then as the last process left them. */
 export function replay(file: string, database: Database, { transactions }: Pick<Recovered, 'transactions'>) {
-  for (const operations of transactions) apply(database, operations.map(ofFormat7));
+  for (const operations of transactions) {
+    apply(database, operations.map(ofFormat7));
+    // An interrupted checkpoint may have left any of these changes in LMDB. So each one has to be removed there.
+    database.changeIndex.update();
+  }
   loadPlaces(file, database);
 }
 

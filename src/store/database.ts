@@ -2,6 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../user-limits.ts';
+import { ChangeIndex } from './change-index.ts';
 import {
   changeRecords,
   counterRecords,
@@ -51,13 +52,16 @@ export function openDatabase(file: string, durability: Durability, readAt: strin
     root = opened;
     const places = new NodeDictionary();
     const registers = counterRecords(places);
+    const changes = new Table(file, 'changes', opened, numberKeys, changeRecords);
     return {
       root: opened,
       /** The dictionary that the registers use for the names of nodes. */
       places,
       registers: new Table(file, 'registers', opened, nameKeys, registers),
       nodes: new Table(file, 'nodes', opened, numberKeys, placeRecords),
-      changes: new Table(file, 'changes', opened, numberKeys, changeRecords),
+      /** Up to date after `changeIndex.update()`. */
+      changes,
+      changeIndex: new ChangeIndex(changes),
       allPending: new Table(file, 'allPending', opened, nameKeys, pendingRecords),
       meta: new Table(file, 'meta', opened, nameKeys, nodeRecords),
       /** How far LMDB has taken over the journal. Never in the journal itself. */
@@ -71,9 +75,11 @@ export function openDatabase(file: string, durability: Durability, readAt: strin
 
 /** Adds operations to the tables in memory. They must be durable in the journal. */
 export function apply(database: Database, operations: readonly Operation[]): void {
-  const { registers, nodes, changes, allPending, meta } = database;
-  const tables = { registers, nodes, changes, allPending, meta };
-  for (const operation of operations) tables[operation.table as keyof typeof tables].apply(operation);
+  for (const operation of operations) {
+    const { table, key, move } = operation;
+    database[table as 'registers' | 'nodes' | 'changes' | 'allPending' | 'meta'].apply(operation);
+    if (move !== null) database.changeIndex.move(key as string, move);
+  }
 }
 
 /**
@@ -87,6 +93,7 @@ export async function checkpoint(
   timed = (transaction: Promise<void>) => transaction,
 ): Promise<void> {
   const { root, registers, nodes, changes, allPending, meta, progress } = database;
+  database.changeIndex.update();
   const tables = [registers, nodes, changes, allPending, meta];
   const checkpoints = tables.map((table) => table.checkpoint());
   const puts: (() => void)[] = [];

@@ -107,5 +107,5 @@ export function ofFormat7(operation: Operation): Operation {
   if (table === 'backlogs') return { ...operation, table: 'allPending' };
   if (table !== 'meta' || key !== FORMER_NODE || content === null) return operation;
   const node = decodeContent('the journal', `meta/${key}`, content, formerNodeRecords.decode);
-  return { table, key: NODE, content: encodeContent(nodeRecords, node) };
+  return { table, key: NODE, content: encodeContent(nodeRecords, node), move: null };
 }

@@ -26,18 +26,22 @@ export function decodeBeginning(from: ByteReader): Beginning {
   };
 }
 
-/** The type of a key. */
-const [NAME, NUMBER] = [0, 1];
+/** The type of a key. MOVED: a name, and then a move. Formats before 10 wrote moves as operations on `changes`. */
+const [NAME, NUMBER, MOVED] = [0, 1, 2];
 
 export function encodeOperations(to: ByteWriter, operations: readonly Operation[]): void {
-  for (const { table, key, content } of operations) {
+  for (const { table, key, content, move } of operations) {
     to.text(table);
     if (typeof key === 'number') {
       to.natural(NUMBER);
       to.natural(key);
     } else {
-      to.natural(NAME);
+      to.natural(move === null ? NAME : MOVED);
       to.text(key);
+    }
+    if (move !== null) {
+      to.natural(move.from);
+      to.natural(move.to);
     }
     to.optional(content, (bytes) => to.bytes(bytes));
   }
@@ -46,11 +50,12 @@ export function encodeOperations(to: ByteWriter, operations: readonly Operation[
 export function decodeOperations(from: ByteReader): Operation[] {
   const operations: Operation[] = [];
   while (!from.isAtEnd) {
-    operations.push({
-      table: from.text('table'),
-      key: from.choice(2, 'kind of a key') === NAME ? from.text('key') : from.natural('key'),
-      content: from.optional('whether there is a content', () => from.bytes('content')),
-    });
+    const table = from.text('table');
+    const type = from.choice(3, 'kind of a key');
+    const key = type === NUMBER ? from.natural('key') : from.text('key');
+    const move = type === MOVED ? { from: from.natural('former change'), to: from.natural('change') } : null;
+    const content = from.optional('whether there is a content', () => from.bytes('content'));
+    operations.push({ table, key, content, move });
   }
   return operations;
 }

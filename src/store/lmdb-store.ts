@@ -144,7 +144,8 @@ class LmdbStore implements NodeStore {
   changes(since: number, limit: number): Change[] {
     // Idle nodes poll each other. Answer without LMDB, which registers each reader in a file.
     if (since >= this.#lastChange) return [];
-    const { changes } = this.#database;
+    const { changes, changeIndex } = this.#database;
+    changeIndex.update();
     return changes.entries({ after: since, limit }).map(([number, counter]) => ({ number, counter }));
   }
 
@@ -218,22 +219,17 @@ class LmdbStore implements NodeStore {
     const operations = this.#operations(write);
     if (operations.length === 0) return;
     if (this.#journal.isFull) await this.#beginNext();
-    await this.#watchdog.within(Promise.all([this.#append(operations), this.#checkManifest()]));
+    if (performance.now() - this.#checkedAt >= CHECK_PAUSE_MS) await this.#checkManifest();
+    const began = performance.now();
+    const bytes = await this.#watchdog.within(this.#journal.append(operations));
+    this.#wrote(performance.now() - began, bytes);
     apply(this.#database, operations);
     for (const { change } of write.counters) this.#lastChange = Math.max(this.#lastChange, change);
   }
 
-  async #append(operations: readonly Operation[]): Promise<void> {
-    const began = performance.now();
-    const bytes = await this.#journal.append(operations);
-    this.#wrote(performance.now() - began, bytes);
-  }
-
-  async #checkManifest(): Promise<void> {
-    const now = performance.now();
-    if (now - this.#checkedAt < CHECK_PAUSE_MS) return;
-    this.#checkedAt = now;
-    await this.#manifest.check();
+  #checkManifest(): Promise<void> {
+    this.#checkedAt = performance.now();
+    return this.#watchdog.within(this.#manifest.check());
   }
 
   /** Begins the next generation of the journal, while LMDB takes over the one before. */
@@ -251,10 +247,8 @@ class LmdbStore implements NodeStore {
     const operations: Operation[] = [];
     const database = this.#database;
     for (const { counter, register, change, previousChange } of counters) {
-      operations.push(database.registers.put(counter, { register, change }));
-      if (change === previousChange) continue;
-      if (previousChange > 0) operations.push(database.changes.remove(previousChange));
-      if (change > 0) operations.push(database.changes.put(change, counter));
+      const move = change === previousChange ? null : { from: previousChange, to: change };
+      operations.push(database.registers.put(counter, { register, change }, move));
     }
     for (const [place, node] of database.places.takeNew()) {
       operations.push(database.nodes.put(place, node));

@@ -20,9 +20,10 @@ import { syncDirectory } from './directory.ts';
 import { NoStoreError, StoreError, StoreInUseError } from './errors.ts';
 
 export const MANIFEST_FILE = 'quorate.sqlite';
-/** What this version writes. It also opens stores of version 0.2.0, and of format 7 (format-7.ts). */
-export const FORMAT = 9;
-const FORMAT_OF_0_2_0 = 8;
+/** What this version writes. It also opens stores of earlier versions, and of format 7 (format-7.ts). */
+export const FORMAT = 10;
+/** 8 is that of version 0.2.0, and 9 that of 0.3.0. */
+const KNOWN_FORMATS: readonly unknown[] = [8, 9, FORMAT];
 
 const schema = z.object({
   identity: z.uuid(),
@@ -96,13 +97,13 @@ export class Manifest {
     try {
       format = this.#database.prepare('PRAGMA user_version').get()?.user_version;
       if (format === 0) return null;
-      const isKnown = format === FORMAT || format === FORMAT_OF_0_2_0;
+      const isKnown = KNOWN_FORMATS.includes(format);
       const row = isKnown ? this.#database.prepare('SELECT identification FROM store').get() : null;
       found = JSON.parse(String(row?.identification ?? null));
     } catch (cause) {
       throw new StoreError(`${this.#file}: cannot be read`, { cause });
     }
-    if (format !== FORMAT && format !== FORMAT_OF_0_2_0) {
+    if (typeof format !== 'number' || !KNOWN_FORMATS.includes(format)) {
       throw new StoreError(`${this.#file}: expected a store of format ${FORMAT}, found format ${format}`);
     }
     const parsed = schema.safeParse(found);

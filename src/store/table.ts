@@ -65,6 +65,14 @@ export interface Operation {
   readonly key: string | number;
   /** Null removes the record. */
   readonly content: Bytes | null;
+  /** Of a register with another chosen vote; otherwise null. */
+  readonly move: Move | null;
+}
+
+/** The numbers of the former and the new change of a counter's chosen vote. 0 is none. */
+export interface Move {
+  readonly from: number;
+  readonly to: number;
 }
 
 /** `bytes` is memory that LMDB uses again, with the `length` of this record. */
@@ -102,14 +110,14 @@ export class Table<K extends string | number, V> {
     this.#checkpoint = new Memtable(keys.compare);
   }
 
-  put(key: K, value: V): Operation {
+  put(key: K, value: V, move: Move | null = null): Operation {
     // Check first, before anything is written.
     this.#keys.check(key);
-    return { table: this.name, key, content: encodeContent(this.#records, value) };
+    return { table: this.name, key, content: encodeContent(this.#records, value), move };
   }
 
   remove(key: K): Operation {
-    return { table: this.name, key, content: null };
+    return { table: this.name, key, content: null, move: null };
   }
 
   /** Adds an operation that is durable in the journal. */

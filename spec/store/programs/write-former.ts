@@ -2,7 +2,7 @@
  * One life of a store that the code of an earlier version writes. The first is long enough for LMDB to take over
  * much of it, and ends in order. The second ends by a kill, and is only in the journal.
  */
-const [code = '', directory = '', life = ''] = process.argv.slice(2);
+const [code = '', directory = '', life = '', membership] = process.argv.slice(2);
 const { openLmdbStore } = await import(`${code}/src/store/lmdb-store.ts`);
 const { persist, chosen, counterWrite, ...samples } = await import(`${code}/spec/store/samples.ts`);
 const isFormat7 = 'backlog' in samples;
@@ -27,7 +27,12 @@ function write(names: readonly string[], slot: number, pending: Names, peers: ob
     counter,
     pending: sequence === null ? null : samples.pending(sequence),
   }));
-  return { counters, allPending, membership: { nodes, self, peers } };
+  // From format 9 on, the test gives the membership.
+  return {
+    counters,
+    allPending,
+    membership: { ...JSON.parse(membership ?? JSON.stringify({ nodes, self })), peers },
+  };
 }
 
 const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 4_096 });
