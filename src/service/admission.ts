@@ -40,7 +40,7 @@ export class Admission {
   readonly #options: AdmissionOptions;
   #refusal: StoreRefusal | null;
   #isLossLogged = false;
-  /** The addresses of a config that is being taken: only nodes there can refuse this one. Null: any can. */
+  /** The list that is being taken: nodes there, or with that first list, can refuse this one. Null: any can. */
   #addresses: readonly Address[] | null = null;
 
   constructor(options: AdmissionOptions) {
@@ -99,7 +99,9 @@ export class Admission {
     const isStranger = present === null ? null : stranger(present, hello);
     const peer = present === null ? null : memberNamed(present, id);
     const listed = present === null ? this.#addresses : addressesOf(present);
-    if (isStranger === null && peer === null && listed?.includes(from) === false) return null;
+    // The cluster may have grown since its first list. A start script still posts that one.
+    const isSameList = hello.cluster === clusterOf(this.#addresses ?? present?.cluster ?? []);
+    if (isStranger === null && peer === null && listed?.includes(from) === false && !isSameList) return null;
     if (isStranger === REMOVED) removed(hello);
     const theirs = isStranger ?? objection(twins.known(id), hello);
     if (theirs !== null) return { status: GONE, reason: `${from} ${theirs}` };
@@ -117,15 +119,16 @@ export class Admission {
   }
 
   /**
-   * Whether the peer speaks of another node. It was at this address before this one moved here, or the voters have
-   * replaced it by this one since the peer last heard of them.
+   * Whether the peer speaks of another node. It was at this address before this one moved here or back, or the voters
+   * have replaced it by this one since the peer last heard of them.
    */
-  #isAboutAnother({ known, to }: Hello): boolean {
+  #isAboutAnother({ id: peer, known, to }: Hello): boolean {
     const present = this.#options.membership();
     if (present === null || known === null || known.id === present.self) return false;
     const { epoch, voters, leavers } = present.configuration;
     const isListed = [...voters, ...leavers].some(({ id }) => id === present.self);
-    return present.place !== to || (epoch > 1 && isListed);
+    const haveMet = this.#options.twins.known(peer) !== null;
+    return present.place !== to || haveMet || (epoch > 1 && isListed);
   }
 
   #staleness({ from, known }: Hello): string | null {

@@ -167,10 +167,11 @@ export class ClusterNode {
       this.#options.left();
       return;
     }
-    const { address } = membership;
-    // This node does not listen yet, so an answer from its address comes from another process.
+    const { self, address } = membership;
     const answered = await this.greet(membership, addressesOf(membership));
-    if (answered.includes(address)) {
+    // This node does not listen yet. Another node may have its address now. Version 0.2.0 tells no id.
+    const there = answered.includes(address) ? await this.links.identify([address]) : null;
+    if (there !== null && (there.get(address) ?? self) === self) {
       throw new Error(
         `another process serves as ${address}, the node of these data: stop one, and keep the original data`,
       );

@@ -125,6 +125,7 @@ export class Setup {
     if (node.failure !== null) return unavailable(storeFailed(node.failure));
     if (this.dormancy !== null) return unavailable(this.dormancy);
     if (!this.#isFree(addresses)) return this.#change(request);
+    const refusers = node.admission.refusal === null ? [] : [node.admission.refusal.by];
     await node.admission.begin(addresses);
     if (node.admission.refusal !== null) return refused(node);
     const { settings, listening } = this.#options;
@@ -138,7 +139,7 @@ export class Setup {
     let membership = firstMembership(node.id, address, addresses);
     // If the peers know this address with another store, this node was emptied and must not start anew.
     const others = addresses.filter((other) => other !== address);
-    await node.greet(membership, others);
+    await node.greet(membership, [...new Set([...others, ...refusers])]);
     if (node.membership === null && (await hasOldVersion(node, others))) {
       // Version 0.2.0 takes the address of a node for its id.
       membership = firstMembership(address, address, addresses);

@@ -1,0 +1,46 @@
+/** Nodes at the addresses of other nodes. */
+import test from 'ava';
+import { slowTest } from '../extent.ts';
+import { cut, heal, machines } from './machines.ts';
+
+const VALUE = '/counter/a/consistent_value';
+
+test.serial('two nodes swap their addresses, and swap them back', async (t) => {
+  const [a, b, c] = await machines(t, 3);
+  for (let times = 0; times < 2; times += 1) {
+    const [ofB, ofC] = [b.disk, c.disk];
+    await Promise.all([a.stop(), b.stop(), c.stop()]);
+    await b.startOn(ofC);
+    await c.startOn(ofB);
+    await a.start();
+    await a.says('/readyz', /3 of 3/);
+    t.is(await c.ask(VALUE), '200 5');
+  }
+});
+
+slowTest('a disk that was replaced is found again, and is counted from another machine', async (t) => {
+  const [a, b, c, d] = await machines(t, 3);
+  cut(c, a, b);
+  await c.says('/readyz', /no majority/);
+  t.regex(await c.ask('/counter/a', '7'), /^202/);
+  const found = c.disk;
+  await c.startOn();
+  heal(a, b, c);
+  t.regex(await a.configure([a, b, c]), /^200/);
+  await d.startOn(found);
+  await d.leaves();
+  t.is(await a.ask(VALUE), '200 12');
+});
+
+test.serial('the emptied first node of a cluster that has grown begins no second database', async (t) => {
+  const [a, b, c] = await machines(t, 1);
+  t.regex(await a.configure([a, b, c]), /^200/);
+  await a.startOn();
+  // Its start script is faster than the hello of a peer.
+  await a.configure([a]);
+  await a.says('/readyz', /has lost its store/);
+  t.regex(await a.configure([a]), /^409 .* has lost its store/);
+  t.regex(await a.ask(VALUE), /^503/);
+  t.regex(await b.configure([a, b, c]), /^200/);
+  t.is(await a.ask(VALUE), '200 5');
+});
