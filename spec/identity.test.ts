@@ -1,5 +1,6 @@
 import test from 'ava';
-import { identify } from '../src/service/identity.ts';
+import { firstMembership } from '../src/cluster/membership.ts';
+import { identify, locate } from '../src/service/identity.ts';
 import { parseListen } from '../src/settings.ts';
 
 const MATCHES: readonly (readonly [listen: string, node: string, isSelf: boolean])[] = [
@@ -22,3 +23,11 @@ for (const [listen, node, isSelf] of MATCHES) {
     t.is(type, isSelf ? 'self' : 'unidentified');
   });
 }
+
+test('a node keeps its host name while that still leads to its former IP address', async (t) => {
+  const membership = firstMembership('id', 'pod-1', ['127.0.0.2', 'pod-1']);
+  const at = (listen: string) =>
+    locate(membership, { advertise: null, listen: parseListen(listen), ask: async () => [] });
+  t.is(await at('0.0.0.0:7777'), 'pod-1');
+  t.is(await at('0.0.0.0:7778'), '127.0.0.1:7778');
+});

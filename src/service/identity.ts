@@ -1,6 +1,7 @@
 import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
+import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { nodeEndpoint, normaliseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
@@ -66,6 +67,9 @@ export async function locate(
   { advertise, listen, ask }: IdentityOptions,
 ): Promise<Address> {
   if (advertise !== null) return advertise;
+  // A host name follows its machine, but the name server may be late.
+  const own = nodeEndpoint(membership.address);
+  if (isIP(own.host) === 0 && own.port === listen.port) return membership.address;
   // Behind a port mapping, the address is none of this machine.
   const found = await ask([membership.address]);
   if (found.length > 0) return membership.address;
