@@ -5,6 +5,7 @@ import test from 'ava';
 import { importCounters } from '../../src/commands/import.ts';
 import { ProcessCluster } from '../cluster/processes.ts';
 import { serve } from '../http/harness.ts';
+import { machines } from '../service/machines.ts';
 import { quorate } from './quorate.ts';
 
 const COUNTERS = 2_500;
@@ -96,4 +97,17 @@ test('a node that has taken nothing is not remembered', async (t) => {
   await writeFile(file, '{"name":"a","value":"1"}\n');
   await t.throwsAsync(importCounters(file, `127.0.0.1:${port}`));
   t.deepEqual(await readdir(directory), ['counters.ndjson']);
+});
+
+test('an import does not go on at a node that has lost its disk', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-import-'));
+  t.teardown(() => rm(directory, { recursive: true, force: true }));
+  const [a, b, c] = await machines(t, 3);
+  const file = join(directory, 'counters.ndjson');
+  await writeFile(file, '{"name":"a","value":"1"}\n');
+  await importCounters(file, c.address);
+  await c.startOn();
+  t.regex(await a.configure([a, b, c]), /^200/);
+  await t.throwsAsync(importCounters(file, c.address), { message: /another node is there now/ });
+  t.is(await a.ask('/counter/a/consistent_value'), '200 6');
 });

@@ -15,6 +15,10 @@ type Line = z.infer<typeof ImportLine>;
 /** The first line of an export that one node made alone. */
 const About = z.object({ consistency: z.string() });
 const Taken = z.object({ lines: z.int() });
+const Status = z.object({
+  node: z.string(),
+  nodes: z.array(z.object({ address: z.string(), id: z.string(), unreachableSince: z.string().optional() })),
+});
 
 /** Characters of a page: half of what fits, since JSON may need more bytes. */
 const PAGE_LENGTH = MAX_IMPORT_BODY / 4;
@@ -56,17 +60,25 @@ export async function importCounters(file: string, node: Address, json = false):
   if (json) console.log(JSON.stringify({ counters: taken, before }));
 }
 
-/** Keeps an import at one node. Another node would not know which lines this one has taken, and count them again. */
+/** Keeps an import at one store. Another one would not know which lines this one has taken, and count them again. */
 async function stayWith(file: string, node: Address): Promise<void> {
+  const status = Status.parse(JSON.parse((await insist(node, '/status')).body));
+  const { id = node } =
+    status.nodes.find((one) => one.address === status.node && !one.unreachableSince) ?? {};
   const mark = `${file}.import`;
-  const known = (await readFile(mark, 'utf8').catch(() => null))?.trim();
-  if (known === undefined) await writeFile(mark, `${node}\n`, { flush: true });
-  else if (known !== node) {
-    throw new Error(
-      `${file} was imported through ${known}, at least in part: go on with --node ${known}. ` +
-        `To import it into another cluster, delete ${mark} first.`,
-    );
-  }
+  const marked = await readFile(mark, 'utf8').catch(() => null);
+  if (marked === null) return writeFile(mark, `${node} ${id}\n`, { flush: true });
+  const [known, knownId] = marked.trim().split(' ');
+  // The marks of version 0.3.0 have no id.
+  if (knownId === undefined ? known === node : knownId === id) return;
+  const advice =
+    known === node
+      ? 'another node is there now, and would add those values again'
+      : `go on with --node ${known}`;
+  throw new Error(
+    `${file} was imported through ${known}, at least in part: ${advice}. ` +
+      `To import it into another cluster, delete ${mark} first.`,
+  );
 }
 
 async function digestOf(file: string): Promise<string> {
