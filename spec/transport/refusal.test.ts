@@ -80,7 +80,7 @@ test('refused: another cluster', async (t) => {
   const hello = helloOf(caller, node.node, [...nodes, outsider]);
   t.is(
     await refused(t, node, '127.0.0.2', hello),
-    '409 the first configs of the two nodes list different nodes',
+    `409 the first configs of the two nodes list different nodes: ${node.node} has ${nodes.join(', ')}`,
   );
   await node.kill();
 });

@@ -166,7 +166,8 @@ export function judgeHello(settings: LinkSettings, said: HeardHello, admit: Admi
   const refusal = admit(said);
   if (refusal !== null) return refusal;
   if (said.cluster !== clusterOf(settings.cluster)) {
-    return { status: 409, reason: 'the first configs of the two nodes list different nodes' };
+    const own = `${settings.self} has ${settings.cluster.join(', ')}`;
+    return { status: 409, reason: `the first configs of the two nodes list different nodes: ${own}` };
   }
   if (said.protocol === 9 && settings.id !== settings.place) {
     const cause = `${said.from} runs version 0.2.0, and did not answer when ${settings.self} took its list`;
