@@ -46,6 +46,41 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
     to: 'else this.#join',
     test: ['service/refusal.test.ts', 'a node that is refused while it stores its config'],
   },
+  {
+    name: 'admission: an emptied node does not believe a peer that knew another store',
+    file: 'cluster/instance.ts',
+    from: 'if (known.identity !== said.identity) {',
+    to: 'if (known.identity !== said.identity) return null;\n  if (false) {',
+    test: ['service/changes.test.ts', 'a refused store that holds votes'],
+  },
+  {
+    name: 'admission: only a listed peer can refuse a store',
+    file: 'service/admission.ts',
+    from: ' && !isSameList) return null;',
+    to: ') return null;',
+    test: ['service/addresses.test.ts', 'the emptied first node'],
+  },
+  {
+    name: 'admission: of two stores at one address the first one counts',
+    file: 'cluster/configuration.ts',
+    from: 'store === undefined || others.length > 0',
+    to: 'store === undefined',
+    test: ['cluster/configuration.test.ts', 'of two stores at one address'],
+  },
+  {
+    name: 'admission: a store with votes is a newcomer',
+    file: 'service/setup.ts',
+    from: 'return holdsVotes(this.#store) ?',
+    to: 'return false ?',
+    test: ['service/changes.test.ts', 'a refused store that holds votes'],
+  },
+  {
+    name: 'admission: a new node takes a list that names a node of another cluster',
+    file: 'service/setup.ts',
+    from: 'if (foreign !== null) return',
+    to: 'if (false) return',
+    test: ['cluster/admission.test.ts', 'the list of a change that is posted to the new node'],
+  },
 ];
 
 const root = join(import.meta.dirname, '../..');

@@ -57,6 +57,15 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'chain',
   },
   {
+    name: 'a newcomer shows 0 for a counter whose chosen vote it has not heard',
+    breaks: 'Changing the nodes: carrying over',
+    file: 'runtime/values.ts',
+    from: 'return !counters.isCarriedOver(counter) || counters.register(counter).vote !== null;',
+    to: 'return false;',
+    seed: 19,
+    caughtBy: 'shown',
+  },
+  {
     name: 'votes of an epoch that was closed are taken',
     breaks: 'Changing the nodes: one epoch',
     file: 'paxos/replica.ts',
