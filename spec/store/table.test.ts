@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { replay } from '../../src/store/data-directory.ts';
 import {
   apply,
   CHECKPOINTED_AT_ONCE,
@@ -39,7 +40,7 @@ test('what was put and removed since the last checkpoint is not written to LMDB'
   await database.root.close();
 });
 
-test('what LMDB has, or is taking over, is removed there', async (t) => {
+test('what LMDB has, or gets in a checkpoint, is removed there', async (t) => {
   const database = (await place(t))();
   change(database, [1, 'a'], [2, 'b']);
   await checkpoint(database, 1);
@@ -55,6 +56,23 @@ test('what LMDB has, or is taking over, is removed there', async (t) => {
   await checkpointing;
   await checkpoint(database, 3);
   t.deepEqual(all(database), left);
+  await database.root.close();
+});
+
+test('a counter is among the changes once, also if LMDB got an earlier move of the same journal', async (t) => {
+  const open = await place(t);
+  const moved = ({ registers }: Database, from: number, to: number) => [
+    registers.put('a', { register: { promise: null, vote: null, chosen: null }, change: to }, { from, to }),
+  ];
+  const before = open();
+  apply(before, moved(before, 0, 1));
+  await checkpoint(before, 1);
+  await before.root.close();
+
+  const database = open();
+  replay('data', database, { transactions: [moved(database, 0, 1), moved(database, 1, 2)] });
+  await checkpoint(database, 1);
+  t.deepEqual(all(database), [[2, 'a']]);
   await database.root.close();
 });
 
