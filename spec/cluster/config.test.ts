@@ -120,7 +120,12 @@ test.serial('a minority answers 202, or refuses if it is set to', async (t) => {
     await Promise.all(cluster.nodes.map((node) => node.ready()));
     const expected = minority === 'accept' ? '7' : '3';
     for (const node of cluster.nodes) {
-      t.is((await node.ask('GET', '/counter/a/consistent_value?nodes=all')).body, expected);
+      // A node is ready with a majority. Its last link may come later.
+      const value = await eventually('all nodes answer', async () => {
+        const { status, body } = await node.ask('GET', '/counter/a/consistent_value?nodes=all');
+        return status === 200 ? body : null;
+      });
+      t.is(value, expected);
     }
   }
 });

@@ -141,7 +141,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     name: 'steps are taken as often as they come',
     breaks: 'Steps',
     file: 'counter/state.ts',
-    from: 'return last !== null && compareNumbers(command.number, last.number) <= 0;',
+    from: 'return last !== undefined && compareNumbers(command.number, last.number) <= 0;',
     to: 'return false;',
     seed: 1,
     caughtBy: 'chain',

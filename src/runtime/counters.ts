@@ -152,7 +152,8 @@ export class Counters {
    */
   loadAfter(after: string | null, limit: number): (name: string) => StoredCounter {
     const names = [...this.#store.names(after, limit), ...this.#store.allPending(after, limit)];
-    if (names.length >= limit) return (name) => this.load(name);
+    // A trace has to show that each counter was read before it is written.
+    if (names.length >= limit || this.#environment.isTraced) return (name) => this.load(name);
     const stored = new Set(names);
     return (name) => (stored.has(name) || this.#adopted.has(name) ? this.load(name) : EMPTY);
   }
