@@ -29,7 +29,7 @@ test('an export goes on page by page, also after a refusal, and names the nodes 
   t.is(service.calls.length, 3);
 });
 
-test('an export waits while the nodes take over the counters after a change', async (t) => {
+test('an export waits while the nodes carry the counters over after a change', async (t) => {
   let carriedOver = 0;
   const { port } = await serve(t, {
     configuration() {

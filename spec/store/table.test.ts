@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { replay } from '../../src/store/data-directory.ts';
 import {
-  apply,
+  applyOperations,
   CHECKPOINTED_AT_ONCE,
   checkpoint,
   type Database,
@@ -23,7 +23,7 @@ function change(database: Database, ...changes: Change[]): void {
   const operations = changes.map(([key, counter]) =>
     counter === null ? table.remove(key) : table.put(key, counter),
   );
-  apply(database, operations);
+  applyOperations(database, operations);
 }
 
 const all = ({ changes }: Database) => changes.entries({ after: null, limit: Infinity });
@@ -65,7 +65,7 @@ test('a counter is among the changes once, also if LMDB got an earlier move of t
     registers.put('a', { register: { promise: null, vote: null, chosen: null }, change: to }, { from, to }),
   ];
   const before = open();
-  apply(before, moved(before, 0, 1));
+  applyOperations(before, moved(before, 0, 1));
   await checkpoint(before, 1);
   await before.root.close();
 
@@ -118,7 +118,7 @@ test('LMDB gives back names of any bytes and records of any length', async (t) =
     const open = { number: { incarnation: 1, sequence: 1 }, amount: 255n << BigInt(10 ** at) };
     return [name, { sealed: null, open }] as const;
   });
-  apply(
+  applyOperations(
     database,
     records.toReversed().map(([name, pending]) => allPending.put(name, pending)),
   );

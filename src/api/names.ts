@@ -24,7 +24,7 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
  * The name of a counter from its bytes: `text` has a character for each. A short ASCII name is mostly the same string
  * object as last time: V8 looks up each new string among all others, for every Map. Throws an InvalidName.
  */
-export function nameOf(text: string): string {
+export function nameFromBytes(text: string): string {
   if (text.length > SHORT_NAME) return decoded(text);
   const place = hash(text) % lately.length;
   const known = lately[place];

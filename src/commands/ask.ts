@@ -72,7 +72,7 @@ export async function ask(node: Address, path: string, json?: unknown): Promise<
 }
 
 /** The node cannot serve the request now. Nothing was changed. */
-export class Unavailable extends Error {
+export class UnavailableError extends Error {
   override readonly name = 'Unavailable';
 }
 
@@ -82,7 +82,7 @@ export async function expect(node: Address, path: string, json?: unknown): Promi
   if (answer.status === 200) return answer;
   if (answer.status === 401) throw new Error(`${node} needs a token: set QUORATE_TOKEN to one that it knows`);
   const reason = answer.body.trim() || `${node} answered ${answer.status}`;
-  throw answer.status === 503 ? new Unavailable(reason) : new Error(reason);
+  throw answer.status === 503 ? new UnavailableError(reason) : new Error(reason);
 }
 
 /** Attempts of `insist`, and milliseconds between two. A node takes seconds to restart, or to join. */
@@ -96,7 +96,7 @@ export async function insist(node: Address, path: string, json?: unknown): Promi
     try {
       return await expect(node, path, json);
     } catch (error) {
-      const isTransient = error instanceof NoAnswer || error instanceof Unavailable;
+      const isTransient = error instanceof NoAnswer || error instanceof UnavailableError;
       if (!isTransient || tries === TRIES) throw error;
       if (error.message !== told) console.error(`Waiting: ${error.message}`);
       told = error.message;

@@ -4,7 +4,7 @@ import { rename } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import * as z from 'zod';
 import type { Address } from '../cluster/configuration.ts';
-import { expect, insist, type NodeResponse, Unavailable } from './ask.ts';
+import { expect, insist, type NodeResponse, UnavailableError } from './ask.ts';
 import { waitsForChange } from './members.ts';
 import { countersAre, Progress } from './progress.ts';
 
@@ -77,7 +77,7 @@ async function* pagesOf({ node, local }: ExportOptions): AsyncGenerator<Page> {
   // Only nodes that hold all counters answer for a page of them.
   const pageAfter = (after: string, ask: typeof expect) =>
     ask(node, path(after)).catch(async (error: unknown) => {
-      if (error instanceof Unavailable && (await waitsForChange(node))) return insist(node, path(after));
+      if (error instanceof UnavailableError && (await waitsForChange(node))) return insist(node, path(after));
       throw error;
     });
   let answer = await pageAfter('', expect);

@@ -101,7 +101,7 @@ export async function waitsForChange(node: Address): Promise<boolean> {
     const report = await reportOf(node).catch(() => null);
     if (report === null) break;
     if (reached(report).every((share) => share >= 1)) return shares !== '';
-    if (shares === '') console.error('Waiting: the nodes were changed, and still take over the counters');
+    if (shares === '') console.error('Waiting: the nodes were changed, and still carry the counters over');
     if (reached(report).join() !== shares) deadline = performance.now() + STALLED_MS;
     shares = reached(report).join();
     await pause(POLL_MS);
@@ -143,7 +143,7 @@ async function follow(node: Address, before: Report, wanted: Change): Promise<Re
       const isDone =
         status === 200 ? performance.now() > meetUntil || haveMet(latest) : isCarriedOver(latest);
       if (hasAnswered && isDone) return latest;
-      progress.show('The nodes take over the counters.', Math.min(...reached(latest)));
+      progress.show('The nodes carry the counters over.', Math.min(...reached(latest)));
       if (hasAnswered) await pause(POLL_MS);
     }
   } finally {

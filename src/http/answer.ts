@@ -53,11 +53,16 @@ export function formOf(accept: string | undefined): Form {
 
 export function respond(ctx: Context, answer: Answer): void {
   ctx.respond = false;
-  send(ctx.req, ctx.res, answer, formOf(ctx.req.headers.accept));
+  sendAnswer(ctx.req, ctx.res, answer, formOf(ctx.req.headers.accept));
 }
 
 /** Does nothing if the client has gone. */
-export function send(request: IncomingMessage, response: ServerResponse, answer: Answer, form: Form): void {
+export function sendAnswer(
+  request: IncomingMessage,
+  response: ServerResponse,
+  answer: Answer,
+  form: Form,
+): void {
   if (response.headersSent || response.destroyed || !request.socket.writable) return;
   const body = bodyOf(answer, form);
   const headers = headersOf(answer, body, form);

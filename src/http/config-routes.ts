@@ -71,7 +71,7 @@ function readNodes(entries: readonly unknown[]): { readonly nodes: NodeName[]; r
 }
 
 function parseConfig(body: Buffer): ConfigRequest {
-  const result = Config.safeParse(parseJson(body));
+  const result = Config.safeParse(parseBody(body));
   if (result.success) {
     const { actors: addresses, forget, epoch } = result.data;
     return { addresses, forget: forget.map(normalised), epoch };
@@ -86,7 +86,7 @@ function normalised(name: string): string {
   return parsed.kind === 'node' ? parsed.node : name;
 }
 
-export function parseJson(body: Buffer, expected = EXPECTED): unknown {
+export function parseBody(body: Buffer, expected = EXPECTED): unknown {
   if (body.length === 0) throw new HttpProblem(400, `the body is empty; ${expected}`);
   const text = textOf(body, expected);
   try {

@@ -7,7 +7,7 @@ import type { Middleware } from 'koa';
 import type { CounterService } from '../api/service.ts';
 import type { Usage } from '../api/usage.ts';
 import type { Gate } from './access.ts';
-import { type Answer, type Headers, send } from './answer.ts';
+import { type Answer, type Headers, sendAnswer } from './answer.ts';
 import { dashboardFile } from './dashboard-files.ts';
 import type { Lister } from './list-routes.ts';
 import { askPeer } from './peers.ts';
@@ -57,7 +57,7 @@ export function dashboard({ service, usage, answerList, gate, agent }: Dashboard
 
     function answer(what: Answer, form: 'text' | 'json'): void {
       ctx.respond = false;
-      send(ctx.req, ctx.res, what, form);
+      sendAnswer(ctx.req, ctx.res, what, form);
     }
   };
 

@@ -1,7 +1,7 @@
 /** The routes that describe the API: the OpenAPI document and the types of problems. */
 import type Router from '@koa/router';
 import { quote } from '../api/quote.ts';
-import { respond, send } from './answer.ts';
+import { respond, sendAnswer } from './answer.ts';
 import { HttpProblem } from './errors.ts';
 import { DOCUMENT } from './openapi/document.ts';
 import { PROBLEMS, type ProblemName, typeOf } from './problems.ts';
@@ -10,7 +10,7 @@ export function mountDocuments(router: Router): void {
   router.get('/openapi.json', (ctx) => {
     ctx.respond = false;
     // Also without an Accept field: the path names the form.
-    send(ctx.req, ctx.res, { status: 200, headers: {}, text: '', json: DOCUMENT }, 'json');
+    sendAnswer(ctx.req, ctx.res, { status: 200, headers: {}, text: '', json: DOCUMENT }, 'json');
   });
   router.get('/problems/:name', (ctx) => {
     const { name = '' } = ctx.params;

@@ -5,7 +5,7 @@ import type { CounterService, ImportOutcome, ImportRequest } from '../api/servic
 import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
 import { refusal, respond } from './answer.ts';
 import { readBody } from './body.ts';
-import { parseJson } from './config-routes.ts';
+import { parseBody } from './config-routes.ts';
 import { HttpProblem } from './errors.ts';
 
 const Import = z.object({
@@ -18,7 +18,7 @@ const EXPECTED =
   'expected a JSON object like {"import": "x", "from": 0, "counters": [{"name": "apples", "value": "5"}]}';
 
 function parseImport(body: Buffer): ImportRequest {
-  const parsed = Import.safeParse(parseJson(body, EXPECTED));
+  const parsed = Import.safeParse(parseBody(body, EXPECTED));
   if (!parsed.success) {
     const [issue] = parsed.error.issues;
     throw new HttpProblem(400, `${issue?.path.join('.')}: ${issue?.message}; ${EXPECTED}`);

@@ -13,7 +13,7 @@ import {
 import { Clients, UNLIMITED } from '../net/clients.ts';
 import { Door } from '../net/door.ts';
 import { OPEN, type Security } from '../net/security.ts';
-import { type Answer, problem, send } from './answer.ts';
+import { type Answer, problem, sendAnswer } from './answer.ts';
 import { type OnError, withOutcome } from './errors.ts';
 import type { Handler } from './handler.ts';
 import { headProblem, refuseConnection } from './malformed.ts';
@@ -58,7 +58,7 @@ const TOKEN_FULL = problem(503, 'this token has half of the connections of this 
 });
 
 function refuseRequest(request: IncomingMessage, response: ServerResponse, answer: Answer): void {
-  send(request, response, withOutcome(request, answer), 'text');
+  sendAnswer(request, response, withOutcome(request, answer), 'text');
 }
 
 export function createHttpServer(

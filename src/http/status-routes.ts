@@ -5,7 +5,7 @@ import type { CounterService } from '../api/service.ts';
 import type { Tally, Usage } from '../api/usage.ts';
 import { EXPOSITION, exposition } from '../observe/exposition.ts';
 import { BOUNDS, type Histogram } from '../observe/histogram.ts';
-import { type Answer, respond, send } from './answer.ts';
+import { type Answer, respond, sendAnswer } from './answer.ts';
 import { metricsOf } from './metrics.ts';
 
 /** The state of one node. Counts are those since its start. */
@@ -64,7 +64,7 @@ export function mountStatus(router: Router, service: CounterService, usage: Usag
     const text = exposition(metricsOf(service, usage));
     const answer: Answer = { status: 200, headers: { 'Content-Type': EXPOSITION }, text, json: {} };
     ctx.respond = false;
-    send(ctx.req, ctx.res, answer, 'text');
+    sendAnswer(ctx.req, ctx.res, answer, 'text');
   });
 }
 

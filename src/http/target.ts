@@ -1,6 +1,6 @@
 /** The path and query of a request as they were sent: after decoding, a router cannot tell `%2F` from `/`. */
 
-import { InvalidName, nameOf } from '../api/names.ts';
+import { InvalidName, nameFromBytes } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
 import { MAX_URL_BYTES } from '../limits.ts';
 import { HttpProblem, withoutHost } from './errors.ts';
@@ -45,7 +45,7 @@ const STRAY_PERCENT = /%(?![0-9a-f]{2})/i;
 /** The counter's name that one segment of a path stands for. */
 export function decodeName(segment: string): string {
   try {
-    return nameOf(segment.includes('%') ? unescaped(segment) : segment);
+    return nameFromBytes(segment.includes('%') ? unescaped(segment) : segment);
   } catch (error) {
     if (!(error instanceof InvalidName)) throw error;
     if (error.isTooLong) throw new HttpProblem(414, error.message, { cause: error });

@@ -4,7 +4,7 @@ import type { Client } from '../api/access.ts';
 import type { CounterService } from '../api/service.ts';
 import { totalAt } from '../counter/state.ts';
 import { STREAM_BEAT_MS } from '../limits.ts';
-import { outcomeAnswer, send } from './answer.ts';
+import { outcomeAnswer, sendAnswer } from './answer.ts';
 
 export const EVENT_STREAM = 'text/event-stream';
 const HEADERS = { 'Content-Type': EVENT_STREAM, 'Cache-Control': 'no-store' };
@@ -28,7 +28,7 @@ export function watch(
   };
   const end = client.use(service).watch(name, (outcome) => {
     if (outcome.type !== 'read') {
-      if (!response.headersSent) send(request, response, outcomeAnswer(name, service, outcome), 'text');
+      if (!response.headersSent) sendAnswer(request, response, outcomeAnswer(name, service, outcome), 'text');
       finish();
       return;
     }

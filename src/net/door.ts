@@ -7,7 +7,7 @@ import { createServer, type TLSSocket } from 'node:tls';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import type { Clients } from './clients.ts';
 import type { Tls } from './credentials.ts';
-import { PROOF, readable, StrangerError, verify } from './proof.ts';
+import { PROOF, StrangerError, untilReadable, verify } from './proof.ts';
 import { type Security, strangerOr } from './security.ts';
 import { adopt } from './sockets.ts';
 
@@ -128,7 +128,7 @@ function handshaker({ pem }: Tls, refuse: (socket: Socket, reason: string) => vo
 
 /** Returns the first byte, and leaves it in the socket. */
 async function firstByte(socket: Socket): Promise<number> {
-  if (socket.readableLength === 0) await readable(socket);
+  if (socket.readableLength === 0) await untilReadable(socket);
   const byte: Buffer | null = socket.read(1);
   if (byte === null) throw new Error('the connection has ended');
   socket.unshift(byte);

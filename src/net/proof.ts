@@ -67,14 +67,14 @@ async function take(socket: Socket, length: number): Promise<Buffer> {
   while (taken.length < length) {
     const more: Buffer | null = socket.read(Math.min(socket.readableLength, length - taken.length));
     if (more !== null) taken = Buffer.concat([taken, more]);
-    else if (socket.readable) await readable(socket);
+    else if (socket.readable) await untilReadable(socket);
     else throw new Error('the connection has ended');
   }
   return taken;
 }
 
 /** Resolves when the socket has bytes to read, or has ended. Call it only while there are none. */
-export function readable(socket: Socket): Promise<void> {
+export function untilReadable(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {
       socket.off('readable', done).off('end', done).off('close', done);

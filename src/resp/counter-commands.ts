@@ -1,7 +1,7 @@
 /** The commands that ask one counter, or several. */
 
 import { keyId } from '../api/keys.ts';
-import { nameOf } from '../api/names.ts';
+import { nameFromBytes } from '../api/names.ts';
 import type { Key, Step, StepResult } from '../api/service.ts';
 import { RESET } from '../counter/steps.ts';
 import { CommandError, integerIn, LOWEST, Options, SYNTAX } from './arguments.ts';
@@ -15,11 +15,11 @@ type Prepare = (args: readonly string[], version: Version, host: CommandContext)
 const OVERFLOW = error('ERR increment or decrement would overflow');
 
 function read(key: string, reply: CounterOperation['reply']): CounterOperation {
-  return { type: 'read', counter: nameOf(key), reply };
+  return { type: 'read', counter: nameFromBytes(key), reply };
 }
 
 function step(name: string, asked: Step, reply: CounterOperation['reply'], key: Key | null = null): Prepared {
-  return { operations: [{ type: 'step', counter: nameOf(name), step: asked, key, reply }] };
+  return { operations: [{ type: 'step', counter: nameFromBytes(name), step: asked, key, reply }] };
 }
 
 const total = ({ type, value }: StepResult) => (type === 'counted' ? integer(value.total) : OVERFLOW);
@@ -29,7 +29,7 @@ const SMALL = 10n ** 12n;
 const FAR_FROM_OVERFLOW = 2n ** 62n;
 
 function add(key: string, amount: bigint, { knownTotal }: CommandContext): Prepared {
-  const counter = nameOf(key);
+  const counter = nameFromBytes(key);
   if (amount >= 0n && amount < SMALL && knownTotal(counter) < FAR_FROM_OVERFLOW)
     return { operations: [{ type: 'add', counter, amount, reply: total }] };
   return step(key, bounded(amount), total);

@@ -19,7 +19,7 @@ interface DriverOptions extends RollCallOptions {
 }
 
 const CHANGING =
-  'the nodes are decided, and are taking over the counters: let removed nodes run until GET /config says 1 for all';
+  'the nodes are decided, and are carrying the counters over: let removed nodes run until GET /config says 1 for all';
 
 export class Driver {
   readonly #options: DriverOptions;

@@ -9,7 +9,7 @@ import type { Inquire } from '../transport/inquiry.ts';
 const report = z.object({ actors: z.array(z.string()), epoch: z.int().min(1) });
 
 /** The beginning of the reason of a conflict that passes by itself. */
-export const STILL_CHANGING = 'the nodes are still taking over the last change';
+export const STILL_CHANGING = 'the nodes are still carrying the counters over after the last change';
 
 /**
  * Asks `to` to take this refused node in again, if `request` is the list that is in force there. Another list may come

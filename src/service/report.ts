@@ -90,7 +90,7 @@ export function readinessOf({ members, alive }: Loop, doubts: string): Readiness
   if (alive.size < majority(voters.length))
     return { ready: false, reason: `no majority, ${reached}${doubts}` };
   if (members.isWhole) return { ready: true, reason: `ready, ${reached}` };
-  // All nodes take over counters then. If each said that it is not ready, clients would be sent to none.
+  // All nodes carry counters over then. If each said that it is not ready, clients would be sent to none.
   if (before.some(({ name }) => name === self))
     return { ready: true, reason: `ready, ${reached}; the nodes change` };
   const share = Math.floor(100 * members.carriedOver(self));

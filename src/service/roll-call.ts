@@ -8,7 +8,7 @@ import type { Loop } from '../runtime/loop.ts';
 import type { GreetingResult } from '../transport/greeting.ts';
 import { FORBIDDEN, GONE } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
-import { ask, type Standing, standingSchema } from '../transport/questions.ts';
+import { askPeer, type Standing, standingSchema } from '../transport/questions.ts';
 
 export interface RollCallOptions {
   readonly links: Pick<Links, 'identify' | 'greetings' | 'inquire'>;
@@ -65,7 +65,7 @@ export async function callRoll(
     if (said === 'admitted' && (isVoter || voter?.id === null)) continue;
     if (!isVoter) newcomers.push(address);
     if (said === 'unconfigured' || (isSameList && voter?.id === null)) continue;
-    const standing = await ask(
+    const standing = await askPeer(
       links.inquire,
       address,
       { type: 'standing', reservedBy: null },
@@ -92,7 +92,12 @@ export async function reserve(
 ): Promise<ConfigOutcome | null> {
   const refusals = await Promise.all(
     newcomers.map(async (address) => {
-      const standing = await ask(links.inquire, address, { type: 'standing', reservedBy }, standingSchema);
+      const standing = await askPeer(
+        links.inquire,
+        address,
+        { type: 'standing', reservedBy },
+        standingSchema,
+      );
       return againstNewcomer(address, standing, links.greetings.get(address));
     }),
   );

@@ -10,7 +10,7 @@ import type { NodeName } from '../paxos/ballot.ts';
 import type { Hello } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import { NONCE_PATH } from '../transport/peer-routes.ts';
-import { ask, type PeerQuestion, type Testimony, testimonySchema } from '../transport/questions.ts';
+import { askPeer, type PeerQuestion, type Testimony, testimonySchema } from '../transport/questions.ts';
 
 interface TwinsOptions {
   readonly links: () => Pick<Links, 'alive' | 'inquire' | 'drop'>;
@@ -109,7 +109,7 @@ export class Twins {
     const witnesses = [...links().alive()].filter((peer) => peer !== id).slice(0, MAX_WITNESSES);
     const answers = await Promise.all(
       witnesses.map((peer) =>
-        ask(links().inquire, addressOf(peer), question, testimonySchema, WITNESS_WITHIN_MS),
+        askPeer(links().inquire, addressOf(peer), question, testimonySchema, WITNESS_WITHIN_MS),
       ),
     );
     return answers.filter((answer) => answer !== null);

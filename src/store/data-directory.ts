@@ -10,7 +10,7 @@ import { dirname } from 'node:path';
 import type { NodeRecord } from './codec.ts';
 import { examineDataFile } from './data-file.ts';
 import {
-  apply,
+  applyOperations,
   checkpoint,
   type Database,
   type Durability,
@@ -87,7 +87,7 @@ export function identified(file: string, { meta, progress }: Database, identity:
 /** Applies the journal to the tables in memory. They are then as the last process left them. */
 export function replay(file: string, database: Database, { transactions }: Pick<Recovered, 'transactions'>) {
   for (const operations of transactions) {
-    apply(database, operations.map(ofFormat7));
+    applyOperations(database, operations.map(ofFormat7));
     // An interrupted checkpoint may have left any of these changes in LMDB. So each one has to be removed there.
     database.changeIndex.update();
   }
@@ -111,7 +111,7 @@ function loadPlaces(file: string, { nodes, places }: Database): void {
 function enter(database: Database, before: NodeRecord, manifested: Identification): NodeRecord {
   const last = database.meta.read(NODE) ?? before;
   const node = { ...last, incarnation: Math.max(last.incarnation, manifested.incarnation) + 1 };
-  apply(database, [database.meta.put(NODE, node)]);
+  applyOperations(database, [database.meta.put(NODE, node)]);
   return node;
 }
 
@@ -125,7 +125,7 @@ async function create(file: string, manifest: Manifest, bytes: number): Promise<
   const database = await openInRoom(file, 'disk');
   const place = { directory, identity, durability: 'disk', bytes } as const;
   try {
-    apply(database, [database.meta.put(NODE, { identity, incarnation: 0, membership: null })]);
+    applyOperations(database, [database.meta.put(NODE, { identity, incarnation: 0, membership: null })]);
     await checkpoint(database, FIRST_GENERATION);
     const journal = await Journal.begin(place, FIRST_GENERATION, 0);
     journal.close();

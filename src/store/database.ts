@@ -74,7 +74,7 @@ export function openDatabase(file: string, durability: Durability, readAt: strin
 }
 
 /** Adds operations to the tables in memory. They must be durable in the journal. */
-export function apply(database: Database, operations: readonly Operation[]): void {
+export function applyOperations(database: Database, operations: readonly Operation[]): void {
   for (const operation of operations) {
     const { table, key, move } = operation;
     database[table as 'registers' | 'nodes' | 'changes' | 'allPending' | 'meta'].apply(operation);

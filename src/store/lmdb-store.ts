@@ -11,7 +11,7 @@ import type {
   StoreWrite,
 } from '../runtime/ports.ts';
 import { type Migrated, type OpenedStore, openDataDirectory } from './data-directory.ts';
-import { apply, checkpoint, type Database, type Durability, NODE } from './database.ts';
+import { applyOperations, checkpoint, type Database, type Durability, NODE } from './database.ts';
 import { expectRoom, prepareDirectory } from './directory.ts';
 import { FullDiskError, StoreError, StoreInUseError } from './errors.ts';
 import { JOURNAL_BYTES, type Journal } from './journal.ts';
@@ -223,7 +223,7 @@ class LmdbStore implements NodeStore {
     const began = performance.now();
     const bytes = await this.#watchdog.within(this.#journal.append(operations));
     this.#wrote(performance.now() - began, bytes);
-    apply(this.#database, operations);
+    applyOperations(this.#database, operations);
     for (const { change } of write.counters) this.#lastChange = Math.max(this.#lastChange, change);
   }
 

@@ -36,7 +36,7 @@ export type Testimony = z.infer<typeof testimonySchema>;
 export type Asked = (question: PeerQuestion) => Promise<Standing | Testimony>;
 
 /** Null if the node does not answer in time, or does not know the question. */
-export async function ask<T>(
+export async function askPeer<T>(
   inquire: Inquire,
   node: Address,
   question: PeerQuestion,

@@ -68,8 +68,8 @@ const configure = {
     202: answer(
       'The nodes are decided, but do not hold all counters yet. Let removed nodes run until they do.',
       {
-        text: 'the nodes are still taking over the counters\n',
-        json: { reason: 'the nodes are still taking over the counters', nodes: NODES },
+        text: 'the nodes are still carrying the counters over\n',
+        json: { reason: 'the nodes are still carrying the counters over', nodes: NODES },
         schema: object({ reason: TEXT, nodes: ADDRESSES }),
       },
     ),
