@@ -103,8 +103,8 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'runtime/succession.ts',
     from: 'if (isVote && !this.#options.isWhole()) return;',
     to: '',
-    seed: 8680,
-    caughtBy: 'chain',
+    seed: 10_116,
+    caughtBy: 'no node stops',
   },
   {
     name: 'a driver proposes its own change though it finds another one',

@@ -89,7 +89,7 @@ export class Table<K extends string | number, V> {
   readonly #records: RecordFormat<V>;
   /** Operations since the last checkpoint. */
   #recent: Memtable<K>;
-  /** Operations that LMDB is taking over. */
+  /** Operations that a checkpoint is moving to LMDB. */
   #checkpoint: Memtable<K>;
   /**
    * False until the first checkpoint. Until then LMDB may have part of the journal's content, from a checkpoint
