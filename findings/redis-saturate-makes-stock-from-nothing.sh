@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# In Redis, taking from a stock with INCREX and SATURATE can make the stock larger.
+#
+# One would guess: BYINT -1 LBOUND 10 SATURATE takes what there is above 10, so one item or none.
+# What happens: Redis moves the result to the bound, also if the counter was beyond it before. A stock of 3
+# becomes 10, and a key that did not exist becomes 10 too. In the same way an increment lowers a counter that
+# is above UBOUND.
+# Seen with Redis 8.8.0.
+# Why it matters: callers often have different bounds. If the shop must leave 10 items for the service desk, and
+# the desk has used 7 of them, the next order in the shop makes 7 items out of nothing. The only trace is the
+# sign of the second number in the answer.
+set -euo pipefail
+
+dir=$(mktemp -d)
+server=
+trap 'kill "$server" 2>/dev/null && wait "$server" || true; rm -rf "$dir"' EXIT
+cd "$dir"
+HOME=$dir MAMBA_ROOT_PREFIX=$dir/mamba micromamba create --yes --quiet --prefix "$dir/env" \
+  --channel conda-forge redis-server=8.8.0 >install.log 2>&1 || { cat install.log; exit 1; }
+
+env/bin/redis-server --port 0 --unixsocket "$dir/redis" --save '' >redis.log &
+server=$!
+redis() { env/bin/redis-cli -s "$dir/redis" --csv "$@"; }
+for _ in $(seq 100); do redis ping >/dev/null 2>&1 && break; sleep 0.1; done
+
+redis set stock 10 >/dev/null
+desk=$(redis increx stock byint -7 lbound 0 saturate)
+shop=$(redis increx stock byint -1 lbound 10 saturate)
+unknown=$(redis increx never-stocked byint -1 lbound 10 saturate)
+echo "The stock is 10. Each answer is the new stock, and the change."
+echo "The desk takes 7, down to 0:                    $desk"
+echo "The shop takes 1, down to 10:                   $shop"
+echo "The shop takes 1 of an item that never existed: $unknown"
+[ "$desk $shop $unknown" = '3,-7 10,7 10,10' ] || { echo "This has changed: the stock was expected to grow."; exit 1; }
