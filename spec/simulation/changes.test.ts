@@ -75,6 +75,10 @@ for (const [title, { seed, areBounded }] of FOUND) {
   });
 }
 
+test.serial('an increment with an unknown outcome may be counted while the last reads are made', (t) => {
+  t.notThrows(() => run(drawChangingPlan(9_036_902)));
+});
+
 test.serial('a seed replays: the same run, event by event', (t) => {
   for (const seed of [4, 5]) t.deepEqual(run(drawChangingPlan(seed)), run(drawChangingPlan(seed)));
 });

@@ -42,11 +42,12 @@ export function converge(world: World, cluster: Cluster): void {
 }
 
 /** An increment that was answered 202 must be counted once a majority can be reached, without any further request. */
-function uncounted({ history }: World): Operation | undefined {
-  const total = (counter: string) => history.chosen.get(counter)?.at(-1)?.state.total ?? 0n;
-  return history.recorded.find(
-    ({ outcome, counter, amount }) => outcome === 'recorded' && !isWithin(amount, total(counter)),
-  );
+function uncounted(world: World): Operation | undefined {
+  return world.history.recorded.find((one) => one.outcome === 'recorded' && !isCounted(world, one));
+}
+
+function isCounted({ history }: World, { counter, amount }: Operation): boolean {
+  return isWithin(amount, history.chosen.get(counter)?.at(-1)?.state.total ?? 0n);
 }
 
 /** Every node counts again, in time. An abandoned change of the nodes may be finished just now: then clients try again. */
@@ -74,12 +75,15 @@ export function readEverywhere(
   const { operations } = world.history;
   const before = operations.length;
   const told = () => operations.slice(before);
+  const open = operations.filter((one) => one.outcome === 'unknown' && !isCounted(world, one));
   for (const counter of counters) for (const node of cluster.members) cluster.read(node, counter, false);
   passes(world, READS_IN, () => told().every(({ outcome }) => outcome !== 'pending'));
   // Within a second of a healed partition all agree, and the last increment was counted just now.
   world.agenda.runUntil(world.agenda.now + SHOWS_IN);
   for (const counter of counters) for (const node of cluster.members) cluster.value(node, counter);
   passes(world, SHOWS_IN, () => told().every(({ outcome }) => outcome !== 'pending'));
+  // An increment with an unknown outcome may be counted at any time, also between two of these reads.
+  if (open.some((one) => isCounted(world, one))) return readEverywhere(world, cluster, counters);
   const finals = new Map<string, bigint>();
   for (const operation of told()) {
     const { counter, outcome, value } = operation;
