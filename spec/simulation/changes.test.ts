@@ -79,6 +79,10 @@ test.serial('an increment with an unknown outcome may be counted while the last 
   t.notThrows(() => run(drawChangingPlan(9_036_902)));
 });
 
+test.serial('an abandoned change may be decided right before the last increments', (t) => {
+  t.notThrows(() => run(drawChangingPlan(9_062_142)));
+});
+
 test.serial('a seed replays: the same run, event by event', (t) => {
   for (const seed of [4, 5]) t.deepEqual(run(drawChangingPlan(seed)), run(drawChangingPlan(seed)));
 });

@@ -1,3 +1,4 @@
+import type { NodeName } from '../../src/paxos/ballot.ts';
 import { isWithin } from '../history/digits.ts';
 import { describe, InvariantViolation, type Operation } from '../history/operation.ts';
 import type { Cluster } from './cluster.ts';
@@ -52,7 +53,8 @@ function isCounted({ history }: World, { counter, amount }: Operation): boolean 
 
 /** Every node counts again, in time. An abandoned change of the nodes may be finished just now: then clients try again. */
 export function serveEverywhere(world: World, cluster: Cluster, counters: readonly string[]): void {
-  passes(world, SETTLES_IN, () => cluster.network.isSettled);
+  const isRunning = (node: NodeName) => cluster.host(node).life !== null;
+  passes(world, SETTLES_IN, () => cluster.members.every(isRunning) && cluster.network.isSettled);
   const { operations, latest } = world.history;
   const before = operations.length;
   for (const counter of counters) for (const node of cluster.members) cluster.increment(node, counter, null);
