@@ -5,6 +5,7 @@ import { membersOf } from '../../src/cluster/membership.ts';
 import { configAnswer } from '../../src/http/answer.ts';
 import { Driver } from '../../src/service/driver.ts';
 import { TestCluster } from '../runtime/test-cluster.ts';
+import { cut, machines } from './machines.ts';
 
 /** Has `a` change the nodes to `addresses`. `act` runs once that is decided. */
 async function change(
@@ -84,4 +85,15 @@ test('a change that comes before the last one is carried over is told the progre
   const { status, headers, text } = configAnswer([], await change(cluster, ['a', 'e'], () => {}));
   t.like({ status, headers }, { status: 409, headers: { 'Retry-After': '1' } });
   t.regex(text, /a 50 %/);
+});
+
+test('a node that has missed a change does not confirm the former list', async (t) => {
+  const [a, b, c, d] = await machines(t, 3);
+  cut(c, a, b, d);
+  t.regex(await a.configure([a, b, c, d]), /^200/);
+  // Its requests get through before its links are back.
+  for (const { server } of [a, b, d])
+    server.removeAllListeners('upgrade').on('upgrade', (_, socket) => socket.destroy());
+  c.cables.cut.clear();
+  t.regex(await c.configure([a, b, c]), /^409 this node has missed a change/);
 });

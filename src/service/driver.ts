@@ -9,7 +9,15 @@ import { CARRIED_OVER_WITHIN_MS, DECIDED_WITHIN_MS, DRIVER_POLL_MS, GOSSIP_PAUSE
 import { majority } from '../paxos/environment.ts';
 import type { Loop } from '../runtime/loop.ts';
 import { handOn, STILL_CHANGING } from './relay.ts';
-import { type Attendance, callRoll, conflict, isSame, type RollCallOptions, reserve } from './roll-call.ts';
+import {
+  type Attendance,
+  callRoll,
+  conflict,
+  isSame,
+  latestEpoch,
+  type RollCallOptions,
+  reserve,
+} from './roll-call.ts';
 
 interface DriverOptions extends RollCallOptions {
   /** Null if this node has left the cluster meanwhile. */
@@ -20,6 +28,9 @@ interface DriverOptions extends RollCallOptions {
 
 const CHANGING =
   'the nodes are decided, and are carrying the counters over: let removed nodes run until GET /config says 1 for all';
+
+const MISSED =
+  'this node has missed a change of the nodes: see GET /config at another node; nothing was changed';
 
 export class Driver {
   readonly #options: DriverOptions;
@@ -57,7 +68,8 @@ export class Driver {
       const drained = forgotten.map(({ name }) => name);
       const refusal = await this.#decide(loop, epoch, found, { voters: found.members, drained });
       if (refusal !== null) return refusal;
-    }
+    } else if ((await latestEpoch(this.#options, loop, found)) > epoch)
+      return { type: 'conflict', reason: MISSED, isPassing: true };
     const isFirst = epoch === 1 && !changed && !found.hasMoved;
     if (isFirst || (await this.#carryOver(loop, found)))
       return { type: 'configured', self: membership.address, changed, note };

@@ -3,6 +3,7 @@ import { unavailable } from '../api/reasons.ts';
 import type { ConfigOutcome } from '../api/service.ts';
 import type { Address, Member } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
+import { MAX_WITNESSES, WITNESS_WITHIN_MS } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import type { Loop } from '../runtime/loop.ts';
 import type { GreetingResult } from '../transport/greeting.ts';
@@ -31,7 +32,7 @@ export interface Attendance {
   readonly hasMoved: boolean;
 }
 
-/** Finds the node at each address. Nodes with a link are not asked, so the list in force is confirmed at once. */
+/** Finds the node at each address. Nodes with a link are not asked. */
 export async function callRoll(
   { links, greet }: RollCallOptions,
   loop: Loop,
@@ -82,6 +83,22 @@ export async function callRoll(
       members.some((member) => (id === null ? member.address === address : member.id === id)),
     );
   return { members, heard, awaited, newcomers, isPresent, hasMoved: !isSameList };
+}
+
+/** The latest epoch among this node and some of the listed ones. A node that was away hears of a change only on a link. */
+export async function latestEpoch(
+  { links }: RollCallOptions,
+  { members, alive }: Loop,
+  { awaited }: Attendance,
+): Promise<number> {
+  const { self } = members.membership;
+  const linked = membersOf(members.membership).voters.filter(({ name }) => name !== self && alive.has(name));
+  const asked = [...new Set([...linked.map(({ address }) => address), ...awaited])].slice(0, MAX_WITNESSES);
+  const question = { type: 'standing', reservedBy: null } as const;
+  const standings = await Promise.all(
+    asked.map((address) => askPeer(links.inquire, address, question, standingSchema, WITNESS_WITHIN_MS)),
+  );
+  return Math.max(members.membership.configuration.epoch, ...standings.map((one) => one?.epoch ?? 0));
 }
 
 /** Keeps the newcomers from voting under another list (spec/tla/membership, Newcomer.tla). Null if all can join. */

@@ -98,7 +98,8 @@ export class Setup {
       if (loop !== null) await admission.reserve(reservedBy);
     }
     const address = loop?.members.membership.address ?? null;
-    return { address, obstacle, isOldCopy: admission.refusal?.isOldCopy === true };
+    const epoch = loop?.members.membership.configuration.epoch ?? 0;
+    return { address, obstacle, isOldCopy: admission.refusal?.isOldCopy === true, epoch };
   }
 
   /** Why this store cannot be a newcomer. Its votes would be taken for those of the cluster. */

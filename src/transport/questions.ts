@@ -23,6 +23,8 @@ export const standingSchema = z.object({
   /** Why the store cannot be a newcomer. It continues a sentence that begins with the node. */
   obstacle: z.string().nullable(),
   isOldCopy: z.boolean(),
+  /** 0 if the node takes no part in a cluster. */
+  epoch: z.int().min(0).default(0),
 });
 export type Standing = z.infer<typeof standingSchema>;
 
