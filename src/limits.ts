@@ -224,10 +224,17 @@ export const MAX_IMPORTS = 1_000;
 export const PAGES_AT_ONCE = 16;
 /** Approximate bytes of the states in one page. A frame may have MAX_OUTBOX_BYTES. */
 export const BYTES_A_PAGE = 1_048_576;
-/** The pause after a page while clients count, in times of that page. */
-export const PAUSES_OF_NEW_NODES = 2;
+/** Counters in a page for a new node. It flushes LMDB for each page. Twice as many would outlive the young generation. */
+export const COUNTERS_A_NEW_PAGE = 3_072;
+/** Milliseconds from page to page of a new node while clients count, on average: 38,400 counters a second. */
+export const NEW_PAGE_EVERY_MS = 80;
+/** Milliseconds of delay that a new node makes up for. */
+export const NEW_NODE_MAKES_UP_MS = 2_000;
+/** Ticks between the pages of the other nodes meanwhile. They do not stop: the new node may depend on them. */
+export const OLD_NODES_YIELD_FOR = ticks(2_000);
+/** The pause of any other node after a page while clients count, in times of that page. */
 export const PAUSES_OF_OLD_NODES = 8;
-/** Ticks between two pages of changes that a new node has carried over already. */
+/** Ticks between two pages of changes without news, while clients count. */
 export const KNOWN_CHANGES_PAUSE = ticks(100);
 /** Ticks after which a node asks again for a page. */
 export const SWEEP_REPEATS_AFTER = ticks(500);

@@ -6,6 +6,7 @@ import {
   CATCH_UP_TIMEOUT,
   CHANGES_A_PAGE,
   CHOSEN_FLUSH_AFTER,
+  KNOWN_CHANGES_PAUSE,
 } from '../../src/limits.ts';
 import type { PeerMessage } from '../../src/runtime/ports.ts';
 import { learn } from './messages.ts';
@@ -93,6 +94,47 @@ test('who asks now and then turns the pages with pauses, each time those of anot
     [0, 1, 2].map((page) => [first + page * CATCH_UP_PAUSE, `${one} since ${page * CHANGES_A_PAGE}`]),
   );
   t.like(rest, [[first + 2 * CATCH_UP_PAUSE + CATCH_UP_AT_EASE, `${other} since 0`]]);
+});
+
+/** `a` and `b` know the same 20 pages of changes, which neither has asked for. Then `b` is cut off, and misses one more. */
+function behindKnownChanges(): TestCluster {
+  const testCluster = new TestCluster(['a', 'b', 'c']);
+  testCluster.connectAll();
+  for (let at = 0; at < 20 * CHANGES_A_PAGE; at += 1) testCluster.testNode('a').increment(`${at}`, 1);
+  testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  for (const node of ['a', 'c']) testCluster.disconnect('b', node);
+  testCluster.testNode('a').increment('7', 1);
+  testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  return testCluster;
+}
+
+const totalAtB = (testCluster: TestCluster) =>
+  testCluster.testNode('b').loop.counters.chosen('7')?.state.total;
+
+test('while clients count, pages without news are turned with pauses, and a value is refreshed when it is read', (t) => {
+  const testCluster = behindKnownChanges();
+  const b = testCluster.testNode('b');
+  const count = (ticks: number) => {
+    for (let tick = 0; tick < ticks; tick += 1) {
+      b.increment('busy', 1);
+      testCluster.tick(1);
+    }
+  };
+  count(1);
+  testCluster.connectAll();
+  count(3 * KNOWN_CHANGES_PAUSE);
+  const pages = (b.loop.instanceOf('a')?.since ?? 0) / CHANGES_A_PAGE;
+  t.true(pages >= 2 && pages <= 6, `${pages}`);
+  t.is(totalAtB(testCluster), 1n);
+  b.value('7');
+  count(1);
+  t.is(totalAtB(testCluster), 2n);
+});
+
+test('without clients, pages without news are turned at once', (t) => {
+  const testCluster = behindKnownChanges();
+  testCluster.connectAll();
+  t.is(totalAtB(testCluster), 2n);
 });
 
 const isState = (message: PeerMessage) =>

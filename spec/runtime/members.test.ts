@@ -1,14 +1,5 @@
 import test from 'ava';
-import {
-  CATCH_UP_AT_EASE,
-  CATCH_UP_EVERY,
-  CHANGES_A_PAGE,
-  CHOSEN_FLUSH_AFTER,
-  KNOWN_CHANGES_PAUSE,
-  MIN_HEDGE,
-  STATUS_EVERY,
-  SWEEP_REPEATS_AFTER,
-} from '../../src/limits.ts';
+import { CATCH_UP_AT_EASE, CHOSEN_FLUSH_AFTER, MIN_HEDGE, STATUS_EVERY } from '../../src/limits.ts';
 import { TestCluster } from './test-cluster.ts';
 
 const COUNTERS = ['apples', 'pears', 'plums'];
@@ -109,78 +100,6 @@ test('the counters that a new node carries over are no news to the others', (t) 
   t.deepEqual(told, []);
 });
 
-test('a node asks no more others for a page than it needs, and all of them if they do not answer', (t) => {
-  const cluster = counted();
-  cluster.sent.length = 0;
-  cluster.isLost = (from, to, { type }) => from === 'a' && to === 'b' && type === 'sweep';
-  cluster.change('a', ['a', 'b', 'c', 'd']);
-  cluster.tick(1);
-  const asked = () =>
-    cluster.sent.flatMap(({ from, to, message }) => (from === 'a' && message.type === 'sweep' ? [to] : []));
-  t.deepEqual(asked(), ['b']);
-  t.false(cluster.testNode('a').loop.members.isWhole);
-  cluster.tick(SWEEP_REPEATS_AFTER);
-  t.true(asked().includes('c'));
-  t.true(cluster.testNode('a').loop.members.isWhole);
-});
-
-for (const leader of ['a', 'b', 'c']) {
-  test(`a new node gets the states in pages, also from a node that ${leader} did not ask to vote`, (t) => {
-    const cluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 0 });
-    cluster.connectAll();
-    cluster.testNode(leader).increment('apples', 1);
-    cluster.tick(CHOSEN_FLUSH_AFTER + 2);
-    // The old nodes stay behind, so each tells only what it has itself.
-    cluster.isLost = (_, to, { type }) => type === 'swept' && to !== 'd';
-    cluster.change('a', ['a', 'b', 'c', 'd']);
-    cluster.connectAll();
-    cluster.tick(4);
-    t.true(cluster.testNode('d').loop.members.isWhole);
-    t.is(cluster.testNode('d').disk.counters.get('apples')?.register.vote?.state.total, 1n);
-    t.false(cluster.sent.some(({ from, message }) => from === 'd' && message.type === 'counter'));
-  });
-}
-
-test('a node that stays pauses between pages only while clients count', (t) => {
-  const ticksUntilWhole = (isInUse: boolean) => {
-    const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 1 });
-    cluster.connectAll();
-    for (let at = 0; at < 50; at += 1) cluster.testNode('a').increment(`${at}`, 1);
-    cluster.quiet();
-    cluster.change('a', ['a', 'b']);
-    let ticks = 0;
-    for (; ticks < 1_000 && !cluster.testNode('a').loop.members.isWhole; ticks += 1) {
-      if (isInUse) cluster.testNode('b').increment('0', 1);
-      cluster.tick(1);
-    }
-    return ticks;
-  };
-  t.true(ticksUntilWhole(false) < 100);
-  const underLoad = ticksUntilWhole(true);
-  t.true(underLoad > 300 && underLoad < 1_000, `${underLoad}`);
-});
-
-test('while clients count, the nodes that stay leave the time to a new node', (t) => {
-  const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 1 });
-  cluster.connectAll();
-  for (let at = 0; at < 100; at += 1) cluster.testNode('a').increment(`${at}`, 1);
-  cluster.quiet();
-  cluster.change('a', ['a', 'b', 'd']);
-  cluster.connectAll();
-  const carriedOver = (node: string) => cluster.testNode(node).loop.members.carriedOver(node);
-  const countUntilWhole = (node: string) => {
-    for (let ticks = 0; ticks < 2_000 && carriedOver(node) < 1; ticks += 1) {
-      cluster.testNode('b').increment('0', 1);
-      cluster.tick(1);
-    }
-  };
-  countUntilWhole('d');
-  t.is(carriedOver('d'), 1);
-  t.true(carriedOver('a') < 0.1, `${carriedOver('a')}`);
-  countUntilWhole('a');
-  t.is(carriedOver('a'), 1);
-});
-
 test('a page has the vote that its sender gave itself while it closed the epoch', (t) => {
   const cluster = new TestCluster(['a', 'b', 'c']);
   cluster.connectAll();
@@ -203,17 +122,23 @@ test('a page has the vote that its sender gave itself while it closed the epoch'
   t.is(sent.find((message) => message.type === 'swept')?.counters[0]?.vote.slot, 2);
 });
 
-test('a new node takes its time over the changes that it has carried over, until a link breaks', (t) => {
-  const cluster = new TestCluster(['a']);
-  const changes = 20 * CHANGES_A_PAGE;
-  for (let at = 0; at < changes; at += 1) cluster.testNode('a').increment(`${at}`, 1);
-  cluster.quiet();
-  cluster.change('a', ['a', 'b']);
-  cluster.connectAll();
-  cluster.tick(CATCH_UP_EVERY + 3 * KNOWN_CHANGES_PAUSE);
-  const known = () => cluster.testNode('b').loop.instanceOf('a')?.since ?? 0;
-  t.true(known() > 0 && known() < changes / 2, `${known()}`);
-  cluster.disconnect('a', 'b');
-  cluster.connectAll();
-  t.is(known(), changes);
+test('a node that hears of a later epoch while it stores the decision on the next one does not go back', (t) => {
+  const cluster = counted();
+  cluster.isLost = (_, to) => to === 'c';
+  const configurationOf = (nodes: readonly string[]) => {
+    cluster.change('a', nodes);
+    cluster.connectAll();
+    cluster.tick(STATUS_EVERY);
+    return cluster.testNode('a').loop.members.membership;
+  };
+  const second = configurationOf(['a', 'b', 'c', 'd']).configuration;
+  const { configuration, stores, moves, drained } = configurationOf(['a', 'b', 'c']);
+  const chosen = { ballot: { round: 1, node: 'a' }, slot: 1, state: second };
+  const node = cluster.testNode('c');
+  node.loop.receive('a', [
+    { type: 'succession', epoch: 1, message: { type: 'learn', chosen } },
+    { type: 'configuration', configuration, stores, moves, drained },
+  ]);
+  node.quiet();
+  t.is(node.loop.members.membership.configuration.epoch, 3);
 });

@@ -3,7 +3,7 @@ import type { KeptAnswer } from '../../src/counter/keys.ts';
 import { type CounterState, zero } from '../../src/counter/state.ts';
 import { NOTHING } from '../../src/counter/steps.ts';
 import { BYTES_A_PAGE, COUNTERS_A_PAGE } from '../../src/limits.ts';
-import { merged, pageOf } from '../../src/runtime/swept-page.ts';
+import { merged, pageOfStates } from '../../src/runtime/swept-page.ts';
 import { encodeOne } from '../../src/transport/codec.ts';
 import { keysOf } from '../counter/kept.ts';
 
@@ -24,7 +24,7 @@ for (const [title, state] of Object.entries(LARGE)) {
   test(`a page of states ${title} ends before it is too long to be sent`, (t) => {
     const register = { promise: ballot, vote: { ballot, slot: 1, state }, chosen: null };
     const found = Array.from({ length: COUNTERS_A_PAGE }, (_, at) => ({ counter: `${at}`, register }));
-    const page = pageOf(found, COUNTERS_A_PAGE, true, 2);
+    const page = pageOfStates(found, COUNTERS_A_PAGE, 2);
     const { length } = encodeOne({
       type: 'swept',
       epoch: 2,

@@ -1,18 +1,22 @@
+import { crc32 } from 'node:zlib';
 import test from 'ava';
 import fc from 'fast-check';
 import type { Membership } from '../../src/cluster/membership.ts';
 import { byName } from '../../src/codec/node-list.ts';
 import type { CounterRegister } from '../../src/runtime/ports.ts';
 import {
+  bytesOf,
   changeRecords,
+  contentOf,
   counterRecords,
+  type Decoder,
   decodeContent,
-  decodeRecord,
   encodeContent,
   encodeRecord,
   nodeRecords,
   pendingRecords,
   type RecordFormat,
+  voteHeads,
 } from '../../src/store/codec.ts';
 import { CorruptStoreError } from '../../src/store/errors.ts';
 import { NodeDictionary } from '../../src/store/node-dictionary.ts';
@@ -20,15 +24,18 @@ import { ballot, batchNumber, integer, natural, node, vote } from '../codec/arbi
 import { fields } from '../codec/written.ts';
 import { chosen, vote as sampleVote } from './samples.ts';
 
+const TABLE = { file: 'quorate.mdb', name: 'registers' };
+
+function decodeRecord<V>(key: string, record: Buffer, decoder: Decoder<V>): V {
+  return decodeContent(TABLE, key, contentOf(TABLE, key, record), decoder);
+}
+
 function roundTrip<V>(title: string, format: RecordFormat<V>, values: fc.Arbitrary<V>): void {
   test(`${title}: what is decoded is what was encoded`, (t) => {
     fc.assert(
       fc.property(values, fc.string(), (value, key) => {
-        const record = encodeRecord(key, encodeContent(format, value));
-        t.deepEqual(
-          decodeRecord('file', key, record.toString('latin1'), (from) => format.decode(from)),
-          value,
-        );
+        const record = encodeRecord(TABLE, key, encodeContent(format, value));
+        t.deepEqual(decodeRecord(key, record, format), value);
       }),
     );
   });
@@ -78,19 +85,40 @@ test('a chosen vote that is the vote costs no second state, and is the same obje
   const bytes = (register: CounterRegister) => encodeContent(counterOf, { register, change: 1 });
   const same = bytes(chosen(5));
   t.true(same.length < bytes({ ...chosen(5), chosen: sampleVote(4) }).length - 20);
-  const { register } = decodeContent('file', 'k', same, (from) => counterOf.decode(from));
+  const { register } = decodeContent(TABLE, 'k', bytesOf(same), counterOf);
   t.is(register.chosen, register.vote);
 });
 
-const record = encodeRecord('registers/hits', encodeContent(counterOf, { register: chosen(5), change: 1 }));
-const decode = (key: string, bytes: Buffer) =>
-  decodeRecord('quorate.mdb', key, bytes.toString('latin1'), (from) => counterOf.decode(from));
+test('the head of a record has ballot and slot of its vote', (t) => {
+  fc.assert(
+    fc.property(register, (one) => {
+      const record = encodeRecord(TABLE, 'k', encodeContent(counterOf, { register: one, change: 1 }));
+      const head = one.vote === null ? null : { ballot: one.vote.ballot, slot: one.vote.slot };
+      t.deepEqual(decodeRecord('k', record, voteHeads(byName)), head);
+    }),
+  );
+});
+
+test('the checksum is that of zlib, with which earlier versions wrote their records', (t) => {
+  const keys = fc.oneof(natural, fc.string({ unit: 'binary' }));
+  fc.assert(
+    fc.property(keys, fc.uint8Array({ minLength: 1, maxLength: 300, size: 'max' }), (key, bytes) => {
+      const content = Buffer.from(bytes);
+      const record = encodeRecord(TABLE, key, content.toString('latin1'));
+      t.is(record.readUInt32LE(0), crc32(content, crc32(`registers/${key}`)));
+      t.deepEqual(contentOf(TABLE, key, record), content);
+    }),
+  );
+});
+
+const record = encodeRecord(TABLE, 'hits', encodeContent(counterOf, { register: chosen(5), change: 1 }));
+const decode = (key: string, bytes: Buffer) => decodeRecord(key, bytes, counterOf);
 
 test('any flipped bit is found, and the error names file and key', (t) => {
   for (let bit = 0; bit < record.length * 8; bit += 1) {
     const flipped = Buffer.from(record);
     flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-    const error = t.throws(() => decode('registers/hits', flipped), { instanceOf: CorruptStoreError });
+    const error = t.throws(() => decode('hits', flipped), { instanceOf: CorruptStoreError });
     t.deepEqual([error.file, error.key], ['quorate.mdb', 'registers/hits']);
     t.regex(
       error.message,
@@ -101,12 +129,12 @@ test('any flipped bit is found, and the error names file and key', (t) => {
 
 test('a record that was cut off is found', (t) => {
   for (let length = 0; length < record.length; length += 1) {
-    t.throws(() => decode('registers/hits', record.subarray(0, length)), { instanceOf: CorruptStoreError });
+    t.throws(() => decode('hits', record.subarray(0, length)), { instanceOf: CorruptStoreError });
   }
 });
 
 test("another key's record is found", (t) => {
-  t.throws(() => decode('registers/miss', record), { instanceOf: CorruptStoreError });
+  t.throws(() => decode('miss', record), { instanceOf: CorruptStoreError });
 });
 
 for (const [what, content, cause] of [
@@ -121,8 +149,8 @@ for (const [what, content, cause] of [
   ],
 ] as const) {
   test(`a whole record ${what} is found, and the cause tells what is wrong with it`, (t) => {
-    const other = encodeRecord('registers/hits', content.toString('latin1'));
-    const error = t.throws(() => decode('registers/hits', other), { instanceOf: CorruptStoreError });
+    const other = encodeRecord(TABLE, 'hits', content.toString('latin1'));
+    const error = t.throws(() => decode('hits', other), { instanceOf: CorruptStoreError });
     t.regex(String(error.cause), cause);
   });
 }

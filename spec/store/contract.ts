@@ -158,6 +158,13 @@ export function storeContract(name: string, createPlace: () => Promise<Place>): 
         t.deepEqual(from.names(null, 100), names);
         t.deepEqual(from.registers(null, 100), registers);
         t.deepEqual(from.names(null, 3), names.slice(0, 3));
+        t.deepEqual(
+          from.votes('a', 2),
+          registers.slice(4, 6).map(({ counter, register }) => ({
+            counter,
+            vote: { ballot: register.vote?.ballot, slot: register.vote?.slot },
+          })),
+        );
         t.deepEqual(from.registers('a', 2), registers.slice(4, 6));
         t.deepEqual(from.names('aaa', 100), names.slice(5));
         t.deepEqual(from.names('\u{1f600}', 100), []);
@@ -183,6 +190,29 @@ export function storeContract(name: string, createPlace: () => Promise<Place>): 
       t.deepEqual(store.allPending('a', 2), ['aa', 'b']);
       t.deepEqual(store.allPending('aaa', 100), names.slice(5));
       t.deepEqual(store.allPending('\u{1f600}', 100), []);
+    },
+  );
+
+  promise(
+    'a bulk write is read at once and after a start, and later writes replace it',
+    async (t, store, place) => {
+      const learned = { ...nobody, chosen: vote(4) };
+      // The first one names nodes that the store does not know yet.
+      await persist(store, { ...writeOf(counterWrite('a', chosen(1))), isBulk: true });
+      await persist(store, {
+        ...writeOf(counterWrite('b', chosen(2)), counterWrite('c', learned)),
+        isBulk: true,
+      });
+      t.deepEqual(store.load('b')?.register, chosen(2));
+      await persist(store, writeOf(counterWrite('b', chosen(3))));
+      await store.close();
+      const again = await place.open();
+      t.deepEqual(
+        again.registers(null, 10).map(({ register }) => register),
+        [chosen(1), chosen(3), learned],
+      );
+      t.deepEqual(again.votes('b', 10), [{ counter: 'c', vote: null }]);
+      await again.close();
     },
   );
 

@@ -4,6 +4,7 @@ import type {
   Change,
   Chosen,
   NamedRegister,
+  NamedVote,
   Pending,
   Store,
   StoredCounter,
@@ -105,6 +106,13 @@ export class MemoryStore implements Store {
     });
   }
 
+  votes(after: string | null, limit: number): NamedVote[] {
+    return this.registers(after, limit).map(({ counter, register: { vote } }) => ({
+      counter,
+      vote: vote === null ? null : { ballot: vote.ballot, slot: vote.slot },
+    }));
+  }
+
   size(): number {
     return this.#disk.counters.size;
   }
@@ -146,6 +154,7 @@ export class MemoryStore implements Store {
   }
 
   #begin(write: StoreWrite, done: Done): void {
+    if (write.isBulk) expectBulk(this.#disk, write);
     try {
       for (const { counter } of write.counters) expectName(counter);
       for (const { counter } of write.allPending) expectName(counter);
@@ -186,6 +195,13 @@ export class MemoryStore implements Store {
     tell();
     for (const resolve of this.#closing.splice(0)) resolve();
   }
+}
+
+/** The real store relies on this, and would lose a vote otherwise. */
+function expectBulk(disk: MemoryDisk, { counters, allPending, membership }: StoreWrite): void {
+  const held = counters.find(({ counter, change }) => disk.counters.has(counter) || change > 0);
+  if (held !== undefined) throw new Error(`a bulk write has ${held.counter}, which is not new`);
+  if (allPending.length > 0 || membership !== null) throw new Error('a bulk write has more than registers');
 }
 
 function persist(disk: MemoryDisk, { counters, allPending, membership }: StoreWrite): void {

@@ -7,10 +7,10 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import type { Store, StoreWrite } from '../../src/runtime/ports.ts';
+import type { CounterRegister, Store, StoreWrite } from '../../src/runtime/ports.ts';
 import { isFull } from '../extent.ts';
 import { membershipOf } from '../membership.ts';
-import { chosen, counterWrite, pending, persist } from './samples.ts';
+import { chosen, counterWrite, pending, persist, writeOf } from './samples.ts';
 import { type Draw, record, recordEverything, recorded, SimulatedDisk } from './simulated-disk.ts';
 import { temporaryDirectory } from './temporary.ts';
 
@@ -133,6 +133,34 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
     }
   });
 }
+
+test.serial(
+  'a bulk write that was acknowledged survives a power cut, and so do the names of its nodes',
+  async (t) => {
+    const above = await temporaryDirectory(t);
+    const first = join(above, 'first');
+    await (await reopen(first)).close();
+    const disk = new SimulatedDisk(first);
+    const draw = drawing(1);
+    const written = new Map<string, CounterRegister>();
+    for (let life = 0; life < 6; life += 1) {
+      const directory = join(above, String(life));
+      await disk.show(directory);
+      recorded();
+      const store = await reopen(directory);
+      for (const [name, register] of written) t.deepEqual(store.load(name)?.register, register, name);
+      // Every other write has a new node.
+      const register = { ...chosen(life + 1), promise: { round: 9, node: `node ${life >> 1}` } };
+      await persist(store, { ...writeOf(counterWrite(`c${life}`, register)), isBulk: true });
+      written.set(`c${life}`, register);
+      const events = recorded();
+      t.is(events.at(-1)?.type, life % 2 === 0 ? 'flushed' : 'LMDB has it');
+      await store.close();
+      disk.kill(events, null, draw);
+      disk.cutPower(draw);
+    }
+  },
+);
 
 test.serial('before a start uses a file of the journal again, LMDB has durably what it says', async (t) => {
   const directory = await temporaryDirectory(t);

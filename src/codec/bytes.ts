@@ -75,9 +75,9 @@ export class ByteWriter {
     const bytes = this.#bytes;
     let at = this.#length;
     let rest = value;
-    // Bitwise operators work on 32 bits only.
+    // Bitwise operators take the lowest 32 bits. `%` is slow for such numbers, and all rounds after a change are such.
     while (rest > 0x7fff_ffff) {
-      bytes[at] = (rest % 0x80) | 0x80;
+      bytes[at] = (rest & 0x7f) | 0x80;
       rest = Math.floor(rest / 0x80);
       at += 1;
     }
@@ -213,7 +213,7 @@ export class ByteReader {
 
   integer(what: string): bigint {
     const natural = this.natural(what);
-    if (natural % 2 === 0) return toBigInt(natural / 2);
+    if ((natural & 1) === 0) return toBigInt(natural / 2);
     const bytes = this.#take((natural - 1) / 2, what);
     const isNegative = bytes[0] === 0;
     const value = bytes.length === 0 ? 0n : BigInt(`0x${bytes.toString('hex')}`);

@@ -15,3 +15,14 @@ function rank(unit: number): number {
   if (unit < 0xd800) return unit;
   return unit < 0xe000 ? unit + 0x2000 : unit - 0x800;
 }
+
+/** How many of `sorted` are not after `key`. */
+export function placeBehind<T, K>(sorted: readonly T[], key: K, compare: (one: T, key: K) => number): number {
+  let [start, end] = [0, sorted.length];
+  while (start < end) {
+    const middle = (start + end) >>> 1;
+    if (compare(sorted[middle] as T, key) <= 0) start = middle + 1;
+    else end = middle;
+  }
+  return start;
+}

@@ -22,6 +22,10 @@ interface CatchUpOptions {
   readonly environment: Pick<Environment, 'self' | 'nodes' | 'alive'>;
   /** Whether this node has carried over all counters. */
   isWhole(): boolean;
+  /** Whether clients of any node use counters now. */
+  isInUse(): boolean;
+  /** Has each counter refreshed when a client next asks for its value. */
+  doubt(): void;
   send(to: NodeName, message: PeerMessage): void;
   /** Makes `peers` durable, not before the chosen votes that were learned earlier. */
   remember(peers: Membership['peers'], when: 'now' | 'later'): void;
@@ -50,7 +54,7 @@ interface Page {
  *
  * It asks a peer "what changed since N" when their link comes up, and from time to time. The answer is a page
  * of chosen votes without their states. The page is done when this node has all the states. After a cut, the
- * next page follows at once. Otherwise there is a pause, since most changes are known already.
+ * next page follows at once if this one had news. Otherwise there is a pause, since most changes are known already.
  */
 export class CatchUp {
   readonly #options: CatchUpOptions;
@@ -62,8 +66,8 @@ export class CatchUp {
   readonly #untold = new Set<NodeName>();
   /** The peers that had more than one page, when asked without a cut. */
   readonly #unfinished = new Set<NodeName>();
-  /** The peers that have had a link since this node was new. It has carried over nearly all of their changes. */
-  readonly #swept = new Set<NodeName>();
+  /** A link has come up or gone down, and no page was put off since. */
+  #mayHaveMissed = false;
   #ticksSinceAsked = 0;
   /** Ticks until all chosen votes are written; 0 if that is not planned. */
   #hurryIn = 0;
@@ -83,6 +87,7 @@ export class CatchUp {
   linkUp(node: NodeName, { identity, incarnation, boot, protocol }: HeardInstance): void {
     this.#returned.add(node);
     this.#untold.add(node);
+    this.#mayHaveMissed = true;
     // This page is from before the link was lost.
     this.#pages.delete(node);
     const known = this.#peers.get(node);
@@ -98,8 +103,7 @@ export class CatchUp {
   linkDown(node: NodeName): void {
     this.#giveUp(node);
     this.#unfinished.delete(node);
-    // This node may miss news of a voter now, and any peer may have them.
-    if (this.#options.environment.nodes.includes(node)) this.#swept.clear();
+    this.#mayHaveMissed = true;
     // Other nodes may miss messages of the lost peer, and will ask this node for them. So its chosen votes
     // have to be among the changes. One flush serves all links that are lost together.
     this.#hurryIn ||= CHOSEN_FLUSH_AFTER;
@@ -167,8 +171,7 @@ export class CatchUp {
     if (memory === undefined) return;
     const { identity, since } = memory;
     // A new node gets most of it in larger pages while it carries the counters over.
-    if (since === 0 && !this.#options.isWhole()) this.#swept.add(node);
-    else this.#options.send(node, { type: 'changes', identity, since });
+    if (since > 0 || this.#options.isWhole()) this.#options.send(node, { type: 'changes', identity, since });
   }
 
   #answer(to: NodeName, since: number): void {
@@ -197,10 +200,22 @@ export class CatchUp {
       missing.set(counter, chosen);
       if (!this.#isFetched(counter, chosen)) this.#options.notice(from, counter, chosen);
     }
-    const pause = more && missing.size === 0 && this.#swept.has(from) ? KNOWN_CHANGES_PAUSE : 0;
+    const pause = more && missing.size === 0 ? this.#putOff() : 0;
     const page = { identity, until, more, missing, pause, ticksLeft: CATCH_UP_TIMEOUT };
     this.#pages.set(from, page);
     this.#review(from, page);
+  }
+
+  /**
+   * The pause after a page without news. A peer may have a million such changes before the ones that this node has
+   * missed. To read them at full speed would take most of the time from clients.
+   */
+  #putOff(): number {
+    const { isInUse, isWhole, doubt } = this.#options;
+    if (!isInUse()) return 0;
+    if (this.#mayHaveMissed) doubt();
+    this.#mayHaveMissed = false;
+    return isWhole() ? KNOWN_CHANGES_PAUSE : CATCH_UP_PAUSE;
   }
 
   /** Whether another peer was asked for this state. After a cut, several peers tell of the same votes. */

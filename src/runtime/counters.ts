@@ -1,4 +1,5 @@
 import { Counter, type Durable } from '../counter/counter.ts';
+import { compareNames, placeBehind } from '../counter/name-order.ts';
 import type { Minority } from '../counter/origin.ts';
 import { DOUBT_AFTER, EVICTIONS_A_TURN } from '../limits.ts';
 import { compareVotes, epochOf } from '../paxos/ballot.ts';
@@ -48,11 +49,14 @@ export interface Entry {
   hurriedAt: number;
 }
 
-const EMPTY: StoredCounter = {
+/** A counter that the store has never held. */
+export const EMPTY: StoredCounter = {
   register: { promise: null, vote: null, chosen: null },
   change: 0,
   pending: null,
 };
+
+const compareToName = ({ counter }: CounterWrite, name: string) => compareNames(counter, name);
 
 /** The counters in memory. They are loaded on demand, and evicted when idle and rarely used. */
 export class Counters {
@@ -60,8 +64,10 @@ export class Counters {
   readonly #environment: Environment & Minority;
   readonly #isSwept: (counter: string) => boolean;
   readonly #most: number;
-  /** Registers that are being written, of counters that are not in memory. */
-  #adopted = new Map<string, StoredCounter>();
+  /** The registers that `adopt` is writing, in the order of names. */
+  #adopting: readonly (CounterWrite & StoredCounter)[] = [];
+  /** Those of them that were loaded meanwhile. */
+  #loadedMeanwhile: Entry[] = [];
   /** In the order in which `evict` looked at them, the longest ago first. */
   readonly #entries = new Map<string, Entry>();
 
@@ -107,7 +113,8 @@ export class Counters {
     if (hot !== null) return hot;
     const { register, change, pending } = this.load(name);
     const written = { register, pending };
-    const durable = this.#adopted.has(name) ? (this.#store.load(name) ?? EMPTY) : written;
+    const isAdopting = this.isAdopting(name);
+    const durable = isAdopting ? (this.#store.load(name) ?? EMPTY) : written;
     const entry: Entry = {
       name,
       counter: new Counter(
@@ -131,6 +138,7 @@ export class Counters {
       alarmAt: null,
     };
     this.#entries.set(name, entry);
+    if (isAdopting) this.#loadedMeanwhile.push(entry);
     return entry;
   }
 
@@ -138,24 +146,27 @@ export class Counters {
   chosen(name: string): Chosen {
     const entry = this.peek(name);
     if (entry !== null) return entry.counter.chosen;
-    return this.#adopted.get(name)?.register.chosen ?? this.#store.chosen(name);
+    return this.#adopted(name)?.register.chosen ?? this.#store.chosen(name);
   }
 
   /** Reads a counter from the store. */
   load(name: string): StoredCounter {
-    return this.#adopted.get(name) ?? this.#store.load(name) ?? EMPTY;
+    return this.#adopted(name) ?? this.#store.load(name) ?? EMPTY;
   }
 
   /**
-   * `load` for many counters after the name `after`, until the next write. If the store has few of them, one look
-   * at its next `limit` names costs less than a look for each counter.
+   * Tells whether this node has nothing of a counter after the name `after` and up to `until`, while nothing is adopted.
+   * One look at the next `limit` names costs less than a look for each counter: V8 alone takes 0.5 µs to hash a new name.
    */
-  loadAfter(after: string | null, limit: number): (name: string) => StoredCounter {
-    const names = [...this.#store.names(after, limit), ...this.#store.allPending(after, limit)];
+  unknownBetween(after: string | null, until: string | null, limit: number): (name: string) => boolean {
+    const isWithin = (name: string) =>
+      (after === null || compareNames(name, after) > 0) && (until === null || compareNames(name, until) <= 0);
+    const stored = [this.#store.names(after, limit), this.#store.allPending(after, limit)];
+    const mayBeMore = stored.some((names) => names.length >= limit && names.every(isWithin));
     // A trace has to show that each counter was read before it is written.
-    if (names.length >= limit || this.#environment.isTraced) return (name) => this.load(name);
-    const stored = new Set(names);
-    return (name) => (stored.has(name) || this.#adopted.has(name) ? this.load(name) : EMPTY);
+    if (mayBeMore || this.#environment.isTraced) return () => false;
+    const known = [...stored.flat(), ...this.#entries.keys()].filter(isWithin).sort(compareNames);
+    return (name) => known.length === 0 || known[placeBehind(known, name, compareNames) - 1] !== name;
   }
 
   register(name: string): CounterRegister {
@@ -167,7 +178,7 @@ export class Counters {
     return this.#store.registers(after, limit).map((stored) => {
       const { counter } = stored;
       const entry = this.peek(counter);
-      const register = entry?.counter.register ?? this.#adopted.get(counter)?.register;
+      const register = entry?.counter.register ?? this.#adopted(counter)?.register;
       return register === undefined ? stored : { counter, register };
     });
   }
@@ -183,30 +194,39 @@ export class Counters {
 
   /** Whether a register of the counter is being written that another node has sent. */
   isAdopting(name: string): boolean {
-    return this.#adopted.has(name);
+    return this.#adopted(name) !== undefined;
   }
 
-  /** Stores registers that another node has sent, of counters that are not in memory. */
+  #adopted(name: string): StoredCounter | undefined {
+    if (this.#adopting.length === 0) return undefined;
+    const found = this.#adopting[placeBehind(this.#adopting, name, compareToName) - 1];
+    return found?.counter === name ? found : undefined;
+  }
+
+  /**
+   * Stores registers that another node has sent, of counters that are not in memory, in the order of names. Call it
+   * again only after `done`.
+   */
   adopt(adopted: readonly Adopted[], flushes: Flushes, done: () => void): void {
-    const writes: CounterWrite[] = [];
-    for (const { counter, register, former } of adopted) {
+    if (this.#adopting.length > 0) throw new Error('a page is being adopted');
+    const [unknown, known]: [CounterWrite[], CounterWrite[]] = [[], []];
+    this.#adopting = adopted.map(({ counter, register, former }) => {
       const { change: previousChange, pending } = former;
       // Peers have heard of the earlier chosen vote. The counters that a new node is given are no news to them.
       const isNews = previousChange > 0 && compareVotes(register.chosen, former.register.chosen) > 0;
       const change = isNews ? flushes.nextChange() : previousChange;
-      writes.push({ counter, register, change, previousChange });
-      this.#adopted.set(counter, { register, change, pending });
-    }
-    flushes.adopt(writes, () => {
-      for (const { counter, register } of writes) {
-        this.#adopted.delete(counter);
-        // It was loaded meanwhile. A read must not be told what was durable before.
-        const entry = this.peek(counter);
-        if (entry !== null && compareVotes(entry.durable.register.vote, register.vote) < 0)
+      const write = { counter, register, change, previousChange, pending };
+      (former === EMPTY ? unknown : known).push(write);
+      return write;
+    });
+    flushes.adopt(unknown, known, () => {
+      // A read must not be told what was durable before.
+      for (const entry of this.#loadedMeanwhile.splice(0)) {
+        const { register } = this.#adopted(entry.name) ?? EMPTY;
+        if (compareVotes(entry.durable.register.vote, register.vote) < 0)
           entry.durable = { register, pending: entry.durable.pending };
       }
-      // The former tables of a Map keep what was deleted until V8's next full collection.
-      this.#adopted = new Map(this.#adopted);
+      this.#adopting = [];
       done();
     });
   }
@@ -232,6 +252,10 @@ export class Counters {
   /** Notes that a message or a read round told of the counter. */
   confirm(entry: Entry | null): void {
     if (entry !== null) entry.isConfirmed = true;
+  }
+
+  doubtAll(): void {
+    for (const entry of this.#entries.values()) entry.isConfirmed = false;
   }
 
   busy(): Entry[] {

@@ -54,6 +54,7 @@ export class Flushes {
   #lastSize = 0;
   #now = 0;
   #next = emptyFlush();
+  #bulk: Flush | null = null;
   #running: Flush | null = null;
   /** Counters with changes that nothing waits for, and the tick of the first such change. Oldest first. */
   readonly #later = new Map<Entry, number>();
@@ -74,7 +75,7 @@ export class Flushes {
   }
 
   get isIdle(): boolean {
-    return this.#running === null && !this.#isUnwritten();
+    return this.#running === null && this.#bulk === null && !this.#isUnwritten();
   }
 
   persist(entry: Entry, what: 'register' | 'records', when: 'now' | 'later'): void {
@@ -96,10 +97,20 @@ export class Flushes {
     return this.#lastChange;
   }
 
-  /** Writes registers of counters that are not in memory, then calls `done`. */
-  adopt(writes: readonly CounterWrite[], done: () => void): void {
-    this.#next.adopted.push(...writes);
-    this.#next.held.push({ run: done });
+  /**
+   * Writes registers of counters that are not in memory, then calls `done`. Those of `unknown` counters, which the
+   * store has never held, get a flush of their own before the next one.
+   */
+  adopt(unknown: CounterWrite[], known: readonly CounterWrite[], done: () => void): void {
+    if (unknown.length > 0) this.#bulk = { ...emptyFlush(), adopted: unknown };
+    this.#next.adopted.push(...known);
+    if (known.length === 0 && this.#bulk !== null) this.#bulk.held.push({ run: done });
+    else this.afterNext(done);
+  }
+
+  /** Calls `run` when all changes are durable that something waits for. */
+  afterNext(run: () => void): void {
+    this.#next.held.push({ run });
     this.#next.isNeeded = true;
   }
 
@@ -191,21 +202,29 @@ export class Flushes {
   /** Calls `run` when all present changes are durable. */
   after(run: () => void): void {
     this.hurryAll();
-    const flush = this.#isUnwritten() ? this.#next : this.#running;
+    const flush = this.#isUnwritten() ? this.#next : (this.#bulk ?? this.#running);
     if (flush === null) run();
     else flush.held.push({ run });
   }
 
   /** Starts the next flush if it is needed and none is running. */
   start(): void {
-    if (this.#running !== null || !this.#next.isNeeded || this.#hasFailed) return;
-    const flush = this.#next;
-    if (this.#gathers(flush)) return;
-    this.#lastSize = flush.entries.length;
-    this.#running = flush;
-    this.#next = emptyFlush();
+    if (this.#running !== null || this.#hasFailed) return;
+    const flush = this.#bulk ?? this.#next;
+    if (flush === this.#bulk) {
+      this.#bulk = null;
+      this.#run(flush, { ...this.#write(flush), isBulk: true });
+    } else if (flush.isNeeded && !this.#gathers(flush)) {
+      this.#lastSize = flush.entries.length;
+      this.#next = emptyFlush();
+      this.#run(flush, this.#write(flush));
+    }
+  }
+
+  #run(flush: Flush, write: StoreWrite): void {
     const { store, release, failed } = this.#options;
-    store.write(this.#write(flush), (error) => {
+    this.#running = flush;
+    store.write(write, (error) => {
       this.#running = null;
       if (error !== null) {
         failed(error);

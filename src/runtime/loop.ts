@@ -93,6 +93,7 @@ export class Loop {
       send: (to: NodeName, message: PeerMessage) => this.#turns.send(to, message),
       whenDurable: (run: () => void) => flushes.after(() => this.#turns.attempt(run)),
       isWhole: () => this.#members.isWhole,
+      isInUse: () => this.#environment.now - this.#turns.steppedAt <= TELL_PAUSE,
       read: (counter: string, done: Done) => this.read(counter, false, done),
     };
     this.#members = new Members({
@@ -104,22 +105,21 @@ export class Loop {
         store.allPending(null, 1).length > 0 ||
         this.#counters.all().some(({ counter }) => counter.isCounting),
       left: () => options.left?.(),
-      registers: (after, limit) => store.registers(after, limit),
-      size: () => store.size(),
       pageSize: options.pageSize,
-      isInUse: () => this.#environment.now - this.#turns.steppedAt <= TELL_PAUSE,
       load: (counter) => this.#counters.load(counter),
-      loadAfter: (after, limit) => this.#counters.loadAfter(after, limit),
+      unknownBetween: (after, until, limit) => this.#counters.unknownBetween(after, until, limit),
       isCarriedOver: (counter) => this.#counters.isCarriedOver(counter),
       inMemory: (counter) => this.#counters.peek(counter)?.counter.register ?? null,
       carryOver: (counter) => this.#turns.put(this.#turns.load(counter), { type: 'carryOver' }),
-      store: (registers, done) => this.#counters.adopt(registers, flushes, done),
+      afterFlush: (run) => flushes.afterNext(run),
+      adopt: (registers, done) => this.#counters.adopt(registers, flushes, done),
     });
     this.#catchUp = new CatchUp({
       ...shared,
       peers: membership.peers,
       remember: (peers, when) => this.#members.rememberPeers(peers, when),
       hurry: () => flushes.hurryAll(),
+      doubt: () => this.#counters.doubtAll(),
       notice: (from, counter, { ballot, slot }) => {
         const message = { type: 'chosen', ballot, slot } as const;
         this.#turns.put(this.#counters.get(counter), { type: 'message', from, message });

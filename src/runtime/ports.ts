@@ -29,6 +29,12 @@ export interface NamedRegister {
   readonly register: CounterRegister;
 }
 
+/** Ballot and slot of a counter's vote. Null if its register has none. */
+export interface NamedVote {
+  readonly counter: string;
+  readonly vote: VoteId | null;
+}
+
 /** A register with the vote that another node has sent, in place of `former`. */
 export interface Adopted extends NamedRegister {
   readonly former: StoredCounter;
@@ -59,6 +65,8 @@ export interface StoreWrite {
   readonly counters: readonly CounterWrite[];
   readonly allPending: readonly PendingWrite[];
   readonly membership: Membership | null;
+  /** It has only registers, without changes, of counters that the store has never held. Many such are written faster. */
+  readonly isBulk?: true;
 }
 
 export interface Store {
@@ -79,6 +87,8 @@ export interface Store {
   names(after: string | null, limit: number): string[];
   /** Like `names`, with the registers. It is far faster than loading each one. */
   registers(after: string | null, limit: number): NamedRegister[];
+  /** Like `registers`, with only the votes and without their states. It takes half the time. */
+  votes(after: string | null, limit: number): NamedVote[];
   /** How many counters have a register, at least: new ones may be missing, but never more than half of all. */
   size(): number;
   /** Returns at most `limit` names of counters with pending increments, in byte order, after `after`. */

@@ -22,6 +22,7 @@ export function readable(store: Store): Store {
     holdsCounters: () => read(() => store.holdsCounters()),
     names: (after, limit) => read(() => store.names(after, limit)),
     registers: (after, limit) => read(() => store.registers(after, limit)),
+    votes: (after, limit) => read(() => store.votes(after, limit)),
     size: () => read(() => store.size()),
     load: (counter) => read(() => store.load(counter)),
     chosen: (counter) => read(() => store.chosen(counter)),

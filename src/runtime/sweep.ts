@@ -1,19 +1,22 @@
 import { compareNames } from '../counter/name-order.ts';
-import { COUNTERS_A_PAGE, PAUSES_OF_NEW_NODES, PAUSES_OF_OLD_NODES, SWEEP_REPEATS_AFTER } from '../limits.ts';
-import { compareBallots, compareVotes, highestBallot, type NodeName, startOf } from '../paxos/ballot.ts';
+import { COUNTERS_A_NEW_PAGE, COUNTERS_A_PAGE, SWEEP_REPEATS_AFTER } from '../limits.ts';
+import { compareBallots, compareVotes, type NodeName, startOf } from '../paxos/ballot.ts';
 import { isMajority, majority } from '../paxos/environment.ts';
-import type { Adopted, CounterRegister, MemberMessage, NamedRegister, StoredCounter } from './ports.ts';
-import { merged, pageOf, type SweptCounter } from './swept-page.ts';
+import { type Counters, EMPTY } from './counters.ts';
+import type { Adopted, CounterRegister, MemberMessage, Store, StoredCounter } from './ports.ts';
+import { type PaceOptions, SweepPace } from './sweep-pace.ts';
+import { merged, pageOfStates, pageOfVotes, type SweptCounter } from './swept-page.ts';
 
 export type SweepMessage = Extract<MemberMessage, { readonly type: 'sweep' | 'swept' }>;
 
 type Page = Extract<MemberMessage, { readonly type: 'swept' }>;
 
-export interface SweepOptions {
+export interface SweepOptions extends PaceOptions {
   readonly environment: {
     readonly self: NodeName;
     readonly epoch: number;
     readonly now: number;
+    readonly time: number;
     readonly nodes: readonly NodeName[];
     readonly before: readonly NodeName[];
     readonly isVoter: boolean;
@@ -24,26 +27,21 @@ export interface SweepOptions {
   readonly send: (to: NodeName, message: SweepMessage) => void;
   /** Calls `run` when all present changes are durable. */
   readonly whenDurable: (run: () => void) => void;
-  /** The durable counters after the name `after` in byte order, at most `limit`. */
-  readonly registers: (after: string | null, limit: number) => readonly NamedRegister[];
-  /** Whether clients of any node use counters now. */
-  readonly isInUse: () => boolean;
-  /** Whether a new node that can be reached still lacks counters. */
-  readonly isNewNodeBehind: () => boolean;
-  /** About how many counters there are. */
-  readonly size: () => number;
+  readonly store: Pick<Store, 'registers' | 'votes' | 'size'>;
   /** Counters in a page. */
   readonly pageSize?: number | undefined;
   /** Reads a counter that is not in memory. */
   readonly load: (counter: string) => StoredCounter;
-  /** The same for the counters after the name `after`. It is faster if the store has few of them. */
-  readonly loadAfter: (after: string | null, limit: number) => (counter: string) => StoredCounter;
+  /** Tells cheaply of most counters in that range that this node has nothing of them. */
+  readonly unknownBetween: Counters['unknownBetween'];
   readonly isCarriedOver: (counter: string) => boolean;
   readonly inMemory: (counter: string) => CounterRegister | null;
   /** Has the counter carried over by itself. */
   readonly carryOver: (counter: string) => void;
   /** Makes registers durable of counters that are not in memory, then calls `done`. */
-  readonly store: (adopted: readonly Adopted[], done: () => void) => void;
+  readonly adopt: (adopted: readonly Adopted[], done: () => void) => void;
+  /** Calls `run` after the next flush. */
+  readonly afterFlush: (run: () => void) => void;
   /** All counters up to `cursor` are carried over. Null: all there are. */
   readonly advanced: (cursor: string | null) => void;
 }
@@ -54,6 +52,7 @@ export interface SweepOptions {
  */
 export class Sweep {
   readonly #options: SweepOptions;
+  readonly #pace: SweepPace;
   #cursor: string | null;
   /** The pages after the cursor, by the node that sent them. */
   #pages = new Map<NodeName, Page>();
@@ -65,6 +64,9 @@ export class Sweep {
   #isClosed = false;
   /** A node that had carried the last page over. It is likely to be enough for this one, too. */
   #ahead: NodeName | null = null;
+  /** The nodes that lacked most states of a page. They are asked last. */
+  readonly #behind = new Set<NodeName>();
+  #askedForStates: NodeName = '';
   /** Some counters of the page are in memory. */
   #isUnwritten = false;
   /** The counters in the pages so far, and all that another node has. */
@@ -81,6 +83,7 @@ export class Sweep {
   constructor(options: SweepOptions) {
     this.#options = options;
     this.#cursor = options.cursor;
+    this.#pace = new SweepPace(options, options.environment.time);
   }
 
   /** The share of the counters that are carried over, below 1. */
@@ -128,10 +131,13 @@ export class Sweep {
     this.#askAgainAt = now + SWEEP_REPEATS_AFTER;
     this.#askedAt = now;
     const after = this.#cursor ?? '';
-    if (before.includes(self) && !this.#pages.has(self)) this.#pages.set(self, this.#page(after, false));
-    // Each node begins with another one.
-    const place = before.indexOf(self) + 1;
-    const inTurn = [this.#ahead ?? self, ...before.slice(place), ...before.slice(0, place), ...nodes];
+    if (before.includes(self) && !this.#pages.has(self))
+      this.#pages.set(self, this.#page(self, after, false));
+    // The first voters lead and vote, so clients wait for them. They hardly wait for the last, and not for removed ones.
+    const removed = before.filter((node) => !nodes.includes(node));
+    const staying = nodes.filter((node) => before.includes(node));
+    const old = [...removed, ...staying.toReversed()];
+    const inTurn = [this.#ahead ?? self, ...old.filter((node) => !this.#behind.has(node)), ...old, ...nodes];
     const others = new Set(inTurn.filter((node) => node !== self));
     this.#isAskedAgain = this.#isAsked;
     this.#isAsked = true;
@@ -144,6 +150,7 @@ export class Sweep {
       if (!environment.isLinked(node) || (this.#pages.has(node) && !this.#isAskedAgain)) continue;
       if (missing-- <= 0) break;
       send(node, { type: 'sweep', epoch, after, withStates });
+      if (withStates) this.#askedForStates = node;
       // One copy of the states is enough.
       withStates &&= this.#isAskedAgain;
     }
@@ -160,14 +167,17 @@ export class Sweep {
       return;
     }
     const { self, before, isVoter } = this.#options.environment;
-    const page = this.#page(question.after, question.withStates);
+    const page = this.#page(to, question.after, question.withStates);
     if (before.includes(self) || (isVoter && page.isCarriedOver)) this.#options.send(to, page);
   }
 
-  #page(after: string, withStates: boolean): Page {
-    const { environment, registers, size, pageSize = COUNTERS_A_PAGE } = this.#options;
-    const found = registers(after === '' ? null : after, pageSize);
-    const { counters, until } = pageOf(found, pageSize, withStates, environment.epoch);
+  #page(to: NodeName, after: string, withStates: boolean): Page {
+    const { environment, store } = this.#options;
+    const pageSize =
+      this.#options.pageSize ?? (environment.before.includes(to) ? COUNTERS_A_PAGE : COUNTERS_A_NEW_PAGE);
+    const { counters, until } = withStates
+      ? pageOfStates(store.registers(after || null, pageSize), pageSize, environment.epoch)
+      : pageOfVotes(store.votes(after || null, pageSize), pageSize);
     const isCarriedOver = environment.isVoter && (until === null ? this.isDone : this.includes(until));
     return {
       type: 'swept',
@@ -175,7 +185,7 @@ export class Sweep {
       after,
       until,
       isCarriedOver,
-      size: size(),
+      size: store.size(),
       counters,
     };
   }
@@ -200,23 +210,26 @@ export class Sweep {
     this.#pages = new Map();
     this.#until = until;
     this.#ahead = before.includes(ahead ?? '') ? ahead : null;
-    this.#take(highest.slice(0, end), own);
+    this.#take(highest.slice(0, end), own, until);
+    if (this.#missing.length > end / 2) this.#behind.add(this.#askedForStates);
     this.#review();
   }
 
   /** `held`: votes that this node has, in the same order. Most are the highest, and need not be read again. */
-  #take(highest: readonly SweptCounter[], held: readonly SweptCounter[]): void {
-    const { environment, loadAfter, inMemory, carryOver, pageSize = COUNTERS_A_PAGE } = this.#options;
-    const load = held.length > 0 ? this.#options.load : loadAfter(this.#cursor || null, pageSize);
+  #take(highest: readonly SweptCounter[], held: readonly SweptCounter[], until: string | null): void {
+    const { environment, load, unknownBetween, inMemory, carryOver } = this.#options;
+    const isUnknown =
+      held.length > 0 ? () => false : unknownBetween(this.#cursor || null, until, highest.length + 1);
     const start = startOf(environment.epoch);
     const adopted: Adopted[] = [];
     this.#lacksStates = false;
     let at = 0;
     for (const { counter, vote, state: sent, isChosen } of highest) {
       if (held[at]?.counter === counter && compareVotes(held[at++]?.vote ?? null, vote) >= 0) continue;
-      const hot = inMemory(counter);
+      const isNew = isUnknown(counter);
+      const hot = isNew ? null : inMemory(counter);
       this.#isUnwritten ||= hot !== null;
-      const former = hot === null ? load(counter) : null;
+      const former = isNew ? EMPTY : hot === null ? load(counter) : null;
       const own = hot ?? (former as StoredCounter).register;
       if (compareBallots(own.promise, start) >= 0 || compareVotes(own.vote, vote) >= 0) continue;
       // A node that was not asked to vote has usually learned the state.
@@ -234,18 +247,23 @@ export class Sweep {
       adopted.push({
         counter,
         former,
-        register: { promise: highestBallot(start, vote.ballot), vote: taken, chosen },
+        register: {
+          promise: compareBallots(vote.ballot, start) > 0 ? vote.ballot : start,
+          vote: taken,
+          chosen,
+        },
       });
     }
-    if (adopted.length > 0) this.#store(adopted);
+    if (adopted.length > 0) this.#options.adopt(adopted, this.#storing());
   }
 
-  #store(adopted: readonly Adopted[]): void {
+  /** Stops this sweep until the result is called. */
+  #storing(): () => void {
     this.#isStoring = true;
-    this.#options.store(adopted, () => {
+    return () => {
       this.#isStoring = false;
       this.#review();
-    });
+    };
   }
 
   /** Goes on to the next page once all of this one is carried over, durably. */
@@ -257,7 +275,7 @@ export class Sweep {
     if (this.#isUnwritten) {
       // The store may not have what was carried over in memory. The pages that this node answers are read from there.
       this.#isUnwritten = false;
-      this.#store([]);
+      this.#options.afterFlush(this.#storing());
       return;
     }
     this.#cursor = this.#until;
@@ -265,18 +283,11 @@ export class Sweep {
     this.#isAsked = false;
     this.#isAskedAgain = false;
     advanced(this.#cursor);
-    this.#askAgainAt = this.#options.environment.now + this.#pause;
-  }
-
-  /** Ticks that are left to clients. They grow with the time that the last page took, and so with the load. */
-  get #pause(): number {
-    const { environment, isInUse, isNewNodeBehind } = this.#options;
-    if (!isInUse()) return 0;
-    const isNew = !environment.before.includes(environment.self);
-    // New nodes come first: they lack the data.
-    if (!isNew && isNewNodeBehind()) return SWEEP_REPEATS_AFTER;
-    const factor = isNew ? PAUSES_OF_NEW_NODES : PAUSES_OF_OLD_NODES;
-    return Math.min(SWEEP_REPEATS_AFTER, factor * Math.max(1, environment.now - this.#askedAt));
+    const { before, self, now, time } = this.#options.environment;
+    const isNew = !before.includes(self);
+    this.#askAgainAt = now + (isNew ? this.#pace.ofNewNode(time) : this.#pace.ofOldNode(now - this.#askedAt));
+    // Without a pause, it does not even wait for the next tick.
+    if (isNew) this.tick();
   }
 
   /** Whether another node has sent states, or none is needed to. */

@@ -3,7 +3,7 @@ import { compareNames } from '../counter/name-order.ts';
 import type { CounterState } from '../counter/state.ts';
 import { BYTES_A_PAGE } from '../limits.ts';
 import { compareVotes, epochOf, type VoteId } from '../paxos/ballot.ts';
-import type { NamedRegister } from './ports.ts';
+import type { NamedRegister, NamedVote } from './ports.ts';
 
 const SMALL_TOTAL = 2n ** 64n;
 /** Of all windows that a value can have. */
@@ -15,39 +15,39 @@ export interface SweptCounter {
   readonly vote: VoteId;
   /** The state of `vote`, if the page was asked for with states. */
   readonly state: CounterState | null;
-  /** Whether the sender knows `vote` to be chosen. */
+  /** Whether the sender knows `vote` to be chosen. Only a page with states tells it. */
   readonly isChosen: boolean;
 }
 
 /** The votes in `found`, up to the name `until`. That is null if no counter follows. */
-export function pageOf(
-  found: readonly NamedRegister[],
-  pageSize: number,
-  withStates: boolean,
-  epoch: number,
-) {
+export function pageOfVotes(found: readonly NamedVote[], pageSize: number) {
   const counters: SweptCounter[] = [];
-  let until = found.length < pageSize ? null : (found.at(-1)?.counter ?? null);
+  for (const { counter, vote } of found)
+    if (vote !== null) counters.push({ counter, vote, state: null, isChosen: false });
+  return { counters, until: endOf(found, pageSize) };
+}
+
+/** The same with states. The page ends earlier if they are large. */
+export function pageOfStates(found: readonly NamedRegister[], pageSize: number, epoch: number) {
+  const counters: SweptCounter[] = [];
   let room = BYTES_A_PAGE;
   for (const { counter, register } of found) {
     const { chosen } = register;
     // A node that was not asked to vote has the latest state only as a chosen vote. The receiver needs that state.
     const isLearned =
-      withStates &&
-      chosen !== null &&
-      epochOf(chosen.ballot) < epoch &&
-      compareVotes(chosen, register.vote) > 0;
+      chosen !== null && epochOf(chosen.ballot) < epoch && compareVotes(chosen, register.vote) > 0;
     const vote = isLearned ? chosen : register.vote;
     if (vote === null) continue;
     const { ballot, slot, state } = vote;
-    const isChosen = compareVotes(vote, chosen) === 0;
-    counters.push({ counter, vote: { ballot, slot }, state: withStates ? state : null, isChosen });
-    room -= withStates ? weightOf(state) : 0;
-    if (room > 0) continue;
-    until = counter;
-    break;
+    counters.push({ counter, vote: { ballot, slot }, state, isChosen: compareVotes(vote, chosen) === 0 });
+    room -= weightOf(state);
+    if (room <= 0) return { counters, until: counter };
   }
-  return { counters, until };
+  return { counters, until: endOf(found, pageSize) };
+}
+
+function endOf(found: readonly { readonly counter: string }[], pageSize: number): string | null {
+  return found.length < pageSize ? null : (found.at(-1)?.counter ?? null);
 }
 
 /** Merges two pages in the order of names. */

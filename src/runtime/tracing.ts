@@ -58,6 +58,7 @@ export class Tracing {
       holdsCounters: () => store.holdsCounters(),
       names: (after, limit) => store.names(after, limit),
       registers: (after, limit) => store.registers(after, limit),
+      votes: (after, limit) => store.votes(after, limit),
       size: () => store.size(),
       chosen: (counter) => store.chosen(counter),
       changes: (since, limit) => store.changes(since, limit),

@@ -1,12 +1,12 @@
 /** Encodes the records of the store. In LMDB, a CRC-32 of key and content comes first. */
-import { crc32 } from 'node:zlib';
+import crc32 from 'crc-32';
 import { firstMembership, type Membership, type PeerMemory } from '../cluster/membership.ts';
 import { ByteReader, ByteWriter } from '../codec/bytes.ts';
 import { MalformedError } from '../codec/malformed.ts';
 import type { NodeNames } from '../codec/node-list.ts';
 import { decodeNumber, encodeNumber } from '../codec/number.ts';
-import { decodeBallot, decodeVote, encodeBallot, encodeVote } from '../codec/protocol.ts';
-import { compareBallots, compareVotes } from '../paxos/ballot.ts';
+import { decodeBallot, decodeVote, decodeVoteId, encodeBallot, encodeVote } from '../codec/protocol.ts';
+import { compareBallots, compareVotes, type VoteId } from '../paxos/ballot.ts';
 import type { Pending, RecordedBatch, Store, StoredCounter } from '../runtime/ports.ts';
 import { CorruptStoreError } from './errors.ts';
 
@@ -23,63 +23,74 @@ export function encodeContent<V>({ encode }: RecordFormat<V>, value: V): Bytes {
   return to.toString();
 }
 
-export function encodeRecord(key: string, content: Bytes): Buffer {
+/** Where a table is, for checksums and errors. */
+export interface TablePlace {
+  readonly file: string;
+  readonly name: string;
+}
+
+type Key = string | number;
+
+export function encodeRecord(table: TablePlace, key: Key, content: Bytes): Buffer {
   const record = Buffer.allocUnsafe(CHECKSUM_BYTES + content.length);
-  record.writeUInt32LE(crc32(bytesOf(content), crc32(key)), 0);
+  record.writeInt32LE(checksumOf(table, key, bytesOf(content)), 0);
   record.write(content, CHECKSUM_BYTES, 'latin1');
   return record;
 }
 
-/** The checksum includes the key, so a record that is found under another key counts as damaged. */
-export function decodeRecord<T>(
-  file: string,
-  key: string,
-  record: Bytes,
-  decode: (from: ByteReader) => T,
-): T {
-  if (record.length <= CHECKSUM_BYTES) throw new CorruptStoreError(file, key, 'it is too short');
-  const content = bytesOf(record.slice(CHECKSUM_BYTES));
-  let checksum = 0;
-  for (let at = 0; at < CHECKSUM_BYTES; at += 1) checksum |= record.charCodeAt(at) << (8 * at);
-  if (checksum >>> 0 !== crc32(content, crc32(key)))
-    throw new CorruptStoreError(file, key, 'its checksum does not match');
-  return decoded(file, key, content, decode);
+/**
+ * The content of a record of LMDB, valid until the next call. The checksum includes the key, so a record that is found
+ * under another key counts as damaged.
+ */
+export function contentOf(table: TablePlace, key: Key, record: Buffer): Buffer {
+  const length = record.length - CHECKSUM_BYTES;
+  if (length <= 0) throw damaged(table, key, 'it is too short');
+  const content = buffers[length] ?? record.subarray(CHECKSUM_BYTES, record.length);
+  if (length < buffers.length)
+    for (let at = 0; at < length; at += 1) content[at] = record[CHECKSUM_BYTES + at] ?? 0;
+  if (record.readInt32LE(0) === checksumOf(table, key, content)) return content;
+  throw damaged(table, key, 'its checksum does not match');
 }
 
-/** Decodes content without a checksum: it never left memory, or the journal has checked it. */
-export function decodeContent<T>(
-  file: string,
-  key: string,
-  content: Bytes,
-  decode: (from: ByteReader) => T,
-): T {
-  return decoded(file, key, bytesOf(content), decode);
+/** Most records have some 20 bytes. For them, `node:zlib` takes several times as long. */
+function checksumOf({ name }: TablePlace, key: Key, content: Buffer): number {
+  return crc32.buf(content, crc32.str(String(key), crc32.str('/', crc32.str(name))));
 }
 
-function decoded<T>(file: string, key: string, content: Buffer, decode: (from: ByteReader) => T): T {
+/** `content` is known to be intact: it never left memory, or a checksum has shown it. */
+export function decodeContent<T>(table: TablePlace, key: Key, content: Buffer, format: Decoder<T>): T {
   try {
     const from = new ByteReader(content);
-    const value = decode(from);
-    if (!from.isAtEnd) throw new MalformedError('record', 'its end', 'more bytes');
+    const value = format.decode(from);
+    if (!from.isAtEnd && format.isHead !== true) throw new MalformedError('record', 'its end', 'more bytes');
     return value;
   } catch (cause) {
-    throw new CorruptStoreError(file, key, 'its checksum is right, but it cannot be decoded', { cause });
+    throw damaged(table, key, 'its checksum is right, but it cannot be decoded', { cause });
   }
 }
 
+export function damaged({ file, name }: TablePlace, key: Key, what: string, options?: ErrorOptions) {
+  return new CorruptStoreError(file, `${name}/${key}`, what, options);
+}
+
 /** One buffer for each length that is usual for a record. */
-const buffers = Array.from({ length: 256 }, (_, length) => Buffer.allocUnsafe(length));
+const buffers = Array.from({ length: 128 }, (_, length) => Buffer.allocUnsafe(length));
 
 /** Valid until the next call. */
-function bytesOf(content: Bytes): Buffer {
+export function bytesOf(content: Bytes): Buffer {
   const bytes = buffers[content.length] ?? Buffer.allocUnsafe(content.length);
   bytes.write(content, 'latin1');
   return bytes;
 }
 
-export interface RecordFormat<V> {
-  encode(to: ByteWriter, value: V): void;
+export interface Decoder<V> {
   decode(from: ByteReader): V;
+  /** It reads only the beginning of a record. */
+  readonly isHead?: true;
+}
+
+export interface RecordFormat<V> extends Decoder<V> {
+  encode(to: ByteWriter, value: V): void;
 }
 
 export type CounterRecord = Pick<StoredCounter, 'register' | 'change'>;
@@ -111,6 +122,12 @@ export const counterRecords = (nodes: NodeNames): RecordFormat<CounterRecord> =>
     const chosen = decodeOrSame(from, 'chosen', vote, () => decodeVote(from, nodes));
     return { register: { promise, vote, chosen }, change: from.natural('change of a chosen') };
   },
+});
+
+/** Reads ballot and slot of the vote that a counter's record begins with. */
+export const voteHeads = (nodes: NodeNames): Decoder<VoteId | null> => ({
+  decode: (from) => (from.choice(2, 'vote') === 0 ? null : decodeVoteId(from, nodes)),
+  isHead: true,
 });
 
 function decodeOrSame<T>(

@@ -7,6 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import {
+  bytesOf,
   decodeContent,
   decodeMembership,
   encodeContent,
@@ -106,6 +107,6 @@ export function ofFormat7(operation: Operation): Operation {
   if (table === 'actors') return { ...operation, table: 'nodes' };
   if (table === 'backlogs') return { ...operation, table: 'allPending' };
   if (table !== 'meta' || key !== FORMER_NODE || content === null) return operation;
-  const node = decodeContent('the journal', `meta/${key}`, content, formerNodeRecords.decode);
+  const node = decodeContent({ file: 'the journal', name: 'meta' }, key, bytesOf(content), formerNodeRecords);
   return { table, key: NODE, content: encodeContent(nodeRecords, node), move: null };
 }

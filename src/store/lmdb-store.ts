@@ -4,14 +4,16 @@ import type {
   Change,
   Chosen,
   NamedRegister,
+  NamedVote,
   NodeStore,
   Pending,
   StoredCounter,
   StoreRefusal,
   StoreWrite,
 } from '../runtime/ports.ts';
+import { voteHeads } from './codec.ts';
 import { type Migrated, type OpenedStore, openDataDirectory } from './data-directory.ts';
-import { applyOperations, checkpoint, type Database, type Durability, NODE } from './database.ts';
+import { applyOperations, checkpoint, commit, type Database, type Durability, NODE } from './database.ts';
 import { expectRoom, prepareDirectory } from './directory.ts';
 import { FullDiskError, StoreError, StoreInUseError } from './errors.ts';
 import { JOURNAL_BYTES, type Journal } from './journal.ts';
@@ -146,7 +148,7 @@ class LmdbStore implements NodeStore {
     if (since >= this.#lastChange) return [];
     const { changes, changeIndex } = this.#database;
     changeIndex.update();
-    return changes.entries({ after: since, limit }).map(([number, counter]) => ({ number, counter }));
+    return changes.page({ after: since, limit }, (number, counter) => ({ number, counter }));
   }
 
   names(after: string | null, limit: number): string[] {
@@ -154,8 +156,15 @@ class LmdbStore implements NodeStore {
   }
 
   registers(after: string | null, limit: number): NamedRegister[] {
-    const found = this.#database.registers.entries({ after, limit });
-    return found.map(([counter, { register }]) => ({ counter, register }));
+    return this.#database.registers.page({ after, limit }, (counter, { register }) => ({
+      counter,
+      register,
+    }));
+  }
+
+  votes(after: string | null, limit: number): NamedVote[] {
+    const { registers, places } = this.#database;
+    return registers.heads({ after, limit }, voteHeads(places), (counter, vote) => ({ counter, vote }));
   }
 
   size(): number {
@@ -218,13 +227,24 @@ class LmdbStore implements NodeStore {
   async #persist(write: StoreWrite): Promise<void> {
     const operations = this.#operations(write);
     if (operations.length === 0) return;
-    if (this.#journal.isFull) await this.#beginNext();
     if (performance.now() - this.#checkedAt >= CHECK_PAUSE_MS) await this.#checkManifest();
+    // New places of nodes would be among the operations. They are rare.
+    if (write.isBulk && operations.length === write.counters.length) return this.#putPastJournal(operations);
+    if (this.#journal.isFull) await this.#beginNext();
     const began = performance.now();
     const bytes = await this.#watchdog.within(this.#journal.append(operations));
     this.#wrote(performance.now() - began, bytes);
     applyOperations(this.#database, operations);
     for (const { change } of write.counters) this.#lastChange = Math.max(this.#lastChange, change);
+  }
+
+  /** The journal saves work only for records that are written again and again. */
+  #putPastJournal(operations: readonly Operation[]): Promise<void> {
+    const { root, registers } = this.#database;
+    const put = () => {
+      for (const operation of operations) registers.putPastJournal(operation);
+    };
+    return this.#watchdog.within(commit(root, [put]));
   }
 
   #checkManifest(): Promise<void> {

@@ -1,14 +1,13 @@
+import { placeBehind } from '../counter/name-order.ts';
 import type { Bytes } from './codec.ts';
 
 /** Null marks a removed record. */
 type Content = Bytes | null;
 
-/** The record of a key, from a memtable or from LMDB. */
-export interface Found<K> {
+/** The content of a key in a memtable, or its record in LMDB. */
+export interface Found<K, V = Content | Buffer> {
   readonly key: K;
-  readonly content: Content;
-  /** Whether `content` is a record of LMDB, which begins with a checksum. */
-  readonly isRecord: boolean;
+  readonly value: V;
 }
 
 /** Up to so many new keys, it is faster to insert each than to sort all. */
@@ -49,33 +48,31 @@ export class Memtable<K> {
   }
 
   /** In the order of keys, behind `after`. */
-  *from(after: K | null): Generator<Found<K>, void> {
+  *from(after: K | null): Generator<Found<K, Content>, void> {
     this.#sort();
     for (let at = after === null ? 0 : this.#placeBehind(after); at < this.#sorted.length; at += 1) {
       const key = this.#sorted[at];
-      const content = key === undefined ? undefined : this.#contents.get(key);
-      if (key !== undefined && content !== undefined) yield { key, content, isRecord: false };
+      const value = key === undefined ? undefined : this.#contents.get(key);
+      if (key !== undefined && value !== undefined) yield { key, value };
     }
   }
 
   #sort(): void {
     const added = this.#added;
     this.#added = [];
-    if (added.length > FEW) {
-      const all = this.#sorted.concat(added);
-      const present = all.length === this.size ? all : all.filter((key) => this.#contents.has(key));
-      this.#sorted = present.sort(this.#compare);
-    } else for (const key of added) this.#sorted.splice(this.#placeBehind(key), 0, key);
+    if (added.length <= FEW) {
+      for (const key of added) this.#sorted.splice(this.#placeBehind(key), 0, key);
+      return;
+    }
+    // The keys before the lowest new one stay. Those are nearly all while a node carries counters over.
+    const lowest = added.reduce((a, b) => (this.#compare(a, b) < 0 ? a : b));
+    const rest = added.concat(this.#sorted.splice(this.#placeBehind(lowest)));
+    const hasDeleted = this.#sorted.length + rest.length > this.size;
+    const present = hasDeleted ? rest.filter((key) => this.#contents.has(key)) : rest;
+    for (const key of present.sort(this.#compare)) this.#sorted.push(key);
   }
 
   #placeBehind(key: K): number {
-    let [start, end] = [0, this.#sorted.length];
-    while (start < end) {
-      const middle = (start + end) >>> 1;
-      const other = this.#sorted[middle];
-      if (other !== undefined && this.#compare(other, key) <= 0) start = middle + 1;
-      else end = middle;
-    }
-    return start;
+    return placeBehind(this.#sorted, key, this.#compare);
   }
 }

@@ -6,8 +6,11 @@ import type { Database, RootDatabase, RootDatabaseOptions } from 'lmdb';
 import { compareNames } from '../counter/name-order.ts';
 import {
   type Bytes,
+  bytesOf,
+  contentOf,
+  type Decoder,
+  damaged,
   decodeContent,
-  decodeRecord,
   encodeContent,
   encodeRecord,
   type RecordFormat,
@@ -75,16 +78,13 @@ export interface Move {
   readonly to: number;
 }
 
-/** `bytes` is memory that LMDB uses again, with the `length` of this record. */
-const RECORDS = {
-  encode: (record: Buffer) => record,
-  decode: (bytes: Buffer): Bytes => bytes.toString('latin1', 0, bytes.length),
-};
+/** A record that was read is in memory that LMDB uses again for the next one. */
+const RECORDS = { encode: (record: Buffer) => record, decode: (record: Buffer) => record };
 
 export class Table<K extends string | number, V> {
   readonly name: string;
-  readonly #file: string;
-  readonly #database: Database<Bytes | Buffer, K>;
+  readonly file: string;
+  readonly #database: Database<Buffer, K>;
   readonly #keys: KeyFormat<K>;
   readonly #records: RecordFormat<V>;
   /** Operations since the last checkpoint. */
@@ -98,7 +98,7 @@ export class Table<K extends string | number, V> {
   #hasCheckpointed = false;
 
   constructor(file: string, name: string, root: RootDatabase, keys: KeyFormat<K>, records: RecordFormat<V>) {
-    this.#file = file;
+    this.file = file;
     this.name = name;
     const options = { ...keys.encoding, encoder: RECORDS, name };
     this.#database = root.openDB(options);
@@ -120,6 +120,14 @@ export class Table<K extends string | number, V> {
     return { table: this.name, key, content: null, move: null };
   }
 
+  /**
+   * Does a put in LMDB's present transaction. The journal must have no operation on its key: a start would apply that
+   * over it.
+   */
+  putPastJournal({ key, content }: Operation): void {
+    if (content !== null) void this.#database.put(key as K, encodeRecord(this, key, content));
+  }
+
   /** Adds an operation that is durable in the journal. */
   apply({ key, content }: Operation): void {
     const isNowhereElse = this.#keys.arePutOnce && this.#hasCheckpointed;
@@ -135,8 +143,8 @@ export class Table<K extends string | number, V> {
     this.#checkpoint = this.#recent;
     this.#recent = new Memtable(this.#keys.compare);
     this.#hasCheckpointed = true;
-    return this.#checkpoint.from(null).map(({ key, content }) => () => {
-      if (content !== null) void this.#database.put(key, encodeRecord(this.#label(key), content));
+    return this.#checkpoint.from(null).map(({ key, value }) => () => {
+      if (value !== null) void this.#database.put(key, encodeRecord(this, key, value));
       // Unlike put, remove returns a promise of its own, which rejects along with the transaction's.
       else void this.#database.remove(key).catch(() => {});
     });
@@ -150,25 +158,34 @@ export class Table<K extends string | number, V> {
   read(key: K): V | null {
     const recent = this.#recent.get(key);
     const content = recent === undefined ? this.#checkpoint.get(key) : recent;
-    if (content !== undefined) return this.#decode({ key, content, isRecord: false });
+    if (content !== undefined) return this.#decode(key, content, this.#records);
     this.#keys.check(key);
-    const record = this.#ask(this.#label(key), () => this.#database.get(key) as Bytes | undefined);
-    return record === undefined ? null : this.#decode({ key, content: record, isRecord: true });
+    return this.#decode(key, this.#ask(key, () => this.#database.get(key)) ?? null, this.#records);
+  }
+
+  /** In the order of keys, each as `make` returns it. `make` must not read from the store. */
+  page<T>(range: Range<K>, make: (key: K, value: V) => T): T[] {
+    return this.heads(range, this.#records, make);
+  }
+
+  /** The same, with another decoder. */
+  heads<H, T>(range: Range<K>, decoder: Decoder<H>, make: (key: K, head: H) => T): T[] {
+    return this.#page(range, ({ key, value }) => make(key, this.#decode(key, value, decoder) as H));
   }
 
   /** In the order of keys. */
   entries(range: Range<K>): [K, V][] {
-    return this.#page(range).map((found) => [found.key, this.#decode(found) as V]);
+    return this.page(range, (key, value) => [key, value]);
   }
 
   /** In order. */
   keys(range: Range<K>): K[] {
-    return this.#page(range).map(({ key }) => key);
+    return this.#page(range, ({ key }) => key);
   }
 
   /** The last key in LMDB. Call it while the memtables are empty. */
   lastKey(): K | null {
-    return this.#ask(this.name, () => {
+    return this.#ask(null, () => {
       for (const key of this.#database.getKeys({ reverse: true })) return key;
       return null;
     });
@@ -180,75 +197,74 @@ export class Table<K extends string | number, V> {
 
   /** How many records there are, at least. Those that LMDB lacks may be missing, but never more than half. */
   size(): number {
-    const { entryCount = 0 }: { entryCount?: number } = this.#ask(this.name, () => this.#database.getStats());
+    const { entryCount = 0 }: { entryCount?: number } = this.#ask(null, () => this.#database.getStats());
     return Math.max(entryCount, this.#recent.size, this.#checkpoint.size);
   }
 
   /** All intact records in the order of keys. It reports the others to `damaged`. */
-  *intact(damaged: (error: CorruptStoreError) => void): Generator<[K, V], void> {
+  *intact(report: (error: CorruptStoreError) => void): Generator<[K, V], void> {
     let former: K | null = null;
-    for (const found of this.#from(null)) {
-      const { key } = found;
+    // Copies, as the caller may read other records meanwhile.
+    const copies = Iterator.from(this.#stored(null)).map(({ key, value }) => ({
+      key,
+      value: Buffer.copyBytesFrom(value, 0, value.length),
+    }));
+    for (const { key, value: found } of this.#over(copies, null)) {
+      if (found === null) continue;
       try {
-        if (former !== null && this.#keys.compare(former, key) >= 0) {
-          throw new CorruptStoreError(this.#file, this.#label(key), `it comes after ${former}`);
-        }
+        if (former !== null && this.#keys.compare(former, key) >= 0)
+          throw damaged(this, key, `it comes after ${former}`);
         former = key;
-        const value = this.#decode(found);
-        if (value !== null) yield [key, value];
+        yield [key, this.#decode(key, found, this.#records) as V];
       } catch (error) {
         if (!(error instanceof CorruptStoreError)) throw error;
-        damaged(error);
+        report(error);
       }
     }
   }
 
-  #page({ after, limit }: Range<K>): Found<K>[] {
-    const page: Found<K>[] = [];
-    for (const found of this.#from(after)) {
-      page.push(found);
-      if (page.length >= limit) break;
-    }
+  #page<T>({ after, limit }: Range<K>, make: (found: Found<K>) => T): T[] {
+    const page: T[] = [];
+    for (const found of this.#over(this.#stored(after), after))
+      if (found.value !== null && page.push(make(found)) >= limit) break;
     return page;
   }
 
-  *#from(after: K | null): Iterable<Found<K>> {
+  /** Lays the memtables over the records of LMDB. Removed records are among the results. */
+  #over(stored: Iterable<Found<K>>, after: K | null): Iterable<Found<K>> {
     const { compare } = this.#keys;
-    const old = merged(this.#checkpoint.from(after), this.#stored(after), compare);
-    for (const found of merged(this.#recent.from(after), old, compare)) {
-      if (found.content !== null) yield found;
-    }
+    return merged(merged(this.#recent.from(after), this.#checkpoint.from(after), compare), stored, compare);
   }
 
-  *#stored(after: K | null): Iterable<Found<K>> {
+  /** Not a generator: that would cost as much as LMDB's cursor. */
+  #stored(after: K | null): IterableIterator<Found<K, Buffer>> {
     // Without `start`, lmdb-js 3.5.6 leaves out keys that begin with a byte below 5.
     const start = { start: (after ?? undefined) as K, exclusiveStart: after !== null };
-    try {
-      for (const { key, value } of this.#database.getRange(start)) {
-        yield { key, content: value as Bytes, isRecord: true };
-      }
-    } catch (cause) {
-      throw new CorruptStoreError(this.#file, this.name, 'LMDB cannot read it', { cause });
-    }
+    const cursor = this.#ask(null, () => this.#database.getRange(start)[Symbol.iterator]());
+    const next = () => cursor.next();
+    return {
+      next: () => this.#ask(null, next),
+      return: () => cursor.return?.() as IteratorReturnResult<undefined>,
+      [Symbol.iterator]() {
+        return this;
+      },
+    };
   }
 
-  #decode({ key, content, isRecord }: Found<K>): V | null {
-    if (content === null) return null;
-    const { decode } = this.#records;
-    return (isRecord ? decodeRecord : decodeContent)(this.#file, this.#label(key), content, decode);
+  #decode<T>(key: K, value: Found<K>['value'], decoder: Decoder<T>): T | null {
+    if (value === null) return null;
+    const content = typeof value === 'string' ? bytesOf(value) : contentOf(this, key, value);
+    return decodeContent(this, key, content, decoder);
   }
 
   /** LMDB reports some kinds of damage, but without the name of the file. */
-  #ask<T>(label: string, question: () => T): T {
+  #ask<T>(key: K | null, question: () => T): T {
     try {
       return question();
     } catch (cause) {
-      throw new CorruptStoreError(this.#file, label, 'LMDB cannot read it', { cause });
+      const label = key === null ? this.name : `${this.name}/${key}`;
+      throw new CorruptStoreError(this.file, label, 'LMDB cannot read it', { cause });
     }
-  }
-
-  #label(key: K): string {
-    return `${this.name}/${key}`;
   }
 }
 
@@ -257,7 +273,7 @@ function* merged<K>(
   newer: Iterator<Found<K>>,
   older: Iterable<Found<K>>,
   compare: (a: K, b: K) => number,
-): Iterable<Found<K>> {
+): Generator<Found<K>, void> {
   let next = newer.next();
   for (const found of older) {
     let order = 1;
