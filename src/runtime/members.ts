@@ -277,7 +277,9 @@ export class Members {
           });
         },
         decided: (configuration) => {
-          if (configuration.epoch > epoch) this.#enter(configuration, NO_FACTS);
+          // This node may have heard of it, or of a later one, while the decision was being stored.
+          if (configuration.epoch > this.#membership.configuration.epoch)
+            this.#enter(configuration, NO_FACTS);
         },
       },
       this.#membership.next,
