@@ -46,11 +46,14 @@ export const join: Bench = {
       const run = { running, load, settings, report };
 
       const before = await usualRate(run);
-      const three = await change(staying, { ...run, name: `${name}, a node is replaced` });
+      running.cluster.nodes.at(-1)?.signal('SIGKILL');
+      const replaced = `${name}, a lost node is replaced`;
+      const three = await change(staying, { ...run, name: replaced });
       const after = await usualRate(run);
-      rate(`${name}, a node is replaced`, three.during, merge([before, after]), report);
-      const four = await change(three.nodes, { ...run, name: `${name}, a fourth node` });
-      rate(`${name}, a fourth node`, four.during, await usualRate(run), report);
+      rate(replaced, { during: three.during, before, usual: merge([before, after]) }, report);
+      const grown = `${name}, a fourth node`;
+      const four = await change(three.nodes, { ...run, name: grown });
+      rate(grown, { during: four.during, before: after, usual: await usualRate(run) }, report);
 
       const memory = Math.max(...four.nodes.map(({ pid }) => peakRssOf(pid))) / MB;
       report.atMost(400, `${name}: peak memory of the largest node, MB`, memory);
@@ -92,13 +95,22 @@ async function change(staying: readonly NodeProcess[], { name, running, load, re
 }
 
 /** `usual`: of a cluster with as many nodes. Each further node costs the shared processors more. */
-function rate(name: string, during: Measured, usual: Measured, report: Report): void {
+function rate(
+  name: string,
+  { during, before, usual }: Record<'during' | 'before' | 'usual', Measured>,
+  report: Report,
+): void {
   report.measurement(`${name}: meanwhile`, during, { clients: CLIENTS });
   report.measurement(`${name}: usually`, usual, { clients: CLIENTS });
   report.atLeast(
     0.7,
     `${name}: increments meanwhile, of the usual ones`,
     perSecond(during) / perSecond(usual),
+  );
+  report.figure(
+    `${name}: increments meanwhile, of those just before`,
+    perSecond(during) / perSecond(before),
+    'x',
   );
 }
 

@@ -131,7 +131,7 @@ export class NodeProcess {
     await this.#until('is ready', '/readyz');
   }
 
-  signal(signal: 'SIGSTOP' | 'SIGCONT' | 'SIGUSR1'): void {
+  signal(signal: 'SIGSTOP' | 'SIGCONT' | 'SIGUSR1' | 'SIGKILL'): void {
     this.#child?.kill(signal);
   }
 
