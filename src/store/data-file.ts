@@ -117,7 +117,10 @@ function visitTree(pages: Pages, { root, depth, entries }: Tree, visitNode: Visi
 /** Checks the page and those below it. Returns the number of their entries. */
 function visitPage(pages: Pages, number: bigint, height: number, visitNode: VisitNode | null): number {
   if (height < 1) throw damage(pages.file.name, `page ${number} lies deeper than its tree`);
-  const page = readBytes(pages.file, Number(number) * pages.size, pages.size);
+  expectWithin(pages, number);
+  // Nearly all pages are such leaves. Buffers for all their bytes would stay with the process: 55 MB for a million counters.
+  const length = height === 1 && visitNode === null ? PAGE_HEADER_BYTES : pages.size;
+  const page = readBytes(pages.file, Number(number) * pages.size, length);
   const kind = height === 1 ? LEAF : BRANCH;
   if (page.readBigUInt64LE(0) !== number || (page.readUInt16LE(18) & kind) === 0) {
     throw damage(pages.file.name, `page ${number} is not what was written there`);
