@@ -299,7 +299,7 @@ export const SUCCEED_PAUSE_MS = 20;
  * no-allocation-site-pretenuring: V8 took states, votes and promises for long-lived, and filled the old space
  * with 17 MB in 1.6 s.
  */
-export const V8_FLAGS = ['--heap-growing-percent=80', '--no-allocation-site-pretenuring'];
+export const V8_FLAGS = ['--heap-growing-percent=50', '--no-allocation-site-pretenuring'];
 /**
  * Command-line flags of a node's process: 16 MB for each half of the young generation. V8 would use up to 64
  * MB and is slower with that. It cannot be set at run time.
