@@ -137,9 +137,10 @@ export const MAX_OUTBOX_MESSAGES = 16_384;
 export const MAX_OUTBOX_BYTES = 8_388_608;
 /** Milliseconds without a link after which a node offers its config to the peer. */
 export const GOSSIP_AFTER_MS = 500;
-/** Milliseconds between two such offers: to a peer that never had a link, and to one that had. */
+/** Milliseconds between two such offers to a peer that never had a link. */
 export const GOSSIP_PAUSE_MS = 1_000;
-export const GOSSIP_AGAIN_PAUSE_MS = 5_000;
+/** The same for a peer that had one, times the number of nodes. If it was emptied, the hello makes it refuse clients. */
+export const GOSSIP_AGAIN_PAUSE_MS = 200;
 /** Milliseconds that a peer has to answer an HTTP request. */
 export const PEER_REQUEST_TIMEOUT_MS = 1_000;
 /** Bytes of that answer. Peers answer with less. */

@@ -6,9 +6,11 @@ import {
   GOSSIP_AFTER_MS,
   GOSSIP_PAUSE_MS,
   MAX_INVITATION_BODY,
+  MAX_NODES,
   PEER_REQUEST_TIMEOUT_MS,
   ticks,
 } from '../../src/limits.ts';
+import { paceOf } from '../../src/transport/pace.ts';
 import { link, startNode, tick, turn, until } from './nodes.ts';
 import { type RawServer, serve } from './raw.ts';
 
@@ -83,6 +85,12 @@ test('a peer whose link stays down is told the config, whichever of the two dial
   await b.kill();
   lower.close();
   higher.close();
+});
+
+test('a peer that has lost its link hears a hello within a second, unless the cluster is large', (t) => {
+  t.true(paceOf(5).gossipAgainPause <= ticks(1_000));
+  const hellosASecond = (nodes: number) => ((nodes - 1) * ticks(1_000)) / paceOf(nodes).gossipAgainPause;
+  for (const nodes of [2, 5, 21, MAX_NODES]) t.true(hellosASecond(nodes) <= 5, `${nodes} nodes`);
 });
 
 test('one telling at a time, and none that is under way outlives close()', async (t) => {

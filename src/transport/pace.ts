@@ -29,6 +29,6 @@ export function paceOf(nodes: number) {
     longestPause: ticks(MAX_DIAL_PAUSE_MS * factor),
     gossipAfter: ticks(GOSSIP_AFTER_MS * factor),
     gossipPause: ticks(GOSSIP_PAUSE_MS * factor),
-    gossipAgainPause: ticks(GOSSIP_AGAIN_PAUSE_MS * factor),
+    gossipAgainPause: ticks(GOSSIP_AGAIN_PAUSE_MS * nodes),
   };
 }
