@@ -35,8 +35,26 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'runtime/counters.ts',
     from: '[...stored.flat(), ...this.#entries.keys()]',
     to: '[...this.#entries.keys()]',
-    seed: 20,
-    caughtBy: 'caught up',
+    seed: 2,
+    caughtBy: 'no node stops',
+  },
+  {
+    name: 'a new node overlooks the counters in its memory',
+    breaks: 'Changing the nodes: carrying over',
+    file: 'runtime/counters.ts',
+    from: '[...stored.flat(), ...this.#entries.keys()]',
+    to: 'stored.flat()',
+    seed: 2,
+    caughtBy: 'no node stops',
+  },
+  {
+    name: 'a page is done when its new counters are durable',
+    breaks: 'Changing the nodes: carrying over',
+    file: 'runtime/flushes.ts',
+    from: 'known.length === 0 && this.#bulk !== null',
+    to: 'this.#bulk !== null',
+    seed: 1_414,
+    caughtBy: 'durable',
   },
   {
     name: 'the first page is taken for the last',
@@ -62,7 +80,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'runtime/values.ts',
     from: 'return !counters.isCarriedOver(counter) || counters.register(counter).vote !== null;',
     to: 'return false;',
-    seed: 19,
+    seed: 40,
     caughtBy: 'shown',
   },
   {
@@ -71,7 +89,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'paxos/replica.ts',
     from: 'return epochOf(message.vote.ballot) === epoch ? this.#accept(from, message.vote) : [];',
     to: 'return this.#accept(from, message.vote);',
-    seed: 935,
+    seed: 3_363,
     caughtBy: 'chain',
   },
   {
@@ -103,7 +121,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'runtime/succession.ts',
     from: 'if (isVote && !this.#options.isWhole()) return;',
     to: '',
-    seed: 10_116,
+    seed: 1_896,
     caughtBy: 'no node stops',
   },
   {
@@ -203,7 +221,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     from: 'if (!round.floor.has(from)) round.floor.set(from, answer);',
     to: `const isVoter = this.#environment.nodes.includes(from);
     if (!round.floor.has(from)) round.floor.set(from, isVoter ? answer : { ...answer, chosen: null });`,
-    seed: 203,
+    seed: 1,
     caughtBy: 'recorded',
   },
   {
