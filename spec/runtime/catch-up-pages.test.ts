@@ -98,7 +98,7 @@ test('who asks now and then turns the pages with pauses, each time those of anot
 
 /** `a` and `b` know the same 20 pages of changes, which neither has asked for. Then `b` is cut off, and misses one more. */
 function behindKnownChanges(): TestCluster {
-  const testCluster = new TestCluster(['a', 'b', 'c']);
+  const testCluster = new TestCluster(['a', 'b', 'c'], { hotCounters: Infinity });
   testCluster.connectAll();
   for (let at = 0; at < 20 * CHANGES_A_PAGE; at += 1) testCluster.testNode('a').increment(`${at}`, 1);
   testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
