@@ -83,6 +83,10 @@ test.serial('an abandoned change may be decided right before the last increments
   t.notThrows(() => run(drawChangingPlan(9_062_142)));
 });
 
+test.serial('an abandoned change may be decided right before the last reads', (t) => {
+  t.notThrows(() => run(drawChangingPlan(9_348_597)));
+});
+
 test.serial('a seed replays: the same run, event by event', (t) => {
   for (const seed of [4, 5]) t.deepEqual(run(drawChangingPlan(seed)), run(drawChangingPlan(seed)));
 });

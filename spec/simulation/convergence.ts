@@ -51,10 +51,15 @@ function isCounted({ history }: World, { counter, amount }: Operation): boolean 
   return isWithin(amount, history.chosen.get(counter)?.at(-1)?.state.total ?? 0n);
 }
 
-/** Every node counts again, in time. An abandoned change of the nodes may be finished just now: then clients try again. */
-export function serveEverywhere(world: World, cluster: Cluster, counters: readonly string[]): void {
+/** A node that was just added starts a moment later. */
+function awaitMembers(world: World, cluster: Cluster): void {
   const isRunning = (node: NodeName) => cluster.host(node).life !== null;
   passes(world, SETTLES_IN, () => cluster.members.every(isRunning) && cluster.network.isSettled);
+}
+
+/** Every node counts again, in time. An abandoned change of the nodes may be finished just now: then clients try again. */
+export function serveEverywhere(world: World, cluster: Cluster, counters: readonly string[]): void {
+  awaitMembers(world, cluster);
   const { operations, latest } = world.history;
   const before = operations.length;
   for (const counter of counters) for (const node of cluster.members) cluster.increment(node, counter, null);
@@ -74,6 +79,7 @@ export function readEverywhere(
   cluster: Cluster,
   counters: readonly string[],
 ): Map<string, bigint> {
+  awaitMembers(world, cluster);
   const { operations } = world.history;
   const before = operations.length;
   const told = () => operations.slice(before);
