@@ -139,7 +139,7 @@ export const MAX_OUTBOX_BYTES = 8_388_608;
 export const GOSSIP_AFTER_MS = 500;
 /** Milliseconds between two such offers to a peer that never had a link. */
 export const GOSSIP_PAUSE_MS = 1_000;
-/** The same for a peer that had one, times the number of nodes. If it was emptied, the hello makes it refuse clients. */
+/** The same for a peer that had a link, for each node of the cluster. An emptied peer stops serving at this hello. */
 export const GOSSIP_AGAIN_PAUSE_MS = 200;
 /** Milliseconds that a peer has to answer an HTTP request. */
 export const PEER_REQUEST_TIMEOUT_MS = 1_000;
@@ -225,9 +225,9 @@ export const MAX_IMPORTS = 1_000;
 export const PAGES_AT_ONCE = 16;
 /** Approximate bytes of the states in one page. A frame may have MAX_OUTBOX_BYTES. */
 export const BYTES_A_PAGE = 1_048_576;
-/** Counters in a page for a new node. It flushes LMDB for each page. Twice as many would outlive the young generation. */
+/** Counters in a page for a new node. It flushes LMDB once a page. Pages of 1,024 and of 8,192 slowed clients more. */
 export const COUNTERS_A_NEW_PAGE = 3_072;
-/** Milliseconds from page to page of a new node while clients count, on average: 38,400 counters a second. */
+/** Milliseconds from page to page of a new node while clients count, on average: up to 38,400 counters a second. */
 export const NEW_PAGE_EVERY_MS = 80;
 /** Milliseconds of delay that a new node makes up for. */
 export const NEW_NODE_MAKES_UP_MS = 2_000;

@@ -75,7 +75,7 @@ export class ByteWriter {
     const bytes = this.#bytes;
     let at = this.#length;
     let rest = value;
-    // Bitwise operators take the lowest 32 bits. `%` is slow for such numbers, and all rounds after a change are such.
+    // `>>>` would drop all but the lowest 32 bits. `&` is faster than `%` here, and each round after epoch 1 gets here.
     while (rest > 0x7fff_ffff) {
       bytes[at] = (rest & 0x7f) | 0x80;
       rest = Math.floor(rest / 0x80);

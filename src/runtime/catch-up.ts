@@ -24,7 +24,7 @@ interface CatchUpOptions {
   isWhole(): boolean;
   /** Whether clients of any node use counters now. */
   isInUse(): boolean;
-  /** Has each counter refreshed when a client next asks for its value. */
+  /** Makes the next `value` of each counter start a read round. */
   doubt(): void;
   send(to: NodeName, message: PeerMessage): void;
   /** Makes `peers` durable, not before the chosen votes that were learned earlier. */
@@ -53,8 +53,9 @@ interface Page {
  * Learns the chosen votes that this node has missed, because a link was down or a message was lost.
  *
  * It asks a peer "what changed since N" when their link comes up, and from time to time. The answer is a page
- * of chosen votes without their states. The page is done when this node has all the states. After a cut, the
- * next page follows at once if this one had news. Otherwise there is a pause, since most changes are known already.
+ * of chosen votes without their states. The page is done when this node has all the states. After a cut, this
+ * node asks for the next page at once, unless clients count and the page had no news. Without a cut it always pauses,
+ * since it knows most changes already.
  */
 export class CatchUp {
   readonly #options: CatchUpOptions;
@@ -66,7 +67,7 @@ export class CatchUp {
   readonly #untold = new Set<NodeName>();
   /** The peers that had more than one page, when asked without a cut. */
   readonly #unfinished = new Set<NodeName>();
-  /** A link has come up or gone down, and no page was put off since. */
+  /** A link has come up or gone down, and this node has not called `doubt` since. */
   #mayHaveMissed = false;
   #ticksSinceAsked = 0;
   /** Ticks until all chosen votes are written; 0 if that is not planned. */

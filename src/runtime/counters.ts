@@ -155,8 +155,9 @@ export class Counters {
   }
 
   /**
-   * Tells whether this node has nothing of a counter after the name `after` and up to `until`, while nothing is adopted.
-   * One look at the next `limit` names costs less than a look for each counter: V8 alone takes 0.5 µs to hash a new name.
+   * Returns a test for names after `after` and up to `until`. True: the counter is neither in memory nor in the store.
+   * False: it may be. The test is valid until the next load, write or `adopt`. One look at the next `limit` names costs
+   * less than a look for each counter.
    */
   unknownBetween(after: string | null, until: string | null, limit: number): (name: string) => boolean {
     const isWithin = (name: string) =>
@@ -220,7 +221,7 @@ export class Counters {
       return write;
     });
     flushes.adopt(unknown, known, () => {
-      // A read must not be told what was durable before.
+      // This node answers read rounds from `durable`, which still has the vote from before the page.
       for (const entry of this.#loadedMeanwhile.splice(0)) {
         const { register } = this.#adopted(entry.name) ?? EMPTY;
         if (compareVotes(entry.durable.register.vote, register.vote) < 0)

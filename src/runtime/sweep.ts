@@ -1,6 +1,6 @@
 import { compareNames } from '../counter/name-order.ts';
 import { COUNTERS_A_NEW_PAGE, COUNTERS_A_PAGE, SWEEP_REPEATS_AFTER } from '../limits.ts';
-import { compareBallots, compareVotes, type NodeName, startOf } from '../paxos/ballot.ts';
+import { compareBallots, compareVotes, highestBallot, type NodeName, startOf } from '../paxos/ballot.ts';
 import { isMajority, majority } from '../paxos/environment.ts';
 import { type Counters, EMPTY } from './counters.ts';
 import type { Adopted, CounterRegister, MemberMessage, Store, StoredCounter } from './ports.ts';
@@ -32,7 +32,6 @@ export interface SweepOptions extends PaceOptions {
   readonly pageSize?: number | undefined;
   /** Reads a counter that is not in memory. */
   readonly load: (counter: string) => StoredCounter;
-  /** Tells cheaply of most counters in that range that this node has nothing of them. */
   readonly unknownBetween: Counters['unknownBetween'];
   readonly isCarriedOver: (counter: string) => boolean;
   readonly inMemory: (counter: string) => CounterRegister | null;
@@ -64,7 +63,7 @@ export class Sweep {
   #isClosed = false;
   /** A node that had carried the last page over. It is likely to be enough for this one, too. */
   #ahead: NodeName | null = null;
-  /** The nodes that lacked most states of a page. They are asked last. */
+  /** The nodes that lacked most states of a page. This node asks them last. */
   readonly #behind = new Set<NodeName>();
   #askedForStates: NodeName = '';
   /** Some counters of the page are in memory. */
@@ -133,7 +132,7 @@ export class Sweep {
     const after = this.#cursor ?? '';
     if (before.includes(self) && !this.#pages.has(self))
       this.#pages.set(self, this.#page(self, after, false));
-    // The first voters lead and vote, so clients wait for them. They hardly wait for the last, and not for removed ones.
+    // Clients wait for the first voters, which lead and vote. So this node asks removed nodes first, then the last voters.
     const removed = before.filter((node) => !nodes.includes(node));
     const staying = nodes.filter((node) => before.includes(node));
     const old = [...removed, ...staying.toReversed()];
@@ -226,10 +225,10 @@ export class Sweep {
     let at = 0;
     for (const { counter, vote, state: sent, isChosen } of highest) {
       if (held[at]?.counter === counter && compareVotes(held[at++]?.vote ?? null, vote) >= 0) continue;
-      const isNew = isUnknown(counter);
-      const hot = isNew ? null : inMemory(counter);
+      const hasNothing = isUnknown(counter);
+      const hot = hasNothing ? null : inMemory(counter);
       this.#isUnwritten ||= hot !== null;
-      const former = isNew ? EMPTY : hot === null ? load(counter) : null;
+      const former = hasNothing ? EMPTY : hot === null ? load(counter) : null;
       const own = hot ?? (former as StoredCounter).register;
       if (compareBallots(own.promise, start) >= 0 || compareVotes(own.vote, vote) >= 0) continue;
       // A node that was not asked to vote has usually learned the state.
@@ -247,11 +246,7 @@ export class Sweep {
       adopted.push({
         counter,
         former,
-        register: {
-          promise: compareBallots(vote.ballot, start) > 0 ? vote.ballot : start,
-          vote: taken,
-          chosen,
-        },
+        register: { promise: highestBallot(start, vote.ballot), vote: taken, chosen },
       });
     }
     if (adopted.length > 0) this.#options.adopt(adopted, this.#storing());
@@ -286,7 +281,7 @@ export class Sweep {
     const { before, self, now, time } = this.#options.environment;
     const isNew = !before.includes(self);
     this.#askAgainAt = now + (isNew ? this.#pace.ofNewNode(time) : this.#pace.ofOldNode(now - this.#askedAt));
-    // Without a pause, it does not even wait for the next tick.
+    // A new node that needs no pause asks at once, not at the next tick.
     if (isNew) this.tick();
   }
 

@@ -52,7 +52,7 @@ export function contentOf(table: TablePlace, key: Key, record: Buffer): Buffer {
   throw damaged(table, key, 'its checksum does not match');
 }
 
-/** Most records have some 20 bytes. For them, `node:zlib` takes several times as long. */
+/** Most records have some 20 bytes. For them, this package saves the cost of two native calls to `node:zlib`. */
 function checksumOf({ name }: TablePlace, key: Key, content: Buffer): number {
   return crc32.buf(content, crc32.str(String(key), crc32.str('/', crc32.str(name))));
 }

@@ -118,7 +118,7 @@ function visitTree(pages: Pages, { root, depth, entries }: Tree, visitNode: Visi
 function visitPage(pages: Pages, number: bigint, height: number, visitNode: VisitNode | null): number {
   if (height < 1) throw damage(pages.file.name, `page ${number} lies deeper than its tree`);
   expectWithin(pages, number);
-  // Nearly all pages are such leaves. Buffers for all their bytes would stay with the process: 55 MB for a million counters.
+  // Of most leaves, the check needs only the header. Whole pages left the process 65 MB larger for a million counters.
   const length = height === 1 && visitNode === null ? PAGE_HEADER_BYTES : pages.size;
   const page = readBytes(pages.file, Number(number) * pages.size, length);
   const kind = height === 1 ? LEAF : BRANCH;

@@ -228,7 +228,7 @@ class LmdbStore implements NodeStore {
     const operations = this.#operations(write);
     if (operations.length === 0) return;
     if (performance.now() - this.#checkedAt >= CHECK_PAUSE_MS) await this.#checkManifest();
-    // New places of nodes would be among the operations. They are rare.
+    // A write that names a node for the first time has more operations than counters. That one needs the journal.
     if (write.isBulk && operations.length === write.counters.length) return this.#putPastJournal(operations);
     if (this.#journal.isFull) await this.#beginNext();
     const began = performance.now();

@@ -201,7 +201,7 @@ export class Table<K extends string | number, V> {
     return Math.max(entryCount, this.#recent.size, this.#checkpoint.size);
   }
 
-  /** All intact records in the order of keys. It reports the others to `damaged`. */
+  /** All intact records in the order of keys. It passes the errors of the others to `report`. */
   *intact(report: (error: CorruptStoreError) => void): Generator<[K, V], void> {
     let former: K | null = null;
     // Copies, as the caller may read other records meanwhile.
