@@ -227,6 +227,11 @@ export const PAGES_AT_ONCE = 16;
 export const BYTES_A_PAGE = 1_048_576;
 /** Counters in a page for a new node. It flushes LMDB once a page. Pages of 1,024 and of 8,192 slowed clients more. */
 export const COUNTERS_A_NEW_PAGE = 3_072;
+/**
+ * Counters by which each page after a change is larger than the one before. At first each counter in use waits for a
+ * new ballot, and V8 has not compiled the code of pages. A full page would then keep clients waiting.
+ */
+export const PAGES_GROW_BY = 128;
 /** Milliseconds from page to page of a new node while clients count, on average: up to 38,400 counters a second. */
 export const NEW_PAGE_EVERY_MS = 80;
 /** Milliseconds of delay that a new node makes up for. */

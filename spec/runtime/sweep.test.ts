@@ -1,8 +1,11 @@
 import test from 'ava';
 import {
   CHOSEN_FLUSH_AFTER,
+  COUNTERS_A_NEW_PAGE,
+  COUNTERS_A_PAGE,
   NEW_NODE_MAKES_UP_MS,
   NEW_PAGE_EVERY_MS,
+  PAGES_GROW_BY,
   SWEEP_REPEATS_AFTER,
   TICK_MS,
 } from '../../src/limits.ts';
@@ -149,6 +152,24 @@ test('while clients count, a new node keeps its rate, and makes up for a short d
   expectPages(10_000, 10_000);
   isInUse = false;
   t.is(pace.ofNewNode(time), 0);
+});
+
+test('the first pages after a change are small, and grow up to their limits', (t) => {
+  const cluster = new TestCluster(['a']);
+  for (let at = 0; at < 9 * PAGES_GROW_BY; at += 1) cluster.testNode('a').increment(`${at}`, 1);
+  cluster.quiet();
+  cluster.change('a', ['b']);
+  cluster.connectAll();
+  cluster.tick(SWEEP_REPEATS_AFTER);
+  t.true(cluster.testNode('b').loop.members.isWhole);
+  const sizes = cluster.sent.flatMap(({ message }) =>
+    message.type === 'swept' ? [message.counters.length / PAGES_GROW_BY] : [],
+  );
+  t.deepEqual(sizes, [1, 2, 3, 3]);
+
+  const pace = new SweepPace({ isInUse: () => true, isNewNodeBehind: () => true }, 0);
+  for (let page = 0; page < COUNTERS_A_NEW_PAGE / PAGES_GROW_BY; page += 1) pace.nextPageSize(true);
+  t.deepEqual([pace.nextPageSize(true), pace.nextPageSize(false)], [COUNTERS_A_NEW_PAGE, COUNTERS_A_PAGE]);
 });
 
 test('without clients, a new node takes page after page within one tick, each in a bulk write', (t) => {

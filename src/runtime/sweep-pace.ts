@@ -1,7 +1,10 @@
 import {
+  COUNTERS_A_NEW_PAGE,
+  COUNTERS_A_PAGE,
   NEW_NODE_MAKES_UP_MS,
   NEW_PAGE_EVERY_MS,
   OLD_NODES_YIELD_FOR,
+  PAGES_GROW_BY,
   PAUSES_OF_OLD_NODES,
   SWEEP_REPEATS_AFTER,
   TICK_MS,
@@ -14,16 +17,23 @@ export interface PaceOptions {
   readonly isNewNodeBehind: () => boolean;
 }
 
-/** The pauses that a sweep leaves to clients after each page, in ticks. */
+/** The sizes of a sweep's pages, and the pauses that it leaves to clients after each page, in ticks. */
 export class SweepPace {
   readonly #options: PaceOptions;
   /** When the present page of a new node was due. */
   #due: number;
+  #pagesRead = 0;
 
   /** All times are milliseconds by the clock: a busy node misses ticks. */
   constructor(options: PaceOptions, time: number) {
     this.#options = options;
     this.#due = time;
+  }
+
+  /** The counters in the next page that this node reads, for itself or for another node. */
+  nextPageSize(isForNewNode: boolean): number {
+    this.#pagesRead += 1;
+    return Math.min(this.#pagesRead * PAGES_GROW_BY, isForNewNode ? COUNTERS_A_NEW_PAGE : COUNTERS_A_PAGE);
   }
 
   /** The cluster lacks a copy until a new node is whole, so its rate does not depend on the load. */

@@ -1,6 +1,6 @@
 import { compareNames } from '../counter/name-order.ts';
-import { COUNTERS_A_NEW_PAGE, COUNTERS_A_PAGE, SWEEP_REPEATS_AFTER } from '../limits.ts';
-import { compareBallots, compareVotes, highestBallot, type NodeName, startOf } from '../paxos/ballot.ts';
+import { SWEEP_REPEATS_AFTER } from '../limits.ts';
+import { compareBallots, compareVotes, type NodeName, startOf } from '../paxos/ballot.ts';
 import { isMajority, majority } from '../paxos/environment.ts';
 import { type Counters, EMPTY } from './counters.ts';
 import type { Adopted, CounterRegister, MemberMessage, Store, StoredCounter } from './ports.ts';
@@ -28,7 +28,7 @@ export interface SweepOptions extends PaceOptions {
   /** Calls `run` when all present changes are durable. */
   readonly whenDurable: (run: () => void) => void;
   readonly store: Pick<Store, 'registers' | 'votes' | 'size'>;
-  /** Counters in a page. */
+  /** Counters in a page, at most. */
   readonly pageSize?: number | undefined;
   /** Reads a counter that is not in memory. */
   readonly load: (counter: string) => StoredCounter;
@@ -171,9 +171,8 @@ export class Sweep {
   }
 
   #page(to: NodeName, after: string, withStates: boolean): Page {
-    const { environment, store } = this.#options;
-    const pageSize =
-      this.#options.pageSize ?? (environment.before.includes(to) ? COUNTERS_A_PAGE : COUNTERS_A_NEW_PAGE);
+    const { environment, store, pageSize: most = Infinity } = this.#options;
+    const pageSize = Math.min(most, this.#pace.nextPageSize(!environment.before.includes(to)));
     const { counters, until } = withStates
       ? pageOfStates(store.registers(after || null, pageSize), pageSize, environment.epoch)
       : pageOfVotes(store.votes(after || null, pageSize), pageSize);
@@ -243,11 +242,8 @@ export class Sweep {
       }
       const taken = { ballot: vote.ballot, slot: vote.slot, state };
       const chosen = isChosen && compareVotes(vote, own.chosen) > 0 ? taken : own.chosen;
-      adopted.push({
-        counter,
-        former,
-        register: { promise: highestBallot(start, vote.ballot), vote: taken, chosen },
-      });
+      const promise = compareBallots(vote.ballot, start) > 0 ? vote.ballot : start;
+      adopted.push({ counter, former, register: { promise, vote: taken, chosen } });
     }
     if (adopted.length > 0) this.#options.adopt(adopted, this.#storing());
   }
