@@ -69,25 +69,27 @@ export class ByteWriter {
 
   /** Writes a whole number from 0 to 2^53 - 1. */
   natural(value: number): void {
+    // Short, so that V8 inlines it and keeps to 32-bit arithmetic.
+    if (value >>> 0 !== value || this.#length + MAX_NATURAL_BYTES > this.#bytes.length) {
+      this.#anyNatural(value);
+      return;
+    }
+    const bytes = this.#bytes;
+    let at = this.#length;
+    let rest = value >>> 0;
+    for (; rest > 0x7f; rest >>>= 7) bytes[at++] = rest | 0x80;
+    bytes[at] = rest;
+    this.#length = at + 1;
+  }
+
+  #anyNatural(value: number): void {
     if (!(value >= 0 && Number.isSafeInteger(value)))
       throw new RangeError(`expected a natural, got ${value}`);
     this.#makeRoom(MAX_NATURAL_BYTES);
-    const bytes = this.#bytes;
-    let at = this.#length;
     let rest = value;
-    // `>>>` would drop all but the lowest 32 bits. `&` is faster than `%` here, and each round after epoch 1 gets here.
-    while (rest > 0x7fff_ffff) {
-      bytes[at] = (rest & 0x7f) | 0x80;
-      rest = Math.floor(rest / 0x80);
-      at += 1;
-    }
-    while (rest > 0x7f) {
-      bytes[at] = (rest & 0x7f) | 0x80;
-      rest >>>= 7;
-      at += 1;
-    }
-    bytes[at] = rest;
-    this.#length = at + 1;
+    // `>>>` would drop all but the lowest 32 bits. `&` is faster than `%`, and each round after epoch 1 gets here.
+    for (; rest > 0x7f; rest = Math.floor(rest / 0x80)) this.#bytes[this.#length++] = (rest & 0x7f) | 0x80;
+    this.#bytes[this.#length++] = rest;
   }
 
   /** Writes an integer of any size. */

@@ -20,8 +20,14 @@ export function encodeBallot(to: ByteWriter, { round, node }: Ballot, nodes: Nod
   nodes.encode(to, node);
 }
 
+let lastBallot: Ballot = { round: 0, node: '' };
+
+/** Most counters have the same ballot. One object for them saves memory, and is compared by its address. */
 export function decodeBallot(from: ByteReader, nodes: NodeNames): Ballot {
-  return { round: from.natural('round of a ballot'), node: nodes.decode(from, 'node of a ballot') };
+  const round = from.natural('round of a ballot');
+  const node = nodes.decode(from, 'node of a ballot');
+  if (round !== lastBallot.round || node !== lastBallot.node) lastBallot = { round, node };
+  return lastBallot;
 }
 
 export function encodeVoteId(to: ByteWriter, { ballot, slot }: VoteId, nodes: NodeNames): void {

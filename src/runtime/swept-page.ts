@@ -38,8 +38,8 @@ export function pageOfStates(found: readonly NamedRegister[], pageSize: number, 
       chosen !== null && epochOf(chosen.ballot) < epoch && compareVotes(chosen, register.vote) > 0;
     const vote = isLearned ? chosen : register.vote;
     if (vote === null) continue;
-    const { ballot, slot, state } = vote;
-    counters.push({ counter, vote: { ballot, slot }, state, isChosen: compareVotes(vote, chosen) === 0 });
+    const { state } = vote;
+    counters.push({ counter, vote, state, isChosen: compareVotes(vote, chosen) === 0 });
     room -= weightOf(state);
     if (room <= 0) return { counters, until: counter };
   }

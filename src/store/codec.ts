@@ -33,7 +33,7 @@ type Key = string | number;
 
 export function encodeRecord(table: TablePlace, key: Key, content: Bytes): Buffer {
   const record = Buffer.allocUnsafe(CHECKSUM_BYTES + content.length);
-  record.writeInt32LE(checksumOf(table, key, bytesOf(content)), 0);
+  record.writeInt32LE(crc32.bstr(content, checksumOfKey(table, key)), 0);
   record.write(content, CHECKSUM_BYTES, 'latin1');
   return record;
 }
@@ -48,13 +48,16 @@ export function contentOf(table: TablePlace, key: Key, record: Buffer): Buffer {
   const content = buffers[length] ?? record.subarray(CHECKSUM_BYTES, record.length);
   if (length < buffers.length)
     for (let at = 0; at < length; at += 1) content[at] = record[CHECKSUM_BYTES + at] ?? 0;
-  if (record.readInt32LE(0) === checksumOf(table, key, content)) return content;
+  if (record.readInt32LE(0) === crc32.buf(content, checksumOfKey(table, key))) return content;
   throw damaged(table, key, 'its checksum does not match');
 }
 
+let last = { table: '', checksum: crc32.str('/') };
+
 /** Most records have some 20 bytes. For them, this package saves the cost of two native calls to `node:zlib`. */
-function checksumOf({ name }: TablePlace, key: Key, content: Buffer): number {
-  return crc32.buf(content, crc32.str(String(key), crc32.str('/', crc32.str(name))));
+function checksumOfKey({ name }: TablePlace, key: Key): number {
+  if (name !== last.table) last = { table: name, checksum: crc32.str(`${name}/`) };
+  return crc32.str(String(key), last.checksum);
 }
 
 /** `content` is known to be intact: it never left memory, or a checksum has shown it. */

@@ -39,7 +39,13 @@ export const nameKeys: KeyFormat<string> = {
       writeKey(name: string, to: Buffer, start: number) {
         // As the encoders of lmdb-js do: it then takes a new buffer.
         if (start + 3 * name.length > to.length) throw new RangeError('no room for the key');
-        return start + to.write(name, start);
+        // For a short name, this loop is faster than the native call.
+        for (let at = 0; at < name.length; at += 1) {
+          const unit = name.charCodeAt(at);
+          if (unit > 0x7f) return start + to.write(name, start);
+          to[start + at] = unit;
+        }
+        return start + name.length;
       },
       readKey: (from: Buffer, start: number, end: number) => from.toString('utf8', start, end),
     },
