@@ -66,6 +66,21 @@ interface UnderWay extends Gathering, Delivery {
   readonly sealedAt: number;
 }
 
+/** Not a spread: V8 gives its results shapes that change, and then discards the code that uses them. */
+function sealed({ number, amount, increments, isRecorded }: Gathering, now: number): UnderWay {
+  return {
+    number,
+    amount,
+    increments,
+    isRecorded,
+    sealedAt: now,
+    leftTo: null,
+    awaited: null,
+    resendAt: now,
+    tries: 0,
+  };
+}
+
 function firstDeadline(batch: Gathering | null): number | null {
   return batch?.increments.find(({ deadline }) => deadline < Infinity)?.deadline ?? null;
 }
@@ -88,17 +103,15 @@ export class Origin {
     const { now } = environment;
     const recorded = (batch: RecordedBatch) => ({ ...batch, increments: [], isRecorded: true });
     this.#open = pending?.open ? recorded(pending.open) : null;
-    this.#underWay = pending?.sealed
-      ? { ...recorded(pending.sealed), sealedAt: now, leftTo: null, awaited: null, resendAt: now, tries: 0 }
-      : null;
+    this.#underWay = pending?.sealed ? sealed(recorded(pending.sealed), now) : null;
   }
 
   /** The batches with increments that were answered 202. They have to be durable. Null if there are none. */
   get pending(): Pending | null {
     const record = (batch: Gathering | null) =>
       batch?.isRecorded ? { number: batch.number, amount: batch.amount } : null;
-    const [sealed, open] = [record(this.#underWay), record(this.#open)];
-    return sealed === null && open === null ? null : { sealed, open };
+    const pending = { sealed: record(this.#underWay), open: record(this.#open) };
+    return pending.sealed === null && pending.open === null ? null : pending;
   }
 
   /**
@@ -226,7 +239,7 @@ export class Origin {
   #seal(): OriginEffect[] {
     if (this.#open === null || this.#underWay !== null) return [];
     const { now } = this.#environment;
-    this.#underWay = { ...this.#open, sealedAt: now, leftTo: null, awaited: null, resendAt: now, tries: 0 };
+    this.#underWay = sealed(this.#open, now);
     this.#open = null;
     const effects = this.#submit(this.#underWay, false);
     // The final amount of a recorded batch must be durable before the batch leaves.

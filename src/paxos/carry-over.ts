@@ -25,7 +25,7 @@ export class CarryOver<T extends Shape> {
   readonly #durable: () => Register<T>;
   readonly #isSwept: () => boolean;
   /** The latest question of each node and type. */
-  readonly #questions = new Map<string, readonly [NodeName, Question<T>]>();
+  #questions: readonly (readonly [NodeName, Question<T>])[] = [];
   #heard: Map<NodeName, Legacy<T>> | null = null;
   #askAgainAt = 0;
 
@@ -61,7 +61,8 @@ export class CarryOver<T extends Shape> {
 
   /** Keeps `question` until it can be answered. */
   wait(from: NodeName, question: Question<T>): Effect<T>[] {
-    this.#questions.set(`${question.type} ${from}`, [from, question]);
+    const at = this.#questions.findIndex(([node, { type }]) => node === from && type === question.type);
+    this.#questions = this.#questions.toSpliced(at < 0 ? Infinity : at, 1, [from, question]);
     return this.isDone ? [this.#wake] : this.begin();
   }
 
@@ -98,9 +99,9 @@ export class CarryOver<T extends Shape> {
 
   /** Removes and returns the questions that can be answered now. */
   takeAnswerable(): (readonly [NodeName, Question<T>])[] {
-    const answerable = [...this.#questions].filter(([, [, question]]) => this.answers(question));
-    for (const [key] of answerable) this.#questions.delete(key);
-    return answerable.map(([, question]) => question);
+    const answerable = this.#questions.filter(([, question]) => this.answers(question));
+    this.#questions = this.#questions.filter((one) => !answerable.includes(one));
+    return answerable;
   }
 
   tick(): Effect<T>[] {
@@ -111,7 +112,7 @@ export class CarryOver<T extends Shape> {
 
   /** The epoch ends, and with it all questions. */
   reset(): void {
-    this.#questions.clear();
+    this.#questions = [];
     this.#heard = null;
   }
 

@@ -13,13 +13,15 @@ export type OriginMessage = 'counted' | 'flushPending';
 
 /** The roles of one register at one node. Pure: it returns effects and carries out none. */
 export class Replica<T extends Shape> {
+  readonly #machine: Machine<T>;
   readonly #environment: Environment;
   readonly #watermark: () => T['watermark'] | null;
   readonly #durable: () => Register<T>;
   readonly #acceptor: Acceptor<T['state']>;
   readonly #learner: Learner<T['state']>;
   readonly #proposer: Proposer<T>;
-  readonly #reader: Reader<T>;
+  /** Null until the first read: most registers are only written at this node. */
+  #reader: Reader<T> | null = null;
   readonly #carryOver: CarryOver<T>;
   readonly #known: Known<T>;
 
@@ -35,6 +37,7 @@ export class Replica<T extends Shape> {
     durable: () => Register<T>,
     isSwept: () => boolean = () => true,
   ) {
+    this.#machine = machine;
     this.#environment = environment;
     this.#watermark = watermark;
     this.#durable = durable;
@@ -43,7 +46,6 @@ export class Replica<T extends Shape> {
     this.#known = new KnownHere(register.promise, this.#learner);
     this.#see(register.chosen?.ballot ?? null);
     this.#proposer = new Proposer(machine, environment, this.#known);
-    this.#reader = new Reader(machine, environment, this.#known);
     this.#carryOver = new CarryOver(environment, this.#acceptor, durable, isSwept);
   }
 
@@ -71,7 +73,7 @@ export class Replica<T extends Shape> {
   }
 
   get isReading(): boolean {
-    return this.#reader.busy;
+    return this.#reader?.busy === true;
   }
 
   get isCarryingOver(): boolean {
@@ -85,22 +87,27 @@ export class Replica<T extends Shape> {
 
   /** The tick at which `tick` has something to do; null if it has nothing. */
   get alarm(): number | null {
-    return earlier(this.#carryOver.alarm, earlier(this.#proposer.alarm, this.#reader.alarm));
+    return earlier(this.#carryOver.alarm, earlier(this.#proposer.alarm, this.#reader?.alarm ?? null));
   }
 
   step(input: ReaderInput<T> & { type: 'read' | 'turn' }): Effect<T, ReadReply<T>>[] {
-    return this.#reader.step(input);
+    if (input.type === 'read') this.#reader ??= new Reader(this.#machine, this.#environment, this.#known);
+    return this.#toReader(input);
+  }
+
+  #toReader(input: ReaderInput<T>): Effect<T, ReadReply<T>>[] {
+    return this.#reader?.step(input) ?? [];
   }
 
   tick(): Effect<T, ReadReply<T>>[] {
     const carryOver = this.#carryOver.tick();
-    return [...carryOver, ...this.#proposer.step({ type: 'tick' }), ...this.#reader.step({ type: 'tick' })];
+    return [...carryOver, ...this.#proposer.step({ type: 'tick' }), ...this.#toReader({ type: 'tick' })];
   }
 
   /** Another epoch has begun. Ballots and read rounds of the last one are over. */
   enterEpoch(): Effect<T, ReadReply<T>>[] {
     this.#carryOver.reset();
-    return [...this.#proposer.step({ type: 'epoch' }), ...this.#reader.step({ type: 'epoch' })];
+    return [...this.#proposer.step({ type: 'epoch' }), ...this.#toReader({ type: 'epoch' })];
   }
 
   carryOver(): Effect<T>[] {
@@ -108,7 +115,7 @@ export class Replica<T extends Shape> {
   }
 
   liveness(): Effect<T, ReadReply<T>>[] {
-    return [...this.#proposer.step({ type: 'liveness' }), ...this.#reader.step({ type: 'liveness' })];
+    return [...this.#proposer.step({ type: 'liveness' }), ...this.#toReader({ type: 'liveness' })];
   }
 
   /**
@@ -147,13 +154,13 @@ export class Replica<T extends Shape> {
       case 'piggybackedRead':
         return this.#piggyback(message.leader, message);
       case 'piggybackedReply':
-        return [...this.#learn(message.vote), ...this.#reader.step(message)];
+        return [...this.#learn(message.vote), ...this.#toReader(message)];
       case 'read':
         if (message.epoch !== epoch) return [];
         return this.#waits(from, message) ?? this.#answer(from, message.round);
       case 'readReply':
         this.#see(message.promised);
-        return this.#reader.step({ type: 'readReply', from, round: message.round, answer: message });
+        return this.#toReader({ type: 'readReply', from, round: message.round, answer: message });
       case 'carryOver': {
         const { vote, isCarriedOver } = this.#carryOver.legacy;
         const { self, before } = this.#environment;
@@ -223,7 +230,7 @@ export class Replica<T extends Shape> {
     const { chosen } = this;
     return chosen === null
       ? []
-      : [persist('register', 'later'), ...this.#reader.step({ type: 'learned', chosen })];
+      : joined([persist('register', 'later')], this.#toReader({ type: 'learned', chosen }));
   }
 
   /** Answers with the durable register: a reader must not count a vote that a crash can take back. */
