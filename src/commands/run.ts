@@ -1,4 +1,5 @@
 /** Runs one node as a process: V8 flags, signals and exit codes. */
+import { flushCompileCache } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import type { Command } from 'commander';
 import { V8_FLAGS } from '../limits.ts';
@@ -53,6 +54,8 @@ export async function runNode(settings: Settings): Promise<Log> {
     import('../node.ts'),
     settings.scheduling === 'batch' ? scheduleAsBatch() : null,
   ]);
+  // Node.js would write the cache of src/quorate.mjs at exit. A node that is killed would never have one.
+  flushCompileCache();
   const log = createLog(settings.logLevel, { id: settings.id });
   if (notBatch !== null) log('debug', 'not scheduled as a batch', { reason: notBatch });
   // A broken invariant ends the process, because anything it did next could be wrong.
