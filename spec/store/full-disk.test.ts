@@ -32,22 +32,30 @@ async function withDisk(
   }
 }
 
-test('a full disk fails the write and the store, reads go on, and nothing acknowledged is lost', (t) =>
-  withDisk(t, 'size=24m', async (disk) => {
-    const directory = join(disk, 'data');
-    const filled = await run(t, 'fill', directory);
-    t.is(filled.end, 0, 'neither an unhandled rejection nor a crash of LMDB');
-    const report = JSON.parse(filled.lines.join());
-    t.true(report.acknowledged > 0);
-    t.regex(report.message, /nothing more is written: (Input\/output error|No space left on device|ENOSPC)/);
-    t.true(report.sameErrorNext);
-    t.is(report.readSlot, report.acknowledged);
-    t.deepEqual(report.readChanges, [report.acknowledged]);
+for (const way of ['journal', 'bulk']) {
+  test(`a full disk fails the write and the store, reads go on, and nothing acknowledged is lost: ${way}`, (t) =>
+    withDisk(t, 'size=24m', async (disk) => {
+      const directory = join(disk, 'data');
+      const filled = await run(t, 'fill', directory, way);
+      t.is(filled.end, 0, 'neither an unhandled rejection nor a crash of LMDB');
+      const report = JSON.parse(filled.lines.join());
+      t.true(report.acknowledged > 0);
+      t.regex(
+        report.message,
+        /nothing more is written: (Input\/output error|No space left on device|ENOSPC)/,
+      );
+      t.true(report.sameErrorNext);
+      t.is(report.readSlot, report.acknowledged);
+      t.deepEqual(report.readChanges, [report.acknowledged]);
 
-    await execute('mount', ['-o', 'remount,size=60m', disk]);
-    const { lines } = await run(t, 'open', directory);
-    t.like(JSON.parse(lines.join()), { outcome: 'read', counters: 1, sum: String(report.acknowledged) });
-  }));
+      await execute('mount', ['-o', 'remount,size=60m', disk]);
+      const { lines } = await run(t, 'open', directory);
+      t.like(JSON.parse(lines.join()), { outcome: 'read', counters: 1, sum: String(report.acknowledged) });
+      const store = await openLmdbStore({ directory, durability: 'disk' });
+      t.is(store.names(null, Infinity).length, 20 * report.acknowledged + 1);
+      await store.close();
+    }));
+}
 
 for (const [disk, lack] of [
   ['size=64k', '16777216 bytes of free space, found '],

@@ -1,18 +1,21 @@
 /**
  * Writes until the disk is full. Then it prints JSON: the last acknowledged number, the error, the answer to the next
- * write, and the data that can still be read.
+ * write, and the data that can still be read. With `bulk`, the large records go past the journal.
  */
 import { openLmdbStore } from '../../../src/store/lmdb-store.ts';
 import { chosen, counterWrite, persist, writeOf } from '../samples.ts';
 
-const [directory = ''] = process.argv.slice(2);
+const [directory = '', way] = process.argv.slice(2);
 const store = await openLmdbStore({ directory, durability: 'disk' });
 
-function fill(number: number): Promise<void> {
+async function fill(number: number): Promise<void> {
   const large = Array.from({ length: 20 }, (_, at) =>
     counterWrite(`${number}/${at}`, chosen(1, 10n ** 2_000n)),
   );
-  return persist(store, writeOf(counterWrite('number', chosen(number), number, number - 1), ...large));
+  const numbered = counterWrite('number', chosen(number), number, number - 1);
+  if (way !== 'bulk') return persist(store, writeOf(numbered, ...large));
+  await persist(store, { ...writeOf(...large), isBulk: true });
+  await persist(store, writeOf(numbered));
 }
 
 async function failure(number: number): Promise<unknown> {
