@@ -1,6 +1,8 @@
 import test from 'ava';
+import { zero } from '../../src/counter/state.ts';
 import { CHOSEN_FLUSH_AFTER } from '../../src/limits.ts';
 import { accept, chosen, learn } from './messages.ts';
+import { TestCluster } from './test-cluster.ts';
 import { TestNode } from './test-node.ts';
 
 function damaged(): never {
@@ -67,5 +69,45 @@ test('and when another peer is asked for what the one that was lost did not send
   testNode.quiet();
   testNode.store.load = damaged;
   t.notThrows(() => testNode.loop.linkDown('b'));
+  t.is(testNode.failures.length, 1);
+});
+
+/** A new node that is storing a page with `apples`. `pears` came without its state, and is carried over by itself. */
+function storingPage(): TestNode {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  cluster.connectAll();
+  cluster.isLost = (_, to, { type }) => to === 'd' && type === 'swept';
+  cluster.change('a', ['a', 'b', 'd']);
+  const { membership } = cluster.testNode('d').loop.members;
+  const testNode = new TestNode({ self: 'd', membership, hotCounters: 0 });
+  cluster.nodes.set('d', testNode);
+  cluster.connectAll();
+  cluster.tick(2);
+  const told = { vote: { ballot: { round: 1, node: 'a' }, slot: 1 }, isChosen: true };
+  const page = { type: 'swept', epoch: 2, after: '', until: null, isCarriedOver: true, size: 2 } as const;
+  const apples = { ...told, counter: 'apples', state: zero };
+  testNode.loop.receive('b', [{ ...page, isCarriedOver: false, counters: [apples] }]);
+  testNode.loop.receive('c', [{ ...page, counters: [apples, { ...told, counter: 'pears', state: null }] }]);
+  testNode.turn();
+  return testNode;
+}
+
+test('a value that cannot be read while a page is stored fails the store, not the process', (t) => {
+  const testNode = storingPage();
+  t.true(testNode.isWriting);
+  testNode.store.load = damaged;
+  t.notThrows(() => testNode.value('apples'));
+  t.is(testNode.failures.length, 1);
+  t.is(testNode.answers.length, 1);
+  t.regex(JSON.stringify(testNode.answers), /failed/);
+});
+
+test('so does a counter of that page that cannot be read after the write', (t) => {
+  const testNode = storingPage();
+  // Without a majority, the counter does not stay in memory.
+  for (const peer of ['a', 'b']) testNode.loop.linkDown(peer);
+  for (let turn = 0; turn < 3; turn += 1) testNode.loop.tick();
+  testNode.store.load = damaged;
+  t.notThrows(() => testNode.quiet());
   t.is(testNode.failures.length, 1);
 });

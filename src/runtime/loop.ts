@@ -111,8 +111,8 @@ export class Loop {
       isCarriedOver: (counter) => this.#counters.isCarriedOver(counter),
       inMemory: (counter) => this.#counters.peek(counter)?.counter.register ?? null,
       carryOver: (counter) => this.#turns.put(this.#turns.load(counter), { type: 'carryOver' }),
-      afterFlush: (run) => flushes.afterNext(run),
-      adopt: (registers, done) => this.#counters.adopt(registers, flushes, done),
+      afterFlush: (run) => flushes.afterNext(() => this.#turns.attempt(run)),
+      adopt: (registers, done) => this.#counters.adopt(registers, flushes, () => this.#turns.attempt(done)),
     });
     this.#catchUp = new CatchUp({
       ...shared,

@@ -50,9 +50,10 @@ export class Values {
       done({ type: 'read', vote, unheard: [], began: null });
     };
     const isAdopting = counters.isAdopting(counter);
-    const entry = isAdopting ? turns.load(counter) : counters.peek(counter);
+    const entry = isAdopting ? turns.attempt(() => turns.load(counter)) : counters.peek(counter);
     if (entry === null) {
-      const stored = turns.attempt(() => counters.load(counter));
+      // The register of a page that is being stored is not durable, so it must not be shown.
+      const stored = isAdopting ? null : turns.attempt(() => counters.load(counter));
       if (stored !== null) {
         tell(stored.register.chosen);
         this.#repairs.shown(counter);
