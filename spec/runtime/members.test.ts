@@ -142,3 +142,22 @@ test('a node that hears of a later epoch while it stores the decision on the nex
   node.quiet();
   t.is(node.loop.members.membership.configuration.epoch, 3);
 });
+
+test('a voter says that a removed node has drained only when that is durable', (t) => {
+  const cluster = counted();
+  cluster.isLost = (from, _, { type }) => from === 'c' && type === 'configuration';
+  const first = cluster.testNode('c').loop.members.membership.configuration;
+  cluster.change('a', ['a', 'b']);
+  cluster.tick(STATUS_EVERY);
+  const node = cluster.testNode('a');
+  const { stores, moves } = node.loop.members.membership;
+  const isTold = () =>
+    node.frames.some(({ messages }) =>
+      messages.some((message) => message.type === 'configuration' && message.drained.includes('c')),
+    );
+  node.loop.receive('c', [{ type: 'configuration', configuration: first, stores, moves, drained: ['c'] }]);
+  node.turn();
+  t.false(isTold());
+  node.quiet();
+  t.true(isTold());
+});

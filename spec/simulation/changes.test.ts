@@ -87,6 +87,14 @@ test.serial('an abandoned change may be decided right before the last reads', (t
   t.notThrows(() => run(drawChangingPlan(9_348_597)));
 });
 
+test.serial('a voter may crash right after it has heard that a leaver has drained', (t) => {
+  t.notThrows(() => run(drawChangingPlan(9_512_809)));
+});
+
+test.serial('the disk of a new node may fail while it stores a page', (t) => {
+  t.notThrows(() => run(drawChangingPlan(9_609_751)));
+});
+
 test.serial('a seed replays: the same run, event by event', (t) => {
   for (const seed of [4, 5]) t.deepEqual(run(drawChangingPlan(seed)), run(drawChangingPlan(seed)));
 });

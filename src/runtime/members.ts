@@ -53,6 +53,8 @@ export class Members {
   readonly #statuses = new Map<NodeName, Status>();
   /** The nodes that know that this one has drained. */
   readonly #confirmed = new Set<NodeName>();
+  /** The durable part of `drained`. Only that is told: a leaver takes it as the confirmation, and ends. */
+  #drained: readonly NodeName[];
   #isClosing = false;
   #isWhole: boolean;
   #tellAt = 0;
@@ -60,6 +62,7 @@ export class Members {
   constructor(options: MembersOptions) {
     this.#options = options;
     this.#membership = options.membership;
+    this.#drained = options.membership.drained;
     this.#isWhole = options.membership.cursor === null;
     this.#succession = this.#newSuccession();
     this.#sweep = this.#newSweep();
@@ -179,8 +182,8 @@ export class Members {
   }
 
   get #news(): MemberMessage {
-    const { configuration, stores, moves, drained } = this.#membership;
-    return { type: 'configuration', configuration, stores, moves, drained };
+    const { configuration, stores, moves } = this.#membership;
+    return { type: 'configuration', configuration, stores, moves, drained: this.#drained };
   }
 
   /**
@@ -220,7 +223,10 @@ export class Members {
       this.#options.environment.enter(this.#view);
       this.#options.entered(false);
     }
-    this.#options.whenDurable(() => this.#toAll(this.#news));
+    this.#options.whenDurable(() => {
+      this.#drained = news.drained;
+      this.#toAll(this.#news);
+    });
   }
 
   /** Closes the present epoch: no ballot of it is accepted any more once `configuration` is durable. */
