@@ -148,8 +148,8 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'paxos/proposer.ts',
     from: 'return nodes.includes(origin) || leavers.includes(origin);',
     to: 'return true;',
-    seed: 511,
-    caughtBy: 'chain',
+    seed: 507,
+    caughtBy: 'gone',
   },
   {
     name: 'batches of removed nodes are refused',
