@@ -13,15 +13,13 @@ export type OriginMessage = 'counted' | 'flushPending';
 
 /** The roles of one register at one node. Pure: it returns effects and carries out none. */
 export class Replica<T extends Shape> {
-  readonly #machine: Machine<T>;
   readonly #environment: Environment;
   readonly #watermark: () => T['watermark'] | null;
   readonly #durable: () => Register<T>;
   readonly #acceptor: Acceptor<T['state']>;
   readonly #learner: Learner<T['state']>;
   readonly #proposer: Proposer<T>;
-  /** Null until the first read: most registers are only written at this node. */
-  #reader: Reader<T> | null = null;
+  readonly #reader: Reader<T>;
   readonly #carryOver: CarryOver<T>;
   readonly #known: Known<T>;
 
@@ -37,7 +35,6 @@ export class Replica<T extends Shape> {
     durable: () => Register<T>,
     isSwept: () => boolean = () => true,
   ) {
-    this.#machine = machine;
     this.#environment = environment;
     this.#watermark = watermark;
     this.#durable = durable;
@@ -46,6 +43,7 @@ export class Replica<T extends Shape> {
     this.#known = new KnownHere(register.promise, this.#learner);
     this.#see(register.chosen?.ballot ?? null);
     this.#proposer = new Proposer(machine, environment, this.#known);
+    this.#reader = new Reader(machine, environment, this.#known);
     this.#carryOver = new CarryOver(environment, this.#acceptor, durable, isSwept);
   }
 
@@ -73,7 +71,7 @@ export class Replica<T extends Shape> {
   }
 
   get isReading(): boolean {
-    return this.#reader?.busy === true;
+    return this.#reader.busy;
   }
 
   get isCarryingOver(): boolean {
@@ -87,27 +85,22 @@ export class Replica<T extends Shape> {
 
   /** The tick at which `tick` has something to do; null if it has nothing. */
   get alarm(): number | null {
-    return earlier(this.#carryOver.alarm, earlier(this.#proposer.alarm, this.#reader?.alarm ?? null));
+    return earlier(this.#carryOver.alarm, earlier(this.#proposer.alarm, this.#reader.alarm));
   }
 
   step(input: ReaderInput<T> & { type: 'read' | 'turn' }): Effect<T, ReadReply<T>>[] {
-    if (input.type === 'read') this.#reader ??= new Reader(this.#machine, this.#environment, this.#known);
-    return this.#toReader(input);
-  }
-
-  #toReader(input: ReaderInput<T>): Effect<T, ReadReply<T>>[] {
-    return this.#reader?.step(input) ?? [];
+    return this.#reader.step(input);
   }
 
   tick(): Effect<T, ReadReply<T>>[] {
     const carryOver = this.#carryOver.tick();
-    return [...carryOver, ...this.#proposer.step({ type: 'tick' }), ...this.#toReader({ type: 'tick' })];
+    return [...carryOver, ...this.#proposer.step({ type: 'tick' }), ...this.#reader.step({ type: 'tick' })];
   }
 
   /** Another epoch has begun. Ballots and read rounds of the last one are over. */
   enterEpoch(): Effect<T, ReadReply<T>>[] {
     this.#carryOver.reset();
-    return [...this.#proposer.step({ type: 'epoch' }), ...this.#toReader({ type: 'epoch' })];
+    return [...this.#proposer.step({ type: 'epoch' }), ...this.#reader.step({ type: 'epoch' })];
   }
 
   carryOver(): Effect<T>[] {
@@ -115,7 +108,7 @@ export class Replica<T extends Shape> {
   }
 
   liveness(): Effect<T, ReadReply<T>>[] {
-    return [...this.#proposer.step({ type: 'liveness' }), ...this.#toReader({ type: 'liveness' })];
+    return [...this.#proposer.step({ type: 'liveness' }), ...this.#reader.step({ type: 'liveness' })];
   }
 
   /**
@@ -154,13 +147,13 @@ export class Replica<T extends Shape> {
       case 'piggybackedRead':
         return this.#piggyback(message.leader, message);
       case 'piggybackedReply':
-        return [...this.#learn(message.vote), ...this.#toReader(message)];
+        return [...this.#learn(message.vote), ...this.#reader.step(message)];
       case 'read':
         if (message.epoch !== epoch) return [];
         return this.#waits(from, message) ?? this.#answer(from, message.round);
       case 'readReply':
         this.#see(message.promised);
-        return this.#toReader({ type: 'readReply', from, round: message.round, answer: message });
+        return this.#reader.step({ type: 'readReply', from, round: message.round, answer: message });
       case 'carryOver': {
         const { vote, isCarriedOver } = this.#carryOver.legacy;
         const { self, before } = this.#environment;
@@ -230,7 +223,7 @@ export class Replica<T extends Shape> {
     const { chosen } = this;
     return chosen === null
       ? []
-      : joined([persist('register', 'later')], this.#toReader({ type: 'learned', chosen }));
+      : [persist('register', 'later'), ...this.#reader.step({ type: 'learned', chosen })];
   }
 
   /** Answers with the durable register: a reader must not count a vote that a crash can take back. */
