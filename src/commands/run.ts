@@ -54,7 +54,7 @@ export async function runNode(settings: Settings): Promise<Log> {
     import('../node.ts'),
     settings.scheduling === 'batch' ? scheduleAsBatch() : null,
   ]);
-  // Node.js would write the cache of src/quorate.mjs at exit. A node that is killed would never have one.
+  // By itself Node.js writes its compile cache only at exit, so never for a node that is killed.
   flushCompileCache();
   const log = createLog(settings.logLevel, { id: settings.id });
   if (notBatch !== null) log('debug', 'not scheduled as a batch', { reason: notBatch });

@@ -53,7 +53,7 @@ export class Members {
   readonly #statuses = new Map<NodeName, Status>();
   /** The nodes that know that this one has drained. */
   readonly #confirmed = new Set<NodeName>();
-  /** The durable part of `drained`. Only that is told: a leaver takes it as the confirmation, and ends. */
+  /** The drained leavers that this node has stored. It names only those to others: a leaver that is named may end. */
   #drained: readonly NodeName[];
   #isClosing = false;
   #isWhole: boolean;
