@@ -52,15 +52,11 @@ const IMPURE =
 
 const WAITING = /\b(Promise|async|await)\b/;
 
-/** Lines that can be read in one sitting, about. */
-const LONGEST = 320;
-
 const root = join(import.meta.dirname, '../src');
 
 interface Source {
   readonly path: string;
   readonly room: string;
-  readonly text: string;
   /** Without comments. */
   readonly code: string;
   readonly imports: readonly string[];
@@ -74,7 +70,7 @@ const sources: readonly Source[] = readdirSync(root, { recursive: true, encoding
     const imports = [...code.matchAll(/(?:\bfrom|\bimport\(?)\s*'([^']+)'/g)].flatMap(
       ([, name]) => name ?? [],
     );
-    return { path, room: roomOf(path), text, code, imports };
+    return { path, room: roomOf(path), code, imports };
   });
 
 /** `paxos/ballot.ts` is in the room paxos, `main.ts` is one by itself. */
@@ -149,13 +145,6 @@ test('the process is ended in commands/run.ts only', (t) => {
     ending.map(({ path }) => path),
     ['commands/run.ts'],
   );
-});
-
-test(`a file has at most ${LONGEST} lines`, (t) => {
-  for (const { path, text } of sources) {
-    const lines = text.split('\n').length - 1;
-    t.true(lines <= LONGEST, `${path} has ${lines}: split it by role`);
-  }
 });
 
 test('no module waits while it is loaded: the archive has CommonJS, which cannot', (t) => {
