@@ -8,17 +8,23 @@ export interface Added {
   readonly applied: bigint;
   /** How many states the counter has had. */
   readonly slot: number;
-  /** Seconds until the window ends and the value is 0 again. Null without `window` and `max`. */
-  readonly resetAfter: number | null;
+  /** Milliseconds until the counter expires; null if it has no TTL. */
+  readonly ttlMs: number | null;
+}
+
+/** The result of any write. */
+export interface Written extends Added {
+  /** Present if a DELETE found no counter. */
+  readonly wasMissing?: true;
 }
 
 interface Call {
   readonly amount: bigint;
-  readonly settle: (outcome: Added | Error) => void;
+  readonly settle: (outcome: Written | Error) => void;
 }
 
 export class Change {
-  readonly method: 'POST' | 'DELETE';
+  readonly method: 'POST' | 'PUT' | 'DELETE';
   /** The query with its question mark, or an empty text. */
   readonly query: string;
   readonly #timeoutMs: number;
@@ -40,7 +46,7 @@ export class Change {
   }
 
   /** Adds a call. This is allowed only before the request has left. */
-  join(amount: bigint): Promise<Added> {
+  join(amount: bigint): Promise<Written> {
     this.sum += amount;
     this.deadline = performance.now() + this.#timeoutMs;
     return new Promise((resolve, reject) => {
@@ -62,7 +68,7 @@ export class Change {
     return this.#sent.length > 0;
   }
 
-  counted({ value, applied, ...rest }: Added): void {
+  counted({ value, applied, ...rest }: Written): void {
     const [only, ...more] = this.#sent;
     if (more.length === 0) only?.settle({ value, applied, ...rest });
     else {

@@ -1,9 +1,9 @@
 /** Sends changes, each to one node after the other, until an answer tells what became of it. */
-import { type Added, Change } from './change.ts';
+import { Change, type Written } from './change.ts';
 import { NotCounted, OutOfBounds } from './errors.ts';
 import { type Key, Keys } from './keys.ts';
 import { MAX_CALLS, MAX_DIGITS, MAX_REQUESTS, MAX_REQUESTS_A_COUNTER } from './limits.ts';
-import { isFinal, type Nodes, type Reply, type Request } from './nodes.ts';
+import { isFinal, isMissing, type Nodes, type Reply, type Request, ttlOf } from './nodes.ts';
 import { Queue } from './queue.ts';
 
 const LARGEST_SUM = 10n ** BigInt(MAX_DIGITS) - 1n;
@@ -28,7 +28,7 @@ export class Changes {
   }
 
   /** An amount without bounds. While one request with such amounts is under way, the next ones gather for another one. */
-  sum(name: string, path: string, amount: bigint): Promise<Added> {
+  sum(name: string, path: string, amount: bigint): Promise<Written> {
     return this.#call(() => {
       const gathering = this.#gathering.get(name);
       if (gathering !== undefined && gathering.sum + amount <= LARGEST_SUM) return gathering.join(amount);
@@ -46,7 +46,7 @@ export class Changes {
   }
 
   /** A change that travels alone. */
-  one(name: string, path: string, method: Change['method'], query: string, amount: bigint): Promise<Added> {
+  one(name: string, path: string, method: Change['method'], query: string, amount: bigint): Promise<Written> {
     return this.#call(() => {
       const change = new Change(method, query, this.#timeoutMs);
       const answer = change.join(amount);
@@ -55,7 +55,7 @@ export class Changes {
     });
   }
 
-  async #call(begin: () => Promise<Added>): Promise<Added> {
+  async #call(begin: () => Promise<Written>): Promise<Written> {
     if (this.#calls >= MAX_CALLS)
       throw new NotCounted(`nothing was changed: ${MAX_CALLS} calls wait for an answer already`);
     this.#calls += 1;
@@ -126,19 +126,16 @@ const NOT_TRIED = [401, 403, 408, 503];
 
 const INTEGER = /^-?[0-9]+$/;
 
-function addedOf({ headers, members }: Reply, { sum }: Change): Added {
+function addedOf({ headers, members }: Reply, { sum }: Change): Written {
   const { value, applied = sum, slot } = members;
-  const [, seconds = null] = WINDOW.exec(headers.get('RateLimit') ?? '') ?? [];
   return {
     value: BigInt(String(value)),
     applied: BigInt(String(applied)),
     slot: Number(slot),
-    resetAfter: seconds === null ? null : Number(seconds),
+    ttlMs: ttlOf(headers),
+    ...(isMissing(headers) ? { wasMissing: true } : {}),
   };
 }
-
-/** `"1m";r=5;t=42`: 42 seconds are left. */
-const WINDOW = /^"[^"]*";r=[0-9]+;t=([0-9]+)/;
 
 function refusalOf({ headers, members, reason }: Reply): OutOfBounds {
   const { value, detail = reason } = members;

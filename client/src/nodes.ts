@@ -10,7 +10,7 @@ import {
 } from './limits.ts';
 
 export interface Request {
-  readonly method: 'GET' | 'POST' | 'DELETE';
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   /** The path with its query. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
@@ -168,6 +168,17 @@ function causeOf(error: unknown): string {
 
 /** Characters of an answer in an error. */
 const SHOWN = 200;
+
+/** Milliseconds until the counter in a response expires; null if it has no TTL. */
+export function ttlOf(headers: Headers): number | null {
+  const text = headers.get('Counter-TTL-Ms');
+  return text === null ? null : Number(text);
+}
+
+/** Whether a read or a DELETE found no counter. */
+export function isMissing(headers: Headers): boolean {
+  return headers.get('Counter-Exists') === 'false';
+}
 
 /** Whether any other node would say the same. */
 export function isFinal(status: number): boolean {

@@ -10,14 +10,23 @@ import {
   TIMEOUT_MS,
 } from './limits.ts';
 import { Nodes } from './nodes.ts';
-import { type Counter, type ListOptions, Reads } from './reads.ts';
-import { type AddOptions, type Integer, integerOf, pathOf, queryOf, show } from './step.ts';
+import { type Counter, type Entry, type ListOptions, Reads } from './reads.ts';
+import {
+  type AddOptions,
+  type Integer,
+  integerOf,
+  pathOf,
+  queryOf,
+  type SetOptions,
+  setQueryOf,
+  show,
+} from './step.ts';
 import { type State, watch } from './watch.ts';
 
 export type { Added } from './change.ts';
 export { NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
-export type { Counter, ListOptions } from './reads.ts';
-export type { AddOptions, Duration, Integer } from './step.ts';
+export type { Counter, Entry, ListOptions } from './reads.ts';
+export type { AddOptions, Duration, Integer, SetOptions } from './step.ts';
 export type { State } from './watch.ts';
 
 export interface QuorateOptions {
@@ -74,20 +83,42 @@ export class Quorate {
     return this.#changes.one(name, path, 'POST', query, integer);
   }
 
+  /**
+   * Atomically replaces a counter's value and TTL, and resets the windows of its limits. A retry never overwrites a later write.
+   *
+   * Throws `NotCounted` if nothing was changed, and `Unknown` if the outcome could not be determined.
+   */
+  async set(name: string, value: Integer, options: SetOptions = {}): Promise<Entry> {
+    const integer = integerOf('the value', value);
+    const written = await this.#changes.one(name, pathOf(name), 'PUT', setQueryOf(options), integer);
+    return { value: written.value, ttlMs: written.ttlMs };
+  }
+
+  /** A counter's value and remaining TTL (linearizable read), or null if it doesn't exist. */
+  async get(name: string): Promise<Entry | null> {
+    return this.#reads.entry(name, `${pathOf(name)}/consistent_value`);
+  }
+
   /** The last value that one node knows. It is fast, and may be old. */
   async value(name: string): Promise<bigint> {
-    return this.#reads.value(name, `${pathOf(name)}/value`);
+    return (await this.#reads.entry(name, `${pathOf(name)}/value`))?.value ?? 0n;
   }
 
   /** The current value: with each change that was answered before, to any client. */
   async consistentValue(name: string): Promise<bigint> {
-    return this.#reads.value(name, `${pathOf(name)}/consistent_value`);
+    return (await this.get(name))?.value ?? 0n;
   }
 
   /** Sets the counter to 0, and returns its last value. */
   async reset(name: string): Promise<bigint> {
     const { value } = await this.#changes.one(name, pathOf(name), 'DELETE', '', 0n);
     return value;
+  }
+
+  /** Like `reset`, but returns whether the counter existed. */
+  async delete(name: string): Promise<boolean> {
+    const { wasMissing = false } = await this.#changes.one(name, pathOf(name), 'DELETE', '', 0n);
+    return !wasMissing;
   }
 
   /** Counters in the order of their names, with the values that one node knows. */

@@ -1,12 +1,18 @@
 /** Reads, each from one node after the other until one answers. */
 import { QuorateError } from './errors.ts';
 import { MAX_CALLS, MAX_REQUESTS, PAGE } from './limits.ts';
-import { isFinal, type Nodes, type Reply } from './nodes.ts';
+import { isFinal, isMissing, type Nodes, type Reply, ttlOf } from './nodes.ts';
 import { Queue } from './queue.ts';
 
 export interface Counter {
   readonly name: string;
   readonly value: bigint;
+}
+
+export interface Entry {
+  readonly value: bigint;
+  /** Milliseconds until the counter expires; null if it has no TTL. */
+  readonly ttlMs: number | null;
 }
 
 export interface ListOptions {
@@ -28,9 +34,11 @@ export class Reads {
     this.#timeoutMs = timeoutMs;
   }
 
-  async value(name: string, path: string): Promise<bigint> {
-    const { members, reason } = await this.#get(name, path, 'application/json');
-    return integerIn(String(members.value), reason);
+  /** Null if the counter doesn't exist. */
+  async entry(name: string, path: string): Promise<Entry | null> {
+    const { headers, members, reason } = await this.#get(name, path, 'application/json');
+    const value = integerIn(String(members.value), reason);
+    return isMissing(headers) ? null : { value, ttlMs: ttlOf(headers) };
   }
 
   async *list({ prefix, after, limit = Number.POSITIVE_INFINITY }: ListOptions): AsyncGenerator<Counter> {

@@ -20,14 +20,16 @@ export interface AddOptions {
   readonly limits?: readonly { readonly max: Integer; readonly window: Duration }[] | undefined;
 }
 
+export interface SetOptions {
+  /** The counter expires after this duration. Without it, the counter never expires, even if it had a TTL. */
+  readonly ttl?: Duration | undefined;
+}
+
 const OPTIONS = ['min', 'max', 'saturate', 'window', 'limits'];
 
 /** The query of a request, with its question mark; empty without bounds. The node checks its values. */
 export function queryOf(options: AddOptions): string {
-  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
-  // A bound that is not known must not be ignored: too much could be counted.
-  if (unknown !== undefined)
-    throw new NotCounted(`there is no option ${show(unknown)}, only ${OPTIONS.join(', ')}`);
+  checkOptions(options, OPTIONS);
   const { min, max, saturate = false, window, limits = [] } = options;
   const parts = [
     ...(min === undefined ? [] : [`min=${integerOf('min', min)}`]),
@@ -39,15 +41,28 @@ export function queryOf(options: AddOptions): string {
   return parts.length === 0 ? '' : `?${parts.join('&')}`;
 }
 
+/** The query of a PUT, with its question mark; empty without a TTL. */
+export function setQueryOf(options: SetOptions): string {
+  checkOptions(options, ['ttl']);
+  return options.ttl === undefined ? '' : `?ttl=${durationOf(options.ttl)}`;
+}
+
+/** Ignoring a misspelled option would silently drop a bound or a TTL. */
+function checkOptions(options: object, known: readonly string[]): void {
+  // In `set(name, value, 60)`, the number has no keys.
+  if (typeof options !== 'object') throw new NotCounted(`options must be an object; got ${show(options)}`);
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    throw new NotCounted(`there is no option ${show(unknown)}, only ${known.join(', ')}`);
+}
+
 export function integerOf(what: string, value: Integer): bigint {
   if (typeof value === 'bigint' || Number.isSafeInteger(value)) return BigInt(value);
   throw new NotCounted(`${what} must be a bigint, or a number that is an exact integer; got ${show(value)}`);
 }
 
 function durationOf(duration: Duration): string {
-  if (typeof duration === 'string') return encodeURIComponent(duration);
-  // A node takes up to nine digits.
-  return duration < 1e9 ? `${duration}ms` : `${Math.ceil(duration / 1_000)}s`;
+  return encodeURIComponent(typeof duration === 'string' ? duration : `${duration}ms`);
 }
 
 /** The path of a counter. */

@@ -18,8 +18,8 @@ export interface Count {
 /** Adds to the count. The first change begins the window. */
 export async function hit(quorate: Quorate, name: string, amount: number, windowMs: number): Promise<Count> {
   const options = { min: -MOST, max: MOST, window: windowMs };
-  const { value, resetAfter } = await quorate.add(name, amount, options);
-  return countOf(value, resetAfter);
+  const { value, ttlMs } = await quorate.add(name, amount, options);
+  return { value: Number(value), endsAfter: ttlMs };
 }
 
 /**
@@ -31,7 +31,7 @@ export async function set(quorate: Quorate, name: string, value: number, windowM
   for (let attempt = 1; ; attempt += 1) {
     await quorate.reset(name);
     const added = await quorate.add(name, value, options);
-    const count = countOf(added.value, added.resetAfter);
+    const count = { value: Number(added.value), endsAfter: added.ttlMs };
     const isOwn = Math.abs((count.endsAfter ?? 0) - windowMs) < SLACK_MS;
     if (isOwn || attempt === SET_ATTEMPTS) return count;
   }

@@ -92,8 +92,8 @@ test('a change within bounds is a request of its own; beyond them it is OutOfBou
 test('windows and limits: the answers tell how many seconds are left', async (t) => {
   const { urls } = await StandIn.start(t);
   const quorate = patient(urls);
-  const { resetAfter } = await quorate.add('alice', 1, { max: 1, window: '60s' });
-  t.true(resetAfter !== null && resetAfter > 50 && resetAfter <= 60);
+  const { ttlMs } = await quorate.add('alice', 1, { max: 1, window: '60s' });
+  t.true(ttlMs !== null && ttlMs > 50_000 && ttlMs <= 60_000);
   const full = await t.throwsAsync(quorate.add('alice', 1, { max: 1, window: 60_000 }), {
     instanceOf: OutOfBounds,
   });

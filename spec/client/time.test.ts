@@ -141,7 +141,7 @@ test.serial('an amount whose call gives up before the request leaves is not in i
   const answer = change.join(10n);
   t.true(change.leave());
   t.is(change.sum, 10n);
-  change.counted({ value: 12n, applied: 10n, slot: 1, resetAfter: null });
+  change.counted({ value: 12n, applied: 10n, slot: 1, ttlMs: null });
   t.is((await answer).value, 12n);
 });
 

@@ -36,6 +36,16 @@ test.serial('counters are added to, read, listed and reset', async (t) => {
   t.deepEqual(await run('get', 'shop/pears'), ['0', 0]);
 });
 
+test.serial('set replaces the value and the TTL', async (t) => {
+  t.deepEqual(await run('set', 'lock', '-7', '--ttl', '1h'), ['-7', 0]);
+  const ttl = async () => (await fetch(`${url}/counter/lock/consistent_value`)).headers.get('Counter-TTL-Ms');
+  t.true(Number(await ttl()) > 0);
+  t.deepEqual(await run('set', 'lock', '3', '--json'), ['{"name":"lock","value":"3"}', 0]);
+  t.is(await ttl(), null);
+  t.is((await run('set', 'lock', '4', '--ttl', 'soon'))[1], 1);
+  t.deepEqual(await run('reset', 'lock'), ['3', 0]);
+});
+
 test.serial('the exit code tells whether an increment was counted', async (t) => {
   const [refused, refusedCode] = await run('add', 'stock', '-1', '--min', '0', '--json');
   t.is(refusedCode, 2, refused);

@@ -28,6 +28,7 @@ const REQUESTS = [
   ['GET', '/counter/shop%2Fa/consistent_value'],
   ['POST', '/counter/shop%2Fa', '1'],
   ['POST', '/counter/shop%2Fa?max=9', '1'],
+  ['PUT', '/counter/shop%2Fa?ttl=1h', '1'],
   ['DELETE', '/counter/shop%2Fa'],
   ['GET', '/counters?prefix=shop/'],
   ['GET', '/counters?prefix=shop/&sum'],
@@ -85,7 +86,7 @@ test('each token may do what it has a right to, and nothing else', async (t) => 
     ops: /./,
     shop: /\/counter|GET \/(config|status|metrics|dashboard)/,
     reader: /GET /,
-    adder: /POST \/counter|DELETE|GET \/(config|status|metrics|dashboard\/(nodes|main))/,
+    adder: /POST \/counter|PUT|DELETE|GET \/(config|status|metrics|dashboard\/(nodes|main))/,
     prometheus: /GET \/(config|status|metrics|dashboard\/(nodes|main))/,
   };
   for (const [name, may] of Object.entries(allowed)) {
@@ -104,7 +105,7 @@ test('each token may do what it has a right to, and nothing else', async (t) => 
 test('a name decides as it is counted, not as it is written', async (t) => {
   const { as } = await guarded(t);
   for (const segment of ['pears', 'shop', 'SHOP%2Fa', 'x%2Fshop%2Fa', '%2Fshop%2Fa'])
-    for (const method of ['GET', 'POST', 'DELETE'])
+    for (const method of ['GET', 'POST', 'PUT', 'DELETE'])
       t.is((await as(bearer('shop'), method, `/counter/${segment}`, '1')).status, 403, segment);
   t.is((await as(bearer('shop'), 'POST', '/counter/%73hop%2f..%2Fx', '1')).status, 200);
 });
@@ -142,6 +143,7 @@ test('each request is within the limits of its token', async (t) => {
   for (const [method, path] of [
     ['POST', '/counter/a'],
     ['POST', '/counter/a?max=9'],
+    ['PUT', '/counter/a'],
     ['DELETE', '/counter/a'],
   ] as const) {
     const { status, headers } = await as(bearer('shop'), method, path, '1');

@@ -115,7 +115,7 @@ test('HEAD is GET without the body', async (t) => {
 test('OPTIONS names the methods of a path', async (t) => {
   const { port, service } = await serve(t);
   for (const [path, allow] of [
-    ['/counter/c', 'POST, DELETE, HEAD, GET'],
+    ['/counter/c', 'POST, PUT, DELETE, HEAD, GET'],
     ['/counter/c/value', 'HEAD, GET'],
     ['/config', 'POST, HEAD, GET'],
   ] as const) {

@@ -146,7 +146,12 @@ const cases: readonly Case[] = [
   { request: 'GET /counter/c/value/', status: 404, says: /^no such path/ },
   { request: 'GET /', status: 404, says: /^no such path/ },
   { request: 'GET //', status: 404, says: /^no such path/ },
-  { request: 'PUT /counter/c', body: '1', status: 405, says: /^PUT .* only POST, DELETE, HEAD, GET$/ },
+  {
+    request: 'PATCH /counter/c',
+    body: '1',
+    status: 405,
+    says: /^PATCH .* only POST, PUT, DELETE, HEAD, GET$/,
+  },
   { request: 'POST /counter/c/value', body: '1', status: 405, says: /^POST .* only HEAD, GET$/ },
   { request: 'DELETE /counter/c/consistent_value', status: 405, says: /^DELETE .* only HEAD, GET$/ },
   {

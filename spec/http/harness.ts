@@ -30,7 +30,18 @@ export interface StubService extends CounterService {
   knownTotal(counter: string): bigint;
 }
 
-export function stubService(overrides: Partial<CounterService> = {}): StubService {
+/** Milliseconds since 1970. A test that passes its own clock controls the service's time. */
+export interface Clock {
+  readonly now: number;
+}
+
+const WALL_CLOCK: Clock = {
+  get now() {
+    return Date.now();
+  },
+};
+
+export function stubService(overrides: Partial<CounterService> = {}, clock = WALL_CLOCK): StubService {
   const counters = new Map<string, { value: bigint; slot: number; windows?: Omit<Value, 'total'> }>();
   const calls: string[] = [];
   const look = (name: string) => counters.get(name) ?? { value: 0n, slot: 0 };
@@ -44,7 +55,7 @@ export function stubService(overrides: Partial<CounterService> = {}): StubServic
   const service: CounterService = {
     self: '10.0.0.1',
     get now() {
-      return Date.now();
+      return clock.now;
     },
     increment(name, amount, done) {
       const { value, slot } = look(name);
@@ -54,7 +65,7 @@ export function stubService(overrides: Partial<CounterService> = {}): StubServic
     },
     step(name, step, _key, done) {
       const { value, slot, windows = { exists: slot > 0, period: null, spent: [] } } = look(name);
-      const result = take({ total: value, ...windows }, step, Date.now());
+      const result = take({ total: value, ...windows }, step, clock.now);
       counters.set(name, { value: result.value.total, slot: slot + 1, windows: result.value });
       done({ type: 'stepped', result, slot: slot + 1, number: { incarnation: 1, sequence: slot }, place: 0 });
     },
@@ -139,7 +150,7 @@ export interface Served {
 
 type ServeOptions = Partial<CounterService> &
   Pick<AppOptions, 'gate' | 'origins' | 'peerRoutes' | 'bodyTimeoutMs'> &
-  Pick<HttpServerOptions, 'headTimeoutMs' | 'upgrades' | 'clients' | 'security'>;
+  Pick<HttpServerOptions, 'headTimeoutMs' | 'upgrades' | 'clients' | 'security'> & { readonly clock?: Clock };
 
 export async function serve(t: ExecutionContext, options: ServeOptions = {}): Promise<Served> {
   const {
@@ -151,9 +162,10 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
     upgrades,
     clients,
     security,
+    clock,
     ...overrides
   } = options;
-  const service = stubService(overrides);
+  const service = stubService(overrides, clock);
   const errors: unknown[] = [];
   const onError = (error: unknown) => errors.push(error);
   const handler = createHandler({

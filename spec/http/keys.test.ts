@@ -92,7 +92,7 @@ test('a request with a key that the node does not try says nothing of earlier on
     step: (_name, _step, _key, done) => done({ type: 'unavailable', reason: 'no majority' }),
   });
   const headers = { 'Idempotency-Key': now() };
-  for (const method of ['POST', 'DELETE']) {
+  for (const method of ['POST', 'PUT', 'DELETE']) {
     const answer = await ask(port, method, '/counter/c', { body: '5', headers });
     t.is(answer.status, 503);
     t.is(answer.headers['counter-outcome'], 'unknown');

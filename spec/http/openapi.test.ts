@@ -184,6 +184,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     answering({ type: 'recorded' }),
     answering({ type: 'unknown' }),
   ],
+  'PUT /counter/{name}': [...CHANGES, { body: 'x' }, answering({ type: 'unknown' })],
   'DELETE /counter/{name}': [...CHANGES, answering({ type: 'unknown' })],
   'GET /counter/{name}': READS,
   'GET /counter/{name}/value': [...READS, { path: '/counter/%zz/value' }],

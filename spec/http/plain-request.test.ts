@@ -161,7 +161,7 @@ for (const [what, text] of [
   ['two Hosts', post('c', '1', 'host: other')],
   ['two tokens', post('c', '1', 'Authorization: a', 'Authorization: b')],
   ['HTTP/2.0', post('c', '1').replace('1.1', '2.0')],
-  ['another method', post('c', '1').replace('POST', 'PUT')],
+  ['another method', post('c', '1').replace('POST', 'PATCH')],
   ['a method in small letters', post('c', '1').replace('POST', 'post')],
   ['a read by POST', post('c/value', '1')],
   ['a query that is too long', get(`/counter/c?${'q'.repeat(4_096)}`)],

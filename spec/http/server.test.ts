@@ -161,7 +161,7 @@ test('an answer that leaves before the body has come closes the connection, on a
   const { port, service } = await serve(t);
   for (const [line, status] of [
     ['POST /nowhere', 404],
-    ['PUT /counter/c', 405],
+    ['PATCH /counter/c', 405],
     ['POST /config?max=1', 400],
     ['GET /livez', 200],
     ['HEAD /livez', 200],

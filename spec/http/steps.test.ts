@@ -139,7 +139,7 @@ for (const [query, body, says] of [
   ['min=5&max=4', '1', /^min may not be above max; got 5 and 4/],
   ['max=1', '', /^the body must be an integer .*; got nothing/],
   ['max=1', '-1', /^a negative amount needs min, like \?min=0/],
-  [`max=${'9'.repeat(31)}`, '1', /^max may have at most 30 digits with a bound or a key; this has 31/],
+  [`max=${'9'.repeat(31)}`, '1', /^max may have at most 30 digits with a bound, a key or PUT; this has 31/],
   ['saturate', '1', /^saturate needs min or max/],
   ['max=1&saturate=yes', '1', /^saturate takes no value/],
   ['max=1&window=0s', '1', /^window must be a time up to 3650d, like 500ms, 60s, 5m, 1h or 1d; got "0s"/],
@@ -160,3 +160,61 @@ for (const [query, body, says] of [
     t.deepEqual(service.calls, []);
   });
 }
+
+test('PUT sets the value and the TTL in one operation', async (t) => {
+  const { port, service } = await serve(t);
+  await ask(port, 'POST', '/counter/c?window=1s', { body: '7' });
+  const { headers, ...response } = await ask(port, 'PUT', '/counter/c?ttl=1h', { body: '-3' });
+  t.like(response, { status: 200, text: '-3' });
+  t.is(headers['counter-outcome'], 'counted');
+  const expiry = { type: 'in', time: 3_600_000, keepsFirst: false } as const;
+  t.deepEqual(service.calls.slice(1), [
+    `step c ${stepsText([{ type: 'set', total: -3n, expiry, only: [] }])}`,
+  ]);
+});
+
+test('PUT without ttl removes the TTL and resets all limits', async (t) => {
+  const { port } = await serve(t);
+  await ask(port, 'POST', '/counter/c?window=1d&limit=1/1h', { body: '1' });
+  t.is((await ask(port, 'PUT', '/counter/c', { body: '5' })).headers['counter-ttl-ms'], undefined);
+  t.like(await ask(port, 'POST', '/counter/c?limit=1/1h', { body: '1' }), { status: 200, text: '6' });
+});
+
+test('PUT rejects a malformed value, TTL or parameter, and changes nothing', async (t) => {
+  const { port, service } = await serve(t);
+  const queries = ['ttl', 'ttl=60', 'ttl=0s', 'ttl=-1s', 'ttl=3651d', 'ttl=1s&ttl=2s', 'max=5', 'window=1s'];
+  const bodies = ['', 'x', '1.5', '1e3', '9'.repeat(31)];
+  for (const [query, body] of [...queries.map((one) => [one, '1']), ...bodies.map((one) => ['', one])]) {
+    const options = { body: body ?? '', headers: { Accept: 'application/json' } };
+    const { status, headers, text } = await ask(port, 'PUT', `/counter/c?${query}`, options);
+    const seen = [status, headers['counter-outcome'], JSON.parse(text).type];
+    t.deepEqual(seen, [400, 'not-counted', '/problems/bad-request'], `${query} ${body}`);
+  }
+  t.deepEqual(service.calls, []);
+});
+
+test('writes and reads report the remaining TTL in milliseconds', async (t) => {
+  const clock = { now: 1_000_000 };
+  const { port } = await serve(t, { clock });
+  const ttl = async (method: string, path: string, body?: string) =>
+    (await ask(port, method, `/counter/c${path}`, body === undefined ? {} : { body })).headers[
+      'counter-ttl-ms'
+    ];
+  t.is(await ttl('PUT', '?ttl=2592000001ms', '1'), '2592000001');
+  t.is(await ttl('PUT', '?ttl=1500ms', '1'), '1500');
+  clock.now += 123;
+  t.is(await ttl('POST', '?window=1h', '1'), '1377');
+  t.is(await ttl('GET', ''), '1377');
+  t.is(await ttl('GET', '/consistent_value'), '1377');
+  clock.now += 1_377;
+  t.is(await ttl('GET', '/consistent_value'), undefined);
+});
+
+test('reads and DELETE distinguish a missing counter from one whose value is 0', async (t) => {
+  const { port } = await serve(t);
+  const exists = async (method: string) => (await ask(port, method, '/counter/c')).headers['counter-exists'];
+  t.is(await exists('GET'), 'false');
+  await ask(port, 'PUT', '/counter/c', { body: '0' });
+  t.deepEqual([await exists('GET'), await exists('DELETE')], [undefined, undefined]);
+  t.deepEqual([await exists('GET'), await exists('DELETE')], ['false', 'false']);
+});

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 
 /** The commands whose first argument is the name of a counter. */
-const OF_COUNTERS = ['add', 'get', 'reset', 'watch'];
+const OF_COUNTERS = ['add', 'set', 'get', 'reset', 'watch'];
 
 export function completion(program: Command, shell: 'bash' | 'zsh'): string {
   const commands = all(program, '');

@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseCount, parseDuration } from '../settings.ts';
 import type { BenchOptions } from './bench.ts';
-import type { AddOptions, AskOptions, ListOptions } from './counters.ts';
+import type { AddOptions, AskOptions, ListOptions, SetOptions } from './counters.ts';
 import { asking, JSON_FLAG } from './operator.ts';
 import type { StatusOptions } from './status.ts';
 
@@ -19,6 +19,14 @@ export function addCounterCommands(program: Command): void {
     .option('--window <duration>', 'the value is 0 again so long after the first change, like 60s')
     .action(async (name: string, amount: bigint, options: AddOptions) =>
       (await import('./counters.ts')).add(name, amount, options),
+    );
+  repeating(program.command('set'))
+    .description("Set a counter's value and TTL in one operation. Prints the new value.")
+    .argument('<name>', NAME)
+    .argument('<value>', 'an integer, which may be negative', parseInteger)
+    .option('--ttl <duration>', 'expire the counter after this long, like 60s (default: never)')
+    .action(async (name: string, value: bigint, options: SetOptions) =>
+      (await import('./counters.ts')).set(name, value, options),
     );
   repeating(program.command('get'))
     .description('Print the value of a counter, with all that was answered before.')

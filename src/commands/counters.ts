@@ -1,4 +1,4 @@
-/** `quorate add`, `get`, `reset`, `ls` and `watch`. */
+/** `quorate add`, `set`, `get`, `reset`, `ls` and `watch`. */
 import { OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
 import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
@@ -22,6 +22,10 @@ export interface AddOptions extends AskOptions {
   readonly window?: string;
 }
 
+export interface SetOptions extends AskOptions {
+  readonly ttl?: string;
+}
+
 export interface ListOptions extends AskOptions {
   readonly limit?: number;
   readonly sum?: true;
@@ -35,6 +39,13 @@ export function add(name: string, amount: bigint, options: AddOptions): Promise<
     const { min, max, saturate, window } = options;
     const { value, applied } = await quorate.add(name, amount, { min, max, saturate, window });
     print(`${value}`, { name, value: `${value}`, applied: `${applied}` });
+  });
+}
+
+export function set(name: string, value: bigint, options: SetOptions): Promise<void> {
+  return ask(options, async (quorate, print) => {
+    await quorate.set(name, value, { ttl: options.ttl });
+    print(`${value}`, { name, value: `${value}` });
   });
 }
 

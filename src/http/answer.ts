@@ -3,7 +3,8 @@ import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:ht
 import accepts from 'accepts';
 import type { Context } from 'koa';
 import type { ConfigOutcome, CounterService, Outcome, Readiness, Unavailable } from '../api/service.ts';
-import { totalAt } from '../counter/state.ts';
+import { valueIn } from '../counter/state.ts';
+import { NOTHING, type Value, valueAt } from '../counter/steps.ts';
 import { LINGER_MS } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { typeOf } from './problems.ts';
@@ -122,6 +123,17 @@ export type Consistency = 'local' | 'linearizable';
 /** The node that answers. */
 export type Here = Pick<CounterService, 'self' | 'now'>;
 
+/** Distinguishes a counter that doesn't exist from one whose value is 0. */
+export const MISSING: Headers = { 'Counter-Exists': 'false' };
+
+/**
+ * The remaining TTL, if the counter has one. It is relative, so the client's clock doesn't matter. It is 0 when a retry
+ * returns a stored result that has expired since.
+ */
+export function ttlHeader({ period }: Value, now: number): Headers {
+  return period === null ? {} : { 'Counter-TTL-Ms': `${Math.max(0, Math.ceil(period.ends - now))}` };
+}
+
 /** The one place where an outcome becomes a status. `consistency`: of the value that is read. */
 export function outcomeAnswer(
   name: string,
@@ -135,14 +147,17 @@ export function outcomeAnswer(
       return countedAnswer(name, self, outcome.value, outcome.slot);
     case 'read': {
       const { vote, unheard } = outcome;
-      const [value, slot] = vote === null ? [0n, 0] : [totalAt(vote.state, here.now), vote.slot];
+      const { now } = here;
+      const [value, slot] = vote === null ? [NOTHING, 0] : [valueAt(valueIn(vote.state), now), vote.slot];
       const headers: Record<string, string> = {
         'Counter-Slot': `${slot}`,
         'Counter-Consistency': consistency,
       };
       if (self !== null) headers['Counter-Node'] = self;
       if (unheard.length > 0) headers['Counter-Unreachable'] = unheard.join(', ');
-      return valueAnswer(name, value, slot, headers);
+      if (!value.exists) Object.assign(headers, MISSING);
+      if (value.period !== null) Object.assign(headers, ttlHeader(value, now));
+      return valueAnswer(name, value.total, slot, headers);
     }
     case 'recorded': {
       const headers = { 'Counter-Outcome': 'recorded', ...byNode(self) };

@@ -94,6 +94,7 @@ const refuseUnknownParameters: Middleware = (ctx, next) => {
 const PATHS = `The paths are:
   POST /counter/NAME                     adds the number in the body, like 5; answers the new value
   POST /counter/NAME?max=300             the same, but only if the result is within min and max
+  PUT  /counter/NAME?ttl=60s             sets it to the number in the body; ttl is optional
   DELETE /counter/NAME                   sets it to 0; answers the last value
   GET  /counter/NAME                     the value as it is known here; may be stale
   GET  /counter/NAME/consistent_value    the value that a majority agrees on

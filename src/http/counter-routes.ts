@@ -5,6 +5,7 @@
 import { once } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
 import type Router from '@koa/router';
+import type { RouterMiddleware } from '@koa/router';
 import type { Client } from '../api/access.ts';
 import { quote } from '../api/quote.ts';
 import type { CounterService, Outcome } from '../api/service.ts';
@@ -15,7 +16,7 @@ import { type Answer, outcomeAnswer, type Respond, respond, toChange } from './a
 import { readBody } from './body.ts';
 import { HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
-import { resetAnswer, stepAnswer, stepOf } from './steps.ts';
+import { setAnswer, setStepOf, stepAnswer, stepOf } from './steps.ts';
 import { decodeName, refuseParameters, targetOf } from './target.ts';
 import { EVENT_STREAM, watch } from './watch-route.ts';
 
@@ -24,7 +25,8 @@ export const INCREMENT_PATH = /^\/counter\/([^/]+)$/;
 const VALUE_PATH = /^\/counter\/([^/]+)(?:\/value)?$/;
 const CONSISTENT_VALUE_PATH = /^\/counter\/([^/]+)\/consistent_value$/;
 
-export interface Increment {
+/** A POST or PUT to one counter. */
+export interface Write {
   /** The path segment with the name, as it was sent. */
   readonly segment: string;
   readonly query: string;
@@ -36,7 +38,7 @@ export interface Increment {
 export function add(
   service: CounterService,
   client: Client,
-  { segment, query, headers, body }: Increment,
+  { segment, query, headers, body }: Write,
   done: Respond,
 ): void {
   const name = decodeName(segment);
@@ -53,6 +55,20 @@ export function add(
   own.step(name, step, key, told);
 }
 
+/** Replaces the counter's value and TTL in one operation, and responds with the new value. */
+export function set(
+  service: CounterService,
+  client: Client,
+  { segment, query, headers, body }: Write,
+  done: Respond,
+): void {
+  const name = decodeName(segment);
+  demand(client, 'add', name);
+  const key = keyOf(headers, service);
+  const respondWith = (outcome: Outcome) => done(toChange(setAnswer(name, service, outcome), key !== null));
+  client.use(service).step(name, setStepOf(query, body), key, respondWith);
+}
+
 /** Sets the counter to 0, and answers its last value. */
 function remove(
   service: CounterService,
@@ -64,7 +80,7 @@ function remove(
   const name = decodeName(segment);
   demand(client, 'add', name);
   const key = keyOf(headers, service);
-  const told = (outcome: Outcome) => done(toChange(resetAnswer(name, service, outcome), key !== null));
+  const told = (outcome: Outcome) => done(toChange(setAnswer(name, service, outcome), key !== null));
   client.use(service).step(name, RESET, key, told);
 }
 
@@ -109,15 +125,19 @@ export function mountCounters(
   bodyTimeoutMs: number,
 ): void {
   const limits = { maxBytes: MAX_INCREMENT_BODY, timeoutMs: bodyTimeoutMs };
-  router.post(INCREMENT_PATH, async (ctx) => {
-    const segment = segmentOf(ctx.captures);
-    const { query } = targetOf(ctx.url);
-    const { headers } = ctx.req;
-    decodeName(segment);
-    const body = (await readBody(ctx.req, ctx.res, limits)).toString('latin1');
-    const client = gate.clientFrom(ctx.req);
-    respond(ctx, await answered((done) => add(service, client, { segment, query, headers, body }, done)));
-  });
+  const writing =
+    (write: typeof add): RouterMiddleware =>
+    async (ctx) => {
+      const segment = segmentOf(ctx.captures);
+      const { query } = targetOf(ctx.url);
+      const { headers } = ctx.req;
+      decodeName(segment);
+      const body = (await readBody(ctx.req, ctx.res, limits)).toString('latin1');
+      const client = gate.clientFrom(ctx.req);
+      respond(ctx, await answered((done) => write(service, client, { segment, query, headers, body }, done)));
+    };
+  router.post(INCREMENT_PATH, writing(add));
+  router.put(INCREMENT_PATH, writing(set));
   router.delete(INCREMENT_PATH, async (ctx) => {
     refuseParameters(targetOf(ctx.url).query);
     const segment = segmentOf(ctx.captures);

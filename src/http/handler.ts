@@ -4,7 +4,7 @@ import { NO_TOKENS } from '../api/access.ts';
 import { Gate } from './access.ts';
 import { type Respond, toChange } from './answer.ts';
 import { type AppOptions, createApp } from './app.ts';
-import { add, consistentValue, value } from './counter-routes.ts';
+import { add, consistentValue, set, value } from './counter-routes.ts';
 import { answerTo, hasKey } from './errors.ts';
 import type { PlainRequest } from './plain-request.ts';
 
@@ -21,14 +21,21 @@ export function createHandler(options: AppOptions): Handler {
     serve: createApp({ ...options, gate }).callback(),
     tokenIn: (authorization) => gate.tokenIn(authorization),
     answer({ type, segment, query, fields, body }, done) {
+      const reads = type === 'value' || type === 'consistent_value';
       try {
-        const client = gate.clientOf(fields.headers.authorization, type !== 'increment');
+        const client = gate.clientOf(fields.headers.authorization, reads);
         if (type === 'value') value(service, client, segment, done);
         else if (type === 'consistent_value') consistentValue(service, client, segment, query, done);
-        else add(service, client, { segment, query, headers: fields.headers, body }, done);
+        else
+          (type === 'set' ? set : add)(
+            service,
+            client,
+            { segment, query, headers: fields.headers, body },
+            done,
+          );
       } catch (error) {
-        const answer = answerTo(error, type !== 'increment', onError);
-        done(type === 'increment' ? toChange(answer, hasKey(fields.headers)) : answer);
+        const answer = answerTo(error, reads, onError);
+        done(reads ? answer : toChange(answer, hasKey(fields.headers)));
       }
     },
   };

@@ -4,7 +4,7 @@ import { OF_COUNTERS } from './errors.ts';
 
 /** A page sends a token of its own. The password that a browser keeps for the dashboard is not allowed. */
 const PREFLIGHT = {
-  'Access-Control-Allow-Methods': 'GET, POST, DELETE',
+  'Access-Control-Allow-Methods': 'GET, POST, PUT, DELETE',
   'Access-Control-Allow-Headers': 'Authorization, Content-Type, Idempotency-Key',
   'Access-Control-Max-Age': '600',
 };

@@ -5,7 +5,7 @@ import { MAX_HEADER_BYTES, MAX_INCREMENT_BODY, MAX_URL_BYTES } from '../limits.t
 import { type Form, formOf } from './answer.ts';
 
 export interface PlainRequest {
-  readonly type: 'increment' | 'value' | 'consistent_value';
+  readonly type: 'increment' | 'set' | 'value' | 'consistent_value';
   /** The counter's name as it was sent, not decoded. */
   readonly segment: string;
   /** Not decoded, without its question mark. */
@@ -27,10 +27,10 @@ interface Fields {
 }
 
 const REQUEST_LINE =
-  /(GET|POST) \/counter\/([!"$-.0->@-~]+)(\/(?:consistent_)?value)?(?:\?([!"$-~]*))? HTTP\/1\.([01])\r\n/y;
+  /(GET|POST|PUT) \/counter\/([!"$-.0->@-~]+)(\/(?:consistent_)?value)?(?:\?([!"$-~]*))? HTTP\/1\.([01])\r\n/y;
 /** Matches the header fields and the empty line behind them. */
 const FIELDS = /(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*\r\n){1,100}\r\n/y;
-const BEGINNINGS = ['POST /counter/', 'GET /counter/'];
+const BEGINNINGS = ['POST /counter/', 'GET /counter/', 'PUT /counter/'];
 
 /** A request with one of these is left to node:http. */
 const FOREIGN =
@@ -78,12 +78,12 @@ export class PlainParser {
     if (known.fields === null || bodyAt - at > MAX_HEADER_BYTES) return null;
     const fields = key === 0 ? known.fields : withKey(known.fields, text.slice(keyAt, keyAt + key));
     const { bodyLength, headers } = fields;
-    if (method === 'POST' ? what !== undefined : bodyLength > 0) return null;
+    if (method === 'GET' ? bodyLength > 0 : what !== undefined) return null;
     const end = bodyAt + bodyLength;
     if (text.length < end) return 'cut';
     const { connection = '' } = headers;
     return {
-      type: method === 'POST' ? 'increment' : what === '/consistent_value' ? 'consistent_value' : 'value',
+      type: typeOf(method, what),
       segment,
       query,
       fields,
@@ -102,6 +102,12 @@ export class PlainParser {
     this.#known = found.length > MAX_KEPT_FIELDS ? null : known;
     return known;
   }
+}
+
+function typeOf(method: string | undefined, suffix: string | undefined): PlainRequest['type'] {
+  if (method === 'POST') return 'increment';
+  if (method === 'PUT') return 'set';
+  return suffix === '/consistent_value' ? 'consistent_value' : 'value';
 }
 
 function isSame({ before, after }: Known, text: string, at: number): boolean {

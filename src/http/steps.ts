@@ -5,7 +5,16 @@ import { quote } from '../api/quote.ts';
 import type { Outcome, Step, StepRefusal, StepResult, Value } from '../api/service.ts';
 import { resultKept } from '../counter/keys.ts';
 import { MAX_LIMITS, MAX_STEP_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS } from '../limits.ts';
-import { type Answer, countedAnswer, type Headers, type Here, outcomeAnswer, problem } from './answer.ts';
+import {
+  type Answer,
+  countedAnswer,
+  type Headers,
+  type Here,
+  MISSING,
+  outcomeAnswer,
+  problem,
+  ttlHeader,
+} from './answer.ts';
 import { HttpProblem } from './errors.ts';
 import { keyProblem } from './keys.ts';
 import { QUOTA_EXCEEDED, typeOf } from './problems.ts';
@@ -14,7 +23,7 @@ type Add = Step & { readonly type: 'add' };
 
 const SHORT_INTEGER = /^-?[0-9]{1,15}$/;
 const INTEGER = /^[\t-\r ]*([+-]?[0-9]+)[\t-\r ]*$/;
-const DURATION = /^([1-9][0-9]{0,8})(ms|s|m|h|d)$/;
+const DURATION = /^([1-9][0-9]{0,11})(ms|s|m|h|d)$/;
 const MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const PARAMETERS = ['min', 'max', 'saturate', 'window', 'limit'];
 
@@ -39,11 +48,23 @@ export function stepOf(query: string, body: string): Add {
   return { type: 'add', expiry, only, saturates, amount, min, max, limits };
 }
 
-function boundsOf(query: string): Bounds {
+/** The operation of a PUT. Like Redis's SET, it replaces the TTL, so a request without `ttl` removes it. */
+export function setStepOf(query: string, body: string): Step {
+  const ttl = only(parametersOf(query, ['ttl']), 'ttl');
+  const expiry: Step['expiry'] =
+    ttl === null ? { type: 'never' } : { type: 'in', time: duration('ttl', ttl), keepsFirst: false };
+  return { type: 'set', total: integer('the body', body), expiry, only: [] };
+}
+
+function parametersOf(query: string, known: readonly string[]): URLSearchParams {
   const parameters = new URLSearchParams(query);
-  const unknown = [...parameters.keys()].find((name) => !PARAMETERS.includes(name));
-  if (unknown !== undefined)
-    throw bad(`unknown query parameter ${quote(unknown)}; there are ${PARAMETERS.join(', ')}`);
+  const unknown = [...parameters.keys()].find((name) => !known.includes(name));
+  if (unknown === undefined) return parameters;
+  throw bad(`unknown query parameter ${quote(unknown)}; there are ${known.join(', ')}`);
+}
+
+function boundsOf(query: string): Bounds {
+  const parameters = parametersOf(query, PARAMETERS);
   const [min, max] = [bound(parameters, 'min'), bound(parameters, 'max')];
   if (min !== null && max !== null && min > max) throw bad(`min may not be above max; got ${min} and ${max}`);
   const saturates = only(parameters, 'saturate') !== null;
@@ -85,7 +106,9 @@ function integer(what: string, text: string): bigint {
   }
   const { length } = digits.replace(/^[+-]/, '');
   if (length > MAX_STEP_DIGITS)
-    throw bad(`${what} may have at most ${MAX_STEP_DIGITS} digits with a bound or a key; this has ${length}`);
+    throw bad(
+      `${what} may have at most ${MAX_STEP_DIGITS} digits with a bound, a key or PUT; this has ${length}`,
+    );
   return BigInt(digits.startsWith('+') ? digits.slice(1) : digits);
 }
 
@@ -137,9 +160,15 @@ export function stepAnswer(name: string, here: Here, step: Add, outcome: Outcome
   }
   const answer = countedAnswer(name, self, result.value.total, outcome.slot);
   const applied = step.saturates ? { 'Counter-Applied': `${result.applied}` } : NO_HEADERS;
-  if (applied === NO_HEADERS && limits === NO_HEADERS) return answer;
-  const headers = { ...answer.headers, ...applied, ...limits };
+  if (applied === NO_HEADERS && limits === NO_HEADERS) return withTtl(answer, result.value, now);
+  const headers = { ...answer.headers, ...applied, ...limits, ...ttlHeader(result.value, now) };
   return { ...answer, headers, json: { ...answer.json, applied: `${result.applied}` } };
+}
+
+function withTtl(answer: Answer, value: Value, now: number): Answer {
+  return value.period === null
+    ? answer
+    : { ...answer, headers: { ...answer.headers, ...ttlHeader(value, now) } };
 }
 
 /** Whether a new window would refuse the amount, too. A client that waits for it would never be done. */
@@ -157,13 +186,17 @@ function resultOf(
   return verdict.type === 'answered' ? resultKept(verdict.answer) : keyProblem(verdict, now);
 }
 
-/** Answers the value before the reset. */
-export function resetAnswer(name: string, here: Here, outcome: Outcome): Answer {
+/** The response to a PUT, which has the new value, or to a DELETE, which has the previous one. */
+export function setAnswer(name: string, here: Here, outcome: Outcome): Answer {
   if (outcome.type !== 'stepped' && outcome.type !== 'keyed') return outcomeAnswer(name, here, outcome);
   const result = resultOf(outcome, here.now);
   if ('status' in result) return result;
-  if (result.type !== 'counted') throw new TypeError('a reset has no bounds');
-  return countedAnswer(name, here.self, -result.applied, outcome.slot);
+  if (result.type !== 'counted') throw new TypeError('an unconditional set cannot be rejected');
+  const { value, before } = result;
+  if (value.exists)
+    return withTtl(countedAnswer(name, here.self, value.total, outcome.slot), value, here.now);
+  const answer = countedAnswer(name, here.self, before ?? 0n, outcome.slot);
+  return before === null ? { ...answer, headers: { ...answer.headers, ...MISSING } } : answer;
 }
 
 const TYPES: Partial<Record<StepRefusal, string>> = {

@@ -34,7 +34,7 @@ that grows, and send it only after the answer to the number before. \`X-Idempote
 };
 
 const BOUND = { type: 'string', pattern: `^[+-]?[0-9]{1,${MAX_STEP_DIGITS}}$` };
-const DURATION = '[1-9][0-9]{0,8}(ms|s|m|h|d)';
+const DURATION = '[1-9][0-9]{0,11}(ms|s|m|h|d)';
 const LONGEST = `${MAX_WINDOW_MS / 86_400_000}d`;
 
 const bounds = [
@@ -86,6 +86,7 @@ const VALUE = {
   schema: schema('Value'),
 };
 const COUNTED: readonly Header[] = ['Counter-Outcome', 'Counter-Slot', 'Counter-Consistency', 'Counter-Node'];
+const STATE: readonly Header[] = ['Counter-TTL-Ms?', 'Counter-Exists?'];
 const LIMITS: readonly Header[] = ['RateLimit-Policy?', 'RateLimit?'];
 
 /** A change that was not made, or perhaps not. */
@@ -153,7 +154,7 @@ ${MAX_DIGITS} digits. With them it has up to ${MAX_STEP_DIGITS}.`,
     ...CHANGE,
     200: answer('Counted, on the disks of a majority.', {
       ...VALUE,
-      headers: [...COUNTED, 'Counter-Applied?', ...LIMITS],
+      headers: [...COUNTED, 'Counter-Applied?', 'Counter-TTL-Ms?', ...LIMITS],
     }),
     202: answer('Recorded on the disk of this node. It counts once when a majority can be reached.', {
       headers: ['Counter-Outcome', 'Counter-Node?'],
@@ -173,6 +174,44 @@ ${MAX_DIGITS} digits. With them it has up to ${MAX_STEP_DIGITS}.`,
   },
 };
 
+/** The only conflict that an unconditional write can have. */
+const KEY_CONFLICT = refused(
+  409,
+  `The write may or may not have been applied: ${LOST_KEY}.`,
+  'a later number of this Idempotency-Key was used: whether this request counted is not known',
+  {
+    headers: ['Counter-Outcome'],
+    fields: { type: typeOf('key-superseded'), time: '2026-01-31T12:00:00.000Z' },
+  },
+);
+
+const set = {
+  operationId: 'set',
+  summary: 'Set a counter',
+  description: `Atomically replaces the value and the TTL, and resets the windows of all limits. Creates the counter if it
+does not exist. The value may be negative and has up to ${MAX_STEP_DIGITS} digits.`,
+  parameters: [
+    {
+      name: 'ttl',
+      in: 'query',
+      description: `The counter expires after this duration, at most \`${LONGEST}\`. Without it, the counter never expires.`,
+      schema: { type: 'string', pattern: `^${DURATION}$` },
+      example: '60s',
+    },
+    idempotencyKey,
+  ],
+  requestBody: add.requestBody,
+  responses: {
+    ...WITH_BODY,
+    ...CHANGE,
+    200: answer('The new value, which is durable on a majority.', {
+      ...VALUE,
+      headers: [...COUNTED, 'Counter-TTL-Ms?'],
+    }),
+    409: KEY_CONFLICT,
+  },
+};
+
 const reset = {
   operationId: 'reset',
   summary: 'Set a counter to 0',
@@ -182,16 +221,11 @@ const reset = {
   responses: {
     ...WITH_RIGHT,
     ...CHANGE,
-    200: answer('The counter is 0 now. The body is the value before.', { ...VALUE, headers: COUNTED }),
-    409: refused(
-      409,
-      `The reset may have happened or not: ${LOST_KEY}.`,
-      'a later number of this Idempotency-Key was used: whether this request counted is not known',
-      {
-        headers: ['Counter-Outcome'],
-        fields: { type: typeOf('key-superseded'), time: '2026-01-31T12:00:00.000Z' },
-      },
-    ),
+    200: answer('The counter is 0 now. The body is the value before.', {
+      ...VALUE,
+      headers: [...COUNTED, 'Counter-Exists?'],
+    }),
+    409: KEY_CONFLICT,
   },
 };
 
@@ -210,7 +244,7 @@ answer goes on: an event for the value now, and one whenever it changes at this 
     ...READ,
     200: answer('The value. A stream of events has none of these headers.', {
       ...VALUE,
-      headers: ['Counter-Slot?', 'Counter-Consistency?', 'Counter-Node?'],
+      headers: ['Counter-Slot?', 'Counter-Consistency?', 'Counter-Node?', ...STATE],
       more: { 'text/event-stream': { schema: TEXT, example: 'id: 1\ndata: 5\n\n' } },
     }),
     400: BAD_READ,
@@ -241,7 +275,7 @@ const consistentRead = {
     ...READ,
     200: answer('The value.', {
       ...VALUE,
-      headers: ['Counter-Slot', 'Counter-Consistency', 'Counter-Node?', 'Counter-Unreachable?'],
+      headers: ['Counter-Slot', 'Counter-Consistency', 'Counter-Node?', 'Counter-Unreachable?', ...STATE],
     }),
     400: BAD_READ,
     503: refused(
@@ -254,7 +288,7 @@ const consistentRead = {
 };
 
 export const counterPaths = {
-  '/counter/{name}': { parameters: [name], post: add, delete: reset, get: read('read') },
+  '/counter/{name}': { parameters: [name], post: add, put: set, delete: reset, get: read('read') },
   '/counter/{name}/value': { parameters: [name], get: read('readValue') },
   '/counter/{name}/consistent_value': { parameters: [name], get: consistentRead },
 };

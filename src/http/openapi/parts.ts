@@ -49,6 +49,16 @@ const HEADERS = {
     schema: INTEGER,
     example: '5',
   },
+  'Counter-TTL-Ms': {
+    description:
+      'Milliseconds until the counter expires. Absent if it has no TTL, and for an increment without parameters or an idempotency key.',
+    schema: { type: 'integer', minimum: 0 },
+    example: 59_874,
+  },
+  'Counter-Exists': {
+    description: 'Sent only if the counter does not exist or, for `DELETE`, did not exist.',
+    schema: { const: 'false' },
+  },
   'Retry-After': {
     description: 'Seconds after which a repeat can succeed.',
     schema: { type: 'integer', minimum: 1 },
