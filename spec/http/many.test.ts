@@ -56,7 +56,7 @@ test('if one line with a key is refused, none has changed anything', async (t) =
   for (const body of [`a 5\nb 1${large}`, `a 5\nb ${large}\nb ${large}`]) {
     const answer = await ask(port, 'POST', '/counters', { body, headers });
     t.is(answer.status, 400);
-    t.regex(answer.text, /at most 30 digits with a bound or a key; this has 31; nothing was changed/);
+    t.regex(answer.text, /at most 30 digits with a bound, a key or PUT; this has 31; nothing was changed/);
   }
   t.deepEqual(service.calls, []);
 });
