@@ -98,6 +98,7 @@ const always = {
     fc.oneof(
       fc.constant({ type: 'never' } as const),
       fc.record({ type: fc.constantFrom('in', 'at'), time, keepsFirst: fc.boolean() }),
+      fc.record({ type: fc.constant('window' as const), time }),
     ),
     { nil: null },
   ),

@@ -39,9 +39,8 @@ export const PLAIN: Add = {
   only: [],
 };
 
-/** Begins with the first step that counts. */
 export function window(time: number): Expiry {
-  return { type: 'in', time, keepsFirst: true };
+  return { type: 'window', time };
 }
 
 export function add(amount: bigint, max: bigint | null = null): Add {
@@ -53,6 +52,7 @@ const expiry: fc.Arbitrary<Expiry> = fc.oneof(
   fc.constant({ type: 'never' }),
   fc.record({ type: fc.constant('in'), time: fc.constantFrom(10, 40), keepsFirst: fc.boolean() }),
   fc.record({ type: fc.constant('at'), time: fc.nat(400), keepsFirst: fc.boolean() }),
+  fc.constantFrom(10, 40).map(window),
 );
 const always = {
   expiry: fc.option(expiry, { nil: null }),

@@ -1,10 +1,12 @@
 import test from 'ava';
 import fc from 'fast-check';
+import { NO_KEYS } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
 import { lastSteps, totalAt, zero } from '../../src/counter/state.ts';
 import { NOTHING, RESET, type Step, take, type Value, valueAt } from '../../src/counter/steps.ts';
 import { MAX_WINDOWS } from '../../src/limits.ts';
-import { changingLeaders, PLAIN, step, window } from './operations.ts';
+import { keyBorn } from './born.ts';
+import { changingLeaders, PLAIN, says, step, taken, window } from './operations.ts';
 import { besideRedis } from './redis.ts';
 
 const of = (total: bigint): Value => ({ ...NOTHING, total, exists: true });
@@ -43,6 +45,39 @@ test('a window begins with the first counted step, and at its end the value is 0
   const next = take(second.value, step, 1_100);
   t.like(next, { type: 'counted', value: { total: 1n, period: { from: 1_100, ends: 1_200 } } });
   t.deepEqual(take(NOTHING, { ...step, amount: 3n }, 0).value, NOTHING, 'a refused step begins none');
+});
+
+test('a rejection by min or max starts the window of an existing counter that has no TTL', (t) => {
+  const started = { from: 1_000, ends: 1_100 };
+  for (const [total, bounds] of [
+    [5n, { max: 5n }],
+    [9n, { max: 5n }],
+    [-5n, { amount: -1n, min: -5n }],
+  ] as const) {
+    const result = take(of(total), { ...PLAIN, ...bounds, expiry: window(100) }, 1_000);
+    t.like(result, { type: 'out of bounds', retryAt: 1_100, value: { total, period: started } });
+  }
+});
+
+test('a rejection starts no window if waiting would not help, or if the expiry is a Redis TTL', (t) => {
+  const step = { ...PLAIN, max: 5n, expiry: window(100) };
+  for (const other of [
+    { amount: 6n },
+    { amount: -6n, min: 0n },
+    { amount: 3n, limits: [{ max: 2n, window: 10 }] },
+    { expiry: { type: 'in', time: 100, keepsFirst: true } },
+  ] as const) {
+    const result = take(of(5n), { ...step, ...other }, 1_000);
+    t.deepEqual(result, { type: 'out of bounds', before: 5n, value: of(5n), retryAt: null });
+  }
+});
+
+test('a rejection with an idempotency key starts the window, and a retry reports the same end', (t) => {
+  const step = { ...PLAIN, max: 5n, expiry: window(100) };
+  const id = keyBorn(1_000, 1);
+  const state = taken({ keys: NO_KEYS, value: of(5n) }, id, 1, step, 1_000);
+  t.deepEqual(state?.value.period, { from: 1_000, ends: 1_100 });
+  t.like(state && says(state, id, 1, step), { answer: { type: 'out of bounds', ends: 1_100 } });
 });
 
 test('a clock that is behind the one that began a window moves the window, with the same length', (t) => {
@@ -102,7 +137,8 @@ test('whatever is asked: bounds and limits hold after each counted step, and a r
         const result = take(value, one, now);
         ({ value } = result);
         if (result.type !== 'counted') {
-          t.deepEqual(value, before);
+          const mayStartWindow = one.expiry?.type === 'window' && before.exists && before.period === null;
+          t.deepEqual(mayStartWindow ? { ...value, period: null } : value, before);
           continue;
         }
         t.is(value.total, before.total + result.applied);

@@ -218,3 +218,15 @@ test('reads and DELETE distinguish a missing counter from one whose value is 0',
   t.deepEqual([await exists('GET'), await exists('DELETE')], [undefined, undefined]);
   t.deepEqual([await exists('GET'), await exists('DELETE')], ['false', 'false']);
 });
+
+test('a rejected request starts the window of a counter that was filled without one', async (t) => {
+  const clock = { now: 1_000_000 };
+  const { port } = await serve(t, { clock });
+  await ask(port, 'POST', '/counter/c?max=5', { body: '5' });
+  const add = () => ask(port, 'POST', '/counter/c?max=5&window=10s', { body: '1' });
+  t.like(await add(), { status: 409, headers: { 'retry-after': '10', ratelimit: '"10s";r=0;t=10' } });
+  clock.now += 9_000;
+  t.like(await add(), { status: 409, headers: { 'retry-after': '1' } });
+  clock.now += 1_000;
+  t.like(await add(), { status: 200, text: '1' });
+});

@@ -17,7 +17,12 @@ export interface Limit {
 export type Expiry =
   | { readonly type: 'never' }
   /** `time`: milliseconds after the step, or since 1970. With `keepsFirst`, a value that has an end keeps that one. */
-  | { readonly type: 'in' | 'at'; readonly time: number; readonly keepsFirst: boolean };
+  | { readonly type: 'in' | 'at'; readonly time: number; readonly keepsFirst: boolean }
+  /**
+   * HTTP's `window`: `time` milliseconds after the step, unless the value already has an expiry. Unlike a Redis TTL, it
+   * also starts if the step is rejected because the counter is full.
+   */
+  | { readonly type: 'window'; readonly time: number };
 
 /** Conditions of a step. `sooner` and `later`: the counter ends before or after the `expiry` of the step. */
 export const CONDITIONS = ['new', 'existing', 'endless', 'ending', 'sooner', 'later'] as const;
@@ -77,7 +82,7 @@ export type StepResult = {
   readonly value: Value;
 } & (
   | { readonly type: 'counted'; readonly applied: bigint }
-  /** Nothing changed. `retryAt`: when a window ends that left no room; null if there is none. */
+  /** Nothing changed, except that a `window` may have started. `retryAt`: when the window that caused the rejection ends, if any. */
   | { readonly type: StepRefusal; readonly retryAt: number | null }
 );
 
@@ -118,8 +123,8 @@ function shifted<P extends Period>(period: P, now: number): P {
 function periodAfter(period: Period | null, expiry: Expiry | null, now: number): Period | null {
   if (expiry === null) return period;
   if (expiry.type === 'never') return null;
-  if (expiry.keepsFirst && period !== null) return period;
-  const from = expiry.type === 'in' ? now : 0;
+  if (period !== null && (expiry.type === 'window' || expiry.keepsFirst)) return period;
+  const from = expiry.type === 'at' ? 0 : now;
   return { from, ends: from + expiry.time };
 }
 
@@ -158,8 +163,12 @@ export function take(given: Value, step: Step, now: number): StepResult {
   const { amount, min, max, saturates, limits } = step;
   const asked = value.total + amount;
   const total = saturates ? within(asked, min, max) : asked;
-  if ((min !== null && total < min) || (max !== null && total > max))
-    return refused('out of bounds', value.period?.ends ?? null);
+  if ((min !== null && total < min) || (max !== null && total > max)) {
+    // A counter that was filled without a window would otherwise reject this step forever.
+    const startsWindow = step.expiry?.type === 'window' && value.exists && fitsEmptyCounter(step);
+    const after = startsWindow ? { ...value, period } : value;
+    return { type: 'out of bounds', before, value: after, retryAt: after.period?.ends ?? null };
+  }
   if (limits.length === 0) return counted({ total, exists: true, period, spent: value.spent });
   const applied = total - value.total;
   const spent = limits.map((limit) => spentIn(value, limit, now));
@@ -170,6 +179,10 @@ export function take(given: Value, step: Step, now: number): StepResult {
   if (others.length + changed.length > MAX_WINDOWS)
     return refused('too many windows', Math.min(...others.map(({ ends }) => ends)));
   return counted({ total, exists: true, period, spent: [...others, ...changed] });
+}
+
+function fitsEmptyCounter({ amount, min, max, limits }: Step & { readonly type: 'add' }): boolean {
+  return within(amount, min, max) === amount && limits.every((limit) => amount <= limit.max);
 }
 
 /** Applies all `steps`, one after the other. */
@@ -212,8 +225,9 @@ export function digestOf(step: Step): number {
 
 function textOf(step: Step): string {
   const { expiry, only } = step;
-  const kept = expiry === null || expiry.type === 'never' ? '' : `${expiry.time} ${expiry.keepsFirst}`;
-  const rest = `${expiry?.type} ${kept} ${only}`;
+  const time = expiry !== null && 'time' in expiry ? expiry.time : '';
+  const keepsFirst = expiry !== null && 'keepsFirst' in expiry && expiry.keepsFirst;
+  const rest = `${expiry?.type} ${time} ${keepsFirst} ${only}`;
   if (step.type === 'set') return `set ${step.total} ${rest}`;
   const { amount, min, max, saturates, limits } = step;
   const text = `${amount} ${min} ${max} ${saturates} ${rest}`;

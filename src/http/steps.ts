@@ -81,7 +81,7 @@ function boundsOf(query: string): Bounds {
     max,
     saturates,
     limits,
-    expiry: time === null ? null : { type: 'in', time, keepsFirst: true },
+    expiry: time === null ? null : { type: 'window', time },
     only: [],
   };
 }
@@ -271,7 +271,7 @@ function secondsOf(milliseconds: number): number {
  * policy is named after its window.
  */
 function rateLimits({ max, expiry, limits }: Add, { value }: StepResult, now: number): Headers {
-  const window = expiry?.type === 'in' ? expiry.time : null;
+  const window = expiry?.type === 'window' ? expiry.time : null;
   if (window === null && limits.length === 0) return NO_HEADERS;
   const policies = limits.map((limit) => {
     const spent = value.spent.find(({ length }) => length === limit.window);

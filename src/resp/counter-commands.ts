@@ -136,8 +136,8 @@ const increx: Prepare = (args, _, { service: { now } }) => {
   if (min !== null && max !== null && min > max)
     throw new CommandError("ERR LBOUND can't be greater than UBOUND");
   if (seen.has('ENX')) {
-    if (expiry?.type === 'never') throw new CommandError(SYNTAX);
     if (expiry === null) throw new CommandError('ERR ENX flag requires an expiration');
+    if (!('keepsFirst' in expiry)) throw new CommandError(SYNTAX);
     asked = { ...asked, expiry: { ...expiry, keepsFirst: true } };
   }
   const reply = (result: StepResult) => {

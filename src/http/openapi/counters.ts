@@ -63,7 +63,7 @@ const bounds = [
   {
     name: 'window',
     in: 'query',
-    description: `The time from the first change until the value is 0 again. At most \`${LONGEST}\`, and no shorter than a \`limit\`.`,
+    description: `The time from the first change until the value is 0 again. At most \`${LONGEST}\`, and no shorter than a \`limit\`. If the counter is full and has no TTL, a rejected request also starts the window.`,
     schema: { type: 'string', pattern: `^${DURATION}$` },
     example: '30d',
   },
