@@ -8,7 +8,19 @@ import test from 'ava';
  */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   main: ['commands', 'settings', 'limits'],
-  commands: ['node', 'api', 'settings', 'store', 'transport', 'observe', 'cluster', 'paxos', 'net', 'limits'],
+  commands: [
+    'node',
+    'api',
+    'settings',
+    'store',
+    'transport',
+    'observe',
+    'cluster',
+    'counter',
+    'paxos',
+    'net',
+    'limits',
+  ],
   node: [
     'service',
     'api',

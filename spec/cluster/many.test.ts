@@ -46,7 +46,7 @@ test('an export has what a read would answer: values below 0, none whose window 
   await eventually('the node alone answers the same', async () =>
     (await node.ask('GET', '/export?consistency=local')).body === values ? true : null,
   );
-  const lines = { import: 'x', from: 0, counters: [{ name: 'debt', value: '-7' }] };
-  t.is((await node.ask('POST', '/import', JSON.stringify(lines))).status, 200);
-  t.is((await node.ask('GET', '/counter/debt/consistent_value')).body, '-14');
+  const restore = { counters: [{ name: 'gone', value: '-7' }] };
+  t.is((await node.ask('POST', '/import', JSON.stringify(restore))).status, 200);
+  t.is((await node.ask('GET', '/counter/gone/consistent_value')).body, '-7');
 });

@@ -108,6 +108,12 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   fc.record({ ...always, type: fc.constant('set' as const), total: fc.option(signed, { nil: null }) }),
   fc.record({
     ...always,
+    type: fc.constant('set' as const),
+    total: signed,
+    spent: fc.array(spent, { minLength: 1, maxLength: 4 }),
+  }),
+  fc.record({
+    ...always,
     type: fc.constant('add' as const),
     amount: signed,
     min: fc.option(signed, { nil: null }),

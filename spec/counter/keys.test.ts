@@ -4,7 +4,7 @@ import { encodeState } from '../../src/codec/protocol.ts';
 import { birthOf, NO_KEYS } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
 import { apply, type Command, type CounterState, zero } from '../../src/counter/state.ts';
-import { digestOf, NOTHING, RESET } from '../../src/counter/steps.ts';
+import { digestOf, NOTHING, RESET, type Step } from '../../src/counter/steps.ts';
 import { KEY_LIVES_MS, KEYS_BYTES, MAX_IMPORT_DIGITS, MAX_WINDOW_MS } from '../../src/limits.ts';
 import { written } from '../codec/written.ts';
 import { SeededRandom } from '../history/random.ts';
@@ -132,7 +132,7 @@ test('a state stays below 16 kB when 25 nodes are sent the longest numbers, wind
 });
 
 /** The bytes of the largest state when each of 25 nodes adds the longest amount, and deletes or reads it. */
-function largestState(sign: bigint): number {
+function largestState(sign: bigint, isRestored = false): number {
   const now = 1_798_000_000_000;
   const origins = Array.from({ length: 25 }, (_, node) => uuidBorn(now, node));
   const limits = [1, 2, 3, 4].map((window) => ({ max: 10n ** 29n, window: MAX_WINDOW_MS - window }));
@@ -146,8 +146,16 @@ function largestState(sign: bigint): number {
     largest = Math.max(largest, written((to) => encodeState(to, state, new NodeList(origins))).length);
   };
   const next = (origin: string) => ({ origin, number: { incarnation: 1_000, sequence: ++sequence } });
+  const total = sign * 9n * 10n ** BigInt(MAX_IMPORT_DIGITS - 1);
+  const spent = limits.map(({ max, window }) => ({
+    length: window,
+    from: now,
+    ends: now + window,
+    amount: max,
+  }));
+  const restore: Step = { type: 'set', total, spent, expiry: window(MAX_WINDOW_MS), only: [] };
   const addLongest = (origin: string) =>
-    take({ ...next(origin), amount: sign * 9n * 10n ** BigInt(MAX_IMPORT_DIGITS - 1) });
+    take(isRestored ? { ...next(origin), steps: [restore] } : { ...next(origin), amount: total });
   for (let at = 0; at < 500; at += 1) {
     const key = { id: keyBorn(now + at, at), number: 1, digest: digestOf(limited) };
     take({ origin: origins[0] ?? '', ...key, step: limited });
@@ -166,8 +174,8 @@ function largestState(sign: bigint): number {
 }
 
 test('a state stays below 16 kB when 25 nodes delete and read the longest totals', (t) => {
-  // An import can add a negative amount.
-  for (const bytes of [1n, -1n].map(largestState)) t.true(bytes < 16_000, `${bytes}`);
+  for (const bytes of [largestState(1n), largestState(1n, true), largestState(-1n, true)])
+    t.true(bytes < 16_000, `${bytes}`);
 });
 
 test('a batch whose long result was forgotten has no outcome, and does not count again', (t) => {

@@ -178,7 +178,6 @@ test(`${REFUSE}: what was recorded under another setting is kept, and what joins
   const originating = new Originating({ minority: 'refuse', pending, incarnation: 2 });
   originating.increments(4);
   originating.world.alive = new Set(['a']);
-  // An import may have made durable what joined it.
   t.deepEqual(originating.turn(), ['persist records now', 'reply 1, after the flush: refused']);
   t.is(originating.records, 'sealed #1.5 +5, open #1.6 +6');
 });
@@ -191,24 +190,6 @@ test('without a majority here, a pushed batch goes to the reader, who may have o
   originating.world.alive = new Set(['a', 'b']);
   t.false(originating.push('b').some((line) => line.startsWith('to b')));
 });
-
-for (const minority of ['accept', 'refuse'] as const) {
-  test(`${minority}: what is imported is durable before it leaves, and answered only when it is counted`, (t) => {
-    const originating = new Originating({ minority });
-    t.deepEqual(lines(originating.origin.increment(9, 5n, 'first')), ['persist records now']);
-    t.deepEqual(originating.turn(), [
-      'persist records now',
-      'to a, after the flush: submit a#1.1 +5, leader none',
-    ]);
-    t.deepEqual(lines(originating.origin.increment(10, 7n, 'first')), ['persist records now']);
-    originating.world.alive = new Set(['a']);
-    t.deepEqual(originating.turn(), []);
-    t.deepEqual(originating.tickAt(10_000), []);
-    t.is(originating.records, 'sealed #1.1 +5, open #1.2 +7');
-    t.true(originating.learned('1.1', 5).includes('reply 9: counted 5, slot 1'));
-    t.true(originating.learned('1.2', 7, 5).includes('reply 10: counted 12, slot 1'));
-  });
-}
 
 test('what may not wait is taken back from its batch; the rest of the batch is recorded', (t) => {
   const originating = new Originating();

@@ -34,7 +34,7 @@ const REQUESTS = [
   ['GET', '/counters?prefix=shop/&sum'],
   ['POST', '/counters', 'shop/a 1\n'],
   ['GET', '/export'],
-  ['POST', '/import', '{"import": "x", "from": 0, "counters": [{"name": "shop/a", "value": "1"}]}'],
+  ['POST', '/import', '{"counters": [{"name": "shop/a", "value": "1"}]}'],
   ['GET', '/config'],
   ['POST', '/config', '{"actors": ["10.0.0.1"]}'],
   ['GET', '/status'],

@@ -1,7 +1,9 @@
 import test from 'ava';
 import type { PageRequest } from '../../src/api/service.ts';
 import { COUNTERS_A_READ, MAX_NAME_BYTES } from '../../src/limits.ts';
-import { ask, serve } from './harness.ts';
+import { ask, plain, serve } from './harness.ts';
+
+const APPLES = { name: 'apples', value: '5' };
 
 test('an export is a line for each counter, and one that says where to go on', async (t) => {
   const { port, service } = await serve(t, {
@@ -9,8 +11,8 @@ test('an export is a line for each counter, and one that says where to go on', a
       done({
         type: 'page',
         values: [
-          ['a "b"', 7n],
-          ['ü', 10n ** 30n],
+          ['a "b"', plain(7n)],
+          ['ü', plain(10n ** 30n)],
         ],
         next: 'ü',
         size: 5,
@@ -54,23 +56,43 @@ test('an export that asks for something else is told what is expected', async (t
   t.deepEqual(service.calls, []);
 });
 
-test('an import names what is wrong with it, and takes nothing then', async (t) => {
+test('an import rejects an invalid record by its path, and restores none of the others', async (t) => {
   const { port, service } = await serve(t);
-  const post = (body: unknown) => ask(port, 'POST', '/import', { body: JSON.stringify(body) });
-  const page = { import: 'file', from: 3, counters: [{ name: 'a', value: '5' }] };
-  t.is((await post(page)).text, '{"lines":4}\n');
-  const refusals: readonly (readonly [object, RegExp])[] = [
-    [{ import: 'a b' }, /^import: expected 1 to 64 letters/],
-    [{ from: -1 }, /^from: /],
-    [{ counters: [{ name: '', value: '5' }] }, /^counters\.0\.name: expected the name of a counter/],
-    [{ counters: [{ name: 'a', value: '5x' }] }, /^counters\.0\.value: expected up to 1020 decimal digits/],
-    [{ counters: new Array(1_001).fill({ name: 'a', value: '5' }) }, /^counters: /],
+  const limit = { window: 1_000, used: '1', resetsAt: 2_000 };
+  const record = (fields: object) => ({ counters: [APPLES, { name: 'b', value: '5', ...fields }] });
+  const invalid: readonly (readonly [unknown, RegExp])[] = [
+    [null, /expected a JSON object like/],
+    [{ import: 'x', from: 0, counters: [APPLES] }, /^unknown field "import"/],
+    [{ counters: [APPLES], overwrite: 'false' }, /^overwrite: /],
+    [{ counters: new Array(1_001).fill(APPLES) }, /^counters: expected an array of up to 1000/],
+    [record(APPLES), /^counters\.1\.name: "apples" is a duplicate/],
+    [record({ name: '' }), /^counters\.1\.name: /],
+    [record({ name: '\ud800' }), /^counters\.1\.name: /],
+    [record({ name: 'ü'.repeat(257) }), /^counters\.1\.name: /],
+    [record({ value: '5x' }), /^counters\.1\.value: /],
+    [record({ value: '1'.repeat(1_021) }), /^counters\.1\.value: expected up to 1020 decimal digits/],
+    [record({ expiresAt: 2 ** 52 }), /^counters\.1\.expiresAt: /],
+    [record({ expiresAt: 1.5 }), /^counters\.1\.expiresAt: /],
+    [record({ ttl: 5 }), /^counters\.1: unknown field "ttl"/],
+    [record({ limits: [limit, limit] }), /^counters\.1\.limits: expected each window once/],
+    [record({ limits: [1, 2, 3, 4, 5].map((window) => ({ ...limit, window })) }), /limits: .* up to 4/],
+    [record({ limits: [{ ...limit, window: 0 }] }), /limits\.0\.window: /],
+    [record({ limits: [{ ...limit, used: '-1' }] }), /limits\.0\.used: /],
+    [record({ limits: [{ ...limit, used: '1'.repeat(31) }] }), /limits\.0\.used: /],
+    [record({ limits: [{ ...limit, resetsAt: 999 }] }), /limits\.0: /],
   ];
-  for (const [wrong, reason] of refusals) {
-    const { status, text } = await post({ ...page, ...wrong });
+  for (const [body, reason] of invalid) {
+    const { status, text } = await ask(port, 'POST', '/import', { body: JSON.stringify(body) });
     t.is(status, 400);
     t.regex(text, reason);
-    t.regex(text, /expected a JSON object like/);
   }
-  t.deepEqual(service.calls, ['import file from 3: a,5']);
+  t.deepEqual(service.calls, []);
+});
+
+test('a restored limit window ends within its length, even if the backup says later', async (t) => {
+  const now = 1_000_000;
+  const { port, service } = await serve(t, { now });
+  const counters = [{ ...APPLES, limits: [{ window: 1_000, used: '5', resetsAt: 2 ** 51 }] }];
+  t.is((await ask(port, 'POST', '/import', { body: JSON.stringify({ counters }) })).status, 200);
+  t.regex(service.calls.join(), /"ends":1001000,"from":1000000/);
 });

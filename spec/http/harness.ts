@@ -24,6 +24,11 @@ export function readOutcome(value: bigint, slot: number, unheard: readonly strin
   };
 }
 
+/** The value of a counter without a TTL or limit windows. */
+export function plain(total: bigint): Value {
+  return { total, exists: true, period: null, spent: [] };
+}
+
 export interface StubService extends CounterService {
   /** The calls that it got, in order. */
   readonly calls: string[];
@@ -87,10 +92,11 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
       return { type: 'list', values, next: names.length > limit ? (names[limit - 1] ?? null) : null };
     },
     page(_, done) {
-      const values = [...counters].map(([name, { value }]) => [name, value] as const);
+      const values = [...counters].map(
+        ([name, { value, windows }]) => [name, { ...plain(value), ...windows }] as const,
+      );
       done({ type: 'page', values, next: null, size: counters.size, unheard: [] });
     },
-    import: ({ from, counters: lines }, done) => done({ type: 'imported', lines: from + lines.length }),
     configure: async () => ({ type: 'configured', self: '10.0.0.1', changed: true }),
     configuration: () => ({ actors: ['10.0.0.1'], epoch: 1, nodes: [], leavers: [] }),
     readiness: () => ({ ready: true, reason: 'a majority is reachable' }),
@@ -125,10 +131,6 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
     page(request, done) {
       calls.push(`page ${JSON.stringify(request)}`);
       service.page(request, done);
-    },
-    import(request, done) {
-      calls.push(`import ${request.name} from ${request.from}: ${request.counters.join(' ')}`);
-      service.import(request, done);
     },
     configure(request) {
       calls.push(`configure ${request.addresses.join(' ')}`);

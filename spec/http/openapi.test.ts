@@ -10,7 +10,7 @@ import { DOCUMENT } from '../../src/http/openapi/document.ts';
 import { PROBLEMS } from '../../src/http/problems.ts';
 import { MAX_HEADER_BYTES, MAX_IMPORT_BODY, MAX_URL_BYTES } from '../../src/limits.ts';
 import { ALL, tokensOf } from '../api/access.ts';
-import { type Ask, ask, connectRaw, type Reply, serve, stubService } from './harness.ts';
+import { type Ask, ask, connectRaw, plain, type Reply, serve, stubService } from './harness.ts';
 
 type Json = ReturnType<typeof JSON.parse>;
 
@@ -171,7 +171,12 @@ const VALUES = [
   ['a', 1n],
   ['b', -1n],
 ] as const;
-const PAGE = { type: 'page', values: VALUES, next: 'b', size: 3 } as const;
+const PAGE = {
+  type: 'page',
+  values: VALUES.map(([name, total]) => [name, plain(total)] as const),
+  next: 'b',
+  size: 3,
+} as const;
 
 /** Requests beside the examples of the document and the `DAMAGED` ones. */
 const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
@@ -210,7 +215,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     { service: { page: (_, done) => done(UNAVAILABLE) } },
     { service: { page: (_, done) => done({ ...PAGE, unheard: ['10.0.0.2'] }) } },
   ],
-  'POST /import': [{ body: '{}' }, { service: { import: (_, done) => done(UNAVAILABLE) } }],
+  'POST /import': [{ body: '{}' }, answering(UNAVAILABLE), answering({ type: 'unknown' })],
   'POST /config': [
     { body: '{}' },
     { service: { configure: async () => UNAVAILABLE } },

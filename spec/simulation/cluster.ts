@@ -1,3 +1,4 @@
+import { restoreStep } from '../../src/api/backup.ts';
 import { type Configuration, formerNode, type Member, nameOf } from '../../src/cluster/configuration.ts';
 import { type Key, resultKept } from '../../src/counter/keys.ts';
 import type { Recording } from '../../src/counter/origin.ts';
@@ -270,7 +271,7 @@ export class Cluster {
     const key = again === null || bounds === null ? null : keyOf(amount, this.#world.agenda.now);
     const ask = ({ loop }: Life, answer: (reply: LoopReply) => void) => {
       if (bounds === null) loop.increment(counter, amount, answer, this.#recordingOf(amount));
-      else loop.step(counter, { ...ADD, amount, ...bounds }, key, answer);
+      else loop.step(counter, stepOf(amount, bounds), key, answer);
     };
     this.#operate(
       'increment',
@@ -499,9 +500,16 @@ function boundsOf(amount: bigint): (Pick<Step, 'only' | 'expiry'> & { readonly m
   return place % 2 === 1 ? { max, expiry: null, only: ['existing'] } : null;
 }
 
+/** An increment that requires a new counter is sent as a restore, which has the same effect on the total. */
+function stepOf(amount: bigint, bounds: NonNullable<ReturnType<typeof boundsOf>>): Step {
+  if (!bounds.only.includes('new')) return { ...ADD, amount, ...bounds };
+  const limits = [{ window: MAX_WINDOW_MS, used: '1', resetsAt: MAX_WINDOW_MS }];
+  return restoreStep({ name: '', value: `${amount}`, limits }, false, 0);
+}
+
 /** The reply that a read of `counter` alone would have got. */
 function readOf({ values, unheard }: PageReply & { readonly type: 'page' }, counter: string): LoopReply {
-  const [, total] = values.find(([name]) => name === counter) ?? [];
+  const total = values.find(([name]) => name === counter)?.[1].total;
   const state = { total: total ?? 0n, origins: new Origins() };
   const vote = total === undefined ? null : { ballot: { round: 0, node: '' }, slot: 0, state };
   return { type: 'read', vote, unheard, began: null };

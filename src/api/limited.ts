@@ -75,7 +75,6 @@ export function limited(service: CounterService, client: Client): CounterService
     },
     list: (after, limit) => service.list(after, limit),
     page: (asked, done) => request(done, (told) => service.page(asked, told)),
-    import: (asked, done) => request(done, (told) => service.import(asked, told)),
     configure: (asked) => service.configure(asked),
     configuration: () => service.configuration(),
     readiness: () => service.readiness(),

@@ -67,7 +67,6 @@ export function metered(service: CounterService, tally: Tally): CounterService {
     watch: (counter, watcher) => service.watch(counter, watcher),
     list: (after, limit) => service.list(after, limit),
     page: (request, done) => service.page(request, done),
-    import: (request, done) => service.import(request, done),
     configure: (request) => service.configure(request),
     configuration: () => service.configuration(),
     readiness: () => service.readiness(),

@@ -35,8 +35,6 @@ export interface Membership extends Facts {
   /** This node has carried over all counters up to this name, in byte order. Null: all of them. */
   readonly cursor: string | null;
   readonly peers: Readonly<Record<NodeName, PeerMemory>>;
-  /** How many lines of each import this node has taken, by the import's name. */
-  readonly imports?: Readonly<Record<string, number>>;
   /** This node was removed, and all its increments are counted. It has nothing to do any more. */
   readonly hasLeft: boolean;
 }

@@ -43,6 +43,13 @@ export interface NodeResponse {
 /** The node did not answer. A change that it was asked for may have happened. */
 export class NoAnswer extends Error {
   override readonly name = 'NoAnswer';
+  /** False if no connection was made, so the node cannot have acted on the request. */
+  readonly mayHaveArrived: boolean;
+
+  constructor(node: Address, code: string) {
+    super(`${node} does not answer (${code}); --node ADDRESS asks another node`);
+    this.mayHaveArrived = !['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN'].includes(code);
+  }
 }
 
 /** The token of the operator. It is no option, because every user of this machine can read the list of processes. */
@@ -50,11 +57,16 @@ export const token = process.env.QUORATE_TOKEN?.trim() || undefined;
 const AUTHORIZED = token === undefined ? {} : { Authorization: `Bearer ${token}` };
 
 /** With `json` the request is a POST. Rejects with a NoAnswer, or if the authority has not certified the node. */
-export async function ask(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
+export async function ask(
+  node: Address,
+  path: string,
+  json?: unknown,
+  accept?: string,
+): Promise<NodeResponse> {
   try {
     const { statusCode, body, headers } = await got(peerUrl(node, path), {
       ...(json === undefined ? {} : { method: 'POST', json }),
-      headers: AUTHORIZED,
+      headers: { ...AUTHORIZED, accept },
       retry: { limit: 0 },
       timeout: json === undefined && AT_ONCE.paths.includes(path) ? AT_ONCE.timeout : TIMEOUT,
       throwHttpErrors: false,
@@ -67,22 +79,36 @@ export async function ask(node: Address, path: string, json?: unknown): Promise<
     if (cause instanceof StrangerError)
       throw new Error(`${node} cannot prove to be a node: ${cause.message}`);
     const why = error instanceof RequestError ? error.code : String(error);
-    throw new NoAnswer(`${node} does not answer (${why}); --node ADDRESS asks another node`);
+    throw new NoAnswer(node, why);
   }
 }
 
-/** The node cannot serve the request now. Nothing was changed. */
+/** The node, or a proxy in front of it, cannot serve the request now. */
 export class UnavailableError extends Error {
   override readonly name = 'Unavailable';
 }
 
 /** Resolves with an answer of status 200. Any other answer becomes an error with the node's message. */
 export async function expect(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
-  const answer = await ask(node, path, json);
+  return expectOk(node, await ask(node, path, json));
+}
+
+/** A node answers 503, and a proxy in front of it the others. */
+const TRANSIENT = [408, 429, 502, 503, 504, 520];
+
+/** Throws an UnavailableError if a retry may succeed. */
+export function expectOk(node: Address, answer: NodeResponse): NodeResponse {
   if (answer.status === 200) return answer;
   if (answer.status === 401) throw new Error(`${node} needs a token: set QUORATE_TOKEN to one that it knows`);
-  const reason = answer.body.trim() || `${node} answered ${answer.status}`;
-  throw answer.status === 503 ? new UnavailableError(reason) : new Error(reason);
+  const reason = reasonIn(answer) || `${node} answered ${answer.status}`;
+  throw TRANSIENT.includes(answer.status) ? new UnavailableError(reason) : new Error(reason);
+}
+
+/** Empty for the error page of a proxy. */
+function reasonIn({ body, headers }: NodeResponse): string {
+  const type = String(headers['content-type']);
+  if (type.startsWith('text/html')) return '';
+  return type === 'application/problem+json' ? String(JSON.parse(body).detail) : body.trim();
 }
 
 /** Attempts of `insist`, and milliseconds between two. A node takes seconds to restart, or to join. */
@@ -90,11 +116,16 @@ const TRIES = 30;
 const PAUSE_MS = 1_000;
 
 /** Like `expect`, for requests that are safe to repeat. Waits for a node that restarts or has no majority, and says so. */
-export async function insist(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
+export function insist(node: Address, path: string): Promise<NodeResponse> {
+  return retrying(() => expect(node, path));
+}
+
+/** Retries `attempt` while it rejects with a NoAnswer or an UnavailableError, up to TRIES times. */
+export async function retrying<T>(attempt: () => Promise<T>): Promise<T> {
   let told = '';
   for (let tries = 1; ; tries += 1) {
     try {
-      return await expect(node, path, json);
+      return await attempt();
     } catch (error) {
       const isTransient = error instanceof NoAnswer || error instanceof UnavailableError;
       if (!isTransient || tries === TRIES) throw error;

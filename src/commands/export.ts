@@ -1,10 +1,15 @@
-/** `quorate export`: writes all counters as lines of JSON. */
-import { createWriteStream } from 'node:fs';
-import { rename } from 'node:fs/promises';
+/** `quorate export`: writes a backup of all counters. */
+import { randomUUID } from 'node:crypto';
+import { createWriteStream, rmSync } from 'node:fs';
+import { open, realpath, rename, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import * as z from 'zod';
+import { jsonLine, recordOf } from '../api/backup.ts';
 import type { Address } from '../cluster/configuration.ts';
+import { syncDirectory } from '../store/directory.ts';
 import { expect, insist, type NodeResponse, UnavailableError } from './ask.ts';
+import { writeBackup } from './backup-file.ts';
 import { waitsForChange } from './members.ts';
 import { countersAre, Progress } from './progress.ts';
 
@@ -36,24 +41,21 @@ export async function exportCounters(options: ExportOptions): Promise<void> {
   const progress = new Progress();
   const unheard = new Set<Address>();
   let counters = 0;
-  async function* lines() {
-    if (isAlone) {
-      const source = data === undefined ? { node } : { data };
-      yield `${JSON.stringify({ consistency: 'local', ...source, at: new Date().toISOString() })}\n`;
-    }
+  async function* pages() {
     for await (const page of data === undefined ? pagesOf(options) : pagesIn(data)) {
       counters += page.counters;
       for (const one of page.unheard) unheard.add(one);
       progress.show(`${counters} counters`, Math.min(1, counters / Math.max(1, page.size)));
-      yield page.lines;
+      yield page;
     }
   }
+  const backup = writeBackup(
+    { consistency: isAlone ? 'local' : 'linearizable', source: data ?? node },
+    pages(),
+  );
   try {
-    if (output === undefined) await pipeline(lines, process.stdout, { end: false }).catch(explainClosed);
-    else {
-      await pipeline(lines, createWriteStream(`${output}.part`, { flush: true }));
-      await rename(`${output}.part`, output);
-    }
+    if (output === undefined) await pipeline(backup, process.stdout, { end: false }).catch(explainClosed);
+    else await replaceFile(output, backup);
   } finally {
     progress.end();
   }
@@ -63,6 +65,33 @@ export async function exportCounters(options: ExportOptions): Promise<void> {
   if (isAlone) console.error(`They are what ${data ?? node} alone knows, and may be old.`);
   if (unheard.size > 0)
     console.error(`The export may lack increments that were answered 202 by ${[...unheard].join(', ')}.`);
+}
+
+const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
+
+/** Replaces the file atomically and durably, so that a failed export leaves the previous backup in place. */
+async function replaceFile(output: string, content: AsyncIterable<string>): Promise<void> {
+  const previous = await stat(output).catch(() => null);
+  // A rename would replace the device or pipe itself.
+  if (previous?.isFile() === false) return pipeline(content, createWriteStream(output));
+  const path = previous === null ? output : await realpath(output);
+  // Unique, because scheduled exports can overlap.
+  const part = `${path}.${randomUUID().slice(0, 8)}.part`;
+  const discard = () => rmSync(part, { force: true });
+  const interrupted = (signal: NodeJS.Signals) => {
+    discard();
+    process.kill(process.pid, signal);
+  };
+  for (const signal of SIGNALS) process.once(signal, interrupted);
+  try {
+    const file = await open(part, 'wx', previous?.mode);
+    await pipeline(content, file.createWriteStream({ flush: true }));
+    await rename(part, path);
+    await syncDirectory(dirname(path));
+  } finally {
+    discard();
+    for (const signal of SIGNALS) process.off(signal, interrupted);
+  }
 }
 
 /** Explains a closed output, as after `quorate export | head`. */
@@ -105,7 +134,7 @@ async function* pagesIn(directory: string): AsyncGenerator<Page> {
   const { storedValues } = await import('../store/export.ts');
   const damaged = ({ message }: Error) => console.error(`Left out: ${message}`);
   for await (const { values, size } of storedValues(directory, damaged)) {
-    const lines = values.map(([name, value]) => `${JSON.stringify({ name, value: value.toString() })}\n`);
+    const lines = values.map(([name, value]) => jsonLine(recordOf(name, value)));
     yield { lines: lines.join(''), counters: values.length, size, unheard: [] };
   }
 }

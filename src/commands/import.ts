@@ -1,120 +1,208 @@
-/** `quorate import`: adds the values of an export to the counters of a cluster. */
-import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { open, readFile, stat, writeFile } from 'node:fs/promises';
+/** `quorate import`: verifies a backup, then restores its counters. */
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { type FileHandle, open, unlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import * as z from 'zod';
-import { ImportLine } from '../api/import-line.ts';
+import { type CounterRecord, jsonLine, RestoreResult } from '../api/backup.ts';
+import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
+import { COUNTERS_AN_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
-import { insist } from './ask.ts';
+import { ask, expectOk, NoAnswer, retrying } from './ask.ts';
+import { readBackup } from './backup-file.ts';
 import { Failure } from './failure.ts';
-import { countersAre, Progress } from './progress.ts';
+import { Progress } from './progress.ts';
 
-type Line = z.infer<typeof ImportLine>;
-/** The first line of an export that one node made alone. */
-const About = z.object({ consistency: z.string() });
-const Taken = z.object({ lines: z.int() });
-const Status = z.object({
-  node: z.string(),
-  nodes: z.array(z.object({ address: z.string(), id: z.string(), unreachableSince: z.string().optional() })),
-});
+export interface ImportOptions {
+  readonly node: Address;
+  readonly overwrite?: true;
+  readonly listSkipped?: true;
+  readonly check?: true;
+  readonly json?: true;
+}
 
-/** Characters of a page: half of what fits, since JSON may need more bytes. */
-const PAGE_LENGTH = MAX_IMPORT_BODY / 4;
+/** Bytes of the records in one request. nginx rejects bodies above 1 MB by default. */
+const REQUEST_BYTES = 524_288;
+/** Conflicts that the summary names. */
+const CONFLICTS_SHOWN = 10;
 
-/**
- * The node counts the lines that it has taken, by the content of the file. So this can be run again after any
- * failure, and goes on where it was.
- */
-export async function importCounters(file: string, node: Address, json = false): Promise<void> {
-  if (!(await stat(file)).isFile())
-    throw new Error(`${file} is no regular file. An import reads it several times: save the export first.`);
-  // Checks all lines first. A corrected file is another import, which would add the first lines again.
-  await pagesOf(file, Infinity).next();
-  const name = await digestOf(file);
-  const send = async (from: number, counters: readonly Line[]) => {
-    const { body } = await insist(node, '/import', { import: name, from, counters });
-    return Taken.parse(JSON.parse(body)).lines;
-  };
+/** Rejects with a Failure of kind `unknown` if part of the backup may be restored, otherwise nothing was changed. */
+export async function importCounters(file: string, options: ImportOptions): Promise<void> {
+  const files = new AsyncDisposableStack();
+  await run(file, options, files).finally(() => files.disposeAsync());
+}
+
+async function run(file: string, options: ImportOptions, files: AsyncDisposableStack): Promise<void> {
+  const { backup, counters } = await openVerified(file, files).catch((error: unknown) => {
+    throw new Error(`${file === '-' ? 'stdin' : file}: ${explain(error)}. Nothing was changed.`);
+  });
+  if (options.check) {
+    console.error(`The backup is intact and has ${counted(counters)}.`);
+    if (options.json) console.log(JSON.stringify({ counters }));
+    return;
+  }
+  const restore = new Restore(options);
   const progress = new Progress();
-  const before = await send(0, []);
-  await stayWith(file, node);
-  let taken = before;
+  let done = 0;
   try {
-    for await (const { from, counters } of pagesOf(file, before)) {
-      progress.show(`${taken} counters`);
-      taken = await send(from, counters);
-      const expected = from + counters.length;
-      if (taken !== expected)
-        throw new Error(`${node} has taken ${taken} lines, not ${expected}: does this import run twice?`);
+    for await (const records of requestsOf(readBackup(chunksOf(backup)))) {
+      progress.show(counted(done), done / counters);
+      await restore.send(records);
+      done += records.length;
     }
   } catch (error) {
-    const advice = 'A part may be imported. Run the command again: it adds each value once.';
+    if (!restore.mayHaveWritten) throw error;
+    const advice = 'Part of the backup may be restored. It is safe to run the command again, at any node.';
     throw new Failure(`${explain(error)}. ${advice}`, 'unknown');
   } finally {
     progress.end();
   }
-  const again = before === 0 ? '' : ` ${before} of them had been added before.`;
-  console.error(`${countersAre(taken)} imported.${again}`);
-  if (json) console.log(JSON.stringify({ counters: taken, before }));
+  console.error(restore.summary(counters));
+  if (options.json) console.log(JSON.stringify({ counters, ...restore.tally }));
 }
 
-/** Keeps an import at one store. Another one would not know which lines this one has taken, and count them again. */
-async function stayWith(file: string, node: Address): Promise<void> {
-  const status = Status.parse(JSON.parse((await insist(node, '/status')).body));
-  const { id = node } =
-    status.nodes.find((one) => one.address === status.node && !one.unreachableSince) ?? {};
-  const mark = `${file}.import`;
-  const marked = await readFile(mark, 'utf8').catch(() => null);
-  if (marked === null) return writeFile(mark, `${node} ${id}\n`, { flush: true });
-  const [known, knownId] = marked.trim().split(' ');
-  // The marks of version 0.3.0 have no id.
-  if (knownId === undefined ? known === node : knownId === id) return;
-  const advice =
-    known === node
-      ? 'another node is there now, and would add those values again'
-      : `go on with --node ${known}`;
-  throw new Error(
-    `${file} was imported through ${known}, at least in part: ${advice}. ` +
-      `To import it into another cluster, delete ${mark} first.`,
+function counted(counters: number): string {
+  return counters === 1 ? '1 counter' : `${counters} counters`;
+}
+
+/** Reads the whole backup once. A pipe cannot be read again, so it is copied to a temporary file on the way. */
+async function openVerified(path: string, files: AsyncDisposableStack) {
+  // Opening /dev/stdin fails if it is a socket.
+  const file = path === '-' || path === '/dev/stdin' ? null : files.use(await open(path));
+  if (file !== null && (await file.stat()).isFile())
+    return { backup: file, counters: await verify(chunksOf(file)) };
+  const temporary = join(tmpdir(), `quorate-import-${randomUUID()}`);
+  const copy = files.use(
+    await open(temporary, 'wx+', 0o600).catch((cause: unknown) => {
+      throw new Error('reading a pipe needs a temporary file; set TMPDIR to a writable directory', { cause });
+    }),
   );
-}
-
-async function digestOf(file: string): Promise<string> {
-  const hash = createHash('sha256');
-  for await (const chunk of createReadStream(file)) hash.update(chunk);
-  return hash.digest('hex');
-}
-
-/** The lines behind the first `taken`, in pages. */
-async function* pagesOf(file: string, taken: number) {
-  const input = await open(file);
-  let [number, at, length] = [0, 0, 0];
-  let counters: Line[] = [];
-  for await (const text of input.readLines()) {
-    number += 1;
-    const line = parse(text, `${file}, line ${number}`, number === 1);
-    if (line === null) continue;
-    at += 1;
-    if (at <= taken) continue;
-    if (counters.length === COUNTERS_AN_IMPORT || length + text.length > PAGE_LENGTH) {
-      yield { from: at - 1 - counters.length, counters };
-      [counters, length] = [[], 0];
+  // The space is then freed however the process exits.
+  await unlink(temporary);
+  async function* copied() {
+    for await (const chunk of file?.createReadStream({ autoClose: false }) ?? process.stdin) {
+      await copy.appendFile(chunk);
+      yield chunk;
     }
-    counters.push(line);
-    length += text.length;
   }
-  if (counters.length > 0) yield { from: at - counters.length, counters };
+  return { backup: copy, counters: await verify(copied()) };
 }
 
-function parse(text: string, place: string, isFirst: boolean): Line | null {
-  let json: unknown = null;
+function chunksOf(file: FileHandle): AsyncIterable<Buffer> {
+  return file.createReadStream({ start: 0, autoClose: false });
+}
+
+async function verify(chunks: AsyncIterable<Buffer>): Promise<number> {
+  let counters = 0;
+  for await (const _ of readBackup(chunks)) counters += 1;
+  return counters;
+}
+
+async function* requestsOf(records: AsyncIterable<CounterRecord>): AsyncGenerator<CounterRecord[]> {
+  let request: CounterRecord[] = [];
+  let bytes = 0;
+  for await (const record of records) {
+    request.push(record);
+    bytes += Buffer.byteLength(JSON.stringify(record));
+    if (request.length < COUNTERS_AN_IMPORT && bytes < REQUEST_BYTES) continue;
+    yield request;
+    [request, bytes] = [[], 0];
+  }
+  if (request.length > 0) yield request;
+}
+
+const Results = z.object({ counters: z.array(RestoreResult) });
+
+/** Null if the body is not from a node, such as the error page of a proxy. */
+function resultsIn(body: string, expected: number): RestoreResult[] | null {
   try {
-    json = JSON.parse(text);
-  } catch {}
-  const line = ImportLine.safeParse(json);
-  if (line.success) return line.data;
-  if (isFirst && About.safeParse(json).success) return null;
-  throw new Error(`${place}: expected {"name": "…", "value": "…"}`);
+    const { counters } = Results.parse(JSON.parse(body));
+    return counters.length === expected ? counters : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Sends records until each has a final outcome, and counts the outcomes. */
+class Restore {
+  /** `conflicts`: the skipped counters whose state differs from the backup. */
+  readonly tally = { created: 0, overwritten: 0, skipped: 0, conflicts: 0, expired: 0 };
+  readonly #options: ImportOptions;
+  readonly #conflicts: string[] = [];
+  /** An attempt may have written counters without reporting them. Its retry then finds them existing. */
+  #hasLostResults = false;
+
+  constructor(options: ImportOptions) {
+    this.#options = options;
+  }
+
+  get mayHaveWritten(): boolean {
+    return this.#hasLostResults || this.tally.created + this.tally.overwritten > 0;
+  }
+
+  async send(records: readonly CounterRecord[]): Promise<void> {
+    for (let left = records; left.length > 0; ) left = await retrying(() => this.#attempt(left));
+  }
+
+  /** Returns the records that have to be sent again. Rejects if it settled none. */
+  async #attempt(records: readonly CounterRecord[]): Promise<CounterRecord[]> {
+    const { node, overwrite = false } = this.#options;
+    const body = { counters: records, overwrite };
+    const response = await ask(node, '/import', body, 'application/json').catch((error: unknown) => {
+      this.#hasLostResults ||= error instanceof NoAnswer && error.mayHaveArrived;
+      throw error;
+    });
+    const results = resultsIn(response.body, records.length);
+    if (results === null) this.#hasLostResults ||= response.status >= 500 && response.status !== 503;
+    const left: CounterRecord[] = [];
+    for (const [at, record] of records.entries()) {
+      const result = results?.[at];
+      if (result === undefined || !(await this.#settle(record, result))) left.push(record);
+    }
+    if (left.length < records.length) return left;
+    expectOk(node, response);
+    throw new Error(`${node} did not answer like a Quorate node`);
+  }
+
+  /** Returns whether the outcome is final. */
+  async #settle(record: CounterRecord, { outcome, existing }: RestoreResult): Promise<boolean> {
+    this.#hasLostResults ||= outcome === 'unknown';
+    if (outcome === 'unknown' || outcome === 'unavailable') return false;
+    this.tally[outcome] += 1;
+    if (existing !== undefined) {
+      this.tally.conflicts += 1;
+      const how =
+        existing.value === record.value
+          ? 'has another TTL or other limit windows'
+          : `is ${existing.value}, and ${record.value} in the backup`;
+      if (this.#conflicts.length < CONFLICTS_SHOWN) this.#conflicts.push(`  ${quote(record.name)} ${how}`);
+    }
+    if (outcome === 'skipped' && this.#options.listSkipped) {
+      if (!process.stdout.write(jsonLine({ ...record, existing }))) await once(process.stdout, 'drain');
+    }
+    return true;
+  }
+
+  summary(counters: number): string {
+    const { created, overwritten, skipped, conflicts, expired } = this.tally;
+    const existing = this.#options.overwrite
+      ? `${overwritten} overwritten`
+      : `${skipped} skipped (already exist)`;
+    const lines = [`Read ${counted(counters)}: ${created} created, ${existing}, ${expired} expired.`];
+    if (this.#hasLostResults && skipped + overwritten > 0)
+      lines.push(
+        'Requests were retried, so this import may itself have created counters that it then found existing.',
+      );
+    if (skipped > 0 && conflicts === 0) lines.push('All skipped counters match the backup.');
+    if (conflicts > 0) {
+      lines.push(
+        `Warning: the backup differs from the cluster for ${counted(conflicts)} that it skipped:`,
+        ...this.#conflicts,
+        'If clients wrote during the restore, stop them and run the import with --overwrite. --list-skipped lists all.',
+      );
+    }
+    return lines.join('\n');
+  }
 }

@@ -4,6 +4,7 @@ import type { Address } from '../cluster/configuration.ts';
 import { parseAddress, tlsCaOption } from '../settings.ts';
 import type { CertsOptions } from './certs.ts';
 import type { ExportOptions } from './export.ts';
+import type { ImportOptions } from './import.ts';
 import type { MembersOptions } from './members.ts';
 
 export const JSON_FLAG = ['--json', 'for scripts: print JSON'] as const;
@@ -62,18 +63,21 @@ export function addOperatorCommands(program: Command): void {
     .action(async (names: string[]) => (await import('./members.ts')).forgetMembers(names, options()));
 
   asking(program.command('export'))
-    .description('Write all counters as lines of JSON: {"name": "apples", "value": "5"}.')
-    .option('--output <file>', 'write to this file; without it to stdout')
+    .description('Back up all counters, with their TTLs and rate limit windows.')
+    .option('--output <file>', 'replace this file once the backup is complete (default: stdout)')
     .option('--local', 'without a majority: what this node alone knows, which may be old')
     .option('--data <directory>', 'the same from a data directory whose node does not run')
     .option('--json', 'for scripts: with --output, print the result as JSON')
     .action(async (options: ExportOptions) => (await import('./export.ts')).exportCounters(options));
   asking(program.command('import'))
-    .description('Add the values of an export to the counters of a cluster, each once. It can be run again.')
-    .argument('<file>', 'what `quorate export` has written')
+    .description('Restore a backup. Existing counters are skipped, so it is safe to retry at any node.')
+    .argument('<file>', 'a backup written by `quorate export`, or - for stdin')
+    .option('--overwrite', 'replace existing counters instead of skipping them')
+    .option('--list-skipped', 'print each skipped counter to stdout, as a line of JSON')
+    .option('--check', 'only verify the file; needs no cluster')
     .option(...JSON_FLAG)
-    .action(async (file: string, { node, json }: { node: Address; json?: true }) =>
-      (await import('./import.ts')).importCounters(file, node, json),
+    .action(async (file: string, options: ImportOptions) =>
+      (await import('./import.ts')).importCounters(file, options),
     );
 
   program

@@ -37,11 +37,8 @@ export interface Minority {
   readonly commitTimeout: number;
 }
 
-/**
- * When an increment is recorded at its origin, to count later: before it leaves, once its time is up, or never. With
- * `first`, the client waits until the increment is counted.
- */
-export type Recording = 'first' | 'if late' | 'never';
+/** When an increment is recorded at its origin, to count later: once its time is up, or never. */
+export type Recording = 'if late' | 'never';
 
 /** An increment whose client waits for the answer. */
 interface Increment {
@@ -49,7 +46,6 @@ interface Increment {
   readonly amount: bigint;
   /** The sum of the amounts in its batch up to this one, including it. */
   readonly runningSum: bigint;
-  /** Infinity if the client waits until the increment is counted. */
   readonly deadline: number;
   /** Whether the increment is refused at its deadline, even if this node records other increments. */
   readonly isRefusable: boolean;
@@ -82,7 +78,7 @@ function sealed({ number, amount, increments, isRecorded }: Gathering, now: numb
 }
 
 function firstDeadline(batch: Gathering | null): number | null {
-  return batch?.increments.find(({ deadline }) => deadline < Infinity)?.deadline ?? null;
+  return batch?.increments[0]?.deadline ?? null;
 }
 
 export type OriginEffect = Effect<CounterShape, IncrementReply>;
@@ -145,7 +141,6 @@ export class Origin {
 
   increment(request: number, amount: bigint, recording: Recording = 'if late'): OriginEffect[] {
     const { now, commitTimeout, incarnation } = this.#environment;
-    const isRecorded = recording === 'first';
     const isRefusable = recording === 'never';
     if (!majorityAlive(this.#environment) && (isRefusable || this.#environment.minority === 'refuse'))
       return [reply(request, { type: 'refused' })];
@@ -156,11 +151,10 @@ export class Origin {
       isRecorded: false,
     };
     this.#open.amount += amount;
-    this.#open.isRecorded ||= isRecorded;
-    const deadline = isRecorded ? Infinity : now + commitTimeout;
+    const deadline = now + commitTimeout;
     const runningSum = this.#open.amount;
     this.#open.increments.push({ request, amount, runningSum, deadline, isRefusable });
-    return isRecorded ? [persist('records', 'now')] : [];
+    return [];
   }
 
   /** Ends a turn: seals the open batch. Without a majority, it answers the increments at once. */

@@ -44,8 +44,8 @@ export type Step = {
       /** All of them have to leave room for the amount. */
       readonly limits: readonly Limit[];
     }
-  /** The windows of all limits end. `total`: null deletes the counter. */
-  | { readonly type: 'set'; readonly total: bigint | null }
+  /** `total`: null deletes the counter. The windows of all limits end, unless a restore supplies them in `spent`. */
+  | { readonly type: 'set'; readonly total: bigint | null; readonly spent?: readonly Spent[] }
 );
 
 export const RESET: Step = { type: 'set', total: null, expiry: null, only: [] };
@@ -156,8 +156,10 @@ export function take(given: Value, step: Step, now: number): StepResult {
 
   const period = periodAfter(value.period, step.expiry, now);
   if (!step.only.every((condition) => isMet(condition, value, period))) return refused('not met', null);
-  if (step.type === 'set')
-    return counted(step.total === null ? NOTHING : { total: step.total, exists: true, period, spent: [] });
+  if (step.type === 'set') {
+    const { total, spent = [] } = step;
+    return counted(total === null ? NOTHING : { total, exists: true, period, spent });
+  }
   if (isTooLarge(value.total)) return refused('too large', null);
 
   const { amount, min, max, saturates, limits } = step;
@@ -228,7 +230,10 @@ function textOf(step: Step): string {
   const time = expiry !== null && 'time' in expiry ? expiry.time : '';
   const keepsFirst = expiry !== null && 'keepsFirst' in expiry && expiry.keepsFirst;
   const rest = `${expiry?.type} ${time} ${keepsFirst} ${only}`;
-  if (step.type === 'set') return `set ${step.total} ${rest}`;
+  if (step.type === 'set') {
+    const windows = step.spent?.map(({ amount, from, ends }) => ` ${amount}/${from}/${ends}`) ?? [];
+    return `set ${step.total} ${rest}${windows.join('')}`;
+  }
   const { amount, min, max, saturates, limits } = step;
   const text = `${amount} ${min} ${max} ${saturates} ${rest}`;
   return limits.reduce((before, limit) => `${before} ${limit.max}/${limit.window}`, text);

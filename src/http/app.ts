@@ -57,7 +57,7 @@ export function createApp({
   mountCounters(router, service, gate, bodyTimeoutMs);
   mountConfig(router, service, bodyTimeoutMs);
   mountExport(router, service, gate);
-  mountImport(router, service, bodyTimeoutMs);
+  mountImport(router, service, gate, bodyTimeoutMs);
   mountHealth(router, service);
   mountLists(router, answerList, gate);
   mountBatches(router, service, gate, bodyTimeoutMs);
@@ -103,7 +103,7 @@ const PATHS = `The paths are:
   POST /config                           {"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}
   GET  /config                           the nodes, and how far a change of them is
   GET  /export                           all counters, a page at a time: {"name": "apples", "value": "5"}
-  POST /import                           adds lines of an export, as quorate import does
+  POST /import                           restores counters that do not exist, as quorate import does
   GET  /livez                            200 while the process runs
   GET  /readyz                           200 if increments and consistent reads are served
   GET  /status                           the state and the statistics of this node

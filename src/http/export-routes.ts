@@ -1,4 +1,5 @@
 import type Router from '@koa/router';
+import { jsonLine, recordOf } from '../api/backup.ts';
 import { quote } from '../api/quote.ts';
 import type { CounterService, PageOutcome, PageRequest } from '../api/service.ts';
 import { COUNTERS_A_READ, MAX_NAME_BYTES } from '../limits.ts';
@@ -26,14 +27,14 @@ function parsePage(query: string): PageRequest {
 function pageAnswer(outcome: PageOutcome, isLocal: boolean): Answer {
   if (outcome.type === 'unavailable') return refusal(outcome, {});
   const { values, next, size, unheard } = outcome;
-  const counters = values.map(([name, value]) => ({ name, value: value.toString() }));
+  const counters = values.map(([name, value]) => recordOf(name, value));
   return {
     status: 200,
     headers: {
       'Counter-Consistency': isLocal ? 'local' : 'linearizable',
       ...(unheard.length > 0 ? { 'Counter-Unreachable': unheard.join(', ') } : {}),
     },
-    text: [...counters, { next, size }].map((line) => `${JSON.stringify(line)}\n`).join(''),
+    text: [...counters, { next, size }].map(jsonLine).join(''),
     json: { counters, next, size },
   };
 }

@@ -1,41 +1,106 @@
+/** Restores counters from a backup. Each one is an ordinary operation, so a request is safe to retry at any node. */
+import { isDeepStrictEqual } from 'node:util';
 import type Router from '@koa/router';
 import * as z from 'zod';
-import { ImportLine } from '../api/import-line.ts';
-import type { CounterService, ImportOutcome, ImportRequest } from '../api/service.ts';
+import {
+  arrayOfAtMost,
+  CounterRecord,
+  describeIssue,
+  jsonLine,
+  type RestoreResult,
+  recordOf,
+  restoreStep,
+} from '../api/backup.ts';
+import { quote } from '../api/quote.ts';
+import type { CounterService, Outcome, Step, Value } from '../api/service.ts';
+import { NOTHING, take } from '../counter/steps.ts';
 import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
-import { refusal, respond } from './answer.ts';
+import type { Gate } from './access.ts';
+import { type Answer, OUTCOME_UNKNOWN, problem, refusal, respond } from './answer.ts';
 import { readBody } from './body.ts';
 import { parseBody } from './config-routes.ts';
 import { HttpProblem } from './errors.ts';
+import { type ProblemName, typeOf } from './problems.ts';
 
-const Import = z.object({
-  import: z.string().regex(/^[\w-]{1,64}$/, 'expected 1 to 64 letters, digits, "-" or "_"'),
-  from: z.int().min(0),
-  counters: z.array(ImportLine).max(COUNTERS_AN_IMPORT),
+const Import = z.strictObject({
+  counters: arrayOfAtMost(COUNTERS_AN_IMPORT).pipe(z.array(CounterRecord)),
+  overwrite: z.boolean().default(false),
 });
 
-const EXPECTED =
-  'expected a JSON object like {"import": "x", "from": 0, "counters": [{"name": "apples", "value": "5"}]}';
+const EXPECTED = 'expected a JSON object like {"counters": [{"name": "apples", "value": "5"}]}';
 
-function parseImport(body: Buffer): ImportRequest {
-  const parsed = Import.safeParse(parseBody(body, EXPECTED));
-  if (!parsed.success) {
-    const [issue] = parsed.error.issues;
-    throw new HttpProblem(400, `${issue?.path.join('.')}: ${issue?.message}; ${EXPECTED}`);
-  }
-  const { import: name, from, counters } = parsed.data;
-  return { name, from, counters: counters.map((line) => [line.name, BigInt(line.value)]) };
+function badRequest(detail: string): HttpProblem {
+  return new HttpProblem(400, `${detail}; nothing was changed`, { members: { type: typeOf('bad-request') } });
 }
 
-export function mountImport(router: Router, service: CounterService, bodyTimeoutMs: number): void {
+function parseImport(body: Buffer): { readonly records: CounterRecord[]; readonly overwrite: boolean } {
+  const request = Import.safeParse(parseBody(body, EXPECTED));
+  if (!request.success) throw badRequest(`${describeIssue(request.error)}; ${EXPECTED}`);
+  const { counters: records, overwrite } = request.data;
+  const names = new Set<string>();
+  for (const [at, { name }] of records.entries()) {
+    if (names.has(name)) throw badRequest(`counters.${at}.name: ${quote(name)} is a duplicate`);
+    names.add(name);
+  }
+  return { records, overwrite };
+}
+
+/** `reason`: why the record has to be sent again. */
+type Restored = RestoreResult & { readonly reason?: string };
+
+async function restore(
+  service: CounterService,
+  record: CounterRecord,
+  overwrite: boolean,
+): Promise<Restored> {
+  const { name, expiresAt = Infinity } = record;
+  if (expiresAt <= service.now) return { name, outcome: 'expired' };
+  const step = restoreStep(record, overwrite, service.now);
+  const outcome = await new Promise<Outcome>((done) => service.step(name, step, null, done));
+  if (outcome.type === 'unavailable') return { name, outcome: 'unavailable', reason: outcome.reason };
+  if (outcome.type !== 'stepped') return { name, outcome: 'unknown' };
+  const { type, before, value } = outcome.result;
+  if (type === 'counted') return { name, outcome: before === null ? 'created' : 'overwritten' };
+  if (matches(value, step, service.now)) return { name, outcome: 'skipped' };
+  return { name, outcome: 'skipped', existing: recordOf(name, value) };
+}
+
+/** Whether a counter already has the state that `step` restores, as it does when an import is retried. */
+function matches(existing: Value, step: Step, now: number): boolean {
+  const current = (value: Value) =>
+    recordOf('', { ...value, spent: value.spent.filter(({ ends }) => ends > now) });
+  return isDeepStrictEqual(current(existing), current(take(NOTHING, step, now).value));
+}
+
+/** 200 only if every record is settled. An error still has the result of each, so that a client can retry the rest. */
+function importAnswer(results: readonly Restored[]): Answer {
+  const counters = results.map(({ reason: _, ...result }) => result);
+  const failed = results.filter(({ outcome }) => outcome === 'unavailable' || outcome === 'unknown');
+  if (failed.length === 0)
+    return { status: 200, headers: {}, text: counters.map(jsonLine).join(''), json: { counters } };
+  const typed = (type: ProblemName, answer: Answer) => ({
+    ...answer,
+    json: { ...answer.json, type: typeOf(type), counters },
+  });
+  const reason =
+    failed.find((result) => result.reason !== undefined)?.reason ?? 'timed out waiting for a majority';
+  if (!results.some(({ outcome }) => ['created', 'overwritten', 'unknown'].includes(outcome)))
+    return typed('unavailable', refusal({ type: 'unavailable', reason }, {}));
+  const detail = `${failed.length} of ${results.length} counters may not be restored, so retry the request: ${reason}`;
+  return typed('outcome-unknown', problem(OUTCOME_UNKNOWN, detail));
+}
+
+/** Only administrators get here (`admit`), and they may also reset any counter. */
+export function mountImport(
+  router: Router,
+  service: CounterService,
+  gate: Gate,
+  bodyTimeoutMs: number,
+): void {
   router.post('/import', async (ctx) => {
     const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };
-    const request = parseImport(await readBody(ctx.req, ctx.res, limits));
-    const outcome = await new Promise<ImportOutcome>((resolve) => service.import(request, resolve));
-    if (outcome.type === 'unavailable') respond(ctx, refusal(outcome, {}));
-    else {
-      const { lines } = outcome;
-      respond(ctx, { status: 200, headers: {}, text: `${JSON.stringify({ lines })}\n`, json: { lines } });
-    }
+    const { records, overwrite } = parseImport(await readBody(ctx.req, ctx.res, limits));
+    const own = gate.clientFrom(ctx.req).use(service);
+    respond(ctx, importAnswer(await Promise.all(records.map((record) => restore(own, record, overwrite)))));
   });
 }

@@ -10,7 +10,6 @@ import type { NodeName } from '../paxos/ballot.ts';
 import { CatchUp } from './catch-up.ts';
 import { Counters } from './counters.ts';
 import type { FlushesOptions } from './flushes.ts';
-import { type ImportPage, type ImportReply, Imports } from './imports.ts';
 import { Members } from './members.ts';
 import { PageReader, type PageReply } from './page-reader.ts';
 import type { NamedRegister, PeerMessage, Schedule, Store, Transport } from './ports.ts';
@@ -55,7 +54,6 @@ export class Loop {
   readonly #resubmission: Resubmission;
   readonly #values: Values;
   readonly #pages: PageReader;
-  readonly #imports: Imports;
   readonly #requests = new Requests();
   /** Messages that came while a later configuration was being stored. */
   #deferred: { readonly from: NodeName; readonly messages: readonly PeerMessage[] }[] = [];
@@ -136,7 +134,6 @@ export class Loop {
         options.schedule(() => this.#turns.attempt(run));
       },
     });
-    this.#imports = new Imports({ ...shared, members: this.#members, requests: this.#requests });
     this.#resubmission = new Resubmission(store, this.#environment, (counter) => this.#turns.load(counter));
     options.tracing?.entered(this.#environment);
   }
@@ -185,13 +182,6 @@ export class Loop {
   readPage(after: string | null, limit: number, done: (reply: PageReply) => void): void {
     const refusal = this.#refusal();
     if (refusal === null) this.#pages.read(after, limit, done);
-    else done(refusal);
-  }
-
-  /** Adds a page of an import, unless this node has taken it before. */
-  import(page: ImportPage, done: (reply: ImportReply) => void): void {
-    const refusal = this.#refusal();
-    if (refusal === null) this.#imports.take(page, done);
     else done(refusal);
   }
 

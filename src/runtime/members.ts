@@ -11,7 +11,7 @@ import {
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import { type Facts, NO_FACTS, withFacts } from '../cluster/facts.ts';
 import { type Membership, NOTHING_DECIDED } from '../cluster/membership.ts';
-import { MAX_IMPORTS, STATUS_EVERY } from '../limits.ts';
+import { STATUS_EVERY } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import type { MemberMessage } from './ports.ts';
@@ -99,19 +99,6 @@ export class Members {
 
   rememberPeers(peers: Membership['peers'], when: 'now' | 'later'): void {
     this.#update({ peers }, when);
-  }
-
-  /** How many lines of that import this node has taken. */
-  imported(name: string): number {
-    return this.#membership.imports?.[name] ?? 0;
-  }
-
-  /** Stores the count in the next flush, with all other waiting changes. Returns false if there are too many imports. */
-  rememberImport(name: string, lines: number): boolean {
-    const imports = { ...this.#membership.imports, [name]: lines };
-    if (Object.keys(imports).length > MAX_IMPORTS) return false;
-    this.#update({ imports }, 'now');
-    return true;
   }
 
   /** Proposes to change the nodes. The voters may decide on another proposal. */

@@ -1,6 +1,7 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { type BatchNumber, type CounterState, counts, existsAt, totalAt } from '../counter/state.ts';
+import { type BatchNumber, type CounterState, counts, valueIn } from '../counter/state.ts';
+import { NOTHING, type Value, valueAt } from '../counter/steps.ts';
 import { COUNTERS_A_READ, PAGES_AT_ONCE } from '../limits.ts';
 import { compareVotes, type NodeName, type VoteId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
@@ -39,7 +40,7 @@ export type PageReply =
   | {
       readonly type: 'page';
       /** In byte order. Counters that were never incremented are left out. */
-      readonly values: readonly (readonly [counter: string, value: bigint])[];
+      readonly values: readonly (readonly [counter: string, value: Value])[];
       readonly until: string | null;
       readonly unheard: readonly NodeName[];
     }
@@ -214,20 +215,19 @@ export class PageReader {
         else others.push({ node, answer });
       }
     }
-    const values = new Map<string, bigint | null>();
+    const values = new Map<string, Value>();
     const open: string[] = [];
     for (const name of [...heard.keys()].sort(compareNames)) {
       if (until !== null && compareNames(name, until) > 0) break;
       const state = this.#stateOf(heard.get(name) ?? [], own.counters.get(name));
       const { time } = this.#options.environment;
-      if (state !== null && !existsAt(state, time)) continue;
-      values.set(name, state === null ? null : totalAt(state, time));
+      values.set(name, state === null ? NOTHING : valueAt(valueIn(state), time));
       if (state === null) open.push(name);
     }
     // The nodes may have changed when the other reads have ended.
     const unheard = this.#unheard(round);
     this.#readEach(open, values, (failure, more) => {
-      const told = [...values].flatMap(([name, value]) => (value === null ? [] : [[name, value] as const]));
+      const told = [...values].filter(([, value]) => value.exists);
       done(failure ?? { type: 'page', values: told, until, unheard: [...new Set([...unheard, ...more])] });
     });
   }
@@ -250,7 +250,7 @@ export class PageReader {
 
   #readEach(
     names: readonly string[],
-    values: Map<string, bigint | null>,
+    values: Map<string, Value>,
     done: (failure: PageReply | null, unheard: readonly NodeName[]) => void,
   ): void {
     const unheard: NodeName[] = [];
@@ -262,7 +262,7 @@ export class PageReader {
         if (reply.type === 'read') {
           const { time } = this.#options.environment;
           const state = reply.vote?.state ?? null;
-          values.set(name, state === null || !existsAt(state, time) ? null : totalAt(state, time));
+          values.set(name, state === null ? NOTHING : valueAt(valueIn(state), time));
           unheard.push(...reply.unheard);
         } else failure = reply;
         waiting -= 1;

@@ -1,6 +1,7 @@
 import { compareNames } from '../counter/name-order.ts';
-import { counts, existsAt, totalAt, zero } from '../counter/state.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import { counts, valueIn, zero } from '../counter/state.ts';
+import { type Value, valueAt } from '../counter/steps.ts';
+import { compareVotes, type NodeName } from '../paxos/ballot.ts';
 import type { Store, StoredCounter } from './ports.ts';
 
 /** The durable part of a counter at one node. */
@@ -35,20 +36,32 @@ export function storedPage(
 }
 
 /**
- * The values that the node `self` can answer alone: its chosen totals plus its own pending increments. Counters that do
+ * The values that the node `self` can export alone: its latest states plus its own pending increments. Counters that do
  * not exist are left out. `time`: milliseconds since 1970.
+ *
+ * A vote that is not known to be chosen counts too. It includes all lower chosen votes, and it may have been acknowledged:
+ * a node learns of the choice later than the client does, or never if the leader is lost.
  */
 export function valuesAlone(
   counters: ReadonlyMap<string, Stored>,
   self: NodeName,
   time: number,
-): (readonly [counter: string, value: bigint])[] {
-  return [...counters].flatMap(([name, { register, pending }]) => {
-    const state = register.chosen?.state ?? zero;
-    const uncounted = [pending?.sealed, pending?.open].flatMap((batch) =>
-      batch == null || counts(state, self, batch.number) ? [] : [batch.amount],
-    );
-    if (uncounted.length === 0 && !existsAt(state, time)) return [];
-    return [[name, uncounted.reduce((total, amount) => total + amount, totalAt(state, time))]];
-  });
+): (readonly [counter: string, value: Value])[] {
+  return [...counters].flatMap(
+    ([
+      name,
+      {
+        register: { vote, chosen },
+        pending,
+      },
+    ]) => {
+      const state = (compareVotes(vote, chosen) > 0 ? vote : chosen)?.state ?? zero;
+      let value = valueAt(valueIn(state), time);
+      for (const batch of [pending?.sealed, pending?.open]) {
+        if (batch != null && !counts(state, self, batch.number))
+          value = { ...value, total: value.total + batch.amount, exists: true };
+      }
+      return value.exists ? [[name, value]] : [];
+    },
+  );
 }

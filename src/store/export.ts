@@ -1,5 +1,6 @@
+import { compareNames } from '../counter/name-order.ts';
 import { type Stored, valuesAlone } from '../runtime/stored-page.ts';
-import { NODE } from './database.ts';
+import { type Database, NODE } from './database.ts';
 import type { Damaged } from './reading.ts';
 import { openToRead } from './reading.ts';
 
@@ -7,27 +8,42 @@ import { openToRead } from './reading.ts';
 const PAGE = 4_096;
 const NO_REGISTER = { promise: null, vote: null, chosen: null };
 
-/** The values in a data directory that no node uses, without damaged ones. `size`: about how many there are. */
+/**
+ * The values in a data directory that no node uses, in byte order of their names, without damaged ones. `size`: about
+ * how many there are.
+ */
 export async function* storedValues(directory: string, damaged: Damaged) {
   const { manifest, database, close } = await openToRead(directory, damaged);
   try {
-    const { registers, allPending, meta } = database;
-    const self = meta.read(NODE)?.membership?.self ?? manifest.identification.identity;
-    const left = new Map(allPending.intact(damaged));
+    const self = database.meta.read(NODE)?.membership?.self ?? manifest.identification.identity;
     let page = new Map<string, Stored>();
-    const told = () => {
+    const flush = () => {
       const values = valuesAlone(page, self, Date.now());
       page = new Map();
-      return { values, size: registers.size() };
+      return { values, size: database.registers.size() };
     };
-    for (const [counter, { register }] of registers.intact(damaged)) {
-      page.set(counter, { register, pending: left.get(counter) ?? null });
-      left.delete(counter);
-      if (page.size === PAGE) yield told();
+    for (const [counter, stored] of storedCounters(database, damaged)) {
+      page.set(counter, stored);
+      if (page.size === PAGE) yield flush();
     }
-    for (const [counter, pending] of left) page.set(counter, { register: NO_REGISTER, pending });
-    yield told();
+    yield flush();
   } finally {
     await close();
   }
+}
+
+/** Merges two tables by name, because a counter with pending increments may have no register yet. */
+function* storedCounters({ registers, allPending }: Database, damaged: Damaged): Generator<[string, Stored]> {
+  const pendings = allPending.intact(damaged);
+  let next = pendings.next().value;
+  for (const [counter, { register }] of registers.intact(damaged)) {
+    let pending: Stored['pending'] = null;
+    for (; next !== undefined && compareNames(next[0], counter) <= 0; next = pendings.next().value) {
+      if (next[0] === counter) [, pending] = next;
+      else yield [next[0], { register: NO_REGISTER, pending: next[1] }];
+    }
+    yield [counter, { register, pending }];
+  }
+  for (; next !== undefined; next = pendings.next().value)
+    yield [next[0], { register: NO_REGISTER, pending: next[1] }];
 }

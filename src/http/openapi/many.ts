@@ -1,4 +1,6 @@
 /** The operations on many counters at once. */
+
+import { RESTORE_OUTCOMES } from '../../api/backup.ts';
 import {
   COUNTERS_A_BATCH,
   COUNTERS_A_LIST,
@@ -7,7 +9,11 @@ import {
   MAX_IMPORT_BODY,
   MAX_IMPORT_DIGITS,
   MAX_NAME_BYTES,
+  MAX_STEP_DIGITS,
+  MAX_WINDOW_MS,
+  MAX_WINDOWS,
 } from '../../limits.ts';
+import { typeOf } from '../problems.ts';
 import { idempotencyKey } from './counters.ts';
 import { answer, NAME, object, READ, refused, schema, TEXT, WITH_BODY } from './parts.ts';
 
@@ -119,6 +125,23 @@ const list = {
   },
 };
 
+const TIME = { type: 'integer', minimum: 0, description: 'Milliseconds since 1970.' };
+const RECORD = object(
+  { name: NAME, value: { type: 'string', pattern: `^-?[0-9]{1,${MAX_IMPORT_DIGITS}}$` } },
+  {
+    expiresAt: TIME,
+    limits: {
+      type: 'array',
+      maxItems: MAX_WINDOWS,
+      items: object({
+        window: { type: 'integer', minimum: 1, maximum: MAX_WINDOW_MS, description: 'Milliseconds.' },
+        used: { type: 'string', pattern: `^[0-9]{1,${MAX_STEP_DIGITS}}$` },
+        resetsAt: TIME,
+      }),
+    },
+  },
+);
+
 const exportPage = {
   operationId: 'export',
   summary: 'Export all counters, a page at a time',
@@ -153,7 +176,7 @@ const exportPage = {
       text: '{"name":"apples","value":"5"}\n{"next":"apples","size":2}\n',
       json: { counters: [APPLES], next: 'apples', size: 2 },
       schema: object({
-        counters: { type: 'array', items: schema('Counter') },
+        counters: { type: 'array', items: RECORD },
         next: NEXT,
         size: { type: 'integer', minimum: 0, description: 'About how many counters there are.' },
       }),
@@ -174,49 +197,55 @@ const exportPage = {
 
 const importPage = {
   operationId: 'import',
-  summary: 'Add the values of an export',
-  description: `Adds each line once, however often it is sent to this node. The node takes the lines only if \`from\` is the number
-of lines that it has taken before.`,
+  summary: 'Restore counters from a backup',
+  description: `Creates each counter that does not exist, with its TTL and limit windows, and skips the others. Not a
+transaction, but safe to retry at any node.`,
   requestBody: {
     required: true,
     description: `At most ${MAX_IMPORT_BODY} bytes. The \`Content-Type\` does not matter.`,
     content: {
       'application/json': {
-        schema: object({
-          import: { type: 'string', pattern: '^[\\w-]{1,64}$', description: 'A name for the whole import.' },
-          from: { type: 'integer', minimum: 0, description: 'The number of the first line.' },
-          counters: {
-            type: 'array',
-            maxItems: COUNTERS_AN_IMPORT,
-            items: object({
-              name: NAME,
-              value: { type: 'string', pattern: `^-?[0-9]{1,${MAX_IMPORT_DIGITS}}$` },
-            }),
-          },
-        }),
-        example: { import: 'monday', from: 0, counters: [APPLES, PEARS] },
+        schema: object(
+          { counters: { type: 'array', maxItems: COUNTERS_AN_IMPORT, items: RECORD } },
+          { overwrite: { type: 'boolean', default: false, description: 'Replace existing counters.' } },
+        ),
+        example: { counters: [APPLES, PEARS] },
       },
     },
   },
   responses: {
     ...WITH_BODY,
-    200: answer('How many lines of the import this node has taken.', {
-      text: '{"lines":2}\n',
-      json: { lines: 2 },
-      schema: object({ lines: { type: 'integer', minimum: 0 } }),
-    }),
+    200: answer(
+      'The outcome for each counter. A skipped counter that differs from its record has `existing`.',
+      {
+        text: '{"name":"apples","outcome":"created"}\n',
+        json: { counters: [{ name: 'apples', outcome: 'created' }] },
+        schema: object({
+          counters: {
+            type: 'array',
+            items: object({ name: NAME, outcome: { enum: [...RESTORE_OUTCOMES] } }, { existing: RECORD }),
+          },
+        }),
+      },
+    ),
     400: refused(
       400,
       'The body is malformed. Nothing was changed.',
-      'from: Too small: expected number to be >=0; expected a JSON object like …',
+      'counters.1.name: "apples" is a duplicate; nothing was changed',
+      { fields: { type: typeOf('bad-request') } },
     ),
     503: refused(
       503,
-      'The lines are not counted yet. Send them again to the same node.',
-      'the import was interrupted; go on with it',
-      { headers: ['Retry-After'] },
+      'Nothing was changed. Retry at any node.',
+      'this node has too many waiting requests; try again later',
+      { headers: ['Retry-After'], fields: { type: typeOf('unavailable') } },
     ),
-    520: BUG_IN_CHANGE,
+    520: refused(
+      520,
+      'Some counters may not be restored. Retry those whose outcome in `counters` is `unavailable` or `unknown`, or all.',
+      '1 of 2 counters may not be restored, so retry the request: timed out waiting for a majority',
+      { fields: { type: typeOf('outcome-unknown') } },
+    ),
   },
 };
 
