@@ -26,6 +26,8 @@ bin/quorate may be linked from a directory in PATH. quorate.service runs a node 
 The licences of all that is in here are in licences/.
 `;
 
+const BACKUP_FILES = ['docs/backup.md', 'deploy/quorate-backup.service', 'deploy/quorate-backup.timer'];
+
 function npm(directory: string, ...args: readonly string[]): void {
   execFileSync('npm', args, { cwd: directory, stdio: ['ignore', 'ignore', 'inherit'] });
 }
@@ -37,6 +39,10 @@ async function files(): Promise<Entry[]> {
     ...shared.map((entry) => ({ ...entry, path: entry.path.replace('challenge-executable', 'quorate') })),
     { path: 'README', content: README },
     { path: 'quorate.service', content: await readFile(join(root, 'deploy/quorate.service')) },
+    // Errors about a lost majority point to the first of these.
+    ...(await Promise.all(
+      BACKUP_FILES.map(async (path) => ({ path, content: await readFile(join(root, path)) })),
+    )),
   ];
 }
 

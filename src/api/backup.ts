@@ -111,6 +111,6 @@ export const RestoreResult = z.object({
   name: z.string(),
   outcome: z.enum(RESTORE_OUTCOMES),
   /** The current state of a skipped counter, if it differs from the record. */
-  existing: z.looseObject({ value: z.string() }).optional(),
+  existing: z.looseObject({ name: z.string(), value: z.string() }).optional(),
 });
 export type RestoreResult = z.infer<typeof RestoreResult>;

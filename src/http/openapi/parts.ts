@@ -208,8 +208,9 @@ export const SCHEMAS = {
   Counter: object(COUNTER),
   Value: object({ ...COUNTER, slot: SLOT }, { applied: INTEGER }),
   Problem: {
-    ...object(PROBLEM, { ...COUNTER, min: INTEGER, max: INTEGER, time: TIME }),
-    description: 'RFC 9457. A refusal by a bound also has the value and the bounds.',
+    ...object(PROBLEM, { ...COUNTER, min: INTEGER, max: INTEGER, time: TIME, counters: { type: 'array' } }),
+    description:
+      'RFC 9457. A refusal by a bound also has the value and the bounds. A failed import has the outcome of each counter.',
   },
   /** The outcome of one line of `POST /counters`. */
   Line: object(
