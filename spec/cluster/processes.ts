@@ -81,15 +81,14 @@ export class NodeProcess {
   readonly #port: number;
   readonly #data: string;
   readonly #flags: readonly string[];
-  /** The program that the next start runs. */
-  program: string;
+  readonly #program: string;
   #child: ChildProcess | null = null;
   /** Resolves when the process has ended, and all its output is here. */
   #closed: Promise<unknown> = Promise.resolve();
   #log = '';
 
   constructor(id: string, port: number, data: string, flags: readonly string[], program = LAUNCHER) {
-    this.program = program;
+    this.#program = program;
     this.id = id;
     this.node = port === 7777 ? '127.0.0.1' : `127.0.0.1:${port}`;
     this.protocol = flags.includes('--tls-cert') ? 'https:' : 'http:';
@@ -115,7 +114,7 @@ export class NodeProcess {
 
   /** Starts it, and waits until it answers. `before`: a command that its shell runs first. */
   async start(before = 'true'): Promise<void> {
-    const command = [process.execPath, ...NODE_FLAGS, this.program, 'start', this.id, '--data', this.#data];
+    const command = [process.execPath, ...NODE_FLAGS, this.#program, 'start', this.id, '--data', this.#data];
     const shell = ['-c', `${before} && exec "$@"`, 'sh', ...command, ...this.#flags, ...this.more];
     const child = spawn('/bin/sh', shell, { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
     this.#child = child;

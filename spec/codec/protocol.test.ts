@@ -53,12 +53,7 @@ roundTrip('batch counted', arbitrary.counted, codec.encodeCounted, codec.decodeC
 roundTrip('batch', arbitrary.batch, codec.encodeBatch, codec.decodeBatch);
 
 for (const [what, decode, encoded, message] of [
-  [
-    'a node that is in no list',
-    codec.decodeBallot,
-    fields(1, 10),
-    /^node of a ballot: .* list of 0, found 10$/,
-  ],
+  ['a node that is in no list', codec.decodeBallot, fields(1, 10), /^node of a ballot: .* found 10$/],
   ['half a ballot', codec.decodeBallot, fields(1), /^node of a ballot: expected more bytes/],
   ['half an origin', codec.decodeState, fields(2, 1, 0, 'a', 1), /^sequence: expected more bytes/],
   [

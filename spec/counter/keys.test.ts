@@ -1,11 +1,11 @@
 import test from 'ava';
-import { NodeList } from '../../src/codec/node-list.ts';
 import { encodeState } from '../../src/codec/protocol.ts';
 import { birthOf, NO_KEYS } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
 import { apply, type Command, type CounterState, zero } from '../../src/counter/state.ts';
 import { digestOf, NOTHING, RESET, type Step } from '../../src/counter/steps.ts';
 import { KEY_LIVES_MS, KEYS_BYTES, MAX_IMPORT_DIGITS, MAX_WINDOW_MS } from '../../src/limits.ts';
+import { numbered } from '../codec/numbered.ts';
 import { written } from '../codec/written.ts';
 import { SeededRandom } from '../history/random.ts';
 import { keyBorn, uuidBorn } from './born.ts';
@@ -85,7 +85,7 @@ test('keys whose answers are long take the room that they need', (t) => {
   }
   t.true(refused > 100, `${refused}`);
   t.true((state.steps?.keys.packed.length ?? Infinity) <= KEYS_BYTES);
-  t.true(written((to) => encodeState(to, state, new NodeList(['a']))).length < KEYS_BYTES + 1_000);
+  t.true(written((to) => encodeState(to, state, numbered(['a']))).length < KEYS_BYTES + 1_000);
 });
 
 test('keys that a clock far ahead has noted make room by the clock of the next leader', (t) => {
@@ -108,7 +108,7 @@ test('whatever is repeated, late or with other content: a key and its number cou
 test('a state stays below 16 kB when 25 nodes are sent the longest numbers, windows and keys', (t) => {
   const random = new SeededRandom(1);
   const limits = [1, 2, 3, 4].map((window) => ({ max: 10n ** 29n, window: MAX_WINDOW_MS - window }));
-  const nodes = new NodeList(Array.from({ length: 25 }, (_, node) => uuidBorn(1_798_000_000_000, node)));
+  const nodes = numbered(Array.from({ length: 25 }, (_, node) => uuidBorn(1_798_000_000_000, node)));
   let state: CounterState = zero;
   let largest = 0;
   const now = 1_798_000_000_000;
@@ -143,7 +143,7 @@ function largestState(sign: bigint, isRestored = false): number {
   let largest = 0;
   const take = (command: Command) => {
     state = apply(state, command, now);
-    largest = Math.max(largest, written((to) => encodeState(to, state, new NodeList(origins))).length);
+    largest = Math.max(largest, written((to) => encodeState(to, state, numbered(origins))).length);
   };
   const next = (origin: string) => ({ origin, number: { incarnation: 1_000, sequence: ++sequence } });
   const total = sign * 9n * 10n ** BigInt(MAX_IMPORT_DIGITS - 1);

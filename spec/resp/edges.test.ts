@@ -1,11 +1,11 @@
 import test from 'ava';
 import { ByteReader } from '../../src/codec/bytes.ts';
-import { NodeList } from '../../src/codec/node-list.ts';
 import { decodeState, encodeState } from '../../src/codec/protocol.ts';
 import { decodeStepBatch, encodeStepBatch } from '../../src/codec/steps.ts';
 import { apply, zero } from '../../src/counter/state.ts';
 import { digestOf, type Step } from '../../src/counter/steps.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../../src/limits.ts';
+import { numbered } from '../codec/numbered.ts';
 import { written } from '../codec/written.ts';
 import { keyBorn } from '../counter/born.ts';
 import { command, serveResp } from './harness.ts';
@@ -31,7 +31,7 @@ test('peers and the store can decode each step that a command makes, and the sta
   client.write([...lines, 'PING'].map(command).join(''));
   await client.received('+PONG');
   const [origin, number, now] = ['a', { incarnation: 1, sequence: 1 }, 1_798_000_000_000];
-  const nodes = new NodeList([origin]);
+  const nodes = numbered([origin]);
   const existing = apply(zero, { origin, number, amount: 1n }, now);
   for (const step of steps) {
     const batch = { origin, number, steps: [step] };

@@ -1,6 +1,6 @@
 /** One loop, with a disk, a network and a clock that move by hand. */
 
-import type { HeardInstance } from '../../src/cluster/instance.ts';
+import type { Instance } from '../../src/cluster/instance.ts';
 import type { Membership } from '../../src/cluster/membership.ts';
 import { FLUSH_GROUP } from '../../src/limits.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
@@ -187,8 +187,8 @@ export class TestNode {
 }
 
 /** The first instance on that store. */
-export function instanceOn(identity: string): HeardInstance {
-  return { identity, incarnation: 1, boot: `first boot on ${identity}`, protocol: 10 };
+export function instanceOn(identity: string): Instance {
+  return { identity, incarnation: 1, boot: `first boot on ${identity}` };
 }
 
 export function peerWords(message: PeerMessage): string {

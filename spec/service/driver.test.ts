@@ -1,18 +1,18 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import type { ConfigOutcome } from '../../src/api/service.ts';
-import { membersOf } from '../../src/cluster/membership.ts';
 import { configAnswer } from '../../src/http/answer.ts';
 import { Driver } from '../../src/service/driver.ts';
 import { TestCluster } from '../runtime/test-cluster.ts';
 import { cut, machines } from './machines.ts';
+
+const UNCONFIGURED = { address: null, obstacle: null, isOldCopy: false, epoch: 0 };
 
 /** Has `a` change the nodes to `addresses`. `act` runs once that is decided. */
 async function change(
   cluster: TestCluster,
   addresses: readonly string[],
   act: () => void,
-  old: readonly string[] = [],
   greet = async () => {},
 ): Promise<ConfigOutcome> {
   const { loop } = cluster.testNode('a');
@@ -20,11 +20,10 @@ async function change(
     links: {
       identify: async (asked) => new Map(asked.map((address) => [address, address])),
       greetings: new Map(),
-      inquire: async () => null,
+      inquire: async () => ({ status: 200, hello: undefined, body: JSON.stringify(UNCONFIGURED) }),
     },
     greet,
     loop: () => loop,
-    outdated: (membership) => membersOf(membership).voters.filter(({ name }) => old.includes(name)),
   });
   let outcome: ConfigOutcome | null = null;
   const asked = driver.change({ addresses, forget: [], epoch: null }).then((told) => {
@@ -51,16 +50,6 @@ test('a change does not wait for a node that goes down meanwhile', async (t) => 
   t.is(outcome.type, 'configured');
 });
 
-test('a node of an old version that is gone for good can be removed, and no other change is made', async (t) => {
-  const cluster = new TestCluster(['a', 'b', 'c', 'd']);
-  cluster.connectAll();
-  for (const node of ['a', 'b', 'd']) cluster.disconnect(node, 'c');
-  const without = (...addresses: string[]) => change(cluster, addresses, () => {}, ['c']);
-  const refused = await without('a', 'b', 'c');
-  t.is(refused.type, 'unavailable');
-  t.is((await without('a', 'b', 'd')).type, 'configured');
-});
-
 test('a change that is overtaken while its driver asks the nodes is refused, and is not made later', async (t) => {
   const cluster = new TestCluster(['a', 'b', 'c', 'd']);
   cluster.connectAll();
@@ -69,7 +58,7 @@ test('a change that is overtaken while its driver asks the nodes is refused, and
     loop.propose({ voters: ['a', 'b', 'c'].map((id) => ({ address: id, id })), drained: [] });
     cluster.tick(200);
   };
-  t.is((await change(cluster, ['a', 'b'], () => {}, [], overtake)).type, 'conflict');
+  t.is((await change(cluster, ['a', 'b'], () => {}, overtake)).type, 'conflict');
   cluster.tick(200);
   t.is(loop.members.membership.configuration.epoch, 2);
 });

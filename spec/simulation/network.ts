@@ -116,7 +116,7 @@ export class Network {
     for (const one of this.#both(way)) {
       one.isUp = true;
       // The instance of the store that was admitted: a slow node hears of it late, when there may be another.
-      const instance = { ...instanceOf(one.to), protocol: 10 };
+      const instance = instanceOf(one.to);
       one.from.run(one.from.life, ({ loop }) => loop.linkUp(one.to.node, instance, one.to.address));
     }
   }

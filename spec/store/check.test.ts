@@ -97,5 +97,5 @@ test('data that are not there, or not whole yet, are no damage', async (t) => {
   t.regex(await refused('1'), /there are no data of a node/);
   await writeFile(join(home, 'quorate.json'), '{}');
   await writeFile(join(home, 'quorate.mdb'), '');
-  t.regex(await refused('1'), /a version before 0\.2\.0 wrote these data\. A start migrates them/);
+  t.regex(await refused('1'), /store format 7, .* `quorate export`/);
 });

@@ -99,7 +99,7 @@ test('the head of a record has ballot and slot of its vote', (t) => {
   );
 });
 
-test('the checksum is that of zlib, with which earlier versions wrote their records', (t) => {
+test('the checksum matches the CRC-32 of zlib', (t) => {
   const keys = fc.oneof(natural, fc.string({ unit: 'binary' }));
   fc.assert(
     fc.property(keys, fc.uint8Array({ minLength: 1, maxLength: 300, size: 'max' }), (key, bytes) => {

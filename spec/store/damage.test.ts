@@ -225,12 +225,7 @@ const OTHER = '0b0c9a52-7f7f-4c1c-8a64-0a94a3b2f7d1';
 const markers: Record<string, { readonly edit: string; readonly message: RegExp }> = {
   empty: {
     edit: 'PRAGMA user_version = 0; DROP TABLE store',
-    message:
-      /quorate\.mdb: quorate\.sqlite is missing beside it: .* removed, or an earlier version wrote the data$/,
-  },
-  'of a later format': {
-    edit: 'PRAGMA user_version = 11',
-    message: /quorate\.sqlite: expected a store of format 10, found format 11/,
+    message: /quorate\.mdb: quorate\.sqlite is missing beside it: it was removed$/,
   },
   'without identity': {
     edit: `UPDATE store SET identification = json_remove(identification, '$.identity')`,
@@ -269,6 +264,18 @@ for (const [what, { edit: statements, message }] of Object.entries(markers)) {
     const { directory } = await copy(t);
     edit(directory, statements);
     t.regex(await refusal(t, directory), message);
+  });
+}
+
+for (const [format, remedy] of [
+  [9, /store format 9, .* `quorate export` with the version that wrote it, then `quorate import`/],
+  [99, /store format 99, .* Start this node with the newer version/],
+] as const) {
+  test(`store format ${format} is rejected with a remedy, and not reported as damage`, async (t) => {
+    const { directory } = await copy(t);
+    edit(directory, `PRAGMA user_version = ${format}`);
+    await t.throwsAsync(checkStore(directory), { message: remedy });
+    await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), { message: remedy });
   });
 }
 

@@ -6,7 +6,7 @@ import { Origins } from '../../src/counter/state.ts';
 import { MAX_FRAME_BYTES, MAX_NAME_BYTES, NUMBERS } from '../../src/limits.ts';
 import type { PeerMessage } from '../../src/runtime/ports.ts';
 import * as codec from '../../src/transport/codec.ts';
-import { FrameDecoder, HEADER_BYTES } from '../../src/transport/frame.ts';
+import { FrameDecoder } from '../../src/transport/frame.ts';
 import { SentNames } from '../../src/transport/name-table.ts';
 import { fields } from '../codec/written.ts';
 import { isFull } from '../extent.ts';
@@ -63,22 +63,6 @@ test('a chosen vote that is the vote travels once', (t) => {
   t.deepEqual(read(encodeFrame([promise(other)])), [promise(other)]);
 });
 
-test('a node of the list travels as its place in it, and is read as the very name that the list has', (t) => {
-  const sent = ['10.0.0.1', '10.0.0.2:7778', '10.0.0.3'].map(
-    (node): PeerMessage => ({
-      type: 'counter',
-      counter: 'c',
-      message: { type: 'prepare', ballot: { round: 7, node } },
-    }),
-  );
-  const frame = encodeFrame(sent);
-  t.deepEqual(
-    frame.subarray(HEADER_BYTES),
-    fields(34, 0, 'c', 1, 1, 7, 1, 1, 1, 7, 2, 1, 1, 7, 0, '10.0.0.3'),
-  );
-  t.deepEqual(read(frame), sent);
-});
-
 test('a message that is cut off anywhere, or has a byte more, is malformed whatever it is', (t) => {
   fc.assert(
     fc.property(peerMessage, (message) => {
@@ -130,7 +114,7 @@ const malformed: readonly [string, Buffer, RegExp][] = [
     /^round of a ballot: /,
   ],
   ['a round of more bytes than it needs', fields(1, c, Buffer.from([0x81, 0]), 1), /^round of a ballot: /],
-  ['a node beyond the list', fields(1, c, 1, 3), /^node of a ballot: .* list of 2, found 3/],
+  ['a node beyond the list', fields(1, c, 1, 3), /^node of a ballot: .* found 3/],
   ['a node whose name is too long', fields(1, c, 1, 0, long), /^node of a ballot: expected at most/],
   [
     'a node beyond the list as an origin',

@@ -18,21 +18,18 @@ interface Peer extends RawServer {
   readonly told: unknown[];
 }
 
-const OLD = '/config';
-const NEW = '/peer/configuration';
+const INVITATION = '/peer/configuration';
 
 /** A peer without a config: it refuses links, and answers each telling as told, or not at all. */
-async function peerAt(host: string, path: string, answer: (response: ServerResponse) => void): Promise<Peer> {
+async function peerAt(host: string, answer: (response: ServerResponse) => void): Promise<Peer> {
   const told: unknown[] = [];
   const server = await serve(host, {
     asked(request, response) {
-      if (request.method === 'POST' && request.url === path) {
+      if (request.method === 'POST' && request.url === INVITATION) {
         void body(request).then((text) => {
           told.push([request.headers['content-type'], JSON.parse(text)]);
           answer(response);
         });
-      } else if (request.method === 'POST') {
-        response.writeHead(404).end('no such path\n');
       } else {
         response.writeHead(503).end('not configured\n');
       }
@@ -53,7 +50,7 @@ async function turns(times: number): Promise<void> {
 
 test('a peer whose link stays down is told the config, whichever of the two dials', async (t) => {
   const ok = (response: ServerResponse) => void response.writeHead(204).end();
-  const [lower, higher] = await Promise.all([peerAt('127.0.0.1', OLD, ok), peerAt('127.0.0.3', NEW, ok)]);
+  const [lower, higher] = await Promise.all([peerAt('127.0.0.1', ok), peerAt('127.0.0.3', ok)]);
   const b = await startNode('127.0.0.2');
   const nodes = [lower.node, b.node, higher.node];
   b.configure(nodes);
@@ -62,7 +59,6 @@ test('a peer whose link stays down is told the config, whichever of the two dial
   t.deepEqual([lower.told, higher.told], [[], []], 'not yet');
   tick(1, b);
   await until(() => lower.told.length === 1 && higher.told.length === 1);
-  t.deepEqual(lower.told, [['application/json', { actors: nodes }]]);
   const { configuration } = b;
   const invitation = {
     address: higher.node,
@@ -72,6 +68,7 @@ test('a peer whose link stays down is told the config, whichever of the two dial
     drained: [],
     cluster: nodes,
   };
+  t.deepEqual(lower.told, [['application/json', { ...invitation, address: lower.node }]]);
   t.deepEqual(higher.told, [['application/json', invitation]]);
 
   const answered = () => b.logged.filter(({ event }) => event === 'config told').length;
@@ -94,7 +91,7 @@ test('a peer that has lost its link hears a hello within a second, unless the cl
 });
 
 test('one telling at a time, and none that is under way outlives close()', async (t) => {
-  const mute = await peerAt('127.0.0.3', NEW, () => {});
+  const mute = await peerAt('127.0.0.3', () => {});
   const b = await startNode('127.0.0.2');
   b.configure([b.node, mute.node]);
   tick(ticks(GOSSIP_AFTER_MS) + 1, b);
@@ -128,7 +125,7 @@ test('an invitation that is none is answered with what is wrong', async (t) => {
   const b = await startNode('127.0.0.2');
   const { host, port } = nodeEndpoint(b.node);
   const invite = async (body: string) => {
-    const answer = await fetch(`http://${host}:${port}${NEW}`, { method: 'POST', body });
+    const answer = await fetch(`http://${host}:${port}${INVITATION}`, { method: 'POST', body });
     return `${answer.status} ${await answer.text()}`;
   };
   const news = {
@@ -150,22 +147,20 @@ test('an invitation that is none is answered with what is wrong', async (t) => {
   await b.kill();
 });
 
-test('an empty node at the address of a removed one is told nothing, nor is an old one a later config', async (t) => {
+test('an empty node at the address of a removed node is not invited', async (t) => {
   const ok = (response: ServerResponse) => void response.writeHead(204).end();
-  const [removed, old] = await Promise.all([peerAt('127.0.0.1', NEW, ok), peerAt('127.0.0.3', OLD, ok)]);
+  const [removed, voter] = await Promise.all([peerAt('127.0.0.1', ok), peerAt('127.0.0.3', ok)]);
   const b = await startNode('127.0.0.2');
-  b.configure([removed.node, b.node, old.node]);
-  b.configuration = { ...firstConfiguration([b.node, old.node]), epoch: 2 };
-  const refusals = () => b.logged.filter(({ fields }) => fields.status === 404);
+  b.configure([removed.node, b.node, voter.node]);
+  b.configuration = { ...firstConfiguration([b.node, voter.node]), epoch: 2 };
   await until(
-    () => refusals().length > 0,
+    () => voter.told.length > 1,
     () => tick(1, b),
   );
-  t.regex(String(refusals()[0]?.fields.reason), /too old for this cluster: upgrade it/);
-  t.deepEqual([removed.told, old.told], [[], []]);
+  t.deepEqual(removed.told, []);
   await b.kill();
   removed.close();
-  old.close();
+  voter.close();
 });
 
 test('peers with a link are not told', async (t) => {
@@ -230,12 +225,12 @@ test('a node tells its id, with a config and without', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   const old = await serve('127.0.0.4', { asked: (_, response) => void response.writeHead(404).end('none') });
   const strange = await serve('127.0.0.4', { asked: (_, response) => void response.end('<p>\nhello') });
-  b.configure([b.node], { id: 'id of b' });
+  b.configure([b.node]);
   t.deepEqual(
     [...(await a.links.identify([a.node, b.node, old.node, strange.node, '127.0.0.5:9']))],
     [
       [a.node, 'id at 127.0.0.1'],
-      [b.node, 'id of b'],
+      [b.node, 'id at 127.0.0.2'],
     ],
   );
   await Promise.all([a.kill(), b.kill()]);

@@ -8,13 +8,13 @@ import { FrameDecoder } from '../../src/transport/frame.ts';
 import { Link } from '../../src/transport/link.ts';
 import { NodeTable } from '../../src/transport/name-table.ts';
 import { paceOf } from '../../src/transport/pace.ts';
-import { nodes, reader } from './messages.ts';
+import { reader } from './messages.ts';
 import { numbered } from './nodes.ts';
 
 /** A link whose socket takes a chunk when the test says so, and not before. */
-function slow(protocol = 10) {
+function slow() {
   const decoder = new FrameDecoder();
-  const read = reader(protocol === 9 ? nodes : new NodeTable());
+  const read = reader(new NodeTable());
   const taken: PeerMessage[] = [];
   let takeNext: () => void = () => {};
   const output = new Duplex({
@@ -32,8 +32,6 @@ function slow(protocol = 10) {
   const channel = new Channel(output, { frame: () => {}, drained: () => {}, closed });
   const link = new Link({
     peer: 'b',
-    protocol,
-    listed: nodes,
     channel,
     pace: () => paceOf(3),
     log: (...line) => logged.push(line),
@@ -52,33 +50,31 @@ function message(number: number): PeerMessage {
   return { type: 'counter', counter: 'c', message: { type: 'accept', vote } };
 }
 
-for (const protocol of [9, 10]) {
-  test(`protocol ${protocol}: what was held back goes before what comes later, though the socket has room again`, (t) => {
-    const { link, output, taken, take } = slow(protocol);
-    for (let number = 0; number < 4; number += 1) link.send([message(number)]);
-    t.true(output.writableLength < 1_300_000, 'two are on their way, two are held back');
-    take();
-    t.true(output.writableLength < 700_000);
-    link.send([numbered(9)]);
-    for (let turns = 0; turns < 10; turns += 1) take();
-    t.deepEqual(taken, [message(0), message(1), message(2), message(3), numbered(9)]);
-  });
+test('what was held back goes before what comes later, though the socket has room again', (t) => {
+  const { link, output, taken, take } = slow();
+  for (let number = 0; number < 4; number += 1) link.send([message(number)]);
+  t.true(output.writableLength < 1_300_000, 'two are on their way, two are held back');
+  take();
+  t.true(output.writableLength < 700_000);
+  link.send([numbered(9)]);
+  for (let turns = 0; turns < 10; turns += 1) take();
+  t.deepEqual(taken, [message(0), message(1), message(2), message(3), numbered(9)]);
+});
 
-  test(`protocol ${protocol}: numbers that were given in a frame that was too long, so that it left in pieces, are told again`, (t) => {
-    const { link, taken, take } = slow(protocol);
-    const small = (slot: number): PeerMessage => {
-      const ballot = { round: 1, node: 'b' };
-      return { type: 'counter', counter: 'small', message: { type: 'chosen', ballot, slot } };
-    };
-    link.send([small(1), message(0), message(1)]);
-    for (let turns = 0; turns < 10; turns += 1) take();
-    link.send([small(2)]);
-    take();
-    link.send([small(3)]);
-    take();
-    t.deepEqual(taken, [small(1), message(0), message(1), small(2), small(3)]);
-  });
-}
+test('numbers that were given in a frame that was too long, so that it left in pieces, are told again', (t) => {
+  const { link, taken, take } = slow();
+  const small = (slot: number): PeerMessage => {
+    const ballot = { round: 1, node: 'b' };
+    return { type: 'counter', counter: 'small', message: { type: 'chosen', ballot, slot } };
+  };
+  link.send([small(1), message(0), message(1)]);
+  for (let turns = 0; turns < 10; turns += 1) take();
+  link.send([small(2)]);
+  take();
+  link.send([small(3)]);
+  take();
+  t.deepEqual(taken, [small(1), message(0), message(1), small(2), small(3)]);
+});
 
 test('a message longer than any frame is dropped, and the link stays', (t) => {
   const { link, taken, take, logged } = slow();

@@ -1,7 +1,7 @@
 /** Any message that travels between nodes, for properties. */
 
 import fc from 'fast-check';
-import { NodeList, type NodeNames } from '../../src/codec/node-list.ts';
+import type { NodeNames } from '../../src/codec/node-list.ts';
 import type { BatchNumber, Counted, CounterState } from '../../src/counter/state.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import type { RoundId } from '../../src/paxos/message.ts';
@@ -10,6 +10,7 @@ import type { CounterMessage, PeerMessage } from '../../src/runtime/ports.ts';
 import { decodeFrame } from '../../src/transport/codec.ts';
 import { ReceivedNames } from '../../src/transport/name-table.ts';
 import * as arbitrary from '../codec/arbitraries.ts';
+import { numbered } from '../codec/numbered.ts';
 import { originsOf } from '../counter/origins.ts';
 import { memberMessage } from './member-messages.ts';
 
@@ -20,8 +21,8 @@ const natural = fc.oneof(fc.nat(300), fc.maxSafeNat());
 const name = fc.oneof(fc.string({ maxLength: 20 }), fc.string({ unit: 'binary', maxLength: 120 }));
 const counter = name.filter((text) => text !== '');
 const total = fc.oneof(fc.bigInt(0n, 300n), fc.bigInt(0n, 1n << 70n), fc.bigInt(0n, 1n << 2_000n));
-/** The list lacks some nodes that messages name: those go by name. */
-export const nodes = new NodeList(['10.0.0.2:7778', '10.0.0.1']);
+/** Some nodes that messages name are not in the table, and go by name. */
+export const nodes = numbered(['10.0.0.1', '10.0.0.2:7778']);
 const node = fc.constantFrom('10.0.0.1', '10.0.0.2:7778', '[fd00::1]:7777', '');
 
 function nullable<T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | null> {

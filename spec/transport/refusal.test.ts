@@ -61,7 +61,7 @@ test('refused: only later protocols, or only earlier ones', async (t) => {
     [1, oldest - 1],
   ]) {
     const said = await refused(t, node, '127.0.0.2', JSON.stringify({ protocols, what: 'ever' }));
-    t.regex(said, /^409 the peer speaks protocols \d+ to \d+, this node/);
+    t.regex(said, /^409 the peer supports protocols \d+ to \d+ and this node .* `quorate export`/);
   }
   await node.kill();
 });

@@ -10,12 +10,6 @@ export interface Instance {
   readonly boot: string;
 }
 
-/** An instance that a node has heard of by a link. */
-export interface HeardInstance extends Instance {
-  /** The latest protocol that both nodes speak. */
-  readonly protocol: number;
-}
-
 /** An instance with the id of its node. */
 export interface NodeInstance extends Instance {
   readonly id: NodeName;

@@ -14,8 +14,6 @@ import type { SuccessionShape } from './succession.ts';
 
 /** What this node remembers of a peer. */
 export interface PeerMemory extends Instance {
-  /** The latest protocol that both nodes spoke. Version 0.2.0 did not note it. */
-  readonly protocol?: number;
   /** This node knows all changes of the peer's chosen votes up to this number. */
   readonly since: number;
 }

@@ -10,7 +10,7 @@ export const addressSchema = z.string().refine((text) => {
   return parsed.kind === 'node' && parsed.node === text;
 }, 'expected the normalised address of a node, like 10.0.0.1 or 10.0.0.1:7778');
 
-/** A UUID, or the address that was the name of a node of version 0.2.0. */
+/** A node's id: the UUID of its store. */
 export const idSchema = z
   .string()
   .regex(/^[ -~]+$/, 'expected visible characters of ASCII')

@@ -52,7 +52,7 @@ export function decodeVote(from: ByteReader, nodes: NodeNames): Vote<CounterStat
   };
 }
 
-/** Added to the number of origins if the records of steps follow them. Earlier versions refuse it. */
+/** Added to the number of origins if the records of steps follow them. */
 const WITH_STEPS = 256;
 
 /** Writes the total, then the last counted batch of each origin, then the records of steps. */

@@ -1,4 +1,4 @@
-import type { HeardInstance } from '../cluster/instance.ts';
+import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import {
   CATCH_UP_AT_EASE,
@@ -85,7 +85,7 @@ export class CatchUp {
     return this.#peers.get(node) ?? null;
   }
 
-  linkUp(node: NodeName, { identity, incarnation, boot, protocol }: HeardInstance): void {
+  linkUp(node: NodeName, { identity, incarnation, boot }: Instance): void {
     this.#returned.add(node);
     this.#untold.add(node);
     this.#mayHaveMissed = true;
@@ -94,9 +94,9 @@ export class CatchUp {
     const known = this.#peers.get(node);
     if (known?.identity !== identity) {
       // Durable at once: if this peer votes and then loses its disk, this node must notice.
-      this.#remember(node, { identity, incarnation, boot, protocol, since: 0 }, 'now');
-    } else if (known.boot !== boot || known.protocol !== protocol) {
-      this.#remember(node, { ...known, incarnation, boot, protocol }, 'later');
+      this.#remember(node, { identity, incarnation, boot, since: 0 }, 'now');
+    } else if (known.boot !== boot) {
+      this.#remember(node, { ...known, incarnation, boot }, 'later');
     }
     this.#ask(node);
   }

@@ -1,6 +1,6 @@
 import { type Address, type NodeChange, viewOf } from '../cluster/configuration.ts';
 import { NodeEnvironment, type NodeEnvironmentOptions } from '../cluster/environment.ts';
-import type { HeardInstance } from '../cluster/instance.ts';
+import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { CounterInput, Recording } from '../counter/counter.ts';
 import type { Key } from '../counter/keys.ts';
@@ -222,7 +222,7 @@ export class Loop {
   }
 
   /** `place`: the address at which `node` was listed first. */
-  linkUp(node: NodeName, instance: HeardInstance, place: Address): void {
+  linkUp(node: NodeName, instance: Instance, place: Address): void {
     this.#options.tracing?.link('link up', node);
     this.#environment.linkUp(node);
     this.#members.linkUp(node, place);

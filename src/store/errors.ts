@@ -10,9 +10,7 @@ export class FullDiskError extends StoreError {
 
 /** Without its manifest, a store could be one that has lost its promises. */
 export function withoutManifest(file: string): StoreError {
-  return new StoreError(
-    `${file}: quorate.sqlite is missing beside it: it was removed, or an earlier version wrote the data`,
-  );
+  return new StoreError(`${file}: quorate.sqlite is missing beside it: it was removed`);
 }
 
 /** There is nothing to read. The message says why, and what to do. */

@@ -26,7 +26,7 @@ export function decodeBeginning(from: ByteReader): Beginning {
   };
 }
 
-/** The type of a key. MOVED: a name, and then a move. Formats before 10 wrote moves as operations on `changes`. */
+/** The type of a key. MOVED: a name, and then a move. */
 const [NAME, NUMBER, MOVED] = [0, 1, 2];
 
 export function encodeOperations(to: ByteWriter, operations: readonly Operation[]): void {

@@ -1,4 +1,4 @@
-/** The questions of nodes about stores and processes, outside the links. Versions up to 0.3.0 answer none of them. */
+/** The questions of nodes about stores and processes, outside the links. */
 import * as z from 'zod';
 import type { Address } from '../cluster/configuration.ts';
 import { addressSchema, idSchema, parseJson } from '../codec/configuration.ts';
@@ -24,7 +24,7 @@ export const standingSchema = z.object({
   obstacle: z.string().nullable(),
   isOldCopy: z.boolean(),
   /** 0 if the node takes no part in a cluster. */
-  epoch: z.int().min(0).default(0),
+  epoch: z.int().min(0),
 });
 export type Standing = z.infer<typeof standingSchema>;
 
@@ -37,7 +37,7 @@ export type Testimony = z.infer<typeof testimonySchema>;
 
 export type Asked = (question: PeerQuestion) => Promise<Standing | Testimony>;
 
-/** Null if the node does not answer in time, or does not know the question. */
+/** Null if the node does not answer in time. */
 export async function askPeer<T>(
   inquire: Inquire,
   node: Address,

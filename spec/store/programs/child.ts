@@ -6,7 +6,7 @@ import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 
-export type Program = 'open' | 'hold' | 'write' | 'fill' | 'block' | 'write-former';
+export type Program = 'open' | 'hold' | 'write' | 'fill' | 'block';
 export type Child = ChildProcessByStdio<Writable, Readable, null>;
 
 /** It does not outlive the test. */

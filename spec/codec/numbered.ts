@@ -1,0 +1,17 @@
+import { MalformedError } from '../../src/codec/malformed.ts';
+import { byName, type NodeNames } from '../../src/codec/node-list.ts';
+import { MAX_NAME_BYTES } from '../../src/limits.ts';
+
+/** A fixed name table: each of `nodes` takes one small number, as on a link that has seen them. Others go by name. */
+export function numbered(nodes: readonly string[]): NodeNames {
+  return {
+    encode: (to, node) =>
+      nodes.includes(node) ? to.natural(nodes.indexOf(node) + 1) : byName.encode(to, node),
+    decode(from, what) {
+      const number = from.natural(what);
+      const node = number === 0 ? from.text(what, MAX_NAME_BYTES) : nodes[number - 1];
+      if (node === undefined) throw new MalformedError(what, `a number up to ${nodes.length}`, number);
+      return node;
+    },
+  };
+}
