@@ -151,13 +151,14 @@ export interface Served {
 }
 
 type ServeOptions = Partial<CounterService> &
-  Pick<AppOptions, 'gate' | 'origins' | 'peerRoutes' | 'bodyTimeoutMs'> &
+  Pick<AppOptions, 'gate' | 'certificateExpiry' | 'origins' | 'peerRoutes' | 'bodyTimeoutMs'> &
   Pick<HttpServerOptions, 'headTimeoutMs' | 'upgrades' | 'clients' | 'security'> & { readonly clock?: Clock };
 
 export async function serve(t: ExecutionContext, options: ServeOptions = {}): Promise<Served> {
   const {
     gate,
     origins,
+    certificateExpiry = () => null,
     peerRoutes,
     bodyTimeoutMs,
     headTimeoutMs,
@@ -173,6 +174,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
   const handler = createHandler({
     service,
     origins,
+    certificateExpiry,
     onError,
     ...(gate === undefined ? {} : { gate }),
     ...(peerRoutes === undefined ? {} : { peerRoutes }),

@@ -24,6 +24,7 @@ function documented(): Map<string, string> {
 
 test('the reference has each metric that a node answers, and no other', async (t) => {
   const { port } = await serve(t, {
+    certificateExpiry: () => new Date(1_800_000_000_000),
     configuration: () => ({
       actors: ['10.0.0.1', '10.0.0.2'],
       epoch: 1,
@@ -46,6 +47,7 @@ test('the reference has each metric that a node answers, and no other', async (t
   );
   if (process.platform !== 'linux') return t.true(answered.length > 0);
   t.deepEqual([...documented()], answered);
+  t.true(text.includes('\nquorate_tls_certificate_expiry_timestamp_seconds 1800000000\n'));
   t.true(text.includes('quorate_link_up{peer="10.0.0.2"} 0\n'));
   t.true(text.includes('quorate_link_changed_timestamp_seconds{peer="10.0.0.2"} 1796126401.5\n'));
 });

@@ -4,14 +4,60 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Identity } from '../../src/commands/certificates.ts';
 import { Renewal } from '../../src/net/renewal.ts';
-import { authority, foreignAuthority, identity, type Logged } from './credentials.ts';
+import {
+  authority,
+  CLIENT_AUTH,
+  foreignAuthority,
+  identity,
+  type Logged,
+  newCa,
+  reissued,
+  SERVER_AUTH,
+} from './credentials.ts';
 
 const ca = authority.certificate;
 const [first, second, third] = [await identity(), await identity(), await identity()];
-const [old, foreign] = [await identity(authority, ['a'], -1), await identity(foreignAuthority)];
+const foreign = await identity(foreignAuthority);
+const elsewhere = await identity(authority, ['other']);
+const old = await reissued(second, authority, { validFrom: -9, validUntil: 1 });
+const root = await newCa(null, { validUntil: 30 });
+const expiredCa = await newCa(root, { validUntil: -1 });
+const belowExpired = await identity(expiredCa);
+
+const filesOf = ({ certificate, key }: Identity, trusted = ca) => ({ cert: certificate, key, ca: trusted });
+const changed = async (changes: Parameters<typeof reissued>[2]) =>
+  filesOf(await reissued(second, authority, changes));
+
+/** Well-formed files that a peer would reject. */
+const rejected = [
+  ['an expired certificate', await changed({ validUntil: -1 }), /CERT_HAS_EXPIRED/],
+  ['a certificate that is not valid yet', await changed({ validFrom: 1 }), /CERT_NOT_YET_VALID/],
+  ['a server-only certificate', await changed({ purposes: [SERVER_AUTH] }), /client .*INVALID_PURPOSE/],
+  ['a client-only certificate', await changed({ purposes: [CLIENT_AUTH] }), /server .*INVALID_PURPOSE/],
+  [
+    'an expired root CA',
+    filesOf(second, (await reissued(authority, authority, { validUntil: -1 })).certificate),
+    /CERT_HAS_EXPIRED/,
+  ],
+  [
+    'an expired intermediate CA in --tls-ca',
+    filesOf(belowExpired, expiredCa.certificate),
+    /CERT_HAS_EXPIRED/,
+  ],
+  [
+    'an expired intermediate CA in the chain',
+    { ...filesOf(belowExpired, root.certificate), cert: belowExpired.certificate + expiredCa.certificate },
+    /CERT_HAS_EXPIRED/,
+  ],
+  [
+    'a foreign certificate followed by a trusted one',
+    { ...filesOf(foreign), cert: foreign.certificate + first.certificate },
+    /UNABLE_TO_/,
+  ],
+] as const;
 
 /** The files as Kubernetes mounts them: links into a directory, which is a link to the latest version. */
-async function mounted(t: ExecutionContext, { certificate, key }: Identity) {
+async function mounted(t: ExecutionContext, initial: Readonly<Record<string, string>>) {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-'));
   t.teardown(() => rm(directory, { recursive: true }));
   const at = (name: string) => join(directory, name);
@@ -24,11 +70,11 @@ async function mounted(t: ExecutionContext, { certificate, key }: Identity) {
     await symlink(name, at('..new'));
     await rename(at('..new'), at('..data'));
   }
-  await mount({ cert: certificate, key, ca });
+  await mount(initial);
   for (const file of ['cert', 'key', 'ca']) await symlink(join('..data', file), at(file));
   const logged: Logged[] = [];
   const renewal = await Renewal.begin({
-    files: { tlsCert: at('cert'), tlsKey: at('key'), tlsCa: at('ca') },
+    files: { tlsCert: at('cert'), tlsKey: at('key'), tlsCa: initial.ca && at('ca') },
     acceptsUnsecured: false,
     log: (level, event, fields) => logged.push({ level, event, fields }),
   });
@@ -43,7 +89,7 @@ async function mounted(t: ExecutionContext, { certificate, key }: Identity) {
 }
 
 test('a node takes each renewal, and looks at nothing twice', async (t) => {
-  const { mount, renewal, present, said } = await mounted(t, first);
+  const { mount, renewal, present, said } = await mounted(t, filesOf(first));
   for (const { certificate, key } of [second, third]) {
     await mount({ cert: certificate, key, ca });
     await renewal.look();
@@ -77,11 +123,14 @@ const wrong: readonly (readonly [string, Readonly<Record<string, string>>, RegEx
     /not by an authority in \/ca$/,
   ],
   ['no key', { cert: second.certificate, ca }, /ENOENT.*\/key/],
+  ['a certificate for another host', filesOf(elsewhere), /ALTNAME_INVALID/],
+  ...rejected,
 ];
 
 for (const [what, contents, reason] of wrong) {
   test(`${what} is not taken, and the log says why if it stays so`, async (t) => {
-    const { mount, renewal, present, said } = await mounted(t, first);
+    const { mount, renewal, present, said } = await mounted(t, filesOf(first));
+    renewal.peers = { host: () => '127.0.0.1', accepting: async () => [] };
     await mount(contents);
     await renewal.look();
     t.deepEqual(said(), []);
@@ -98,8 +147,8 @@ for (const [what, contents, reason] of wrong) {
   });
 }
 
-test('a certificate that expires soon, or has expired, is told of once', async (t) => {
-  const { renewal, logged } = await mounted(t, old);
+test('a certificate that expires soon is told of once', async (t) => {
+  const { renewal, logged } = await mounted(t, filesOf(old));
   await renewal.look();
   t.deepEqual(
     logged.map(({ level, event }) => [level, event]),
@@ -109,7 +158,7 @@ test('a certificate that expires soon, or has expired, is told of once', async (
 
 test('a node does not start with files that are wrong', async (t) => {
   const begin = (files: object) => Renewal.begin({ files, acceptsUnsecured: false, log: () => {} });
-  await t.throwsAsync(mounted(t, { certificate: first.certificate, key: second.key }), {
+  await t.throwsAsync(mounted(t, { ...filesOf(first), key: second.key }), {
     message: /is not that of/,
   });
   await t.throwsAsync(begin({ tlsCert: import.meta.filename }), { message: /need each other/ });
@@ -117,4 +166,56 @@ test('a node does not start with files that are wrong', async (t) => {
   await t.throwsAsync(begin({ secret: '/dev/null' }), {
     message: '/dev/null has 0 bytes; a secret needs at least 32',
   });
+});
+
+for (const [what, contents, message] of rejected) {
+  test(`a node does not start with ${what}`, async (t) => {
+    await t.throwsAsync(mounted(t, contents), { message });
+  });
+}
+
+test('without --tls-ca, a server-only certificate from any CA is accepted, but not an expired one', async (t) => {
+  const { cert, key } = await changed({ purposes: [SERVER_AUTH] });
+  const { mount, renewal, present } = await mounted(t, { cert, key });
+  await mount(await changed({ validUntil: -1 }));
+  await renewal.look();
+  t.is(present(), cert);
+  await mount(filesOf(foreign));
+  await renewal.look();
+  t.is(present(), foreign.certificate);
+});
+
+test('files that would lose a peer are retried until the peer accepts them', async (t) => {
+  const { mount, renewal, present, said } = await mounted(t, filesOf(first));
+  const accepted = new Set([first.certificate]);
+  renewal.peers = {
+    host: () => null,
+    accepting: async ({ credentials }) =>
+      accepted.has(credentials.tls?.pem.cert ?? '') ? ['a', 'b'] : ['a'],
+  };
+  await mount(filesOf(foreign, ca + foreignAuthority.certificate));
+  await renewal.look();
+  await renewal.look();
+  t.regex(said().join(), /^credentials not exchanged .* break connections to b: /);
+  t.is(present(), first.certificate);
+  accepted.add(foreign.certificate);
+  await renewal.look();
+  t.is(present(), foreign.certificate);
+});
+
+test('the expiry is the earliest in the chain, and ignores other CAs in the bundle', async (t) => {
+  const intermediate = await newCa(root, { validUntil: 5 });
+  const own = await identity(intermediate);
+  const superseded = await reissued(root, root, { validUntil: 3 });
+  const trusted = expiredCa.certificate + superseded.certificate + root.certificate;
+  const { mount, renewal } = await mounted(t, {
+    ...filesOf(own, trusted),
+    cert: own.certificate + intermediate.certificate,
+  });
+  const days = () =>
+    Math.round((Number(renewal.security.credentials.tls?.expiresAt) - Date.now()) / 86_400_000);
+  t.is(days(), 5);
+  await mount(filesOf(await identity(root, ['a'], 20), trusted));
+  await renewal.look();
+  t.is(days(), 20);
 });

@@ -6,7 +6,15 @@ import { nodeEndpoint } from '../../src/cluster/addresses.ts';
 import { TICK_MS } from '../../src/limits.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
 import { createInquiries } from '../../src/transport/inquiry.ts';
-import { authority, foreignAuthority, type Given, HOSTS, identity, securityOf } from '../net/credentials.ts';
+import {
+  authority,
+  foreignAuthority,
+  type Given,
+  HOSTS,
+  identity,
+  newCa,
+  securityOf,
+} from '../net/credentials.ts';
 import { portOf, received, startNode, type TestNode, until } from './nodes.ts';
 
 const secret = 'a'.repeat(32);
@@ -16,6 +24,9 @@ const foreign = await identity(foreignAuthority);
 const foreignCa = foreignAuthority.certificate;
 const elsewhere = await identity(authority, ['10.0.0.1']);
 const expired = await identity(authority, HOSTS, 0);
+const root = await newCa(null);
+const [intermediate, sibling] = [await newCa(root), await newCa(root)];
+const belowIntermediate = { own: await identity(intermediate), ca: intermediate.certificate };
 
 /** Two nodes that know each other's address. The first one dials. Their clocks run as in a process of their own. */
 async function pair(t: ExecutionContext, dialing: Security, accepting: Security) {
@@ -43,6 +54,7 @@ async function refusalAt({ logged }: TestNode): Promise<unknown> {
 const ways: Readonly<Record<string, Given>> = {
   'a secret': { secret },
   'certificates by the authority': { own, ca },
+  'an intermediate CA as the trust anchor': belowIntermediate,
   'any certificates and a secret': { own, secret },
   'certificates by the authority and a secret': { own, ca, secret },
 };
@@ -162,4 +174,16 @@ test.serial('what a node has sent to prove itself proves nothing when it is sent
     security.logged.map(({ fields }) => fields.reason),
     ['the caller has another secret'],
   );
+});
+
+test.serial('trusting an intermediate CA does not trust its root or its siblings', async (t) => {
+  for (const issuer of [root, sibling]) {
+    const { key, certificate } = await identity(issuer);
+    const chain = certificate + (issuer === root ? '' : issuer.certificate) + root.certificate;
+    const outsider = { own: { key, certificate: chain }, ca: root.certificate + intermediate.certificate };
+    const [dialing] = await pair(t, securityOf(outsider), securityOf(belowIntermediate));
+    t.regex(String(await refusalAt(dialing)), /^only for nodes: /);
+    const [member] = await pair(t, securityOf(belowIntermediate), securityOf(outsider));
+    t.regex(String(await refusalAt(member)), /^TLS fails: /);
+  }
 });

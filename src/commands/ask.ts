@@ -1,7 +1,8 @@
 /** The HTTP requests of the operator's commands to a node. */
-import { readFile } from 'node:fs/promises';
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
-import { setDefaultCACertificates } from 'node:tls';
 import got, { RequestError } from 'got';
 import type { Address } from '../cluster/configuration.ts';
 import { checkCredentials, readCredentials } from '../net/credentials.ts';
@@ -23,16 +24,33 @@ let isByTls = false;
 export async function useTls(tlsCa: string): Promise<void> {
   const security = new Security(checkCredentials(await readCredentials({ tlsCa })));
   agent = { http: security.agent({ keepAlive: true }) };
-  // For `fetch` and other clients that do not use the agent.
-  setDefaultCACertificates([await readFile(tlsCa, 'utf8')]);
   isByTls = true;
 }
 
-/** The URL of a node for people, browsers and `fetch`. */
+/** The URL of a node for people, browsers and `fetchNode`. */
 export function urlOf(node: Address, path = ''): string {
   const url = peerUrl(node, path);
   return isByTls ? url.replace('http:', 'https:') : url;
 }
+
+/**
+ * `fetch` for the npm client, with URLs from `urlOf`. With TLS it goes through the agent, because the global `fetch`
+ * can't use an intermediate CA as a trust anchor.
+ */
+export const fetchNode: typeof fetch = async (url, init = {}) => {
+  if (!isByTls) return fetch(url, init);
+  const { method, signal } = init;
+  const headers = Object.fromEntries(new Headers(init.headers));
+  const options = { method, headers, signal: signal ?? undefined, agent: agent.http };
+  const sent = request(String(url).replace('https:', 'http:'), options).end(init.body ?? undefined);
+  // The body reports errors that come after the head.
+  sent.on('error', () => {});
+  const [response] = (await once(sent, 'response')) as [IncomingMessage];
+  return new Response(Readable.toWeb(response) as ReadableStream, {
+    status: response.statusCode ?? 0,
+    headers: Object.entries(response.headers).map(([name, value]): [string, string] => [name, String(value)]),
+  });
+};
 
 export interface NodeResponse {
   readonly status: number;

@@ -3,7 +3,7 @@ import { OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
 import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { explain } from '../observe/explain.ts';
-import { token, urlOf } from './ask.ts';
+import { fetchNode, token, urlOf } from './ask.ts';
 import { Failure } from './failure.ts';
 import { countersAre, Progress } from './progress.ts';
 import { endUnheard } from './run.ts';
@@ -119,7 +119,7 @@ async function ask(
     progress.end();
   };
   try {
-    await use(new Quorate({ nodes: [urlOf(node)], timeout, token }), (text, content) => {
+    await use(new Quorate({ fetch: fetchNode, nodes: [urlOf(node)], timeout, token }), (text, content) => {
       answered();
       // `console` would ignore that the disk is full.
       process.stdout.write(`${json ? JSON.stringify(content) : text}\n`);

@@ -32,6 +32,8 @@ export interface AppOptions {
   readonly origins?: readonly string[] | undefined;
   /** Counts the requests of clients. */
   readonly usage?: Usage;
+  /** When the node's TLS certificate chain expires. Null without TLS. */
+  readonly certificateExpiry?: () => Date | null;
   /** Mounts the routes under `/peer/`. */
   readonly peerRoutes?: (router: Router) => void;
   /** Receives unexpected errors. The client gets a 500 without details. */
@@ -46,6 +48,7 @@ export function createApp({
   gate = new Gate(NO_TOKENS),
   origins = [],
   usage = new Usage(),
+  certificateExpiry = () => null,
   peerRoutes,
   onError,
   agent = OPEN.agent({ keepAlive: true }),
@@ -61,7 +64,7 @@ export function createApp({
   mountHealth(router, service);
   mountLists(router, answerList, gate);
   mountBatches(router, service, gate, bodyTimeoutMs);
-  mountStatus(router, service, usage);
+  mountStatus(router, service, usage, certificateExpiry);
   mountDocuments(router);
   peerRoutes?.(router);
 

@@ -122,6 +122,15 @@ function nodeMetrics(service: CounterService, usage: Usage): readonly Metric[] {
   ];
 }
 
+/** Empty without TLS, so that an alert on the expiry never fires for such a node. */
+export function tlsMetrics(expiresAt: Date | null): readonly Metric[] {
+  if (expiresAt === null) return [];
+  const help = "Earliest expiry in the chain of the node's TLS certificate, in seconds since 1970.";
+  return [
+    gauge('quorate_tls_certificate_expiry_timestamp_seconds', help, { value: expiresAt.getTime() / 1_000 }),
+  ];
+}
+
 function processMetrics(): readonly Metric[] {
   const { user, system } = process.cpuUsage();
   const { rss, heapUsed } = process.memoryUsage();

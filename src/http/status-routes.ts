@@ -6,7 +6,7 @@ import type { Tally, Usage } from '../api/usage.ts';
 import { EXPOSITION, exposition } from '../observe/exposition.ts';
 import { BOUNDS, type Histogram } from '../observe/histogram.ts';
 import { type Answer, respond, sendAnswer } from './answer.ts';
-import { metricsOf } from './metrics.ts';
+import { metricsOf, tlsMetrics } from './metrics.ts';
 
 /** The state of one node. Counts are those since its start. */
 export function statusOf(service: CounterService, { http, redis, flushTimes, journalBytes }: Usage) {
@@ -47,7 +47,12 @@ export function statusOf(service: CounterService, { http, redis, flushTimes, jou
 
 export type Status = ReturnType<typeof statusOf>;
 
-export function mountStatus(router: Router, service: CounterService, usage: Usage): void {
+export function mountStatus(
+  router: Router,
+  service: CounterService,
+  usage: Usage,
+  certificateExpiry: () => Date | null,
+): void {
   router.get('/status', (ctx) => {
     const json = statusOf(service, usage);
     respond(ctx, {
@@ -61,7 +66,7 @@ export function mountStatus(router: Router, service: CounterService, usage: Usag
     });
   });
   router.get('/metrics', (ctx) => {
-    const text = exposition(metricsOf(service, usage));
+    const text = exposition([...metricsOf(service, usage), ...tlsMetrics(certificateExpiry())]);
     const answer: Answer = { status: 200, headers: { 'Content-Type': EXPOSITION }, text, json: {} };
     ctx.respond = false;
     sendAnswer(ctx.req, ctx.res, answer, 'text');

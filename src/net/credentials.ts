@@ -1,8 +1,9 @@
 /** The certificates and the secret by which a node proves itself. They are read from files, and checked before use. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { createSecureContext, type SecureContext } from 'node:tls';
+import type { SecureContext } from 'node:tls';
 import { MIN_SECRET_BYTES } from '../limits.ts';
+import { clientContext } from './handshake.ts';
 
 /** The paths. */
 export interface CredentialFiles {
@@ -17,6 +18,8 @@ export interface Tls {
   readonly pem: { readonly cert?: string; readonly key?: string; readonly ca?: string };
   /** The same certificates as a context, for connections to other nodes. */
   readonly context: SecureContext;
+  /** The earliest expiry in the chain from the node's certificate to its CA. Null without a certificate. */
+  readonly expiresAt: Date | null;
 }
 
 export interface Credentials {
@@ -60,15 +63,17 @@ export function checkCredentials({ tlsCert, tlsKey, tlsCa, secret }: Contents): 
   const authorities = tlsCa === null ? [] : certificatesIn(tlsCa);
   if (tlsCert !== null && tlsKey !== null && chain[0]?.certificate.checkPrivateKey(keyIn(tlsKey)) !== true)
     throw new Error(`the key in ${tlsKey.file} is not that of the certificate in ${tlsCert.file}`);
-  if (tlsCert !== null && tlsCa !== null && !authorities.some((authority) => hasIssued(authority, chain)))
+  const isIssued = authorities.some((authority) => chain.some((one) => hasIssued(authority, one)));
+  if (tlsCert !== null && tlsCa !== null && !isIssued)
     throw new Error(`the certificate in ${tlsCert.file} is not by an authority in ${tlsCa.file}`);
   const pem = {
     ...(tlsCert === null ? {} : { cert: tlsCert.text }),
     ...(tlsKey === null ? {} : { key: tlsKey.text }),
     ...(tlsCa === null ? {} : { ca: tlsCa.text }),
   };
+  const expiresAt = chain[0] === undefined ? null : expiryOf(chain[0], [...chain.slice(1), ...authorities]);
   return {
-    tls: tlsCert === null && tlsCa === null ? null : { pem, context: createSecureContext(pem) },
+    tls: tlsCert === null && tlsCa === null ? null : { pem, context: clientContext(pem), expiresAt },
     secret: secret === null ? null : secretIn(secret),
     certificates: [...chain, ...authorities],
   };
@@ -102,11 +107,19 @@ function parsed<T>(file: string, parse: () => T): T {
   }
 }
 
-function hasIssued(
-  { certificate: authority }: FiledCertificate,
-  chain: readonly FiledCertificate[],
-): boolean {
-  return chain.some(
-    ({ certificate }) => certificate.checkIssued(authority) && certificate.verify(authority.publicKey),
+function hasIssued({ certificate: issuer }: FiledCertificate, { certificate }: FiledCertificate): boolean {
+  return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
+}
+
+/** Ignores CAs outside the chain. If a CA was reissued with the same key, its longest-lived certificate counts. */
+function expiryOf(subject: FiledCertificate, others: readonly FiledCertificate[]): Date {
+  const own = subject.certificate.validToDate;
+  const issuers = others.filter((other) => hasIssued(other, subject));
+  const [issuer] = issuers.toSorted((a, b) => +b.certificate.validToDate - +a.certificate.validToDate);
+  if (issuer === undefined) return own;
+  const above = expiryOf(
+    issuer,
+    others.filter((other) => !issuers.includes(other)),
   );
+  return new Date(Math.min(+above, +own));
 }

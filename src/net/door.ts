@@ -3,10 +3,11 @@
  * for a request, before the server gets it. Until then it counts as an idle client.
  */
 import type { Socket } from 'node:net';
-import { createServer, type TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import type { Clients } from './clients.ts';
 import type { Tls } from './credentials.ts';
+import { tlsServer } from './handshake.ts';
 import { PROOF, StrangerError, untilReadable, verify } from './proof.ts';
 import { type Security, strangerOr } from './security.ts';
 import { adopt } from './sockets.ts';
@@ -106,12 +107,9 @@ interface Secured {
   readonly _parent?: Socket;
 }
 
-function handshaker({ pem }: Tls, refuse: (socket: Socket, reason: string) => void): Secure {
+function handshaker(tls: Tls, refuse: (socket: Socket, reason: string) => void): Secure {
   const waiting = new WeakMap<Socket, (secured: TLSSocket) => void>();
-  // Browsers ask their users for a certificate only if they have one by that authority.
-  const options = { ...pem, requestCert: pem.ca !== undefined, rejectUnauthorized: false };
-  // This server does not listen. Only node:tls can verify a certificate, and only for its own servers.
-  const server = createServer(options, (socket: TLSSocket & Secured) => {
+  const server = tlsServer(tls).on('secureConnection', (socket: TLSSocket & Secured) => {
     if (socket._parent !== undefined) waiting.get(socket._parent)?.(socket);
   });
   server.on('tlsClientError', (error, socket) => {

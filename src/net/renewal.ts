@@ -1,6 +1,13 @@
-/** Reloads the credentials of a running node when their files change. */
+/** Validates a node's credentials at startup, and reloads them when their files change. */
 import { EXPIRES_SOON, LOOK_AT_CREDENTIALS_EVERY_MS, WARN_AGAIN_AFTER_MS } from '../limits.ts';
-import { type Contents, type CredentialFiles, checkCredentials, readCredentials } from './credentials.ts';
+import {
+  type Contents,
+  type CredentialFiles,
+  type Credentials,
+  checkCredentials,
+  readCredentials,
+} from './credentials.ts';
+import { clientContext, handshakeFailure } from './handshake.ts';
 import { Security, type SecurityLog } from './security.ts';
 import { Seldom } from './seldom.ts';
 
@@ -10,18 +17,28 @@ export interface RenewalOptions {
   readonly log: SecurityLog;
 }
 
+/** What new credentials have to keep working with. */
+export interface Peers {
+  /** The host name or IP address that peers dial to reach this node. Null if it has no peers. */
+  host(): string | null;
+  /** The addresses of the peers that accept a new connection made with `security`. Never rejects. */
+  accepting(security: Security): Promise<readonly string[]>;
+}
+
 export class Renewal {
   readonly security: Security;
+  /** Set once the node knows its cluster. */
+  peers: Peers = { host: () => null, accepting: async () => [] };
   readonly #options: RenewalOptions;
   /** The contents of the files that are in use. */
   #taken: string;
   #problem: string | null = null;
   readonly #warnings = new Seldom(WARN_AGAIN_AFTER_MS);
 
-  private constructor(options: RenewalOptions, contents: Contents) {
+  private constructor(options: RenewalOptions, contents: Contents, credentials: Credentials) {
     this.#options = options;
     this.#taken = JSON.stringify(contents);
-    this.security = new Security(checkCredentials(contents), options);
+    this.security = new Security(credentials, options);
     this.#warnOfExpiry();
   }
 
@@ -30,24 +47,31 @@ export class Renewal {
     const { files } = options;
     if (files.tlsCa !== undefined && files.tlsCert === undefined)
       throw new Error('--tls-ca needs --tls-cert and --tls-key: the other nodes want a certificate, too');
-    const renewal = new Renewal(options, await readCredentials(files));
+    const contents = await readCredentials(files);
+    const renewal = new Renewal(options, contents, await validated(contents, null));
     if (renewal.security.isOn && options.acceptsUnsecured)
       options.log('warn', 'not secured yet', {
         advice: 'When all nodes have TLS or the secret, start without --unsecured.',
       });
     // Events of the file system would not do: Kubernetes exchanges a link to a directory above the files.
-    if (renewal.security.isOn) setInterval(() => renewal.look(), LOOK_AT_CREDENTIALS_EVERY_MS).unref();
+    if (renewal.security.isOn) renewal.#lookLater();
     return renewal;
   }
 
-  /** Reads the files, and uses their contents if they are valid. */
+  #lookLater(): void {
+    setTimeout(() => this.look().then(() => this.#lookLater()), LOOK_AT_CREDENTIALS_EVERY_MS).unref();
+  }
+
+  /** Reads the files, and uses their contents if they are valid. Rejected files are checked again on the next call. */
   async look(): Promise<void> {
     const { files, log } = this.#options;
     try {
       const contents = await readCredentials(files);
       const text = JSON.stringify(contents);
       if (text !== this.#taken) {
-        this.security.credentials = checkCredentials(contents);
+        const credentials = await validated(contents, this.peers.host());
+        await this.#expectSamePeers(credentials);
+        this.security.credentials = credentials;
         this.#taken = text;
         log('info', 'credentials exchanged', {});
       }
@@ -65,6 +89,29 @@ export class Renewal {
     this.#warnOfExpiry();
   }
 
+  /**
+   * Throws if `next` would break a connection that works now. Files that are consistent with each other can still
+   * come from a CA that the peers don't trust, or drop the CA of the peers' certificates.
+   */
+  async #expectSamePeers({ tls, ...next }: Credentials): Promise<void> {
+    const current = this.security.credentials;
+    if (tls === null || current.tls === null) return;
+    if (JSON.stringify(tls.pem) === JSON.stringify(current.tls.pem)) return;
+    // A secret changes on all nodes at once, so it can't be tested against the peers.
+    const candidate = { ...next, tls, secret: current.secret };
+    const before = await this.peers.accepting(new Security(current));
+    const after = await this.peers.accepting(new Security(candidate));
+    const lost = before.filter((peer) => !after.includes(peer));
+    if (lost.length > 0) {
+      const advice = 'add a new CA to --tls-ca on every node first, and remove the old CA last';
+      throw new Error(`the new TLS files would break connections to ${lost.join(', ')}: ${advice}`);
+    }
+    // Without --tls-ca and a secret, peers verify this node against the CAs that Node.js trusts.
+    if (tls.pem.ca !== undefined || current.secret !== null || before.length === 0) return;
+    const failure = await handshakeFailure(tls, clientContext({}), null);
+    if (failure !== null) throw new Error(`the certificate in ${this.#options.files.tlsCert} ${failure}`);
+  }
+
   #warnOfExpiry(): void {
     for (const { file, certificate } of this.security.credentials.certificates) {
       const [from, until] = [certificate.validFromDate, certificate.validToDate];
@@ -76,4 +123,17 @@ export class Renewal {
       this.#options.log('warn', 'certificate expires', { file, until: until.toISOString(), advice });
     }
   }
+}
+
+/** Parses the files and verifies the certificate as a peer with the same files would. Rejects with the reason. */
+async function validated(contents: Contents, host: string | null): Promise<Credentials> {
+  const credentials = checkCredentials(contents);
+  const { tls, secret } = credentials;
+  if (tls === null || contents.tlsCert === null) return credentials;
+  // Without --tls-ca, the CA is known only to the clients. Trusting the chain itself still checks dates and usage.
+  const client = tls.pem.ca === undefined ? clientContext({ ca: contents.tlsCert.text }) : tls.context;
+  const peersCheckHost = tls.pem.ca !== undefined || secret === null;
+  const failure = await handshakeFailure(tls, client, peersCheckHost ? host : null);
+  if (failure !== null) throw new Error(`the certificate in ${contents.tlsCert.file} ${failure}`);
+  return credentials;
 }

@@ -186,5 +186,5 @@ export function strangerOr(error: unknown): unknown {
   if (!(error instanceof Error) || !('code' in error) || LOST.includes(String(error.code))) return error;
   const isPlain = error.code === 'ERR_SSL_WRONG_VERSION_NUMBER';
   const reason = 'reason' in error ? String(error.reason) : error.message;
-  return new StrangerError(isPlain ? 'it does not speak TLS' : `TLS fails: ${reason}`);
+  return new StrangerError(isPlain ? 'it does not speak TLS' : `TLS fails: ${reason}`, { cause: error });
 }
