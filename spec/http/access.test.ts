@@ -231,7 +231,12 @@ test('who watches a counter is told nothing more when the token loses the right'
       let slot = 0;
       change = () => {
         slot += 1;
-        watcher({ type: 'read', vote: { ballot: { round: 1, node: 'a' }, slot, state: EMPTY }, unheard: [] });
+        watcher({
+          type: 'read',
+          vote: { ballot: { round: 1, node: 'a' }, slot, state: EMPTY },
+          time: 0,
+          unheard: [],
+        });
       };
       change();
       return () => {};

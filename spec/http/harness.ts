@@ -20,6 +20,7 @@ export function readOutcome(value: bigint, slot: number, unheard: readonly strin
   return {
     type: 'read',
     vote: slot === 0 ? null : { ballot: { round: 1, node: 'a' }, slot, state },
+    time: 0,
     unheard,
   };
 }
@@ -55,7 +56,12 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
     if (windows === undefined) return readOutcome(value, slot);
     const steps = { ...windows, batches: [], keys: NO_KEYS };
     const state = { ...zero, total: value, steps };
-    return { type: 'read', vote: { ballot: { round: 1, node: 'a' }, slot, state }, unheard: [] };
+    return {
+      type: 'read',
+      vote: { ballot: { round: 1, node: 'a' }, slot, state },
+      time: clock.now,
+      unheard: [],
+    };
   };
   const service: CounterService = {
     self: '10.0.0.1',
@@ -72,7 +78,8 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
       const { value, slot, windows = { exists: slot > 0, period: null, spent: [] } } = look(name);
       const result = take({ total: value, ...windows }, step, clock.now);
       counters.set(name, { value: result.value.total, slot: slot + 1, windows: result.value });
-      done({ type: 'stepped', result, slot: slot + 1, number: { incarnation: 1, sequence: slot }, place: 0 });
+      const number = { incarnation: 1, sequence: slot };
+      done({ type: 'stepped', result, slot: slot + 1, time: clock.now, number, place: 0 });
     },
     value: (name, done) => done(read(name)),
     consistentValue: (name, _, done) => done(read(name)),

@@ -144,7 +144,7 @@ const EVENTS: Sent = {
   service: {
     watch(_name, watcher) {
       setImmediate(watcher, UNAVAILABLE);
-      watcher({ type: 'read', vote: null, unheard: [] });
+      watcher({ type: 'read', vote: null, time: 0, unheard: [] });
       return () => {};
     },
   },
@@ -196,7 +196,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'GET /counter/{name}/consistent_value': [
     { query: 'nodes=some' },
     answering(UNAVAILABLE),
-    answering({ type: 'read', vote: null, unheard: ['10.0.0.2'] }),
+    answering({ type: 'read', vote: null, time: 0, unheard: ['10.0.0.2'] }),
   ],
   'POST /counters': [
     { body: 'x' },

@@ -46,6 +46,8 @@ export class TestNode {
   readonly failures: Error[] = [];
   readonly answers: string[] = [];
   frames: Frame[] = [];
+  /** Cluster time at this node, in milliseconds since 1970. */
+  time = 0;
   #scheduled: (() => void)[] = [];
   #delayed: (() => void)[] = [];
   #underWay: UnderWay | null = null;
@@ -76,7 +78,7 @@ export class TestNode {
       store: this.store,
       transport: { send: (to, messages) => this.frames.push({ to, messages }) },
       random: () => 0,
-      clock: () => 0,
+      clock: () => this.time,
       schedule: (run) => this.#scheduled.push(run),
       delay: (run) => this.#delayed.push(run),
       minority,

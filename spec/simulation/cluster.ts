@@ -512,5 +512,5 @@ function readOf({ values, unheard }: PageReply & { readonly type: 'page' }, coun
   const total = values.find(([name]) => name === counter)?.[1].total;
   const state = { total: total ?? 0n, origins: new Origins() };
   const vote = total === undefined ? null : { ballot: { round: 0, node: '' }, slot: 0, state };
-  return { type: 'read', vote, unheard, began: null };
+  return { type: 'read', vote, time: 0, unheard, began: null };
 }

@@ -146,8 +146,7 @@ export function outcomeAnswer(
     case 'counted':
       return countedAnswer(name, self, outcome.value, outcome.slot);
     case 'read': {
-      const { vote, unheard } = outcome;
-      const { now } = here;
+      const { vote, time: now, unheard } = outcome;
       const [value, slot] = vote === null ? [NOTHING, 0] : [valueAt(valueIn(vote.state), now), vote.slot];
       const headers: Record<string, string> = {
         'Counter-Slot': `${slot}`,

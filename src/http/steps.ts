@@ -3,7 +3,7 @@
 import { ownString } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
 import type { Outcome, Step, StepRefusal, StepResult, Value } from '../api/service.ts';
-import { resultKept } from '../counter/keys.ts';
+import { birthOf, resultKept } from '../counter/keys.ts';
 import { MAX_LIMITS, MAX_STEP_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS } from '../limits.ts';
 import {
   type Answer,
@@ -146,7 +146,8 @@ const MOST_UNITS = 999_999_999_999_999n;
 
 export function stepAnswer(name: string, here: Here, step: Add, outcome: Outcome): Answer {
   if (outcome.type !== 'stepped' && outcome.type !== 'keyed') return outcomeAnswer(name, here, outcome);
-  const { self, now } = here;
+  const { self } = here;
+  const now = timeOf(outcome, here);
   const result = resultOf(outcome, now);
   if ('status' in result) return result;
   const isKeyed = outcome.type === 'keyed';
@@ -177,6 +178,19 @@ function fitsNoWindow({ amount, max, saturates, limits }: Add, { total }: Value)
   return (max !== null && amount > max && total + amount > max) || limits.some((limit) => amount > limit.max);
 }
 
+/**
+ * The time that TTLs and waits count from: when the step was applied. A keyed result may be the stored response to a
+ * much earlier request, so it counts from now, but never from before its own time.
+ */
+function timeOf(outcome: Outcome & { readonly type: 'stepped' | 'keyed' }, here: Here): number {
+  if (outcome.type === 'stepped') return outcome.time;
+  const { verdict } = outcome;
+  if (verdict.type !== 'answered') return here.now;
+  const { id, age } = verdict.answer;
+  // `age` is 0 if the client's clock was ahead of the proposer's.
+  return age === 0 ? here.now : Math.max(here.now, birthOf(id) + age);
+}
+
 function resultOf(
   outcome: Outcome & { readonly type: 'stepped' | 'keyed' },
   now: number,
@@ -189,12 +203,12 @@ function resultOf(
 /** The response to a PUT, which has the new value, or to a DELETE, which has the previous one. */
 export function setAnswer(name: string, here: Here, outcome: Outcome): Answer {
   if (outcome.type !== 'stepped' && outcome.type !== 'keyed') return outcomeAnswer(name, here, outcome);
-  const result = resultOf(outcome, here.now);
+  const now = timeOf(outcome, here);
+  const result = resultOf(outcome, now);
   if ('status' in result) return result;
   if (result.type !== 'counted') throw new TypeError('an unconditional set cannot be rejected');
   const { value, before } = result;
-  if (value.exists)
-    return withTtl(countedAnswer(name, here.self, value.total, outcome.slot), value, here.now);
+  if (value.exists) return withTtl(countedAnswer(name, here.self, value.total, outcome.slot), value, now);
   const answer = countedAnswer(name, here.self, before ?? 0n, outcome.slot);
   return before === null ? { ...answer, headers: { ...answer.headers, ...MISSING } } : answer;
 }

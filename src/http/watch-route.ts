@@ -37,8 +37,8 @@ export function watch(
       finish();
       return;
     }
-    const { vote } = outcome;
-    const value = vote === null ? 0n : totalAt(vote.state, service.now);
+    const { vote, time } = outcome;
+    const value = vote === null ? 0n : totalAt(vote.state, time);
     const event = `id: ${vote?.slot ?? 0}\ndata: ${value}\n\n`;
     // A client that reads slowly is told the latest value later.
     if (event === last || response.writableNeedDrain) return;

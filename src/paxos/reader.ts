@@ -11,9 +11,12 @@ import {
 } from './environment.ts';
 import type { ReadAnswer, RoundId, Shape, VoteOf } from './message.ts';
 
-/** The result of a read: a chosen vote, or null if nothing was chosen yet. */
+/**
+ * The result of a read: a chosen vote, or null if nothing was chosen yet. `time` is when the round began, in milliseconds
+ * since 1970. Expiry must be judged at that time, because by the end of the round the vote may be outdated.
+ */
 export type ReadReply<T extends Shape> =
-  | ({ readonly type: 'read'; readonly vote: VoteOf<T> | null } & Hearing)
+  | ({ readonly type: 'read'; readonly vote: VoteOf<T> | null; readonly time: number } & Hearing)
   | ({ readonly type: 'no majority' } & Hearing);
 
 interface Hearing {
@@ -48,6 +51,7 @@ interface Round<T extends Shape> {
   id: RoundId;
   /** Its first identifier. Each repetition gets a new one. */
   readonly began: RoundId;
+  readonly time: number;
   /** Whether every node has to answer. */
   readonly all: boolean;
   readonly drained: readonly NodeName[];
@@ -174,6 +178,7 @@ export class Reader<T extends Shape> {
     const round: Round<T> = {
       id,
       began: id,
+      time: this.#environment.time,
       all,
       drained: this.#environment.drained,
       requests: waiting.splice(0),
@@ -265,10 +270,10 @@ export class Reader<T extends Shape> {
       return missing;
     }
     this.#rounds.delete(round.id.sequence);
-    const { began } = round;
+    const { began, time } = round;
     const unheard = this.#unheard(round);
     return [
-      ...round.requests.map(({ request }) => reply(request, { type: 'read', vote, unheard, began })),
+      ...round.requests.map(({ request }) => reply(request, { type: 'read', vote, time, unheard, began })),
       ...this.step({ type: 'turn' }),
     ];
   }

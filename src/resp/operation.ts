@@ -131,9 +131,11 @@ function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Tol
     case 'counted':
       return { reply: integer(outcome.value), outcome: 'answered' };
     case 'stepped':
-      return { reply: operation.reply(outcome.result, now), outcome: 'answered' };
-    case 'read':
-      return { reply: operation.reply(read(outcome.vote?.state ?? null, now), now), outcome: 'answered' };
+      return { reply: operation.reply(outcome.result, outcome.time), outcome: 'answered' };
+    case 'read': {
+      const { vote, time } = outcome;
+      return { reply: operation.reply(read(vote?.state ?? null, time), time), outcome: 'answered' };
+    }
     case 'keyed': {
       const { verdict } = outcome;
       if (verdict.type === 'answered')

@@ -9,6 +9,7 @@ import { HOT_COUNTERS, TELL_PAUSE } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { CatchUp } from './catch-up.ts';
 import { Counters } from './counters.ts';
+import { readExpiring } from './expiring-read.ts';
 import type { FlushesOptions } from './flushes.ts';
 import { Members } from './members.ts';
 import { PageReader, type PageReply } from './page-reader.ts';
@@ -174,8 +175,12 @@ export class Loop {
   }
 
   read(counter: string, all: boolean, done: Done): void {
-    const deadline = this.#environment.now + this.#options.readTimeout;
-    this.#request(counter, done, (request) => ({ type: 'read', request, all, deadline }));
+    const environment = this.#environment;
+    const deadline = environment.now + this.#options.readTimeout;
+    const round = (next: Done) =>
+      this.#request(counter, next, (request) => ({ type: 'read', request, all, deadline }));
+    const step = (check: Step, next: Done) => this.step(counter, check, null, next);
+    readExpiring({ environment, deadline, round, step }, done);
   }
 
   /** Reads the counters after the name `after`, at most `limit`, each as consistently as `read` does. */

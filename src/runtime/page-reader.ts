@@ -2,7 +2,7 @@ import type { NodeEnvironment } from '../cluster/environment.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { type BatchNumber, type CounterState, counts, valueIn } from '../counter/state.ts';
 import { NOTHING, type Value, valueAt } from '../counter/steps.ts';
-import { COUNTERS_A_READ, PAGES_AT_ONCE } from '../limits.ts';
+import { COUNTERS_A_READ, PAGES_AT_ONCE, RECENT_EXPIRY_MS } from '../limits.ts';
 import { compareVotes, type NodeName, type VoteId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import type { RoundId } from '../paxos/message.ts';
@@ -73,6 +73,8 @@ interface Round {
   readonly deadline: number;
   readonly done: (reply: PageReply) => void;
   readonly epoch: number;
+  /** When the round began, in milliseconds since 1970. Expiry is judged at this time. */
+  readonly time: number;
   /** The leavers that had drained when the round began. */
   readonly drained: readonly NodeName[];
   /** Until then the round waits for all nodes that can be reached, then for a majority. */
@@ -141,7 +143,7 @@ export class PageReader {
   }
 
   #begin({ after, limit, done, deadline }: Pick<Round, 'after' | 'limit' | 'done' | 'deadline'>): void {
-    const { epoch, drained, now, adaptiveTimeout } = this.#options.environment;
+    const { epoch, drained, now, time, adaptiveTimeout } = this.#options.environment;
     const wakeAt = now + adaptiveTimeout;
     const round: Round = {
       after,
@@ -149,6 +151,7 @@ export class PageReader {
       done,
       deadline,
       epoch,
+      time,
       drained,
       wakeAt,
       own: null,
@@ -205,7 +208,7 @@ export class PageReader {
   }
 
   #settle(round: Round, own: Page<Stored>): void {
-    const { answers, done } = round;
+    const { answers, done, time } = round;
     const until = earliest([...answers.values()].map((page) => page.until));
     const heard = new Map<string, Heard[]>();
     for (const [node, { counters }] of answers) {
@@ -219,8 +222,8 @@ export class PageReader {
     const open: string[] = [];
     for (const name of [...heard.keys()].sort(compareNames)) {
       if (until !== null && compareNames(name, until) > 0) break;
-      const state = this.#stateOf(heard.get(name) ?? [], own.counters.get(name));
-      const { time } = this.#options.environment;
+      const found = this.#stateOf(heard.get(name) ?? [], own.counters.get(name));
+      const state = found !== null && mayStillBeRenewed(found, time) ? null : found;
       values.set(name, state === null ? NOTHING : valueAt(valueIn(state), time));
       if (state === null) open.push(name);
     }
@@ -260,7 +263,7 @@ export class PageReader {
     for (const name of names) {
       this.#options.read(name, (reply) => {
         if (reply.type === 'read') {
-          const { time } = this.#options.environment;
+          const { time } = reply;
           const state = reply.vote?.state ?? null;
           values.set(name, state === null ? NOTHING : valueAt(valueIn(state), time));
           unheard.push(...reply.unheard);
@@ -270,6 +273,12 @@ export class PageReader {
       });
     }
   }
+}
+
+/** Whether the counter expired so recently that it must be read by itself, which commits the expiry. */
+function mayStillBeRenewed(state: CounterState, time: number): boolean {
+  const ends = state.steps?.period?.ends ?? Infinity;
+  return ends <= time && time < ends + RECENT_EXPIRY_MS;
 }
 
 function answersOf({ until, counters }: Page<Stored>): Answers {

@@ -8,7 +8,7 @@ import type { Tracing } from './tracing.ts';
 import type { Turns } from './turns.ts';
 
 interface ValuesOptions {
-  readonly environment: Pick<Environment, 'epoch'> & { readonly isVoter: boolean };
+  readonly environment: Pick<Environment, 'epoch' | 'time'> & { readonly isVoter: boolean };
   readonly counters: Counters;
   readonly turns: Turns;
   readonly tracing: Tracing | undefined;
@@ -44,10 +44,12 @@ export class Values {
   }
 
   #showKnown(counter: string, done: Done): void {
-    const { counters, turns, tracing } = this.#options;
+    const { environment, counters, turns, tracing } = this.#options;
+    // Taken before any wait for a flush, during which the TTL may be renewed.
+    const { time } = environment;
     const tell = (vote: Vote<CounterState> | null) => {
       tracing?.shown(counter, vote);
-      done({ type: 'read', vote, unheard: [], began: null });
+      done({ type: 'read', vote, time, unheard: [], began: null });
     };
     const isAdopting = counters.isAdopting(counter);
     const entry = isAdopting ? turns.attempt(() => turns.load(counter)) : counters.peek(counter);

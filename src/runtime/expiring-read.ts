@@ -1,0 +1,47 @@
+import type { Step } from '../counter/steps.ts';
+import type { Environment } from '../paxos/environment.ts';
+import type { Done } from './requests.ts';
+
+/** Leaves a live counter unchanged. Like any step, it removes an expired one from the state. */
+const CHECK_EXPIRY: Step = {
+  type: 'add',
+  amount: 0n,
+  min: null,
+  max: null,
+  saturates: false,
+  limits: [],
+  expiry: null,
+  only: ['existing'],
+};
+
+export interface ExpiringRead {
+  readonly environment: Pick<Environment, 'now'>;
+  /** In ticks. */
+  readonly deadline: number;
+  /** Runs one read round. */
+  readonly round: (done: Done) => void;
+  readonly step: (step: Step, done: Done) => void;
+}
+
+/**
+ * A linearizable read of a counter that may have a TTL (docs/protocol.md, "Time").
+ *
+ * A read round can't conclude that a counter has expired: a renewal that was applied in time may still be in flight, and
+ * the next proposer's clock may be slightly behind. So the first read that finds it expired commits the expiry, and
+ * reads again if the proposer finds the counter alive.
+ */
+export function readExpiring(read: ExpiringRead, done: Done): void {
+  read.round((reply) => {
+    const period = reply.type === 'read' ? (reply.vote?.state.steps?.period ?? null) : null;
+    if (reply.type !== 'read' || period === null) done(reply);
+    // The TTL may have been set after the round began.
+    else if (reply.time < period.ends) done({ ...reply, time: Math.max(reply.time, period.from) });
+    else {
+      read.step(CHECK_EXPIRY, (checked) => {
+        if (checked.type === 'stepped' && !checked.result.value.exists) done({ ...reply, time: period.ends });
+        else if (read.environment.now < read.deadline) readExpiring(read, done);
+        else done({ type: 'no majority', unheard: [], began: null });
+      });
+    }
+  });
+}
