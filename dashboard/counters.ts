@@ -22,7 +22,7 @@ interface Row {
 
 interface Watched {
   readonly name: string;
-  readonly source: EventSource;
+  source: EventSource;
   value: string | null;
   points: { readonly at: number; readonly value: number }[];
   /** What became of the last increment. */
@@ -193,16 +193,30 @@ export class Counters {
 
   #watch(name: string): void {
     this.#watched?.source.close();
-    const source = new EventSource(`/counter/${encodeURIComponent(name)}`);
-    const watched: Watched = { name, source, value: null, points: [], outcome: '' };
-    source.onmessage = ({ data }: MessageEvent<string>) => {
-      watched.value = data;
-      this.#mark(watched);
-      this.#show();
-    };
+    const watched: Watched = { name, source: this.#subscribe(name), value: null, points: [], outcome: '' };
     this.#watched = watched;
     this.#show();
     this.#place.querySelector('.watched')?.scrollIntoView({ block: 'nearest' });
+  }
+
+  #subscribe(name: string): EventSource {
+    const source = new EventSource(`/counter/${encodeURIComponent(name)}`);
+    const show = (value: string | null) => {
+      if (this.#watched?.source !== source) return;
+      this.#watched.value = value;
+      this.#mark(this.#watched);
+      this.#show();
+    };
+    source.onmessage = ({ data }: MessageEvent<string>) => show(data);
+    source.onerror = () => {
+      show(null);
+      // A browser never reconnects after an error status, such as the 503 of a node that has no cluster yet.
+      source.close();
+      setTimeout(() => {
+        if (this.#watched?.source === source) this.#watched.source = this.#subscribe(name);
+      }, REFRESH_MS);
+    };
+    return source;
   }
 
   #mark(watched: Watched): void {
@@ -223,7 +237,7 @@ export class Counters {
     if (watched === null) return null;
     const { name, value, outcome, points } = watched;
     // The value is still the same, now.
-    const now = { at: performance.now(), value: Number(value ?? 0) };
+    const now = { at: performance.now(), value: Number(value ?? points.at(-1)?.value ?? 0) };
     const submit = (event: SubmitEvent) => {
       event.preventDefault();
       const form = new FormData(event.currentTarget as HTMLFormElement);

@@ -128,7 +128,7 @@ export class Quorate {
 
   /** The value now, and whenever it changes. Changes that follow each other fast may come as one. Ends with `signal`. */
   watch(name: string, { signal }: { readonly signal?: AbortSignal | undefined } = {}): AsyncGenerator<State> {
-    return watch(this.#nodes, name, `${pathOf(name)}/value`, this.#timeoutMs, signal);
+    return watch(this.#nodes, name, pathOf(name), this.#timeoutMs, signal);
   }
 }
 

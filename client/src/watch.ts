@@ -9,7 +9,11 @@ export interface State {
   readonly slot: number;
 }
 
-/** The state now, and each later one that a node tells. Another node may be behind: its older states are left out. */
+/**
+ * Yields the current state of the counter at `path`, then each later one. A state that seems older than the last one comes
+ * from a lagging node, or from a cluster that was restored from a backup, where slots start over. A linearizable read
+ * resolves both cases.
+ */
 export async function* watch(
   nodes: Nodes,
   name: string,
@@ -22,11 +26,10 @@ export async function* watch(
     let reason = '';
     for await (const turn of nodes.turns(name, performance.now() + timeoutMs, signal)) {
       try {
-        for await (const state of states(nodes, turn, path, signal)) {
+        for await (const event of states(nodes, turn, `${path}/value`, signal)) {
+          const state = follows(event, last) ? event : await latest(nodes, turn, path);
           isHeard = true;
-          // The end of a window makes the value 0 without a new slot.
-          const hasEnded = state.slot === last.slot && state.value === 0n && last.value !== 0n;
-          if (state.slot <= last.slot && !hasEnded) continue;
+          if (signal?.aborted || (state.slot === last.slot && state.value === last.value)) continue;
           last = state;
           yield state;
         }
@@ -39,6 +42,23 @@ export async function* watch(
     if (!isHeard && !signal?.aborted)
       throw new QuorateError(`no node answered within ${timeoutMs} ms: ${reason}`);
   }
+}
+
+function follows(state: State, last: State): boolean {
+  if (state.slot !== last.slot) return state.slot > last.slot;
+  // The end of a window makes the value 0 without a new slot.
+  return state.value === last.value || state.value === 0n;
+}
+
+async function latest(nodes: Nodes, turn: Turn, path: string): Promise<State> {
+  const headers = { Accept: 'application/json' };
+  const { status, members, reason } = await nodes.ask(turn, {
+    method: 'GET',
+    path: `${path}/consistent_value`,
+    headers,
+  });
+  if (status !== 200) throw new Error(reason);
+  return { value: BigInt(String(members.value)), slot: Number(members.slot) };
 }
 
 /** The states that one node sends, until the connection ends or the node is silent for too long. */

@@ -114,12 +114,39 @@ const telling =
     if (end === 'ends') response.end();
   };
 
+/** Serves event streams and linearizable reads, each in order. A read without a state is answered 503. */
+const scripted =
+  (streams: Handler[], reads: (object | null)[]): Handler =>
+  (request, response) => {
+    if (!request.url?.endsWith('/consistent_value')) return streams.shift()?.(request, response);
+    const state = reads.shift() ?? null;
+    response.writeHead(state === null ? 503 : 200).end(JSON.stringify(state));
+  };
+
+test('a watch follows a counter that was restored into a new cluster, where slots start over', async (t) => {
+  const streams = [
+    telling('ends', 'id: 40\ndata: 45\n\n'),
+    // This node cannot confirm its state, so the client moves on.
+    telling('stays', 'id: 0\ndata: 0\n\n'),
+    telling('ends', 'id: 1\ndata: 42\n\n', 'id: 2\ndata: 43\n\n'),
+    // Another restore, which happens to have the same slot.
+    telling('stays', 'id: 2\ndata: 7\n\n', 'id: 41\ndata: 8\n\n'),
+  ];
+  const next = scripted(streams, [null, { slot: 1, value: '42' }, { slot: 2, value: '7' }]);
+  const values: bigint[] = [];
+  for await (const { value, slot } of (await clientOf(t, next, next)).watch('seats')) {
+    values.push(value);
+    if (slot === 41) break;
+  }
+  t.deepEqual(values, [45n, 42n, 43n, 7n, 8n]);
+});
+
 test('a watch tells each state, goes on after a cut, and never goes back to an older one', async (t) => {
   const connections = [
     telling('ends', 'id: 3\nda', 'ta: 30\n\n', ':\n\n', 'id: 5\r\ndata: 50\r\n\r\nid: 6\ndata: 6'),
     telling('stays', 'id: 4\ndata: 40\n\n', 'id: 5\ndata: 50\n\n', 'id: 9\ndata: 0\n\n'),
   ];
-  const next: Handler = (request, response) => connections.shift()?.(request, response);
+  const next = scripted(connections, [{ slot: 5, value: '50' }]);
   const quorate = await clientOf(t, next, next);
   const states = quorate.watch('seats');
   const told = [await states.next(), await states.next(), await states.next()].map(({ value }) => value);
@@ -156,7 +183,8 @@ test('a watch of a node that knows no events says so', async (t) => {
 
 test('a watch tells the end of a window, which has no slot of its own, once', async (t) => {
   const events = ['1\ndata: 5', '1\ndata: 0', '1\ndata: 5', '1\ndata: 0', '2\ndata: 1'];
-  const quorate = await clientOf(t, telling('stays', ...events.map((event) => `id: ${event}\n\n`)));
+  const stream = telling('stays', ...events.map((event) => `id: ${event}\n\n`));
+  const quorate = await clientOf(t, scripted([stream], [{ slot: 1, value: '0' }]));
   const values: bigint[] = [];
   for await (const { value, slot } of quorate.watch('calls')) {
     values.push(value);
