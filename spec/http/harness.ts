@@ -87,16 +87,16 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
       service.value(name, watcher);
       return () => {};
     },
-    list(after, limit) {
+    list(after, limit, prefix = '') {
       if (after !== null) expectName(after);
-      const names = [...counters.keys()]
+      const records = [...counters.keys()]
+        .filter((name) => name.startsWith(prefix) && compareNames(name, after ?? '') > 0)
         .sort(compareNames)
-        .filter((name) => compareNames(name, after ?? '') > 0);
-      const values = names
-        .slice(0, limit)
+        .slice(0, limit);
+      const values = records
         .filter((name) => look(name).windows?.exists ?? true)
         .map((name) => [name, look(name).value] as const);
-      return { type: 'list', values, next: names.length > limit ? (names[limit - 1] ?? null) : null };
+      return { type: 'list', values, records, next: records[limit - 1] ?? null };
     },
     page(_, done) {
       const values = [...counters].map(
@@ -134,7 +134,7 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
       service.consistentValue(name, options, done);
     },
     watch: (name, watcher) => service.watch(name, watcher),
-    list: (after, limit) => service.list(after, limit),
+    list: (after, limit, prefix) => service.list(after, limit, prefix),
     page(request, done) {
       calls.push(`page ${JSON.stringify(request)}`);
       service.page(request, done);

@@ -214,7 +214,7 @@ test('however many sums are asked for at once, the node reads a page at a time, 
   const { port } = await serve(t, {
     list() {
       pages.push(round);
-      return { type: 'list', values: [['a', 1n]], next: isLast ? null : 'a' };
+      return { type: 'list', values: [['a', 1n]], records: ['a'], next: isLast ? null : 'a' };
     },
   });
   const sums = Array.from({ length: LISTS_AT_ONCE + 1 }, () => ask(port, 'GET', '/counters?sum'));

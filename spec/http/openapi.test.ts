@@ -208,7 +208,10 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'GET /counters': [
     { query: 'limit=0' },
     { service: { list: () => UNAVAILABLE } },
-    { query: 'limit=1', service: { list: () => ({ type: 'list', values: VALUES, next: null }) } },
+    {
+      query: 'limit=1',
+      service: { list: () => ({ type: 'list', values: VALUES, records: [], next: null }) },
+    },
   ],
   'GET /export': [
     { query: 'limit=0' },

@@ -82,7 +82,7 @@ test.serial('a token has half of the lists and sums', async (t) => {
   let isLast = false;
   const { port } = await serve(t, {
     gate: new Gate(tokensOf(ALL)),
-    list: () => ({ type: 'list', values: [['a', 1n]], next: isLast ? null : 'a' }),
+    list: () => ({ type: 'list', values: [['a', 1n]], records: ['a'], next: isLast ? null : 'a' }),
   });
   const as = (token: string, query: string) =>
     ask(port, 'GET', `/counters?${query}`, { headers: { authorization: `Bearer ${token}` } });

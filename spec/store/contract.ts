@@ -166,6 +166,10 @@ export function storeContract(name: string, createPlace: () => Promise<Place>): 
           })),
         );
         t.deepEqual(from.registers('a', 2), registers.slice(4, 6));
+        t.deepEqual(
+          from.registers('a', 100, 'a'),
+          registers.filter(({ counter }) => counter !== 'a' && counter.startsWith('a')),
+        );
         t.deepEqual(from.names('aaa', 100), names.slice(5));
         t.deepEqual(from.names('\u{1f600}', 100), []);
       };

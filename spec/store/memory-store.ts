@@ -98,9 +98,11 @@ export class MemoryStore implements Store {
     return this.#page([...this.#disk.counters.keys()], after, limit);
   }
 
-  registers(after: string | null, limit: number): NamedRegister[] {
+  registers(after: string | null, limit: number, prefix = ''): NamedRegister[] {
     const { counters } = this.#disk;
-    return this.names(after, limit).flatMap((counter) => {
+    const names = this.names(after, limit);
+    const end = names.findIndex((name) => !name.startsWith(prefix));
+    return names.slice(0, end < 0 ? limit : end).flatMap((counter) => {
       const record = counters.get(counter);
       return record === undefined ? [] : [{ counter, register: record.register }];
     });

@@ -73,7 +73,7 @@ export function limited(service: CounterService, client: Client): CounterService
         end();
       };
     },
-    list: (after, limit) => service.list(after, limit),
+    list: (after, limit, prefix) => service.list(after, limit, prefix),
     page: (asked, done) => request(done, (told) => service.page(asked, told)),
     configure: (asked) => service.configure(asked),
     configuration: () => service.configuration(),

@@ -65,7 +65,7 @@ export function metered(service: CounterService, tally: Tally): CounterService {
       });
     },
     watch: (counter, watcher) => service.watch(counter, watcher),
-    list: (after, limit) => service.list(after, limit),
+    list: (after, limit, prefix) => service.list(after, limit, prefix),
     page: (request, done) => service.page(request, done),
     configure: (request) => service.configure(request),
     configuration: () => service.configuration(),

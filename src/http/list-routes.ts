@@ -3,7 +3,6 @@ import type Router from '@koa/router';
 import { type Client, NO_TOKENS } from '../api/access.ts';
 import { quote } from '../api/quote.ts';
 import type { CounterService, ListOutcome } from '../api/service.ts';
-import { compareNames } from '../counter/name-order.ts';
 import { COUNTERS_A_LIST, LISTED_A_TURN, LISTS_AT_ONCE, MAX_NAME_BYTES } from '../limits.ts';
 import { demand, type Gate } from './access.ts';
 import { type Answer, refusal, respond } from './answer.ts';
@@ -45,30 +44,13 @@ async function* pagesOf(
   turns: RoundRobin,
   { prefix, after }: ListRequest,
 ): AsyncGenerator<ListOutcome> {
-  let last: string | null = startOf(prefix, after);
-  while (last !== null) {
+  let last = after === '' ? null : after;
+  do {
     await turns.next();
-    const page = service.list(last === '' ? null : last, LISTED_A_TURN);
-    if (page.type === 'unavailable') {
-      yield page;
-      return;
-    }
-    yield { ...page, values: page.values.filter(([name]) => name.startsWith(prefix) && name !== after) };
-    const { next } = page;
-    last = next !== null && !next.startsWith(prefix) && compareNames(next, prefix) > 0 ? null : next;
-  }
-}
-
-/** A name before all that begin with `prefix` and follow `after`, with few others in between. */
-function startOf(prefix: string, after: string): string {
-  if (compareNames(after, prefix) >= 0) return after;
-  const characters = [...prefix];
-  const last = characters.pop()?.codePointAt(0) ?? 0;
-  const rest = characters.join('');
-  if (last === 0) return rest;
-  const near = `${rest}${String.fromCodePoint(last - 1)}\u{10ffff}`;
-  // The store takes only valid names.
-  return near.isWellFormed() && Buffer.byteLength(near) <= MAX_NAME_BYTES ? near : rest;
+    const page = service.list(last, LISTED_A_TURN, prefix);
+    yield page;
+    last = page.type === 'list' ? page.next : null;
+  } while (last !== null);
 }
 
 async function sum(service: CounterService, turns: RoundRobin, request: ListRequest): Promise<Answer> {

@@ -58,6 +58,12 @@ export const EMPTY: StoredCounter = {
 
 const compareToName = ({ counter }: CounterWrite, name: string) => compareNames(counter, name);
 
+function isBetween(name: string, after: string | null, until: string | null): boolean {
+  return (
+    (after === null || compareNames(name, after) > 0) && (until === null || compareNames(name, until) <= 0)
+  );
+}
+
 /** The counters in memory. They are loaded on demand, and evicted when idle and rarely used. */
 export class Counters {
   readonly #store: Store;
@@ -70,6 +76,8 @@ export class Counters {
   #loadedMeanwhile: Entry[] = [];
   /** In the order in which `evict` looked at them, the longest ago first. */
   readonly #entries = new Map<string, Entry>();
+  /** Those that had no chosen vote in the store when they were loaded. Listing drops the ones that have one now. */
+  readonly #unstored = new Set<Entry>();
 
   /** `isSwept`: whether this node has carried over all counters up to this one. */
   constructor(
@@ -138,6 +146,7 @@ export class Counters {
       alarmAt: null,
     };
     this.#entries.set(name, entry);
+    if (durable.register.chosen === null) this.#unstored.add(entry);
     if (isAdopting) this.#loadedMeanwhile.push(entry);
     return entry;
   }
@@ -160,8 +169,7 @@ export class Counters {
    * less than a look for each counter.
    */
   unknownBetween(after: string | null, until: string | null, limit: number): (name: string) => boolean {
-    const isWithin = (name: string) =>
-      (after === null || compareNames(name, after) > 0) && (until === null || compareNames(name, until) <= 0);
+    const isWithin = (name: string) => isBetween(name, after, until);
     const stored = [this.#store.names(after, limit), this.#store.allPending(after, limit)];
     const mayBeMore = stored.some((names) => names.length >= limit && names.every(isWithin));
     // A trace has to show that each counter was read before it is written.
@@ -174,14 +182,34 @@ export class Counters {
     return this.peek(name)?.counter.register ?? this.load(name).register;
   }
 
-  /** At most `limit` counters after the name `after`, in byte order, as they are in memory or in the store. */
-  page(after: string | null, limit: number): NamedRegister[] {
-    return this.#store.registers(after, limit).map((stored) => {
+  /** At most `limit` counters that start with `prefix` and follow `after`, in byte order, from memory or the store. */
+  page(after: string | null, limit: number, prefix: string): NamedRegister[] {
+    const isFirst = prefix !== '' && (after === null || compareNames(after, prefix) < 0);
+    const found = this.#store.registers(isFirst ? prefix : after, limit, prefix).map((stored) => {
       const { counter } = stored;
       const entry = this.peek(counter);
       const register = entry?.counter.register ?? this.#adopted(counter)?.register;
       return register === undefined ? stored : { counter, register };
     });
+    // The store's ranges exclude their start, and the prefix can be a name itself.
+    const register = isFirst ? this.register(prefix) : null;
+    if (register?.chosen) found.unshift({ counter: prefix, register });
+    const unstored = this.#unstoredBetween(after, found[limit - 1]?.counter ?? null, prefix);
+    if (unstored.length === 0) return found.slice(0, limit);
+    const distinct = new Map([...found, ...unstored].map((one) => [one.counter, one]));
+    return [...distinct.values()].sort((a, b) => compareNames(a.counter, b.counter)).slice(0, limit);
+  }
+
+  /** A majority without this node can choose a counter's first state, so a client can know it before the store does. */
+  #unstoredBetween(after: string | null, until: string | null, prefix: string): NamedRegister[] {
+    const found: NamedRegister[] = [];
+    for (const entry of this.#unstored) {
+      const { name, counter } = entry;
+      if (entry.durable.register.chosen !== null) this.#unstored.delete(entry);
+      else if (counter.chosen !== null && name.startsWith(prefix) && isBetween(name, after, until))
+        found.push({ counter: name, register: counter.register });
+    }
+    return found;
   }
 
   /** Whether this node holds all that was chosen of the counter in earlier epochs. */
@@ -276,8 +304,10 @@ export class Counters {
       const stays = entry.isHot || entry.isFlushing || entry.counter.isPinned;
       entry.isHot = false;
       if (!stays) flushes.hurry(entry);
-      if (!stays && entry.unwritten === 'nothing') alarms.forget(entry);
-      else this.#entries.set(name, entry);
+      if (!stays && entry.unwritten === 'nothing') {
+        alarms.forget(entry);
+        this.#unstored.delete(entry);
+      } else this.#entries.set(name, entry);
     }
   }
 }

@@ -190,9 +190,9 @@ export class Loop {
     else done(refusal);
   }
 
-  /** At most `limit` counters after the name `after`, in byte order, as they are in memory or in the store. */
-  registers(after: string | null, limit: number): NamedRegister[] {
-    return this.#counters.page(after, limit);
+  /** At most `limit` counters that start with `prefix` and follow `after`, in byte order, from memory or the store. */
+  registers(after: string | null, limit: number, prefix = ''): NamedRegister[] {
+    return this.#counters.page(after, limit, prefix);
   }
 
   value(counter: string, done: Done): void {

@@ -85,8 +85,11 @@ export interface Store {
   changes(since: number, limit: number): Change[];
   /** Returns at most `limit` names of counters with a register, in byte order, after `after`. */
   names(after: string | null, limit: number): string[];
-  /** Like `names`, with the registers. It is far faster than loading each one. */
-  registers(after: string | null, limit: number): NamedRegister[];
+  /**
+   * Like `names`, with the registers. It is far faster than loading each one. With `prefix`, it stops at the first name
+   * that doesn't start with it, without decoding that record.
+   */
+  registers(after: string | null, limit: number, prefix?: string): NamedRegister[];
   /** Like `registers`, with only the votes and without their states. It takes half the time. */
   votes(after: string | null, limit: number): NamedVote[];
   /** How many counters have a register, at least: new ones may be missing, but never more than half of all. */

@@ -21,7 +21,7 @@ export function readable(store: Store): Store {
     lastChange: () => store.lastChange(),
     holdsCounters: () => read(() => store.holdsCounters()),
     names: (after, limit) => read(() => store.names(after, limit)),
-    registers: (after, limit) => read(() => store.registers(after, limit)),
+    registers: (after, limit, prefix) => read(() => store.registers(after, limit, prefix)),
     votes: (after, limit) => read(() => store.votes(after, limit)),
     size: () => read(() => store.size()),
     load: (counter) => read(() => store.load(counter)),

@@ -65,6 +65,8 @@ export const numberKeys: KeyFormat<number> = {
 export interface Range<K> {
   readonly after: K | null;
   readonly limit: number;
+  /** The range ends before the first key for which this is false. */
+  readonly includes?: (key: K) => boolean;
 }
 
 /** One change of a record. */
@@ -229,10 +231,12 @@ export class Table<K extends string | number, V> {
     }
   }
 
-  #page<T>({ after, limit }: Range<K>, make: (found: Found<K>) => T): T[] {
+  #page<T>({ after, limit, includes }: Range<K>, make: (found: Found<K>) => T): T[] {
     const page: T[] = [];
-    for (const found of this.#over(this.#stored(after), after))
+    for (const found of this.#over(this.#stored(after), after)) {
+      if (includes?.(found.key) === false) break;
       if (found.value !== null && page.push(make(found)) >= limit) break;
+    }
     return page;
   }
 
