@@ -1,10 +1,14 @@
 /** `npm run challenge`: packs dist/challenge.tar.gz. */
-import { stat } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { buildArchive, skeleton } from './archive.ts';
 
 export async function buildChallenge(target: string): Promise<void> {
   const input = 'src/commands/challenge/main.ts';
-  await buildArchive(target, { folder: 'challenge', input, files: await skeleton() });
+  const writeUp = {
+    path: 'challenge.md',
+    content: await readFile(new URL('../docs/challenge.md', import.meta.url)),
+  };
+  await buildArchive(target, { folder: 'challenge', input, files: [...(await skeleton()), writeUp] });
 }
 
 if (import.meta.main) {
