@@ -35,6 +35,13 @@ test('every link within the repository leads somewhere', (t) => {
   }
 });
 
+test('every page of the docs that a message points to exists, with its section', (t) => {
+  for (const source of files('src', '.ts')) {
+    for (const [link, path = '', anchor = ''] of read(source).matchAll(/(docs\/[\w-]+\.md)#([\w-]+)/g))
+      t.true(anchors(read(path)).includes(anchor), `${source}: ${link}`);
+  }
+});
+
 test('the files and functions that the documents name are there', (t) => {
   for (const document of documents) {
     for (const [, path = '', functions = ''] of read(document).matchAll(

@@ -2,6 +2,7 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test from 'ava';
+import { SEE_RECOVERY } from '../../src/api/reasons.ts';
 import { exportCounters } from '../../src/commands/export.ts';
 import { eventually, ProcessCluster } from '../cluster/processes.ts';
 import { plain, serve } from '../http/harness.ts';
@@ -100,6 +101,13 @@ test.serial(
     t.is(none.code, 1);
     t.is(none.output, '');
     t.regex(none.errors, /^quorate: too few nodes answered in time; no answer from .*\n$/);
+    const errors = await Promise.all([
+      first.ask('GET', '/readyz'),
+      first.ask('POST', '/counter/a?max=1', '1'),
+      first.ask('POST', '/config', JSON.stringify({ actors: [first.node, second.node] })),
+    ]);
+    for (const error of [none.errors, ...errors.map(({ body }) => body)])
+      t.true(error.includes(SEE_RECOVERY), error);
     const alone = async (...source: readonly string[]) => {
       const { code, output, errors } = await quorate('export', ...source);
       t.is(code, 0, errors);

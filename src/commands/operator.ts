@@ -32,6 +32,11 @@ const parseNodes = (text: string, earlier: Address[][] = []) => [
   text.split(',').map(parseAddress),
 ];
 
+const RECOVERY_HELP = `
+If a majority of the nodes is permanently lost: stop the clients, run \`quorate export --local\` on a survivor, stop all
+old nodes, start a new cluster on empty data directories, and run \`quorate import\`. Read the steps first:
+docs/backup.md#recover-from-a-lost-majority`;
+
 export function addOperatorCommands(program: Command): void {
   const members = asking(program.command('members'))
     .description('Show the nodes of a cluster, or change them while clients count.')
@@ -68,6 +73,7 @@ export function addOperatorCommands(program: Command): void {
     .option('--local', 'without a majority: what this node alone knows, which may be old')
     .option('--data <directory>', 'the same from a data directory whose node does not run')
     .option('--json', 'for scripts: with --output, print the result as JSON')
+    .addHelpText('after', RECOVERY_HELP)
     .action(async (options: ExportOptions) => (await import('./export.ts')).exportCounters(options));
   asking(program.command('import'))
     .description('Restore a backup. Existing counters are skipped, so it is safe to retry at any node.')

@@ -1,3 +1,5 @@
+import { SEE_RECOVERY } from '../api/reasons.ts';
+
 /** The problem types of this API. The texts are for the developer of a client, who follows the `type` of an answer. */
 export const PROBLEMS = {
   'token-needed':
@@ -20,7 +22,7 @@ export const PROBLEMS = {
     'The request is malformed. Nothing was changed. The "detail" of the answer says what was expected.',
   unavailable:
     'The node cannot make the change now, for example without a majority. This request changed nothing. Send it again, to ' +
-    'any node. If it has an Idempotency-Key, keep that.',
+    `any node. If it has an Idempotency-Key, keep that. Operators: ${SEE_RECOVERY}.`,
   'outcome-unknown':
     'The change counts once or not at all, perhaps later. If the request has an Idempotency-Key, send it again to learn ' +
     'the outcome. Without a key, a repeat can count twice.',
