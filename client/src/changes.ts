@@ -15,7 +15,7 @@ export class Changes {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
   readonly #keys = new Keys();
-  /** Sums that have not left yet, by the names of their counters. */
+  /** Sums that have not left yet, by path and query. */
   readonly #gathering = new Map<string, Change>();
   /** One queue for the sums of each counter, and one for its other changes. */
   readonly #queues = new Map<string, Queue>();
@@ -27,18 +27,19 @@ export class Changes {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** An amount without bounds. While one request with such amounts is under way, the next ones gather for another one. */
-  sum(name: string, path: string, amount: bigint): Promise<Written> {
+  /** Adds an amount that cannot be rejected. While one request is in flight, later amounts with the same query are summed. */
+  sum(name: string, path: string, query: string, amount: bigint): Promise<Written> {
+    const target = `${path}${query}`;
     return this.#call(() => {
-      const gathering = this.#gathering.get(name);
+      const gathering = this.#gathering.get(target);
       if (gathering !== undefined && gathering.sum + amount <= LARGEST_SUM) return gathering.join(amount);
-      const change = new Change('POST', '', this.#timeoutMs);
-      this.#gathering.set(name, change);
+      const change = new Change('POST', query, this.#timeoutMs);
+      this.#gathering.set(target, change);
       const answer = change.join(amount);
-      this.#enqueue(`sum ${name}`, 1, async () => {
+      this.#enqueue(`sum ${target}`, 1, async () => {
         // Calls that are made in the same turn of the event loop travel together, too.
         await null;
-        if (this.#gathering.get(name) === change) this.#gathering.delete(name);
+        if (this.#gathering.get(target) === change) this.#gathering.delete(target);
         await this.#send(name, path, change);
       });
       return answer;

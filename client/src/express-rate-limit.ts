@@ -1,7 +1,7 @@
 /** A store for express-rate-limit: all processes count together, whichever node they ask. */
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
-import type { Quorate } from './quorate.ts';
-import { type Count, hit, look } from './window.ts';
+import { counterName } from './counter-name.ts';
+import { type Entry, OutOfBounds, type Quorate } from './quorate.ts';
 
 export interface QuorateStoreOptions {
   /** The prefix of the counters' names: each limiter needs its own. `rate-limit/` if not given. */
@@ -21,32 +21,37 @@ export class QuorateStore implements Store {
   }
 
   init({ windowMs }: Pick<Options, 'windowMs'>): void {
-    this.#windowMs = windowMs;
+    this.#windowMs = Math.ceil(windowMs);
   }
 
   async increment(key: string): Promise<ClientRateLimitInfo> {
-    return infoOf(await hit(this.#quorate, this.#nameOf(key), 1, this.#windowMs));
+    return infoOf(await this.#quorate.add(await this.#nameOf(key), 1, { window: this.#windowMs }));
   }
 
-  /** Takes back one hit, if its window has not ended meanwhile. */
+  /** Refunds one hit in the current window, which may be later than the window of the hit. Never goes below 0. */
   async decrement(key: string): Promise<void> {
-    await this.#quorate.add(this.#nameOf(key), -1, { min: 0, saturate: true });
+    try {
+      // With `saturate`, a refund after the window has expired would create a counter without a TTL.
+      await this.#quorate.add(await this.#nameOf(key), -1, { min: 0 });
+    } catch (error) {
+      if (!(error instanceof OutOfBounds)) throw error;
+    }
   }
 
   async get(key: string): Promise<ClientRateLimitInfo | undefined> {
-    const count = await look(this.#quorate, this.#nameOf(key));
-    return count.value === 0 ? undefined : infoOf(count);
+    const entry = await this.#quorate.get(await this.#nameOf(key));
+    return entry === null ? undefined : infoOf(entry);
   }
 
   async resetKey(key: string): Promise<void> {
-    await this.#quorate.reset(this.#nameOf(key));
+    await this.#quorate.delete(await this.#nameOf(key));
   }
 
-  #nameOf(key: string): string {
-    return `${this.prefix}${key}`;
+  #nameOf(key: string): Promise<string> {
+    return counterName(`${this.prefix}${key}`);
   }
 }
 
-function infoOf({ value, endsAfter }: Count): ClientRateLimitInfo {
-  return { totalHits: value, resetTime: endsAfter === null ? undefined : new Date(Date.now() + endsAfter) };
+function infoOf({ value, ttlMs }: Entry): ClientRateLimitInfo {
+  return { totalHits: Number(value), resetTime: ttlMs === null ? undefined : new Date(Date.now() + ttlMs) };
 }

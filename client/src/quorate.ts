@@ -78,8 +78,9 @@ export class Quorate {
     const path = pathOf(name);
     const integer = integerOf('the amount', amount);
     const query = queryOf(options);
+    const { window: _, ...bounds } = options;
     // The node refuses a negative amount without bounds. In a sum it would not notice.
-    if (query === '' && integer >= 0n) return this.#changes.sum(name, path, integer);
+    if (queryOf(bounds) === '' && integer >= 0n) return this.#changes.sum(name, path, query, integer);
     return this.#changes.one(name, path, 'POST', query, integer);
   }
 

@@ -1,19 +1,28 @@
 /** A limiter for rate-limiter-flexible: all processes count together, whichever node they ask. */
 import { RateLimiterMemcache, RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flexible';
-import { type Quorate, QuorateError } from './quorate.ts';
-import { type Count, hit, look, set } from './window.ts';
+import { counterName } from './counter-name.ts';
+import { MAX_DIGITS } from './limits.ts';
+import { type Entry, type Quorate, QuorateError } from './quorate.ts';
 
 /** The base class of all stores. The package exports only its type. */
 const StoreAbstract: typeof RateLimiterStoreAbstract = Object.getPrototypeOf(RateLimiterMemcache);
 
 type StoreOptions = ConstructorParameters<typeof RateLimiterStoreAbstract>[0];
 
+/** With an empty `keyPrefix`, the base class passes a numeric key on as a number. */
+type Key = string | number;
+
 export interface RateLimiterQuorateOptions extends StoreOptions {
   readonly storeClient: Quorate;
 }
 
-/** The longest window that a counter can have: ten years. It stands for a duration of 0, which never ends. */
+/**
+ * The longest TTL, ten years, represents a duration of 0 (forever). A counter without any TTL would get one from the next
+ * `consume`, which would end a permanent block.
+ */
 const NEVER_MS = 315_360_000_000;
+/** A negative amount requires a lower bound, but the library lets rewards take a key below 0. */
+const NO_MINIMUM = 1n - 10n ** BigInt(MAX_DIGITS);
 
 /** The base class calls the methods with an underscore. */
 export class RateLimiterQuorate extends StoreAbstract {
@@ -26,26 +35,37 @@ export class RateLimiterQuorate extends StoreAbstract {
     this.#quorate = options.storeClient;
   }
 
-  _upsert(name: string, points: number, durationMs: number, isSet = false): Promise<Count> {
-    return (isSet ? set : hit)(this.#quorate, name, points, durationMs === 0 ? NEVER_MS : durationMs);
+  /** Adds points or, for `set` and `block`, replaces them. Either is a single operation, so no attempt can come in between. */
+  async _upsert(key: Key, points: number | string, durationMs: number, replaces = false): Promise<Entry> {
+    const name = await counterName(String(key));
+    const amount = amountOf(points);
+    const ttl = durationMs > 0 ? Math.min(Math.max(Math.round(durationMs), 1), NEVER_MS) : NEVER_MS;
+    if (replaces) return this.#quorate.set(name, amount, { ttl });
+    return this.#quorate.add(name, amount, { window: ttl, min: amount < 0n ? NO_MINIMUM : undefined });
   }
 
-  async _get(name: string): Promise<Count | null> {
-    const count = await look(this.#quorate, name);
-    return count.value === 0 ? null : count;
+  async _get(key: Key): Promise<Entry | null> {
+    return this.#quorate.get(await counterName(String(key)));
   }
 
-  async _delete(name: string): Promise<boolean> {
-    return (await this.#quorate.reset(name)) !== 0n;
+  async _delete(key: Key): Promise<boolean> {
+    return this.#quorate.delete(await counterName(String(key)));
   }
 
-  _getRateLimiterRes(_name: string, changed: number, { value, endsAfter }: Count): RateLimiterRes {
-    const isEndless = endsAfter === null || endsAfter > NEVER_MS / 2;
+  _getRateLimiterRes(_key: Key, changed: number, { value, ttlMs }: Entry): RateLimiterRes {
+    const consumed = Number(value);
+    const msBeforeNext = ttlMs === null || ttlMs > NEVER_MS / 2 ? -1 : ttlMs;
     return new RateLimiterRes(
-      Math.max(this.points - value, 0),
-      isEndless ? -1 : endsAfter,
-      value,
-      value === changed,
+      Math.max(this.points - consumed, 0),
+      msBeforeNext,
+      consumed,
+      consumed === changed,
     );
   }
+}
+
+/** Like the library's Redis store, accepts integers and strings of digits. */
+function amountOf(points: number | string): bigint {
+  if (typeof points === 'string' ? /^[0-9]+$/.test(points) : Number.isInteger(points)) return BigInt(points);
+  throw new QuorateError(`points must be an integer; got ${points}`);
 }

@@ -1,9 +1,11 @@
+import { deepStrictEqual } from 'node:assert';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import express from 'express';
 import { rateLimit } from 'express-rate-limit';
-import { RateLimiterRes } from 'rate-limiter-flexible';
+import fc from 'fast-check';
+import { type RateLimiterAbstract, RateLimiterMemory, RateLimiterRes } from 'rate-limiter-flexible';
 import { QuorateStore } from '../../client/src/express-rate-limit.ts';
 import { Quorate } from '../../client/src/quorate.ts';
 import { RateLimiterQuorate } from '../../client/src/rate-limiter-flexible.ts';
@@ -42,6 +44,7 @@ test('express-rate-limit: hits are taken back, looked up and reset', async (t) =
   store.init({ windowMs: 60_000 });
   t.is(await store.get('me'), undefined);
   await store.decrement('me');
+  t.is(await store.get('me'), undefined);
   t.is((await store.increment('me')).totalHits, 1);
   await store.increment('me');
   await store.decrement('me');
@@ -100,17 +103,194 @@ test('rate-limiter-flexible: all other operations', async (t) => {
   t.is(await clientOf(urls).value('api:me'), 2n);
 });
 
-test('rate-limiter-flexible: a hit between the two steps of a block does not shorten it', async (t) => {
-  const cluster = await StandIn.start(t, 1);
-  const limiter = new RateLimiterQuorate({ storeClient: clientOf(cluster.urls), points: 5, duration: 10 });
-  cluster.arrived = async ({ step }) => {
-    if (step.type !== 'add' || !step.saturates) return;
-    cluster.arrived = () => {};
-    await limiter.consume('me');
+test('rate-limiter-flexible: concurrent attempts cannot slip through while a key is being blocked', async (t) => {
+  const cluster = await StandIn.start(t);
+  const options = { points: 5, duration: 60, blockDuration: 600 };
+  const limiters = cluster.urls.map(
+    (url) => new RateLimiterQuorate({ storeClient: clientOf([url]), ...options }),
+  );
+  let passed = 0;
+  const attack = async (limiter: RateLimiterQuorate) => {
+    for (let attempt = 0; attempt < 10; attempt += 1)
+      if ((await outcomeOf(limiter.consume('me'))).passed) passed += 1;
   };
-  await limiter.block('me', 600);
-  t.true(Number((await limiter.get('me'))?.msBeforeNext) > 500_000);
+  await Promise.all([...limiters, ...limiters, ...limiters].map(attack));
+  t.is(passed, 5);
+  t.is(cluster.asked.filter(({ step }) => step.type === 'set').length, 1);
+  t.true(Number((await limiters[0]?.get('me'))?.msBeforeNext) > 60_000);
 });
+
+test('a burst on one key is sent as one request, so it cannot delay the block', async (t) => {
+  const cluster = await StandIn.start(t, 1);
+  const options = { points: 5, duration: 60, blockDuration: 600 };
+  const limiter = new RateLimiterQuorate({ storeClient: clientOf(cluster.urls), ...options });
+  const outcomes = await Promise.all(Array.from({ length: 100 }, () => outcomeOf(limiter.consume('me'))));
+  t.is(
+    outcomes.findLastIndex(({ passed }) => passed),
+    4,
+  );
+  t.deepEqual(
+    cluster.asked.map(({ step }) => step.type),
+    ['add', 'set'],
+  );
+});
+
+const HOUR = 3_600;
+
+test('rate-limiter-flexible: any sequence of calls has the same results as RateLimiterMemory', async (t) => {
+  const storeClient = clientOf((await StandIn.start(t)).urls);
+  const points = fc.nat(4);
+  const seconds = fc.constantFrom(0, 2 * HOUR, 3 * HOUR);
+  type Call = (limiter: RateLimiterAbstract) => Promise<RateLimiterRes | boolean | null>;
+  const calls: fc.Arbitrary<Call> = fc.oneof(
+    points.map(
+      (count): Call =>
+        (limiter) =>
+          limiter.consume('k', count),
+    ),
+    seconds.map(
+      (customDuration): Call =>
+        (limiter) =>
+          limiter.consume('k', 1, { customDuration }),
+    ),
+    points.map(
+      (count): Call =>
+        (limiter) =>
+          limiter.penalty('k', count),
+    ),
+    points.map(
+      (count): Call =>
+        (limiter) =>
+          limiter.reward('k', count),
+    ),
+    fc.tuple(points, seconds).map(
+      (args): Call =>
+        (limiter) =>
+          limiter.set('k', ...args).then(() => limiter.get('k')),
+    ),
+    seconds.map(
+      (duration): Call =>
+        (limiter) =>
+          limiter.block('k', duration).then(() => limiter.get('k')),
+    ),
+    fc.constant<Call>((limiter) => limiter.get('k')),
+    fc.constant<Call>((limiter) => limiter.delete('k')),
+  );
+  const settings = fc.record({
+    duration: fc.constantFrom(0, HOUR),
+    blockDuration: fc.constantFrom(0, 5 * HOUR),
+  });
+  let run = 0;
+  const property = fc.asyncProperty(
+    settings,
+    fc.array(calls, { minLength: 6 }),
+    async (options, sequence) => {
+      run += 1;
+      const ours = new RateLimiterQuorate({ storeClient, points: 3, keyPrefix: `${run}`, ...options });
+      const reference = new RateLimiterMemory({ points: 3, ...options });
+      for (const call of sequence)
+        deepStrictEqual(await outcomeOf(call(ours)), await outcomeOf(call(reference)));
+    },
+  );
+  await t.notThrowsAsync(fc.assert(property, { numRuns: 20 }));
+});
+
+test('both adapters report exact milliseconds, whatever the client clock says', async (t) => {
+  const cluster = await StandIn.start(t, 1);
+  cluster.frozenAt = Date.now() + 3_600_000;
+  const storeClient = clientOf(cluster.urls);
+  // 1.1 * 1000 is not an integer in floating point.
+  const limiter = new RateLimiterQuorate({ storeClient, points: 5, duration: 1.1 });
+  const store = new QuorateStore(storeClient);
+  store.init({ windowMs: 2_592_000_001 });
+  t.like(await limiter.consume('me'), { msBeforeNext: 1_100 });
+  await store.increment('me');
+  cluster.frozenAt += 123;
+  t.like(await limiter.consume('me'), { msBeforeNext: 977 });
+  t.like(await limiter.get('me'), { msBeforeNext: 977 });
+  for (const call of [store.increment, store.get]) {
+    const before = Date.now();
+    const start = Number((await call.call(store, 'me'))?.resetTime) - (2_592_000_001 - 123);
+    t.true(before <= start && start <= Date.now());
+  }
+});
+
+test('a retry counts once and reports the time that is left when it is answered', async (t) => {
+  const cluster = await StandIn.start(t, 1);
+  const start = Date.now();
+  cluster.frozenAt = start;
+  const loseFirstResponse: typeof fetch = async (...request) => {
+    const response = await fetch(...request);
+    if (cluster.frozenAt !== start) return response;
+    cluster.frozenAt += 250;
+    throw new Error('connection reset');
+  };
+  const storeClient = new Quorate({ nodes: cluster.urls, timeout: 60_000, fetch: loseFirstResponse });
+  const limiter = new RateLimiterQuorate({ storeClient, points: 5, duration: 1 });
+  t.like(await limiter.consume('me'), { consumedPoints: 1, msBeforeNext: 750 });
+});
+
+const LONG = 'eyJ'.repeat(2_000);
+const KEYS = [
+  ...['', '.', '..', '/', 'a/../b', 'b', '%2F', '?#', ' ', '\0', '\ufeff', 7, 7.5],
+  ...['\ud800', '\ud801', '\ufffd', '"\\ud800"', `${LONG}\ud800`, `${LONG}\ud801`],
+  ...[
+    'k'.repeat(512),
+    'k'.repeat(513),
+    'é'.repeat(256),
+    'é'.repeat(257),
+    `a${'😀'.repeat(200)}`,
+    `${LONG}a`,
+    `${LONG}b`,
+  ],
+];
+
+for (const prefix of ['', 'login']) {
+  test(`both adapters give every key its own counter, with the prefix "${prefix}"`, async (t) => {
+    for (const adapter of ['express-rate-limit', 'rate-limiter-flexible']) {
+      const cluster = await StandIn.start(t, 1);
+      const storeClient = clientOf(cluster.urls);
+      const store = new QuorateStore(storeClient, { prefix });
+      const limiter = new RateLimiterQuorate({ storeClient, points: 5, duration: 60, keyPrefix: prefix });
+      const hit = async (key: string | number) =>
+        adapter === 'express-rate-limit'
+          ? (await store.increment(key as string)).totalHits
+          : (await limiter.consume(key)).consumedPoints;
+      for (const expected of [1, 2])
+        t.deepEqual(
+          await Promise.all(KEYS.map(hit)),
+          KEYS.map(() => expected),
+        );
+      t.true(cluster.asked.every(({ name }) => name.startsWith(prefix)));
+    }
+  });
+}
+
+test('a key that spells out the hashed name of another key gets its own counter', async (t) => {
+  const cluster = await StandIn.start(t, 1);
+  const store = new QuorateStore(clientOf(cluster.urls), { prefix: '' });
+  await store.increment(LONG);
+  t.is((await store.increment(cluster.asked[0]?.name ?? '')).totalHits, 1);
+  t.is((await store.get(LONG))?.totalHits, 1);
+  await store.decrement(LONG);
+  t.is((await store.get(LONG))?.totalHits, 0);
+  await store.resetKey(LONG);
+  t.is(await store.get(LONG), undefined);
+});
+
+/** The result of a call, with its time rounded to hours. Rethrows anything but a limiter's rejection. */
+async function outcomeOf(call: Promise<RateLimiterRes | boolean | null>) {
+  const [passed, result] = await call.then(
+    (value) => [true, value] as const,
+    (reason: unknown) =>
+      reason instanceof RateLimiterRes ? ([false, reason] as const) : Promise.reject(reason),
+  );
+  if (!(result instanceof RateLimiterRes)) return { passed, result };
+  const { consumedPoints, remainingPoints, msBeforeNext } = result;
+  const hours = msBeforeNext < 0 ? msBeforeNext : Math.round(msBeforeNext / HOUR / 1_000);
+  // A reward of 0 points leaves -0 in the memory store.
+  return { passed, consumedPoints: consumedPoints + 0, remainingPoints, hours };
+}
 
 /** `throwsAsync` takes only errors. */
 class Wrapped extends Error {

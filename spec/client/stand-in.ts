@@ -1,11 +1,12 @@
 /** Nodes of one cluster in this process: the real HTTP, the real rules of steps and keys, and one state for all. */
 import type { ExecutionContext } from 'ava';
 import { NO_TOKENS } from '../../src/api/access.ts';
-import type { Step } from '../../src/api/service.ts';
+import type { Outcome, Step } from '../../src/api/service.ts';
 import { type Key, type Keys, NO_KEYS, takeKeyed, verdictOn } from '../../src/counter/keys.ts';
+import { zero } from '../../src/counter/state.ts';
 import { digestOf, NOTHING, type Value } from '../../src/counter/steps.ts';
 import { Gate } from '../../src/http/access.ts';
-import { readOutcome, serve } from '../http/harness.ts';
+import { serve } from '../http/harness.ts';
 
 export interface Asked {
   /** Which node. */
@@ -33,11 +34,19 @@ export class StandIn {
   /** Is called with each request before it is answered. */
   arrived: (asked: Asked) => Promise<void> | void = () => {};
 
+  /** Stops the cluster's clock at this time, in milliseconds since 1970. */
+  frozenAt: number | null = null;
+
+  get now(): number {
+    return this.frozenAt ?? Date.now();
+  }
+
   static async start(t: ExecutionContext, size = 3, gate = new Gate(NO_TOKENS)): Promise<StandIn> {
     const cluster = new StandIn();
     for (let node = 0; node < size; node += 1) {
       const { port } = await serve(t, {
         gate,
+        clock: cluster,
         step: async (name, step, key, done) => {
           if (key === null) throw new TypeError('the client sent no key');
           const asked = { node, name, step, key };
@@ -49,8 +58,8 @@ export class StandIn {
           const outcome = cluster.#take(asked);
           if (fault === null) done(outcome);
         },
-        value: (name, done) => done(readOutcome(cluster.value(name), 1)),
-        consistentValue: (name, _, done) => done(readOutcome(cluster.value(name), 1)),
+        value: (name, done) => done(cluster.#read(name)),
+        consistentValue: (name, _, done) => done(cluster.#read(name)),
       });
       cluster.urls.push(`http://127.0.0.1:${port}`);
     }
@@ -59,6 +68,17 @@ export class StandIn {
 
   value(name: string): bigint {
     return this.#counters.get(name)?.value.total ?? 0n;
+  }
+
+  #read(name: string): Outcome {
+    const { total, ...rest } = this.#counters.get(name)?.value ?? NOTHING;
+    const state = { ...zero, total, steps: { ...rest, batches: [], keys: NO_KEYS } };
+    return {
+      type: 'read',
+      vote: { ballot: { round: 1, node: 'a' }, slot: 1, state },
+      time: this.now,
+      unheard: [],
+    };
   }
 
   #take({ name, step, key }: Asked) {
@@ -70,7 +90,7 @@ export class StandIn {
     this.#counters.set(name, counter);
     const use = { ...key, digest: digestOf(step) };
     if (verdictOn(counter.keys, use) === null) {
-      const taken = takeKeyed(counter.keys, counter.value, { ...use, origin: 'a', step }, Date.now());
+      const taken = takeKeyed(counter.keys, counter.value, { ...use, origin: 'a', step }, this.now);
       if (taken === null) throw new TypeError('the counter has no room for a key');
       Object.assign(counter, { keys: taken.keys, value: taken.value, slot: counter.slot + 1 });
     }
