@@ -39,6 +39,7 @@ test('the package has what a user needs, and nothing else', async (t) => {
     'bin',
     'challenge-skel',
     'dist',
+    'docs',
     'native',
     'node_modules',
     'package.json',
