@@ -1,4 +1,4 @@
-# Three nodes on one machine, with their data in volumes. After `npm run release`:
+# A three-node cluster on one machine, with one volume per node. After `npm run release`:
 #
 #     docker compose --project-name quorate --file deploy/compose.yaml up --build
 #     curl -d 5 http://127.0.0.1:7777/counter/apples
@@ -28,21 +28,22 @@ services:
     ports: ["127.0.0.1:7779:7777"]
     volumes: ["data-3:/data"]
 
-  # Tells a new cluster its nodes, and ends. Later changes are made with `quorate members`, and stay.
+  # Sends a new cluster its initial membership and exits. It never overrides a change made with `quorate members`.
   configure:
     <<: *node
     depends_on: [quorate-1, quorate-2, quorate-3]
     healthcheck:
       disable: true
-    environment:
-      QUORATE_NODE: quorate-1
     entrypoint: ["sh", "-ec"]
     command:
       - |
-        config=$$(quorate members --json)
-        case $$config in
-          *'"epoch":0,'*) quorate members add quorate-1 quorate-2 quorate-3 ;;
-        esac
+        # An empty node may just have lost its volume, so bootstrap only if no node has a membership yet.
+        nodes='quorate-1 quorate-2 quorate-3'
+        for node in $$nodes; do
+          config=$$(quorate members --json --node $$node)
+          if echo "$$config" | grep -q '"epoch":[1-9]'; then exit 0; fi
+        done
+        quorate members add $$nodes --node quorate-1
 
 volumes:
   data-1:

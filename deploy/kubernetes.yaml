@@ -1,8 +1,9 @@
-# Three nodes with a disk each. Push the image to your registry, put its name below, and then:
+# A three-node cluster with one volume per node. Push the image to your registry, set both `image` fields, and run:
 #
 #     kubectl apply --filename deploy/kubernetes.yaml
 #
-# Clients in the cluster use http://quorate:7777. To change the nodes, see docs/operations.md.
+# Clients connect to http://quorate:7777. After changing the pod template, apply this file again and run
+# deploy/kubernetes-rollout.sh. The Kubernetes section of docs/operations.md covers upgrades and scaling.
 apiVersion: v1
 kind: Service
 metadata:
@@ -15,7 +16,7 @@ spec:
     - name: http
       port: 7777
 ---
-# Gives each node its host name: quorate-0.quorate-nodes, and so on.
+# Gives each node a stable DNS name, such as quorate-0.quorate-nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -24,14 +25,14 @@ metadata:
     app.kubernetes.io/name: quorate
 spec:
   clusterIP: None
-  # Nodes are ready when they have found each other.
+  # Nodes must resolve each other before they can become ready.
   publishNotReadyAddresses: true
   selector: *labels
   ports:
     - name: http
       port: 7777
 ---
-# Three nodes survive the loss of one. With five, this can be 2.
+# Blocks the eviction of a healthy pod while another is down, during both node drains and rollouts.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -50,15 +51,25 @@ metadata:
     app.kubernetes.io/name: quorate
 spec:
   serviceName: quorate-nodes
+  # Scale by editing this number. The next `kubectl apply` would undo a `kubectl scale`.
   replicas: 3
+  # A pod is ready only once it reaches a majority, so OrderedReady would wait for the first pod forever.
   podManagementPolicy: Parallel
+  # With Parallel, RollingUpdate deletes a healthy pod even while another is down, and it ignores the disruption budget.
+  # kubernetes-rollout.sh evicts the pods instead.
+  updateStrategy:
+    type: OnDelete
+  # Scaling down by mistake, even to zero, must not delete data.
+  persistentVolumeClaimRetentionPolicy:
+    whenScaled: Retain
+    whenDeleted: Retain
   selector:
     matchLabels: *labels
   template:
     metadata:
       labels: *labels
     spec:
-      # The loss of a machine is the loss of one node.
+      # Spread the pods so that a failed machine takes down only one of them.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -85,10 +96,13 @@ spec:
                   fieldPath: metadata.name
             - name: QUORATE_ADVERTISE
               value: $(POD_NAME).quorate-nodes
+            # Without this, a removed node exits at every start, so its volume could not be reused.
+            - name: QUORATE_REMOVED_DATA
+              value: archive
           ports:
             - name: http
               containerPort: 7777
-          # A new version may have to migrate the data before it answers.
+          # Allow time to recover a large data directory.
           startupProbe:
             httpGet:
               path: /livez
@@ -126,39 +140,37 @@ spec:
           requests:
             storage: 1Gi
 ---
-# Tells a new cluster its nodes, and ends. Later changes are made with `quorate members`, and stay.
-apiVersion: batch/v1
-kind: Job
+# Sends a new cluster its initial membership and exits. This is a bare Pod because a Job's image is immutable, which
+# would make every later `kubectl apply` with a new image fail.
+apiVersion: v1
+kind: Pod
 metadata:
-  name: quorate-configure
+  name: quorate-bootstrap
 spec:
-  backoffLimit: 100
-  template:
-    spec:
-      restartPolicy: OnFailure
-      automountServiceAccountToken: false
+  restartPolicy: OnFailure
+  automountServiceAccountToken: false
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  containers:
+    - name: bootstrap
+      image: quorate:0.3.0
+      command: ["sh", "-ec"]
+      args:
+        - |
+          # An empty node may just have lost its volume, so bootstrap only if no node has a membership yet.
+          nodes='quorate-0.quorate-nodes quorate-1.quorate-nodes quorate-2.quorate-nodes'
+          for node in $nodes; do
+            until config=$(quorate members --json --node $node); do sleep 1; done
+            if echo "$config" | grep -q '"epoch":[1-9]'; then exit 0; fi
+          done
+          # A cluster that has grown may survive in later pods.
+          if quorate members --json --node quorate-3.quorate-nodes 2>/dev/null | grep -q '"epoch":[1-9]'; then exit 0; fi
+          quorate members add $nodes --node quorate-0.quorate-nodes
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        seccompProfile:
-          type: RuntimeDefault
-      containers:
-        - name: configure
-          image: quorate:0.3.0
-          env:
-            - name: QUORATE_NODE
-              value: quorate-0.quorate-nodes
-          command: ["sh", "-ec"]
-          args:
-            - |
-              config=$(quorate members --json)
-              case $config in
-                *'"epoch":0,'*)
-                  quorate members add quorate-0.quorate-nodes quorate-1.quorate-nodes quorate-2.quorate-nodes
-                  ;;
-              esac
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities:
+          drop: [ALL]

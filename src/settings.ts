@@ -17,6 +17,8 @@ export interface Settings {
   readonly advertise?: Address;
   /** Parent of the data directories, one per id. */
   readonly data: string;
+  /** What happens to the data directory once the node has left its cluster. */
+  readonly removedData: 'keep' | 'archive';
   readonly durability: 'disk' | 'process';
   readonly minority: 'accept' | 'refuse';
   /** Milliseconds. */
@@ -98,6 +100,13 @@ export const settingOptions = (data?: string): readonly Option[] => [
     .env('QUORATE_DATA')
     .default(data)
     .argParser(parsePath('directory')),
+  new Option(
+    '--removed-data <action>',
+    'archive: after removal from the cluster, rename the data directory so that the node restarts empty',
+  )
+    .env('QUORATE_REMOVED_DATA')
+    .choices(['keep', 'archive'])
+    .default('keep'),
   new Option(
     '--durability <kind>',
     'disk: survives power cuts; process: survives only kill -9, and is faster',

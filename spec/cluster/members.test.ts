@@ -1,5 +1,9 @@
+import { existsSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { z } from 'zod';
+import { MANIFEST_FILE } from '../../src/store/manifest.ts';
 import { slowTest } from '../extent.ts';
 import { Load } from '../history/load.ts';
 import { examine } from '../history/verdict.ts';
@@ -199,4 +203,40 @@ scenario(
     return three;
   },
   slowTest,
+);
+
+test.serial(
+  'with --removed-data archive, a removed node restarts empty and can be added again',
+  async (t) => {
+    const cluster = await ProcessCluster.start(2, ['--removed-data', 'archive']);
+    t.teardown(() => cluster.dispose());
+    const [first, second] = cluster.nodes as [NodeProcess, NodeProcess];
+    const reconfigure = async (nodes: readonly NodeProcess[]) => {
+      const { epoch } = await report(first);
+      const actors = nodes.map(({ node }) => node);
+      const { status, body } = await first.ask('POST', '/config', JSON.stringify({ actors, epoch }));
+      t.true(status === 200 || status === 202, body);
+    };
+    const archive = `${cluster.home(second)}.removed`;
+    await second.ask('POST', '/counter/apples', '5');
+
+    // A member's data stays in place when it shuts down.
+    t.is(await first.end('SIGTERM'), 0);
+    t.true(existsSync(cluster.home(first)));
+    await first.start();
+    await first.ready();
+
+    // An archive from an earlier removal is replaced.
+    await mkdir(join(archive, 'earlier'), { recursive: true });
+    await reconfigure([first]);
+    t.is(await second.ended(), 0);
+    t.false(existsSync(cluster.home(second)));
+    t.false(existsSync(join(archive, 'earlier')));
+    t.true(existsSync(join(archive, MANIFEST_FILE)));
+
+    await second.start();
+    await reconfigure([first, second]);
+    await second.ready();
+    t.is((await second.ask('GET', '/counter/apples/consistent_value')).body, '5');
+  },
 );

@@ -92,7 +92,10 @@ export async function runNode(settings: Settings): Promise<Log> {
     kill();
   };
   void node.left.then(() => {
-    const advice = 'To use this machine as a node again, start it with an empty data directory.';
+    const advice =
+      settings.removedData === 'archive'
+        ? `The data directory will be renamed to ${settings.id}.removed. After a restart, this node can be added again.`
+        : 'To use this machine as a node again, start it with an empty data directory.';
     log('info', 'removed from the cluster', { advice });
     return stop();
   });

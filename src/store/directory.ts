@@ -1,6 +1,6 @@
 /** Checks the data directory: access, free space, and that it survives a power cut. */
 import { constants } from 'node:fs';
-import { access, mkdir, open, statfs } from 'node:fs/promises';
+import { access, mkdir, open, rename, rm, statfs } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { FullDiskError, StoreError } from './errors.ts';
 
@@ -27,6 +27,15 @@ export async function syncDirectory(directory: string): Promise<void> {
   } finally {
     await handle.close();
   }
+}
+
+/** Renames a closed store's directory to `DIRECTORY.removed`, replacing any earlier archive. */
+export async function archiveDirectory(path: string): Promise<void> {
+  const directory = resolve(path);
+  const archive = `${directory}.removed`;
+  await rm(archive, { recursive: true, force: true });
+  await rename(directory, archive);
+  await syncDirectory(dirname(directory));
 }
 
 /** A new directory is durable once its parent is flushed. */

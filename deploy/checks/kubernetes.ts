@@ -1,0 +1,144 @@
+/** Runs the Kubernetes procedures of docs/operations.md against real controllers and real nodes. See deploy/check.sh. */
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { eventually } from '../../spec/cluster/processes.ts';
+import { BROKEN_IMAGE, execute, Kubelet, kubectl, startControlPlane } from './kubelet.ts';
+
+const root = join(import.meta.dirname, '../..');
+const directory = process.argv[2] ?? assert.fail('usage: kubernetes.ts WORK_DIRECTORY');
+const kubelet = new Kubelet(directory);
+const desired = { image: 'quorate:1', replicas: 3 };
+let total = 0;
+
+const host = (ordinal: number) => `quorate-${ordinal}.quorate-nodes`;
+const pod = (ordinal: number) => kubelet.container(`quorate-${ordinal}`);
+const pods = () => Array.from({ length: desired.replicas }, (_, ordinal) => pod(ordinal));
+const until = (what: string, holds: () => boolean | Promise<boolean>) =>
+  eventually(what, async () => ((await holds()) ? true : null), 180_000);
+const members = (...args: string[]) => execute('quorate', ['members', ...args, '--node', host(1)]);
+const rollout = (seconds = 180) =>
+  execute(join(root, 'deploy/kubernetes-rollout.sh'), {
+    env: { ...process.env, ROLLOUT_TIMEOUT: `${seconds}` },
+  });
+
+async function apply(change: Partial<typeof desired> = {}): Promise<void> {
+  const { image, replicas } = Object.assign(desired, change);
+  const manifest = readFileSync(join(root, 'deploy/kubernetes.yaml'), 'utf8')
+    .replaceAll(/image: .*/g, `image: ${image}`)
+    .replace(/replicas: \d+/, `replicas: ${replicas}`);
+  writeFileSync(join(directory, 'manifest.yaml'), manifest);
+  await kubectl('apply', '--validate=strict', '--filename', join(directory, 'manifest.yaml'));
+}
+
+async function config(
+  ordinal: number,
+): Promise<{ readonly epoch: number; readonly actors: string[] } | null> {
+  const response = await fetch(`http://${host(ordinal)}:7777/config`).catch(() => null);
+  return response === null ? null : JSON.parse(await response.text());
+}
+
+const waitsToJoin = (ordinal: number) =>
+  until(`quorate-${ordinal} runs without a membership`, async () => (await config(ordinal))?.epoch === 0);
+const isGone = (ordinal: number) => until(`quorate-${ordinal} is gone`, () => pod(ordinal) === undefined);
+const bootstrapped = () =>
+  until(
+    'the bootstrap pod has finished',
+    () => kubelet.container('quorate-bootstrap')?.state === 'succeeded',
+  );
+
+/** Runs a step, then checks that every pod is ready, is a member, and has every increment so far. */
+async function step(title: string, action: () => Promise<unknown>): Promise<void> {
+  console.log(title);
+  await action();
+  await until('all pods are ready', () => pods().every((container) => container?.state === 'ready'));
+  assert.deepEqual((await config(1))?.actors, [...pods().keys()].map(host));
+  for (const ordinal of pods().keys()) {
+    const counter = `http://${host(ordinal)}:7777/counter/apples`;
+    assert.ok((await fetch(counter, { method: 'POST', body: '1' })).ok);
+    total += 1;
+    assert.equal(await (await fetch(`${counter}/consistent_value`)).text(), `${total}`);
+  }
+}
+
+await startControlPlane(directory, join(root, 'bin/quorate'));
+void kubelet.run();
+
+await step('Bootstrap, with a second apply of a new image right behind it', async () => {
+  await apply();
+  await apply({ image: 'quorate:2' });
+  await bootstrapped();
+});
+
+await step('A rollout waits while a pod is down, and finishes when it is back', async () => {
+  kubelet.down.add('quorate-0');
+  await until('quorate-0 is down', () => pod(0)?.state === 'unready');
+  const healthy = [pod(1), pod(2)];
+  await apply({ image: 'quorate:3' });
+  await assert.rejects(rollout(10), /no progress/);
+  assert.ok(pod(1) === healthy[0] && pod(2) === healthy[1]);
+  kubelet.down.clear();
+  await rollout();
+  assert.ok(pods().every((container) => container?.image === 'quorate:3'));
+});
+
+await step('A broken image takes down one pod, and can be rolled back', async () => {
+  await apply({ image: BROKEN_IMAGE });
+  await assert.rejects(rollout(10), /no progress/);
+  assert.equal(pods().filter((container) => container?.state === 'ready').length, 2);
+  await apply({ image: 'quorate:3' });
+  await rollout();
+  assert.deepEqual(kubelet.unsafeDeletions, []);
+});
+
+await step('All pods restart at once, and two serve without quorate-0', async () => {
+  kubelet.down.add('quorate-0');
+  await kubectl('delete', 'pods', '--selector', 'app.kubernetes.io/name=quorate');
+  await until('two pods are ready', () => pod(1)?.state === 'ready' && pod(2)?.state === 'ready');
+  kubelet.down.clear();
+});
+
+await step('Scale up', async () => {
+  await apply({ replicas: 5 });
+  await Promise.all([3, 4].map(waitsToJoin));
+  await members('add', host(3), host(4));
+});
+
+await step('A new bootstrap pod leaves the membership alone, even if quorate-0 lost its volume', async () => {
+  const before = await config(1);
+  await kubectl('delete', 'persistentvolumeclaim/data-quorate-0', '--wait=false');
+  await kubectl('delete', 'pod/quorate-0', 'pod/quorate-bootstrap');
+  await waitsToJoin(0);
+  await apply();
+  await bootstrapped();
+  assert.equal((await config(1))?.epoch, before?.epoch);
+  await members('replace', host(0), host(0));
+});
+
+await step('Scaling down by mistake blocks rollouts and loses nothing, even at zero', async () => {
+  await apply({ replicas: 3 });
+  await assert.rejects(rollout(), /quorate-3 has a volume but no pod/);
+  await apply({ replicas: 0 });
+  await Promise.all([0, 1, 2, 3, 4].map(isGone));
+  await apply({ replicas: 5 });
+});
+
+await step('Scale down: one node is removed while it runs, the other after its pod is gone', async () => {
+  await apply({ replicas: 4 });
+  await isGone(4);
+  await members('remove', host(3), host(4));
+  await waitsToJoin(3);
+  assert.equal(pod(3)?.starts, 2);
+  await apply({ replicas: 3 });
+  await isGone(3);
+});
+
+await step('Scale up again on the retained volumes', async () => {
+  await apply({ replicas: 5 });
+  await Promise.all([3, 4].map(waitsToJoin));
+  await members('add', host(3), host(4));
+  assert.deepEqual([pod(3)?.starts, pod(4)?.starts], [1, 2]);
+});
+
+console.log('passed');
+process.exit(0);
