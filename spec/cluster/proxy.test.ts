@@ -1,85 +1,252 @@
-import { spawn } from 'node:child_process';
+/** Runs the proxy configurations of docs/operations.md as written. A proxy that is not installed is skipped. */
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, writeFile } from 'node:fs/promises';
+import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { eventually, freePorts, ProcessCluster } from './processes.ts';
+import { STREAM_BEAT_MS } from '../../src/limits.ts';
+import { isFull } from '../extent.ts';
+import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
 
-const GUIDE = new URL('../../docs/operations.md', import.meta.url);
+const GUIDE = await readFile(new URL('../../docs/operations.md', import.meta.url), 'utf8');
+/** The response timeout that all the configurations use. */
+const PROXY_TIMEOUT_MS = 10_000;
 
-/** The configuration that the guide shows, with the addresses of this cluster. */
-async function configuration(cluster: ProcessCluster, port: number): Promise<string> {
-  const [, shown] = /```nginx\n(.*?)```/s.exec(await readFile(GUIDE, 'utf8')) ?? [];
-  if (shown === undefined) throw new Error('the guide shows no configuration');
-  const server = shown
-    .replace('listen 80;', `listen 127.0.0.1:${port};`)
-    .replaceAll(/10\.0\.0\.(\d):7777/g, (_, id) => new URL(cluster.nodes[id - 1]?.url ?? '').host);
-  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-    (what) => `${what}_temp_path ${what};`,
-  );
-  return `user root; daemon off; pid pid; events {} http { access_log off; ${temporary.join(' ')}\n${server} }`;
+interface Proxy {
+  /** The heading in the guide. In lowercase, it is also the name of the program. */
+  readonly name: string;
+  /** Turns the guide's snippet into a complete configuration file. */
+  readonly complete: (snippet: string, listen: string) => string;
+  readonly args: (file: string, listen: string) => readonly string[];
 }
 
-/** Returns its URL, or null if nginx is not installed. */
-async function startNginx(t: ExecutionContext, cluster: ProcessCluster): Promise<string | null> {
-  const [port = 0] = await freePorts(1);
-  const home = join(cluster.directory, 'nginx');
-  const file = join(home, 'nginx.conf');
-  await mkdir(home);
-  await writeFile(file, await configuration(cluster, port));
-  const nginx = spawn('nginx', ['-p', home, '-c', file, '-e', 'stderr'], {
-    stdio: ['ignore', 'ignore', 'pipe'],
+const NGINX_PATHS = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
+  (use) => `${use}_temp_path ${use};`,
+);
+const PROXIES: readonly Proxy[] = [
+  {
+    name: 'nginx',
+    complete: (snippet, listen) =>
+      `user root; daemon off; pid pid; events {}
+       http { access_log off; ${NGINX_PATHS.join(' ')} ${snippet.replace('listen 80', `listen ${listen}`)} }`,
+    args: (file) => ['-p', '.', '-c', file, '-e', 'stderr'],
+  },
+  {
+    name: 'HAProxy',
+    complete: (snippet, listen) => `global\n maxconn 100\n${snippet.replace('bind :80', `bind ${listen}`)}`,
+    args: (file) => ['-db', '-f', file],
+  },
+  {
+    name: 'Caddy',
+    complete: (snippet, listen) => {
+      const isOld = spawnSync('caddy', ['version'], { encoding: 'utf8' }).stdout.includes('2.6.');
+      const site = isOld ? snippet.replace('# buffer_requests', 'buffer_requests') : snippet;
+      return `{\nadmin off\n}\n${site.replace(':80 {', `:${listen.split(':')[1]} {\nbind 127.0.0.1`)}`;
+    },
+    args: (file) => ['run', '--adapter', 'caddyfile', '--config', file],
+  },
+  {
+    name: 'Traefik',
+    complete: (snippet) => snippet,
+    args: (file, listen) => [
+      `--providers.file.filename=${file}`,
+      `--entrypoints.web.address=${listen}`,
+      '--global.checknewversion=false',
+    ],
+  },
+];
+
+/**
+ * One of the proxy's three backends: a TCP relay to the node. For a POST to a counter named `…-closes`, `…-resets` or
+ * `…-hangs`, it lets the node apply the increment and then loses the response that way.
+ */
+class Backend {
+  readonly port: number;
+  readonly #sockets = new Set<Socket>();
+  readonly #server = createServer((socket) => this.#relay(socket));
+
+  constructor(port: number) {
+    this.port = port;
+  }
+
+  async start(): Promise<void> {
+    await once(this.#server.listen(this.port, '127.0.0.1'), 'listening');
+  }
+
+  stop(): void {
+    this.#server.close();
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #relay(proxy: Socket): void {
+    const upstream = connect(Number(new URL(node.url).port), '127.0.0.1');
+    let fault: string | undefined;
+    this.#sockets.add(proxy);
+    proxy.on('data', (chunk) => {
+      fault ??= /^POST \S+-(closes|resets|hangs) /.exec(chunk.toString())?.[1];
+      upstream.write(chunk);
+    });
+    upstream.on('data', (chunk) => {
+      if (fault === undefined) proxy.write(chunk);
+      else if (fault === 'closes') proxy.end();
+      else if (fault === 'resets') proxy.resetAndDestroy();
+    });
+    proxy.on('error', () => {}).on('close', () => upstream.destroy());
+    upstream.on('error', () => {}).on('close', () => fault === undefined && proxy.end());
+  }
+}
+
+let cluster: ProcessCluster;
+let node: NodeProcess;
+/** The node's responses before it was configured. */
+let unavailable: readonly Response[];
+
+test.before(async () => {
+  cluster = await ProcessCluster.spawn(1);
+  [node] = cluster.nodes as [NodeProcess];
+  const chunked = { body: new Blob(['1']).stream(), duplex: 'half' } as const;
+  unavailable = await Promise.all([
+    fetch(`${node.url}/readyz`),
+    fetch(`${node.url}/counter/a`, { method: 'POST', body: '1' }),
+    fetch(`${node.url}/counter/a?max=1`, { method: 'POST', ...chunked }),
+    fetch(`${node.url}/counter/a`, { headers: { Accept: 'text/event-stream' } }),
+    fetch(`${node.url}/counter/a/consistent_value`, { headers: { Accept: 'application/json' } }),
+    fetch(`${node.url}/counters`),
+    fetch(`${node.url}/export`),
+  ]);
+  await cluster.configure();
+});
+test.after.always(() => cluster.dispose());
+
+async function startProxy(t: ExecutionContext, { name, complete, args }: Proxy) {
+  const [port, ...ports] = await freePorts(4);
+  const backends = ports.map((each) => new Backend(each));
+  await Promise.all(backends.map((backend) => backend.start()));
+  const [, shown] = new RegExp(`\n### ${name}\n.*?\`\`\`\\w+\n(.*?)\`\`\``, 's').exec(GUIDE) ?? [];
+  if (shown === undefined) throw new Error(`the guide has no configuration for ${name}`);
+  const snippet = shown.replaceAll(/10\.0\.0\.(\d):7777/g, (_, id) => `127.0.0.1:${ports[id - 1]}`);
+  const listen = `127.0.0.1:${port}`;
+  const home = await mkdtemp(join(cluster.directory, name));
+  // Traefik infers the format from the extension, and the others ignore it.
+  const file = join(home, 'proxy.yaml');
+  await writeFile(file, complete(snippet, listen));
+  const child = spawn(name.toLowerCase(), args(file, listen), {
+    cwd: home,
+    env: { PATH: process.env.PATH, HOME: home },
   });
   let log = '';
-  nginx.stderr.on('data', (chunk: Buffer) => {
-    log += chunk.toString();
-  });
-  const isThere = await once(nginx, 'spawn').then(
-    () => true,
-    () => false,
-  );
-  if (!isThere) return null;
-  const ended = once(nginx, 'exit');
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (log += chunk));
+  const exited = once(child, 'exit');
   t.teardown(async () => {
-    nginx.kill('SIGTERM');
-    await ended;
+    for (const backend of backends) backend.stop();
+    child.kill('SIGTERM');
+    await exited;
   });
-  const url = `http://127.0.0.1:${port}`;
-  await eventually('nginx answers', async () => {
-    if (nginx.exitCode !== null) throw new Error(`nginx ended: ${log}`);
-    return fetch(url).catch(() => null);
-  });
-  return url;
+  const url = `http://${listen}`;
+  const serves = () =>
+    eventually(`${name} serves`, async () => {
+      if (child.exitCode !== null) throw new Error(`${name} exited: ${log}`);
+      return (await fetch(`${url}/readyz`).catch(() => null))?.ok ? true : null;
+    });
+  await serves();
+  return { url, backends, serves };
 }
 
-test('the guide’s nginx keeps names, uses all nodes after a restart, and answers 520 when an answer is lost', async (t) => {
-  const cluster = await ProcessCluster.start(3);
-  t.teardown(() => cluster.dispose());
-  const url = await startNginx(t, cluster);
-  if (url === null) {
-    t.log('SKIPPED: nginx is not installed');
-    t.pass();
-    return;
-  }
-  const increment = (name: string) => fetch(`${url}/counter/${name}`, { method: 'POST', body: '1' });
-  const read = async (name: string) => (await fetch(`${url}/counter/${name}/consistent_value`)).text();
+const read = async (name: string) => (await node.ask('GET', `/counter/${name}/consistent_value`)).body;
+const increment = (url: string, name: string, headers = {}) =>
+  fetch(`${url}/counter/${name}`, { method: 'POST', body: '1', headers });
 
-  t.is((await increment('x%2F..%2Fng')).status, 200);
-  t.is(await read('x%2F..%2Fng'), '1');
-  t.is(await read('ng'), '0');
+/** Adds 5 to each counter with a single `curl --retry`, and returns the status codes. */
+async function curl(url: string, ...names: string[]): Promise<string> {
+  const targets = names.flatMap((name) => ['-o', '/dev/null', `${url}/counter/${name}`]);
+  const options = ['-s', '--noproxy', '*', '--retry', '2', '-d', '5', '-w', '%{http_code} '];
+  return (await promisify(execFile)('curl', [...options, ...targets])).stdout.trim();
+}
 
-  for (const node of cluster.nodes) {
-    await node.end('SIGTERM');
-    // One request in three meets the node that has ended. 202 is as good as 200 here: a node has answered.
-    for (const _ of cluster.nodes) t.true((await increment('restarted')).ok);
-    await node.start();
-    await Promise.all(cluster.nodes.map((each) => each.ready()));
-  }
-  for (const _ of cluster.nodes) t.true((await increment('restarted')).ok);
-  t.is(await read('restarted'), '12');
+/** Opens a watch, and returns a function that reads until the stream has delivered the given text. */
+async function watch(t: ExecutionContext, url: string, name: string) {
+  const abort = new AbortController();
+  t.teardown(() => abort.abort());
+  const headers = { Accept: 'text/event-stream' };
+  const { body } = await fetch(`${url}/counter/${name}`, { headers, signal: abort.signal });
+  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+  return async (expected: string) => {
+    for (let text = ''; !text.includes(expected); ) {
+      const { value } = (await reader?.read()) ?? {};
+      if (value === undefined) throw new Error(`the watch ended before ${JSON.stringify(expected)}`);
+      text += value;
+    }
+  };
+}
 
-  for (const node of cluster.nodes) node.signal('SIGSTOP');
-  const lost = increment('lost');
-  await Promise.all(cluster.nodes.map((node) => node.end('SIGKILL')));
-  t.is((await lost).status, 520);
+test('an idle watch sends two heartbeats per proxy timeout', (t) => {
+  t.true(2 * STREAM_BEAT_MS <= PROXY_TIMEOUT_MS);
 });
+
+// After retrying a chunked 503, Traefik returns the next response as 200, even if it is a 409.
+test('a 503 always has a Content-Length', (t) => {
+  for (const { url, status, headers } of unavailable) {
+    t.deepEqual([status, headers.has('Content-Length')], [503, true], url);
+  }
+});
+
+for (const proxy of PROXIES) {
+  const { name } = proxy;
+  const isInstalled =
+    spawnSync('sh', ['-c', `command -v ${name.toLowerCase()} && command -v curl`]).status === 0;
+  const check = isInstalled ? test : test.skip;
+  const slowCheck = isFull ? check : test.skip;
+
+  check(`${name} passes names, same-origin writes and watches through, and blocks /peer/`, async (t) => {
+    const { url } = await startProxy(t, proxy);
+    t.is((await increment(url, `x%2F..%2F${name}`)).status, 200);
+    t.deepEqual([await read(`x%2F..%2F${name}`), await read(name)], ['1', '0']);
+
+    const receive = await watch(t, url, name);
+    await receive('data: 0\n');
+    t.is((await increment(url, name, { Origin: url })).status, 200);
+    await receive('data: 1\n');
+
+    t.is((await node.ask('GET', '/peer/id')).status, 200);
+    for (const path of ['/peer/id', '//peer/id', '/%70eer/id', '/PEER/id']) {
+      t.is((await fetch(`${url}${path}`)).status, 404, path);
+    }
+  });
+
+  check(`${name} returns 520 for a lost response, so curl --retry counts once`, async (t) => {
+    const { url } = await startProxy(t, proxy);
+    t.is(await curl(url, `${name}-closes`), '520');
+    t.is(await curl(url, `${name}-resets`), '520');
+    // If a reused connection is just closed, curl resends the request even without --retry.
+    const warmUp = Array(3).fill(`${name}-warm`);
+    t.is(await curl(url, ...warmUp, `${name}-reused-closes`), '200 200 200 520');
+    for (const counter of ['closes', 'resets', 'reused-closes'])
+      t.is(await read(`${name}-${counter}`), '5', counter);
+  });
+
+  check(`${name} avoids a dead node throughout a rolling restart`, async (t) => {
+    const { url, backends, serves } = await startProxy(t, proxy);
+    for (const backend of backends) {
+      backend.stop();
+      await serves();
+      for (const _ of backends) t.is((await increment(url, `${name}-restarts`)).status, 200);
+      await backend.start();
+    }
+    t.is(await read(`${name}-restarts`), '9');
+  });
+
+  slowCheck(
+    `${name} times out a hung request with 520, and keeps an idle watch open meanwhile`,
+    async (t) => {
+      const { url } = await startProxy(t, proxy);
+      const receive = await watch(t, url, `${name}-idle`);
+      await receive('data: 0\n');
+      t.is(await curl(url, `${name}-hangs`), '520');
+      t.is(await read(`${name}-hangs`), '5');
+      await increment(url, `${name}-idle`);
+      await receive('data: 1\n');
+    },
+  );
+}

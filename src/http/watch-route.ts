@@ -7,7 +7,8 @@ import { STREAM_BEAT_MS } from '../limits.ts';
 import { outcomeAnswer, sendAnswer } from './answer.ts';
 
 export const EVENT_STREAM = 'text/event-stream';
-const HEADERS = { 'Content-Type': EVENT_STREAM, 'Cache-Control': 'no-store' };
+/** `X-Accel-Buffering` tells nginx to forward each event immediately. */
+const HEADERS = { 'Content-Type': EVENT_STREAM, 'Cache-Control': 'no-store', 'X-Accel-Buffering': 'no' };
 
 /**
  * Sends the value now, and whenever it changes at this node. The id of an event is the slot. `response` must have its
