@@ -22,7 +22,7 @@ import {
 
 const OPTIONS: PlainConnectionsOptions = {
   answer: (_, done) => done({ status: 200, headers: {}, text: '1', json: {} }),
-  handOver: (socket) => socket.destroy(),
+  connectHttp: (socket) => ({ parse: () => socket.destroy(), end: () => {} }),
   busy: () => {},
   idle: () => {},
   settled: () => {},
@@ -50,9 +50,9 @@ async function answersTo(pieces: readonly string[]): Promise<string> {
       if (request.body === '2') answer(request, (known) => void setImmediate().then(() => done(known)));
       else answer(request, done);
     },
-    handOver(socket) {
+    connectHttp() {
       left = 'left to node:http: ';
-      socket.on('data', (bytes: Buffer) => (left += bytes)).resume();
+      return { parse: (bytes) => (left += bytes), end: () => {} };
     },
   });
   plain.accept(accepted as unknown as Socket);
@@ -234,10 +234,13 @@ test('what is handed over stays as it was, whatever is read from others', async 
   const handedOver: Buffer[] = [];
   const plain = new PlainConnections({
     ...OPTIONS,
-    handOver: (socket) => {
-      handedOver.push(socket.read());
-      socket.destroy();
-    },
+    connectHttp: (socket) => ({
+      parse(bytes) {
+        handedOver.push(bytes);
+        socket.destroy();
+      },
+      end: () => {},
+    }),
   });
   const server = createServer({ allowHalfOpen: true }, (socket) => plain.accept(adopt(socket)));
   await once(server.listen(0, '127.0.0.1'), 'listening');

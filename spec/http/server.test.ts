@@ -205,9 +205,10 @@ for (const [by, ...fields] of WAYS) {
     const { port } = await serve(t, { increment });
     const client = await connectRaw(t, port);
     client.write(`${post('c', '1', ...fields)}${post('c', '2')}rubbish\r\n\r\nmore rubbish`);
-    await arrived(2);
+    await arrived(1);
     client.write('and more');
     release({ type: 'counted', value: 1n, slot: 1 });
+    await arrived(2);
     release({ type: 'counted', value: 3n, slot: 2 });
     const text = await client.closed();
     t.regex(
@@ -225,8 +226,9 @@ for (const [by, ...fields] of WAYS) {
     client.write(
       `${post('c', '1', ...fields)}${post('c', '2')}CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\nmore`,
     );
-    await arrived(2);
+    await arrived(1);
     release({ type: 'counted', value: 1n, slot: 1 });
+    await arrived(2);
     release({ type: 'counted', value: 3n, slot: 2 });
     t.regex(
       await client.closed(),
@@ -245,7 +247,7 @@ for (const [what, behind] of [
     const { port, errors, stop } = await serve(t, { increment });
     const client = await connectRaw(t, port);
     client.write(post('c', '1', TO_NODE_HTTP) + post('c', '2') + behind);
-    await arrived(2);
+    await arrived(1);
     client.reset();
     t.deepEqual(await stop(60_000), { cut: 0 });
     t.deepEqual(errors, []);

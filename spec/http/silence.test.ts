@@ -1,11 +1,11 @@
 /** Connections on which nothing comes and goes, by a clock that moves by hand. */
 import { once } from 'node:events';
-import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net';
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import type { Answer } from '../../src/http/answer.ts';
 import { PlainConnections } from '../../src/http/plain-connections.ts';
-import { KEEP_ALIVE_GRACE_MS, KEEP_ALIVE_MS } from '../../src/limits.ts';
+import { KEEP_ALIVE_GRACE_MS, KEEP_ALIVE_MS, SEND_TIMEOUT_MS } from '../../src/limits.ts';
 import { connectRaw, post } from './harness.ts';
 
 const HEAD_TIMEOUT_MS = 10_000;
@@ -26,7 +26,7 @@ async function listen(t: ExecutionContext) {
       asked.push(done);
       arrived();
     },
-    handOver: (socket) => socket.destroy(),
+    connectHttp: (socket) => ({ parse: () => socket.destroy(), end: () => {} }),
     settled: () => {},
     busy: () => {},
     idle: () => {},
@@ -41,6 +41,8 @@ async function listen(t: ExecutionContext) {
   const { port } = server.address() as AddressInfo;
   return {
     plain,
+    port,
+    sockets,
     async connect() {
       const accepted = once(server, 'connection');
       const client = await connectRaw(t, port);
@@ -111,4 +113,17 @@ test.serial('the last answer of a connection has as much time to be read', async
   t.regex(await client.received(/\r\n\r\n1$/), /Connection: close/);
   client.endWriting();
   await closed;
+});
+
+test.serial('a client that stops reading is disconnected after the send timeout', async (t) => {
+  const { port, sockets, asked } = await listen(t);
+  const client = connectSocket(port, '127.0.0.1').pause();
+  t.teardown(() => client.destroy());
+  client.on('error', () => {}).write(post('c', '1'));
+  // More than the kernel's buffers take.
+  (await asked())('x'.repeat(30_000_000));
+  seconds(SEND_TIMEOUT_MS / 1_000);
+  t.is(sockets[0]?.destroyed, false);
+  seconds(1);
+  t.is(sockets[0]?.destroyed, true);
 });

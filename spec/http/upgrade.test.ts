@@ -30,20 +30,19 @@ for (const [what, upgrades] of [
   });
 }
 
-test('a connection with increments of node:http under way is not upgraded: their answers leave, then one to that request', async (t) => {
+test('a pipelined upgrade waits for the responses to the requests before it', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { port, stop } = await serve(t, { upgrades: echo, increment });
   const client = await connectRaw(t, port);
   const upgrade = 'GET /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n';
   client.write(post('c', '1', TO_NODE_HTTP) + post('c', '2') + upgrade);
-  await arrived(2);
+  await arrived(1);
   release({ type: 'counted', value: 1n, slot: 1 });
+  await arrived(2);
   release({ type: 'counted', value: 3n, slot: 2 });
   t.regex(
-    await client.received(/404 .*\n$/s),
-    /^HTTP\/1\.1 200 .*\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n3HTTP\/1\.1 404 /s,
+    await client.received('HTTP/1.1 101 '),
+    /^HTTP\/1\.1 200 .*\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n3HTTP\/1\.1 101 /s,
   );
-  client.write(upgrade);
-  await client.received('HTTP/1.1 101 ');
   t.deepEqual(await stop(60_000), { cut: 0 });
 });

@@ -67,7 +67,7 @@ export function sendAnswer(
   if (response.headersSent || response.destroyed || !request.socket.writable) return;
   const body = bodyOf(answer, form);
   const headers = headersOf(answer, body, form);
-  if (bodyIsUnderWay(request)) {
+  if (!request.complete && hasBody(request)) {
     response.shouldKeepAlive = false;
     response.writeHead(answer.status, reasonPhrase(answer.status), headers);
     endAfterBody(request, response, body);
@@ -94,8 +94,7 @@ export function contentType(status: number, form: Form): string {
   return status >= 400 ? 'application/problem+json' : 'application/json';
 }
 
-function bodyIsUnderWay({ complete, headers }: IncomingMessage): boolean {
-  if (complete) return false;
+export function hasBody({ headers }: IncomingMessage): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
 }
 

@@ -32,13 +32,18 @@ export function textOf(body: Buffer, expected: string): string {
   }
 }
 
+/** Chunks of a body are merged in groups, because each takes over 100 bytes of memory even if it holds only one. */
+const CHUNKS_PER_GROUP = 256;
+
 function collect(request: IncomingMessage, maxBytes: number, timeoutMs: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let size = 0;
+    let count = 0;
     const fail = (problem: HttpProblem) => {
       clearTimeout(timer);
       request.off('data', take);
+      chunks.length = 0;
       reject(problem);
     };
     const timer = setTimeout(() => {
@@ -46,8 +51,10 @@ function collect(request: IncomingMessage, maxBytes: number, timeoutMs: number):
     }, timeoutMs);
     const take = (chunk: Buffer) => {
       size += chunk.length;
+      count += 1;
+      chunks.push(chunk);
       if (size > maxBytes) fail(tooLarge(maxBytes));
-      else chunks.push(chunk);
+      else if (count % CHUNKS_PER_GROUP === 0) chunks.push(Buffer.concat(chunks.splice(-CHUNKS_PER_GROUP)));
     };
     request.on('data', take);
     request.once('end', () => {

@@ -2,7 +2,6 @@
  * The routes of one counter. The functions know nothing of Koa: they take a request, and answer it or throw an
  * `HttpProblem`. So the fast path and Koa follow the same rules.
  */
-import { once } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
 import type Router from '@koa/router';
 import type { RouterMiddleware } from '@koa/router';
@@ -150,8 +149,6 @@ export function mountCounters(
     if (ctx.req.headers.accept?.includes(EVENT_STREAM) === true && ctx.method === 'GET') {
       const name = decodeName(segment);
       demand(client, 'read', name);
-      // Clients may send requests before they have the answers to the ones before.
-      if (ctx.res.socket === null) await once(ctx.res, 'socket');
       watch(service, client, name, ctx.req, ctx.res);
       ctx.respond = false;
       return;

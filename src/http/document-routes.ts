@@ -7,10 +7,13 @@ import { DOCUMENT } from './openapi/document.ts';
 import { PROBLEMS, type ProblemName, typeOf } from './problems.ts';
 
 export function mountDocuments(router: Router): void {
+  // Serialized once, because anyone can request it without a token.
+  const headers = { 'Content-Type': 'application/json' };
+  const document = { status: 200, headers, text: JSON.stringify(DOCUMENT), json: {} };
   router.get('/openapi.json', (ctx) => {
     ctx.respond = false;
     // Also without an Accept field: the path names the form.
-    sendAnswer(ctx.req, ctx.res, { status: 200, headers: {}, text: '', json: DOCUMENT }, 'json');
+    sendAnswer(ctx.req, ctx.res, document, 'text');
   });
   router.get('/problems/:name', (ctx) => {
     const { name = '' } = ctx.params;

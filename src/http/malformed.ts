@@ -6,7 +6,7 @@ import { type Answer, problem, reasonPhrase } from './answer.ts';
 export const LATE = problem(408, 'the request did not arrive in time');
 export const CUT_OFF = problem(400, 'the connection ended in the middle of the request');
 
-/** The answer to an error of node:http's parser, or of its timeout for heads. */
+/** The answer to an error of node:http's parser. */
 export function headProblem(error: Error): Answer {
   const code = 'code' in error ? error.code : undefined;
   switch (code) {
@@ -17,8 +17,6 @@ export function headProblem(error: Error): Answer {
       return problem(431, `the head of a request may have at most ${MAX_HEADER_BYTES} bytes`);
     case 'HPE_CHUNK_EXTENSIONS_OVERFLOW':
       return problem(413, 'the extensions of the chunks of the body are too long');
-    case 'ERR_HTTP_REQUEST_TIMEOUT':
-      return LATE;
     case 'HPE_INVALID_URL':
       return problem(
         400,

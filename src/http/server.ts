@@ -13,8 +13,9 @@ import {
 import { Clients, UNLIMITED } from '../net/clients.ts';
 import { Door } from '../net/door.ts';
 import { OPEN, type Security } from '../net/security.ts';
-import { type Answer, problem, sendAnswer } from './answer.ts';
+import { type Answer, hasBody, problem, sendAnswer } from './answer.ts';
 import { type OnError, withOutcome } from './errors.ts';
+import { interceptInput } from './exchange.ts';
 import type { Handler } from './handler.ts';
 import { headProblem, refuseConnection } from './malformed.ts';
 import { PlainConnections } from './plain-connections.ts';
@@ -38,14 +39,13 @@ export interface Upgrades {
 
 export interface HttpServerOptions {
   readonly onError: OnError;
+  /** Called when a connection is closed because all connections together buffer too much. */
+  readonly evicted?: (socket: Socket) => void;
   readonly upgrades?: Upgrades;
   readonly clients?: Clients;
   readonly security?: Security;
   readonly headTimeoutMs?: number;
 }
-
-/** Milliseconds between two checks for heads that are late. */
-const HEAD_CHECK_MS = 1_000;
 
 const NO_TLS = problem(400, 'this port speaks TLS only: use https://, or --tls-ca FILE with quorate');
 
@@ -65,6 +65,7 @@ export function createHttpServer(
   handler: Handler,
   {
     onError,
+    evicted = () => {},
     upgrades,
     clients = new Clients(UNLIMITED),
     security = OPEN,
@@ -73,31 +74,29 @@ export function createHttpServer(
 ): HttpServer {
   /** Connections above the limit of clients. They get one answer, and none about counters. */
   const spare = new WeakSet<Socket>();
-  /** All connections, each with the answer to its latest request. */
-  const sockets = new Map<Socket, ServerResponse | null>();
-  const underWay = new Set<ServerResponse>();
-  const malformed = new WeakSet<Socket>();
+  const sockets = new Set<Socket>();
   let stopping: Promise<{ readonly cut: number }> | null = null;
   let drained = () => {};
 
   const server = createServer(
     {
       maxHeaderSize: MAX_HEADER_BYTES,
-      headersTimeout: headTimeoutMs,
-      // Bodies have a timeout of their own.
+      // PlainConnections times heads and idle connections, and the routes time bodies.
+      headersTimeout: 0,
       requestTimeout: 0,
       keepAliveTimeout: KEEP_ALIVE_MS,
       keepAliveTimeoutBuffer: KEEP_ALIVE_GRACE_MS,
-      connectionsCheckingInterval: Math.min(HEAD_CHECK_MS, headTimeoutMs),
       // `serve` refuses a request without Host, and says why.
       requireHostHeader: false,
-      shouldUpgradeCallback: (request) => isAnswered(request.socket) && (upgrades?.wants(request) ?? false),
+      shouldUpgradeCallback: (request) => !hasBody(request) && (upgrades?.wants(request) ?? false),
     },
     serve,
   );
   // A client that has sent all and closes its half of the connection still waits for the answer.
   Object.assign(server, { httpAllowHalfOpen: true });
-  const connectHttp = server.listeners('connection');
+  // `close` calls this. node:http would take a connection for idle while the fast path serves it.
+  server.closeIdleConnections = () => plain.closeIdle();
+  const httpListeners = server.listeners('connection');
   server.removeAllListeners('connection');
   const door = new Door({
     security,
@@ -110,7 +109,8 @@ export function createHttpServer(
   const plain = new PlainConnections({
     answer: handler.answer,
     claim,
-    handOver,
+    connectHttp: (socket) => interceptInput(socket, connectHttp),
+    evicted,
     busy: (socket) => clients.busy(socket),
     idle: (socket) => clients.idle(socket),
     settled: checkDrained,
@@ -118,114 +118,61 @@ export function createHttpServer(
   });
   server.on('upgrade', (request, socket, early) => {
     clients.leave(request.socket);
-    upgrades?.accept(request, socket, early);
+    upgrades?.accept(request, socket, Buffer.concat([early, plain.release(request.socket)]));
   });
   server.on('checkContinue', serve);
   server.on('checkExpectation', (request, response) => {
-    if (!track(request.socket, response)) return;
+    if (!plain.track(response)) return;
     refuseRequest(request, response, problem(417, 'the only expectation that is met is 100-continue'));
   });
-  server.on('connect', (_, socket: Socket) => {
-    // node:http no longer listens to this socket.
-    socket.on('error', () => {});
-    socket.resume();
-    refuseBehind(responsesOn(socket), socket, problem(501, 'CONNECT is for proxies, and this is none'));
+  server.on('connect', ({ socket }: IncomingMessage) => {
+    refuseConnection(socket.resume(), problem(501, 'CONNECT is for proxies, and this is none'));
   });
   server.on('clientError', answerMalformed);
 
   function welcome(socket: Socket): void {
-    sockets.set(socket, null);
+    sockets.add(socket);
     socket.once('close', () => {
-      if (!isAnswered(socket)) for (const response of responsesOn(socket)) untrack.call(response);
       sockets.delete(socket);
       clients.leave(socket);
     });
-    if (clients.enter(socket)) plain.accept(socket);
-    else if (!socket.destroyed) {
-      spare.add(socket);
-      handOver(socket);
-    }
+    if (!clients.enter(socket)) spare.add(socket);
+    if (!socket.destroyed) plain.accept(socket);
   }
 
   function claim(socket: Socket, authorization: string | undefined): boolean {
+    if (spare.has(socket)) return false;
     const token = authorization === undefined ? null : handler.tokenIn(authorization);
     return token === null || clients.claim(socket, token);
   }
 
-  function handOver(socket: Socket): void {
-    for (const connect of connectHttp) connect.call(server, socket);
-    socket.resume();
+  function connectHttp(socket: Socket): void {
+    for (const listener of httpListeners) listener.call(server, socket);
   }
 
   function serve(...[request, response]: Parameters<RequestListener>): void {
-    if (!track(request.socket, response)) return;
-    const isSpare = spare.has(request.socket);
-    const hasRoom = !isSpare && claim(request.socket, request.headers.authorization);
+    if (!plain.track(response)) return;
+    // No route reads the body of other methods, so it would pile up until the response is sent.
+    if (request.method !== 'POST' && request.method !== 'PUT') request.resume();
+    const hasRoom = claim(request.socket, request.headers.authorization);
     if (!hasRoom) response.shouldKeepAlive = false;
     if (request.headers.host === undefined && request.httpVersion === '1.1') {
       refuseRequest(request, response, problem(400, 'a request of HTTP/1.1 must have a Host header'));
     } else if (!hasRoom && request.url?.startsWith('/counter') === true) {
-      refuseRequest(request, response, isSpare ? FULL : TOKEN_FULL);
+      refuseRequest(request, response, spare.has(request.socket) ? FULL : TOKEN_FULL);
     } else {
       handler.serve(request, response);
     }
   }
 
-  /** Returns false after an answer that closes the connection: no later answer can leave, so the request must not run. */
-  function track(socket: Socket, response: ServerResponse): boolean {
-    if (sockets.get(socket)?.shouldKeepAlive === false) return false;
-    sockets.set(socket, response);
-    clients.busy(socket);
-    underWay.add(response);
-    response.on('close', untrack);
-    if (stopping !== null) response.shouldKeepAlive = false;
-    return true;
-  }
-
-  function isAnswered(socket: Socket): boolean {
-    const latest = sockets.get(socket) ?? null;
-    return latest === null || !underWay.has(latest);
-  }
-
-  function responsesOn(socket: Socket): ServerResponse[] {
-    return [...underWay].filter((response) => response.req.socket === socket);
-  }
-
-  /** Takes the response as `this`, so that no request needs a closure of its own. */
-  function untrack(this: ServerResponse): void {
-    underWay.delete(this);
-    if (isAnswered(this.req.socket)) clients.idle(this.req.socket);
-    checkDrained();
-  }
-
   function checkDrained(): void {
-    if (underWay.size === 0 && plain.underWay === 0) drained();
+    if (plain.underWay === 0) drained();
   }
 
+  /** All earlier requests of the connection are answered, because node:http gets one request at a time. */
   function answerMalformed(error: Error, socket: Socket): void {
-    if (malformed.has(socket)) return;
-    malformed.add(socket);
-    const responses = responsesOn(socket);
-    const broken = responses.find((response) => !response.req.complete);
-    if (!socket.writable || broken?.headersSent === true) {
-      socket.destroy();
-      return;
-    }
-    const ahead = responses.filter((response) => response !== broken);
-    refuseBehind(ahead, socket, headProblem(error));
-  }
-
-  /** Refuses a request after the answers to the complete requests before it, which may have changed something. */
-  function refuseBehind(ahead: readonly ServerResponse[], socket: Socket, answer: Answer): void {
-    let waiting = ahead.length;
-    const refuse = () => refuseConnection(socket, answer);
-    if (waiting === 0) refuse();
-    for (const response of ahead) {
-      response.once('close', () => {
-        waiting -= 1;
-        if (waiting === 0) refuse();
-      });
-    }
+    if (plain.responseOn(socket)?.headersSent === true) socket.destroy();
+    else refuseConnection(socket, headProblem(error));
   }
 
   async function stopWithin(boundMs: number): Promise<{ readonly cut: number }> {
@@ -234,11 +181,6 @@ export function createHttpServer(
     await pause(Math.min(boundMs, IDLE_AFTER_MS));
     const closed = new Promise((resolve) => server.close(resolve));
     door.close();
-    const lastOf = new Map([...underWay].map((response) => [response.req.socket, response]));
-    for (const response of lastOf.values()) response.shouldKeepAlive = false;
-    plain.closeIdle();
-    // Node 24 counts a connection on which nothing was ever sent as busy.
-    for (const socket of sockets.keys()) if (socket.bytesRead === 0) socket.destroy();
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, boundMs);
       drained = () => {
@@ -247,8 +189,8 @@ export function createHttpServer(
       };
       checkDrained();
     });
-    const cut = underWay.size + plain.underWay;
-    for (const socket of sockets.keys()) socket.destroy();
+    const cut = plain.underWay;
+    for (const socket of sockets) socket.destroy();
     await closed;
     return { cut };
   }

@@ -10,10 +10,7 @@ export const EVENT_STREAM = 'text/event-stream';
 /** `X-Accel-Buffering` tells nginx to forward each event immediately. */
 const HEADERS = { 'Content-Type': EVENT_STREAM, 'Cache-Control': 'no-store', 'X-Accel-Buffering': 'no' };
 
-/**
- * Sends the value now, and whenever it changes at this node. The id of an event is the slot. `response` must have its
- * socket already: a response that waits behind others does not notice when the client goes away.
- */
+/** Sends the value now, and whenever it changes at this node. The id of an event is the slot. */
 export function watch(
   service: CounterService,
   client: Client,
@@ -49,10 +46,11 @@ export function watch(
   });
   const { socket } = request;
   // A client that closes its half of the connection gets answers, but no stream: mostly it has gone.
-  socket.setTimeout(0).once('end', finish);
+  socket.once('end', finish);
   response.once('close', () => {
     clearInterval(beat);
     socket.off('end', finish);
     end();
   });
+  if (socket.readableEnded) finish();
 }
