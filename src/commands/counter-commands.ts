@@ -1,5 +1,5 @@
 /** The commands for counters, and `status`, `bench` and `completion`. */
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
 import { parseCount, parseDuration } from '../settings.ts';
 import type { BenchOptions } from './bench.ts';
 import type { AddOptions, AskOptions, ListOptions, SetOptions } from './counters.ts';
@@ -12,7 +12,10 @@ export function addCounterCommands(program: Command): void {
   repeating(program.command('add'))
     .description('Add to a counter, once, also if the command has to repeat it. Prints the new value.')
     .argument('<name>', NAME)
-    .argument('[amount]', 'below 0 it needs --min', parseInteger, 1n)
+    // Without a description of the default, Commander prints it as JSON, which has no BigInt.
+    .addArgument(
+      new Argument('[amount]', 'a negative amount requires --min').argParser(parseInteger).default(1n, '1'),
+    )
     .option('--min <value>', 'refuse the change if the value would be below it', parseInteger)
     .option('--max <value>', 'refuse the change if the value would be above it', parseInteger)
     .option('--saturate', 'add as much as the bounds leave room for')

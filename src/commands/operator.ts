@@ -39,6 +39,7 @@ docs/backup.md#recover-from-a-lost-majority`;
 
 export function addOperatorCommands(program: Command): void {
   const members = asking(program.command('members'))
+    .helpCommand(true)
     .description('Show the nodes of a cluster, or change them while clients count.')
     .option('--json', 'for scripts: print what GET /config answers')
     .action(async (options: MembersOptions) => (await import('./members.ts')).showMembers(options));
