@@ -1,6 +1,8 @@
 import test from 'ava';
 import type { CounterService, Outcome } from '../../src/api/service.ts';
+import { RESET } from '../../src/counter/steps.ts';
 import { MAX_WAITING_A_TOKEN, MAX_WATCHERS_A_TOKEN } from '../../src/limits.ts';
+import { bounded } from '../../src/resp/operation.ts';
 import { stubService } from '../http/harness.ts';
 import { listOf, tokensOf } from './access.ts';
 
@@ -95,4 +97,37 @@ test('the limits of a token are those of the node, not of each protocol', (t) =>
   redis.increment('a', 1n, tell);
   t.true(isRefused(told.pop()), 'requests');
   t.deepEqual(told, []);
+});
+
+test("a transaction is admitted as a whole or not at all at a token's limit", (t) => {
+  const { as, service } = shared();
+  for (let count = 1; count < MAX_WAITING_A_TOKEN; count += 1) as('greedy').increment('a', 1n, () => {});
+  const told: Outcome[] = [];
+  as('greedy').transact('b', [RESET, RESET], (outcomes) => told.push(...outcomes));
+  t.deepEqual(told.map(isRefused), [true, true]);
+  t.false(service.calls.some((call) => call.startsWith('transact')));
+});
+
+test('only requests that can store a record use the quota of new counters', (t) => {
+  const own = tokensOf({ greedy: { ...ALL, newCounters: 1 } })
+    .clientWith('greedy', null)
+    ?.use(stubService());
+  const told: Outcome[] = [];
+  const tell = (outcome: Outcome) => told.push(outcome);
+  own?.step('a', RESET, null, tell);
+  own?.increment('b', 1n, tell);
+  own?.transact('c', [RESET], (outcomes) => told.push(...outcomes));
+  own?.step('d', RESET, { id: 'key', number: 1 }, tell);
+  own?.transact('e', [RESET, bounded(1n)], (outcomes) => told.push(...outcomes));
+  t.deepEqual(told.map(isRefused), [false, false, false, true, true, true]);
+});
+
+test('a counter that the node cannot look up counts as new', (t) => {
+  const service = stubService({ value: (_, done) => done({ type: 'unavailable', reason: 'no majority' }) });
+  const own = tokensOf({ greedy: { ...ALL, newCounters: 1 } })
+    .clientWith('greedy', null)
+    ?.use(service);
+  const told: Outcome[] = [];
+  for (const name of 'ab') own?.increment(name, 1n, (outcome) => told.push(outcome));
+  t.deepEqual(told.map(isRefused), [false, true]);
 });

@@ -112,15 +112,19 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     total: signed,
     spent: fc.array(spent, { minLength: 1, maxLength: 4 }),
   }),
-  fc.record({
-    ...always,
-    type: fc.constant('add' as const),
-    amount: signed,
-    min: fc.option(signed, { nil: null }),
-    max: fc.option(signed, { nil: null }),
-    saturates: fc.boolean(),
-    limits: fc.array(fc.record({ max: integer, window: time }), { maxLength: 4 }),
-  }),
+  fc.record(
+    {
+      ...always,
+      type: fc.constant('add' as const),
+      amount: signed,
+      min: fc.option(signed, { nil: null }),
+      max: fc.option(signed, { nil: null }),
+      saturates: fc.boolean(),
+      limits: fc.array(fc.record({ max: integer, window: time }), { maxLength: 4 }),
+      times: fc.integer({ min: 2, max: 100_000 }),
+    },
+    { requiredKeys: ['expiry', 'only', 'type', 'amount', 'min', 'max', 'saturates', 'limits'] },
+  ),
 );
 export const keyedStep: fc.Arbitrary<KeyedStep> = fc.record({ ...use, origin: node, step });
 export const stepBatch: fc.Arbitrary<StepBatch> = fc.record({

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { NO_KEYS } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
 import { lastSteps, totalAt, zero } from '../../src/counter/state.ts';
-import { NOTHING, RESET, type Step, take, type Value, valueAt } from '../../src/counter/steps.ts';
+import { NOTHING, RESET, type Step, take, takeAll, type Value, valueAt } from '../../src/counter/steps.ts';
 import { MAX_WINDOWS } from '../../src/limits.ts';
 import { keyBorn } from './born.ts';
 import { changingLeaders, PLAIN, says, step, taken, window } from './operations.ts';
@@ -204,4 +204,35 @@ test('a removed node leaves the state with both kinds of its batches', (t) => {
   t.is(left.total, 2n);
   t.is(left.origins.size, 0);
   t.is(lastSteps(left, 'a'), null);
+});
+
+test('a repeated addition ends where the same additions, one by one, end', (t) => {
+  const small = fc.bigInt(-20n, 20n);
+  const bound = fc.option(small, { nil: null });
+  fc.assert(
+    fc.property(
+      small,
+      fc.bigInt(-4n, 4n),
+      bound,
+      bound,
+      fc.integer({ min: 2, max: 9 }),
+      (total, amount, min, max, times) => {
+        const step: Step = {
+          type: 'add',
+          amount,
+          min,
+          max,
+          saturates: false,
+          limits: [],
+          expiry: null,
+          only: [],
+        };
+        const value = { ...NOTHING, total, exists: true };
+        t.deepEqual(
+          take(value, { ...step, times }, 0).value,
+          takeAll(value, Array<Step>(times).fill(step), 0).value,
+        );
+      },
+    ),
+  );
 });

@@ -33,7 +33,6 @@ export function plain(total: bigint): Value {
 export interface StubService extends CounterService {
   /** The calls that it got, in order. */
   readonly calls: string[];
-  knownTotal(counter: string): bigint;
 }
 
 /** Milliseconds since 1970. A test that passes its own clock controls the service's time. */
@@ -81,6 +80,16 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
       const number = { incarnation: 1, sequence: slot };
       done({ type: 'stepped', result, slot: slot + 1, time: clock.now, number, place: 0 });
     },
+    transact(name, steps, done) {
+      const outcomes: Outcome[] = [];
+      for (const step of steps)
+        service.step(
+          name,
+          step,
+          null,
+          (outcome) => outcomes.push(outcome) === steps.length && done(outcomes),
+        );
+    },
     value: (name, done) => done(read(name)),
     consistentValue: (name, _, done) => done(read(name)),
     watch(name, watcher) {
@@ -112,18 +121,21 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
   };
   return {
     calls,
-    knownTotal: (name) => look(name).value,
     self: service.self,
     get now() {
       return service.now;
     },
-    increment(name, amount, done, recording) {
-      calls.push(`increment ${name} ${amount}${recording === undefined ? '' : ` recorded ${recording}`}`);
-      service.increment(name, amount, done, recording);
+    increment(name, amount, done) {
+      calls.push(`increment ${name} ${amount}`);
+      service.increment(name, amount, done);
     },
     step(name, step, key, done) {
       calls.push(`step ${name} ${stepsText([step])}${key === null ? '' : ` ${key.id}/${key.number}`}`);
       service.step(name, step, key, done);
+    },
+    transact(name, steps, done) {
+      calls.push(`transact ${name} ${stepsText(steps)}`);
+      service.transact(name, steps, done);
     },
     value(name, done) {
       calls.push(`value ${name}`);

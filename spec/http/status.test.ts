@@ -93,13 +93,13 @@ test('each outcome is counted once, and a request waits until then', (t) => {
   ] as const;
   const told: Outcome[] = [];
   for (const outcome of outcomes) {
-    service.increment('a', 1n, (one) => told.push(one), undefined, 2);
-    t.is(tally.waiting, 2);
+    service.increment('a', 1n, (one) => told.push(one));
+    t.is(tally.waiting, 1);
     answer(outcome);
     t.is(tally.waiting, 0);
   }
   t.deepEqual(told, [...outcomes]);
-  t.deepEqual(tally.changes, { counted: 2, recorded: 2, refused: 0, 'not-counted': 2, unknown: 2 });
+  t.deepEqual(tally.changes, { counted: 1, recorded: 1, refused: 0, 'not-counted': 1, unknown: 1 });
   service.consistentValue('a', { all: false }, () => {});
   answer({ type: 'unavailable', reason: 'no majority' });
   service.value('a', () => {});
@@ -108,5 +108,5 @@ test('each outcome is counted once, and a request waits until then', (t) => {
     linearizable: { answered: 0, failed: 1 },
   });
   const count = ({ counts }: Histogram) => counts.reduce((sum, more) => sum + more, 0);
-  t.deepEqual([count(tally.changeTimes), count(tally.readTimes)], [8, 1]);
+  t.deepEqual([count(tally.changeTimes), count(tally.readTimes)], [4, 1]);
 });

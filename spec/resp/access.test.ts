@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { UNLIMITED } from '../../src/net/clients.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { ALL, listOf, tokensOf } from '../api/access.ts';
-import { command, replies, serveResp } from './harness.ts';
+import { command, incrCall, replies, serveResp } from './harness.ts';
 
 async function guarded(t: ExecutionContext) {
   const tokens = tokensOf(ALL);
@@ -52,11 +52,7 @@ test('a client shows its token first, as in Redis', async (t) => {
     ['AUTH prometheus prometheus', '+OK'],
     ['INCR shop/a', NOPERM],
   ]);
-  t.deepEqual(service.calls, [
-    'increment shop/a 1 recorded never',
-    'increment shop/a 1 recorded never',
-    'increment shop/a 1 recorded never',
-  ]);
+  t.deepEqual(service.calls, [incrCall('shop/a'), incrCall('shop/a'), incrCall('shop/a')]);
 });
 
 test('each command asks for the right to each of its keys', async (t) => {

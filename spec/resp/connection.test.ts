@@ -3,19 +3,14 @@ import type { Outcome } from '../../src/api/service.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
 import { uuidBorn } from '../counter/born.ts';
 import { heldIncrements, readOutcome, stubService } from '../http/harness.ts';
-import { command, replies, serveResp } from './harness.ts';
+import { command, incrCall, replies, serveResp } from './harness.ts';
 
 test('commands that come together are answered in order, and equal increments are one', async (t) => {
   const { client, service } = await serveResp(t);
   const lines = ['INCRBY a 2', 'INCRBY a 2', 'INCRBY a 2', 'INCR b', 'GET a', 'PING', 'INCR a'];
   client.write(lines.map(command).join(''));
   t.is(replies(await client.received(':7\r\n')), ':2 :4 :6 :1 $1 6 +PONG :7');
-  t.deepEqual(service.calls, [
-    'increment a 6 recorded never',
-    'increment b 1 recorded never',
-    'consistentValue a',
-    'increment a 1 recorded never',
-  ]);
+  t.deepEqual(service.calls, [incrCall('a', 2n, 3), incrCall('b'), 'consistentValue a', incrCall('a')]);
 });
 
 for (const value of [2n ** 53n + 3n, -(2n ** 53n) - 3n]) {
@@ -37,7 +32,7 @@ test('a read waits for the increments before it, and later commands for the read
   release({ type: 'counted', value: 1n, slot: 1 });
   release({ type: 'counted', value: 1n, slot: 1 });
   await arrived(3);
-  t.deepEqual(service.calls.slice(2), ['consistentValue a', 'increment c 1 recorded never']);
+  t.deepEqual(service.calls.slice(2), ['consistentValue a', incrCall('c')]);
   release({ type: 'counted', value: 5n, slot: 1 });
   t.is(replies(await client.received(':5\r\n')), ':1 :1 $-1 :5');
 });
@@ -85,8 +80,8 @@ test('a transaction is steps, in the order of its commands', async (t) => {
   const { client, service } = await serveResp(t);
   client.write(['MULTI', 'INCR a', 'GET a', 'EXPIRE a 60', 'EXEC'].map(command).join(''));
   t.true(replies(await client.received('*3\r\n:1\r\n$1\r\n1\r\n:1\r\n')).startsWith('+OK +QUEUED'));
-  t.is(service.calls.length, 3);
-  t.true(service.calls.every((call) => call.startsWith('step a ')));
+  t.is(service.calls.length, 1);
+  t.true(service.calls[0]?.startsWith('transact a '));
 });
 
 test('nonsense is refused behind the replies to what came before it, and ends the connection', async (t) => {
@@ -94,7 +89,7 @@ test('nonsense is refused behind the replies to what came before it, and ends th
   client.write(`${command('INCR a')}*1\r\n$x\r\n${command('INCR a')}`);
   await client.closed();
   t.is(replies(await client.received('')), ':1 -ERR Protocol error: invalid bulk length');
-  t.deepEqual(service.calls, ['increment a 1 recorded never']);
+  t.deepEqual(service.calls, [incrCall('a')]);
 });
 
 test('more commands than may be under way wait, and all are answered', async (t) => {
@@ -150,14 +145,13 @@ test('a client for which there is no room is told so', async (t) => {
 
 /** Answers changes in a later turn, as a cluster does. `rounds`: how many changes were under way together. */
 async function serveInRounds(t: ExecutionContext) {
-  const counters = stubService();
+  const { increment: _, ...counters } = stubService();
   const rounds: number[] = [];
   const held: (() => void)[] = [];
   const release = () => rounds.push(held.splice(0).map((answer) => answer()).length);
   const hold = (answer: () => void) => held.push(answer) === 1 && setImmediate(release);
   const { client } = await serveResp(t, {
     ...counters,
-    increment: (...asked) => hold(() => counters.increment(...asked)),
     step: (...asked) => hold(() => counters.step(...asked)),
   });
   return { client, rounds };
@@ -185,11 +179,11 @@ test('a command with a key waits for commands without one, and for earlier numbe
   t.deepEqual(rounds, [1, 2, 1, 1]);
 });
 
-test("a pipeline of INCRBY and EXPIRE in turn, as Envoy's rate limiter sends it, takes two rounds", async (t) => {
+test("a pipeline of INCRBY and EXPIRE in turn, as Envoy's rate limiter sends it, takes one round", async (t) => {
   const { client, rounds } = await serveInRounds(t);
   client.write((command('INCRBY a 2') + command('EXPIRE a 60')).repeat(3) + command('TTL a'));
   t.is(replies(await client.received(':60\r\n')), ':2 :1 :4 :1 :6 :1 :60');
-  t.deepEqual(rounds, [1, 5]);
+  t.deepEqual(rounds, [6]);
 });
 
 test('an argument that is longer than it says is not cut and counted', async (t) => {

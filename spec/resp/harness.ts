@@ -2,9 +2,13 @@
 import type { ExecutionContext } from 'ava';
 import { type Access, NO_TOKENS } from '../../src/api/access.ts';
 import type { CounterService } from '../../src/api/service.ts';
+import { NOTHING, take } from '../../src/counter/steps.ts';
 import { Clients, type ClientsOptions, UNLIMITED } from '../../src/net/clients.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
+import { HIGHEST } from '../../src/resp/arguments.ts';
+import { bounded } from '../../src/resp/operation.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';
+import { stepsText } from '../../src/runtime/trace.ts';
 import { connectRaw, type RawClient, type StubService, stubService } from '../http/harness.ts';
 
 export interface ServedResp {
@@ -23,12 +27,11 @@ export async function serveResp(
   security: Security = OPEN,
   access: Access = NO_TOKENS,
 ): Promise<ServedResp> {
-  const service = stubService(overrides);
+  const service = stubService({ ...overrides, ...interceptIncr(overrides) });
   const errors: unknown[] = [];
   const onError = (error: unknown) => errors.push(error);
   const server = createRespServer({
     service,
-    knownTotal: service.knownTotal,
     access,
     clients: new Clients(limits),
     security,
@@ -38,6 +41,29 @@ export async function serveResp(
   t.teardown(() => server.stop(0));
   const connect = () => connectRaw(t, port);
   return { server, port, service, errors, connect, client: await connect() };
+}
+
+/** INCR is a bounded step. For brevity, a test can override `increment` to see and answer just those steps. */
+function interceptIncr({ increment, step: other }: Partial<CounterService>): Partial<CounterService> {
+  if (increment === undefined) return {};
+  const fallback = other ?? stubService().step;
+  return {
+    step(name, step, key, done) {
+      if (step.type !== 'add' || step.max !== HIGHEST || step.expiry !== null || key !== null)
+        return fallback(name, step, key, done);
+      const amount = step.amount * BigInt(step.times ?? 1);
+      increment(name, amount, (outcome) => {
+        if (outcome.type !== 'counted') return done(outcome);
+        const result = take({ ...NOTHING, total: outcome.value - amount }, step, 0);
+        done({ type: 'stepped', result, slot: outcome.slot, step, time: 0 });
+      });
+    },
+  };
+}
+
+/** How `calls` shows `times` pipelined INCRBYs. */
+export function incrCall(name: string, amount = 1n, times = 1): string {
+  return `step ${name} ${stepsText([{ ...bounded(amount), ...(times > 1 && { times }) }])}`;
 }
 
 /** The bytes that a client sends for `line`, whose words are separated by spaces. */

@@ -30,16 +30,16 @@ test('as many wait as are allowed, each is told its own answer', (t) => {
   const numbers: number[] = [];
   t.false(requests.areMany);
   for (let index = 0; index < MAX_WAITING; index += 1) {
-    t.false(requests.isFull);
+    t.true(requests.admits(1));
     numbers.push(requests.add(() => told.push(index)));
   }
-  t.true(requests.isFull);
+  t.false(requests.admits(1));
   t.true(requests.areMany);
   const order = [...numbers.keys()].sort((a, b) => (a % 7) - (b % 7));
   for (const index of order) requests.answer(numbers[index] ?? 0, UNKNOWN);
   requests.deliver();
   t.deepEqual(told, order);
-  t.false(requests.isFull);
+  t.true(requests.admits(1));
   t.false(requests.areMany);
 });
 

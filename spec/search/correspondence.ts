@@ -255,10 +255,10 @@ export const NO_ACTION = [
   },
   {
     action: 'Quorate.tla only adds: spec/counter/steps.test.ts tests steps',
-    steps: ['Counter step'],
+    steps: ['Counter step', 'Counter transaction'],
     takes: [],
     gives: ['reply stepped', 'reply step unknown', 'reply step refused', 'reply keyed', 'reply key unknown'],
-    events: ['steps sealed', 'steps submitted', 'steps counted', 'steps answered'],
+    events: ['steps sealed', 'steps submitted', 'steps counted', 'steps answered', 'step read'],
   },
 ] as const satisfies readonly Row[];
 

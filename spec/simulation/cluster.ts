@@ -271,7 +271,9 @@ export class Cluster {
     const key = again === null || bounds === null ? null : keyOf(amount, this.#world.agenda.now);
     const ask = ({ loop }: Life, answer: (reply: LoopReply) => void) => {
       if (bounds === null) loop.increment(counter, amount, answer, this.#recordingOf(amount));
-      else loop.step(counter, stepOf(amount, bounds), key, answer);
+      else if (key !== null || placeOf(amount) % 3 !== 0)
+        loop.step(counter, stepOf(amount, bounds), key, answer);
+      else loop.transact(counter, [READ, stepOf(amount, bounds), READ], (replies) => answer(atomic(replies)));
     };
     this.#operate(
       'increment',
@@ -472,6 +474,20 @@ export class Cluster {
 }
 
 const ADD = { type: 'add', min: 0n, saturates: false, limits: [] } as const;
+const READ: Step = { ...ADD, amount: 0n, max: null, expiry: null, only: ['existing'] };
+
+/** Checks the replies to a change between two reads in one transaction, and returns that of the change. */
+function atomic(replies: readonly LoopReply[]): LoopReply {
+  const [first, change, last] = replies as [LoopReply, LoopReply, LoopReply];
+  const isAtomic =
+    first.type === 'stepped' && change.type === 'stepped' && last.type === 'stepped'
+      ? first.result.before === change.result.before && last.result.value.total === change.result.value.total
+      : first.type === change.type && last.type === change.type;
+  if (!isAtomic)
+    throw new Violation('atomic', `a transaction got ${replies.map(({ type }) => type).join(', ')}`);
+  return change;
+}
+
 /** Longer than any run. */
 const YEARS: Expiry = { type: 'in', time: MAX_WINDOW_MS, keepsFirst: false };
 

@@ -80,6 +80,20 @@ export const corruptions: readonly Case[] = [
     /the answer follows from the state before the batch|a key gets its first answer/,
   ],
   [
+    'a step that would create the counter is answered from a read',
+    change('step read', any, ({ step }) => ({
+      step: text(step)
+        .replace('["existing"]', '[]')
+        .replace(/"max":"\d+n"/, '"max":null'),
+    })),
+    /an unwritten step changes nothing/,
+  ],
+  [
+    'a step that was answered from a read has another result',
+    change('step read', any, () => ({ value: '7' })),
+    /the answer follows from the state that was read/,
+  ],
+  [
     'a key gets another answer',
     change(
       'steps answered',

@@ -64,8 +64,11 @@ export const change =
 export const changeAfter =
   (event: Event, had: (line: Forged) => boolean, fields: (line: Forged) => object): Corruption =>
   (lines) => {
-    const first = lines.findIndex((line) => line.event === event && had(line));
-    const line = lines.find((one, place) => first >= 0 && place > first && one.event === event);
+    // Within one life, because a crash may have lost the earlier one.
+    const alike = lines.filter((one) => one.event === event && had(one));
+    const line = alike.find(({ counter, incarnation }, place) =>
+      alike.slice(0, place).some((one) => one.counter === counter && one.incarnation === incarnation),
+    );
     if (line !== undefined) Object.assign(line, fields(line));
     return line !== undefined;
   };

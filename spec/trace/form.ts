@@ -63,6 +63,7 @@ const FORMS: {
 } = {
   started: { address: text, nodes: list(text), store: text, after: orNull(like(/^\d+\.\d+$/)) },
   ended: {},
+  'step read': { status: oneOf(200, 409), step: text, at: natural, value: amount },
   failed: { reason: (value) => typeof value === 'string' },
   'link up': { peer: node },
   'link down': { peer: node },

@@ -103,6 +103,8 @@ export interface Site {
   /** Its last answer to a voter that carries the counter over, and the epoch of that answer. */
   told: { readonly epoch: number; readonly vote: Voted | null } | null;
   shown: Voted | null;
+  /** The result of its latest successful read. `state` is null if the checker no longer has it. */
+  lastRead: { readonly isMissing: boolean; readonly state: CounterState | null } | null;
   /** The last sealed batches. */
   readonly seals: Seal[];
   readonly stepSeals: StepSeal[];
@@ -175,6 +177,7 @@ export class CounterSpec {
       chosen: null,
       told: null,
       shown: null,
+      lastRead: null,
       seals: [],
       stepSeals: [],
       forgotten: null,

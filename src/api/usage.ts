@@ -44,10 +44,16 @@ export function metered(service: CounterService, tally: Tally): CounterService {
     get now() {
       return service.now;
     },
-    increment(counter, amount, done, recording, requests = 1) {
-      service.increment(counter, amount, change(done, requests), recording);
+    increment: (counter, amount, done) => service.increment(counter, amount, change(done, 1)),
+    step: (counter, step, key, done) =>
+      service.step(counter, step, key, change(done, step.type === 'add' ? (step.times ?? 1) : 1)),
+    transact(counter, steps, done) {
+      const meters = steps.map(() => change(() => {}, 1));
+      service.transact(counter, steps, (outcomes) => {
+        for (const [at, outcome] of outcomes.entries()) meters[at]?.(outcome);
+        done(outcomes);
+      });
     },
-    step: (counter, step, key, done) => service.step(counter, step, key, change(done, 1)),
     value(counter, done) {
       service.value(counter, (outcome) => {
         reads.local[outcome.type === 'read' ? 'answered' : 'failed'] += 1;

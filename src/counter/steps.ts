@@ -43,6 +43,11 @@ export type Step = {
       readonly saturates: boolean;
       /** All of them have to leave room for the amount. */
       readonly limits: readonly Limit[];
+      /**
+       * Repeats the addition up to this many times (at least 2), stopping before the first one that would cross `min`
+       * or `max`. A pipeline of identical increments becomes one operation this way. `applied` shows how far it got.
+       */
+      readonly times?: number;
     }
   /** `total`: null deletes the counter. The windows of all limits end, unless a restore supplies them in `spent`. */
   | { readonly type: 'set'; readonly total: bigint | null; readonly spent?: readonly Spent[] }
@@ -162,8 +167,8 @@ export function take(given: Value, step: Step, now: number): StepResult {
   }
   if (isTooLarge(value.total)) return refused('too large', null);
 
-  const { amount, min, max, saturates, limits } = step;
-  const asked = value.total + amount;
+  const { min, max, saturates, limits } = step;
+  const asked = value.total + repeatedAmount(step, value.total);
   const total = saturates ? within(asked, min, max) : asked;
   if ((min !== null && total < min) || (max !== null && total > max)) {
     // A counter that was filled without a window would otherwise reject this step forever.
@@ -185,6 +190,25 @@ export function take(given: Value, step: Step, now: number): StepResult {
 
 function fitsEmptyCounter({ amount, min, max, limits }: Step & { readonly type: 'add' }): boolean {
   return within(amount, min, max) === amount && limits.every((limit) => amount <= limit.max);
+}
+
+/** The sum of the repetitions that fit. If not even the first one does, its amount, which the caller then rejects. */
+function repeatedAmount({ amount, min, max, times }: Step & { readonly type: 'add' }, total: bigint): bigint {
+  if (times === undefined || amount === 0n) return amount;
+  if (within(total + amount, min, max) !== total + amount) return amount;
+  const reachable = within(total + amount * BigInt(times), min, max) - total;
+  return reachable - (reachable % amount);
+}
+
+/** Whether `step` leaves a counter that doesn't exist that way, like a delete or a rejected addition. */
+export function createsNothing(step: Step, now: number): boolean {
+  return !valueAt(take(NOTHING, step, now).value, now).exists;
+}
+
+/** Whether `step` changes no counter, whatever its value. Reads inside a transaction take this form. */
+export function isReadOnly(step: Step): boolean {
+  if (step.type !== 'add' || step.amount !== 0n || step.expiry !== null) return false;
+  return !step.saturates && step.limits.length === 0 && step.only.includes('existing');
 }
 
 /** Applies all `steps`, one after the other. */
@@ -235,6 +259,6 @@ function textOf(step: Step): string {
     return `set ${step.total} ${rest}${windows.join('')}`;
   }
   const { amount, min, max, saturates, limits } = step;
-  const text = `${amount} ${min} ${max} ${saturates} ${rest}`;
+  const text = `${amount} ${min} ${max} ${saturates} ${rest}${step.times ?? ''}`;
   return limits.reduce((before, limit) => `${before} ${limit.max}/${limit.window}`, text);
 }

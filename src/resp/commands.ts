@@ -1,6 +1,6 @@
 /** Finds a command, checks it, and turns it into operations on counters. */
 import { InvalidName } from '../api/names.ts';
-import { MAX_TRANSACTION } from '../limits.ts';
+import { MAX_TRANSACTION, STEPS_A_BATCH } from '../limits.ts';
 import { CommandError } from './arguments.ts';
 import { COUNTER_COMMANDS } from './counter-commands.ts';
 import { asStep, type Prepared, replyTo } from './operation.ts';
@@ -32,6 +32,7 @@ function planned(args: readonly string[], session: Session, host: CommandContext
   if (TRANSACTIONS[name] !== undefined) return TRANSACTIONS[name](session);
   const command = found(name, args, session, host);
   demand(session, command);
+  checkBatchSize(command.operations);
   if (transaction === null || name === 'QUIT' || name === 'RESET') return command;
   if (transaction.commands.length >= MAX_TRANSACTION)
     throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION} commands`);
@@ -44,6 +45,18 @@ function planned(args: readonly string[], session: Session, host: CommandContext
 function demand({ client }: Session, { operations }: Prepared): void {
   if (operations.every(({ type, counter }) => client?.may(type === 'read' ? 'read' : 'add', counter))) return;
   throw new CommandError('NOPERM No permissions to access a key');
+}
+
+/** The changes that a command or a transaction makes to one counter are atomic, so they have to fit in one batch. */
+function checkBatchSize(operations: Prepared['operations'], code = 'ERR'): void {
+  if (operations.length <= STEPS_A_BATCH) return;
+  const changes = operations.filter(({ type }) => type !== 'read');
+  for (const { length } of Map.groupBy(changes, ({ counter }) => counter).values()) {
+    if (length > STEPS_A_BATCH)
+      throw new CommandError(
+        `${code} at most ${STEPS_A_BATCH} operations on one key can be applied atomically`,
+      );
+  }
 }
 
 function nameOf([given = '', ...args]: readonly string[]): string {
@@ -124,8 +137,10 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
     const { commands } = transaction;
     // The token can have lost rights meanwhile.
     for (const command of commands) demand(session, command);
+    const operations = commands.flatMap((command) => command.operations).map(asStep);
+    checkBatchSize(operations, 'EXECABORT');
     return {
-      operations: commands.flatMap(({ operations }) => operations).map(asStep),
+      operations,
       join(told) {
         let next = 0;
         const replies = commands.map((command) => {

@@ -3,15 +3,7 @@ import type { CounterService } from '../api/service.ts';
 import { LINGER_MS, MAX_COMMAND_BYTES, MAX_PIPELINED, TCP_KEEP_ALIVE_MS } from '../limits.ts';
 import { receive } from '../net/sockets.ts';
 import { prepare } from './commands.ts';
-import {
-  addRepeatedly,
-  asStep,
-  type CounterOperation,
-  carryOut,
-  type Prepared,
-  replyTo,
-  type Told,
-} from './operation.ts';
+import { addRepeatedly, type CounterOperation, carryOut, type Prepared, replyTo } from './operation.ts';
 import { type ParsedCommand, ProtocolError, parseCommand } from './parser.ts';
 import { error } from './reply.ts';
 import type { CommandContext } from './server-commands.ts';
@@ -47,7 +39,7 @@ export class Connection {
   #waiting: Waiting[] = [];
   /** How many of `#waiting` have left. */
   #left = 0;
-  #kind: CounterOperation['type'] | 'keyed' = 'read';
+  #kind: 'read' | 'step' | 'keyed' = 'read';
   #replies = '';
   /** Whether `#replies` leave at the end of this turn. */
   #isLeaving = false;
@@ -135,15 +127,10 @@ export class Connection {
   #begin({ args, end }: ParsedCommand, at: number): number | null {
     if (args.length === 0) return end;
     const { transaction } = this.#session;
-    let prepared = prepare(args, this.#session, this.#options);
-    let [first] = prepared.operations;
-    // Behind steps an increment is a step, too, and need not wait. Rate limiters send INCR and EXPIRE in turn.
-    if (this.#kind === 'step' && first?.type === 'add' && this.isBusy) {
-      first = asStep(first);
-      prepared = { operations: [first] };
-    }
+    const prepared = prepare(args, this.#session, this.#options);
+    const [first] = prepared.operations;
     const key = first?.type === 'step' && first.key !== null ? first.key.id + first.counter : null;
-    const kind = key === null ? (first?.type ?? this.#kind) : 'keyed';
+    const kind = key === null ? (first?.type === 'add' ? 'step' : (first?.type ?? this.#kind)) : 'keyed';
     // The next number of a key would take the place of the answer to the number before.
     const isKeyBusy = key !== null && this.#waiting.some((one) => one.key === key);
     if (this.isBusy && (kind !== this.#kind || isKeyBusy || prepared.readsAll)) {
@@ -181,18 +168,9 @@ export class Connection {
   }
 
   #carryOut(prepared: Prepared, waiting: Waiting): void {
-    const { operations } = prepared;
-    const all: Told[] = [];
-    let missing = operations.length;
-    if (missing === 0) waiting.reply = replyTo(prepared, all);
-    operations.forEach((operation, place) => {
-      carryOut(this.#service(), operation, this.#session.readsLocally, (told) => {
-        all[place] = told;
-        missing -= 1;
-        if (missing > 0) return;
-        waiting.reply = replyTo(prepared, all);
-        this.#reply();
-      });
+    carryOut(this.#service(), prepared.operations, this.#session.readsLocally, (all) => {
+      waiting.reply = replyTo(prepared, all);
+      if (all.length > 0) this.#reply();
     });
   }
 

@@ -6,13 +6,19 @@ import type { Key, Step, StepResult } from '../api/service.ts';
 import { RESET } from '../counter/steps.ts';
 import { CommandError, integerIn, LOWEST, Options, SYNTAX } from './arguments.ts';
 import { expiryOf, isExpiry, NEVER } from './expiry.ts';
-import { ADD, type Add, bounded, type CounterOperation, type Prepared, together } from './operation.ts';
-import { array, bulk, error, integer, nothing, OK, simple, type Version } from './reply.ts';
+import {
+  ADD,
+  type Add,
+  bounded,
+  type CounterOperation,
+  OVERFLOW,
+  type Prepared,
+  together,
+} from './operation.ts';
+import { array, bulk, integer, nothing, OK, simple, type Version } from './reply.ts';
 import type { CommandContext } from './server-commands.ts';
 
 type Prepare = (args: readonly string[], version: Version, host: CommandContext) => Prepared;
-
-const OVERFLOW = error('ERR increment or decrement would overflow');
 
 function read(key: string, reply: CounterOperation['reply']): CounterOperation {
   return { type: 'read', counter: nameFromBytes(key), reply };
@@ -24,15 +30,8 @@ function step(name: string, asked: Step, reply: CounterOperation['reply'], key: 
 
 const total = ({ type, value }: StepResult) => (type === 'counted' ? integer(value.total) : OVERFLOW);
 
-/** A small increment of a total that is far from 2^63 needs no bound, and so can be summed up with others. */
-const SMALL = 10n ** 12n;
-const FAR_FROM_OVERFLOW = 2n ** 62n;
-
-function add(key: string, amount: bigint, { knownTotal }: CommandContext): Prepared {
-  const counter = nameFromBytes(key);
-  if (amount >= 0n && amount < SMALL && knownTotal(counter) < FAR_FROM_OVERFLOW)
-    return { operations: [{ type: 'add', counter, amount, reply: total }] };
-  return step(key, bounded(amount), total);
+function add(key: string, amount: bigint): Prepared {
+  return { operations: [{ type: 'add', counter: nameFromBytes(key), amount, reply: total }] };
 }
 
 function valueIn(version: Version): (result: StepResult) => string {
@@ -198,13 +197,13 @@ const remove: Prepare = ([, ...keys]) => ({
 
 /** By the name of the command. */
 export const COUNTER_COMMANDS: Readonly<Record<string, Prepare>> = {
-  INCR: ([, key = ''], _, host) => add(key, 1n, host),
-  INCRBY: ([, key = '', amount], _, host) => add(key, integerIn(amount), host),
-  DECR: ([, key = ''], _, host) => add(key, -1n, host),
-  DECRBY([, key = '', text], _, host) {
+  INCR: ([, key = '']) => add(key, 1n),
+  INCRBY: ([, key = '', amount]) => add(key, integerIn(amount)),
+  DECR: ([, key = '']) => add(key, -1n),
+  DECRBY([, key = '', text]) {
     const amount = integerIn(text);
     if (amount === LOWEST) throw new CommandError('ERR decrement would overflow');
-    return add(key, -amount, host);
+    return add(key, -amount);
   },
   INCREX: increx,
   GET: ([, key = ''], version) => ({ operations: [read(key, valueIn(version))] }),

@@ -12,7 +12,7 @@ export type CounterOperation = {
   readonly reply: (result: StepResult, now: number) => string;
 } & (
   | { readonly type: 'read' }
-  /** Without bounds. `amount` is not negative. */
+  /** INCR and its relatives. The bounds are those of a signed 64-bit integer. */
   | { readonly type: 'add'; readonly amount: bigint }
   /** `key`: if the client may repeat the step. */
   | { readonly type: 'step'; readonly step: Step; readonly key: Key | null }
@@ -50,6 +50,8 @@ export function replyTo({ join }: Prepared, told: readonly Told[]): string {
   return join === undefined ? (told[0]?.reply ?? '') : join(told);
 }
 
+export const OVERFLOW = error('ERR increment or decrement would overflow');
+
 export type Add = Step & { readonly type: 'add' };
 
 /** Adds nothing, without bounds. */
@@ -66,32 +68,66 @@ export const ADD: Add = {
 
 /** Adds `amount` if the result has 64 bits. */
 export function bounded(amount: bigint): Add {
-  return { ...ADD, amount, min: LOWEST, max: HIGHEST };
+  // Not a spread, which is several times slower, and every INCR gets here.
+  const { limits, only } = ADD;
+  return { type: 'add', amount, min: LOWEST, max: HIGHEST, saturates: false, limits, expiry: null, only };
 }
 
 /** In a transaction, reads and plain increments are steps, too: those of one counter take effect together. */
 export function asStep(operation: CounterOperation): CounterOperation {
   if (operation.type === 'step') return operation;
-  const step: Add = operation.type === 'read' ? { ...ADD, only: ['existing'] } : bounded(operation.amount);
-  return { ...operation, type: 'step', step, key: null };
+  return { ...operation, type: 'step', step: stepOf(operation), key: null };
 }
 
-/** With `readsLocally`, reads answer the value that this node knows. */
+const READ: Add = { ...ADD, only: ['existing'] };
+
+function stepOf(operation: CounterOperation): Step {
+  if (operation.type === 'step') return operation.step;
+  return operation.type === 'read' ? READ : bounded(operation.amount);
+}
+
+/**
+ * Runs the operations of one command or transaction. `done` gets their results, in order. Those on one counter take
+ * effect together or not at all. With `readsLocally`, reads return the value that this node knows.
+ */
 export function carryOut(
   service: CounterService,
-  operation: CounterOperation,
+  operations: readonly CounterOperation[],
   readsLocally: boolean,
-  done: (told: Told) => void,
+  done: (all: readonly Told[]) => void,
 ): void {
-  const { counter } = operation;
-  const told = (outcome: Outcome) => done(toldOf(operation, outcome, service.now));
-  if (operation.type === 'add') service.increment(counter, operation.amount, told, 'never');
-  else if (operation.type === 'step') service.step(counter, operation.step, operation.key, told);
-  else if (readsLocally) service.value(counter, told);
-  else service.consistentValue(counter, { all: false }, told);
+  const all = new Array<Told>(operations.length);
+  let missing = operations.length;
+  if (missing === 0) done(all);
+  const settle = (place: number, outcome: Outcome) => {
+    all[place] = toldOf(operations[place] as CounterOperation, outcome, service.now);
+    missing -= 1;
+    if (missing === 0) done(all);
+  };
+  const transactions = new Map<string, { readonly places: number[]; readonly steps: Step[] }>();
+  operations.forEach((operation, place) => {
+    const { counter } = operation;
+    const told = (outcome: Outcome) => settle(place, outcome);
+    if (operation.type === 'read') {
+      if (readsLocally) service.value(counter, told);
+      else service.consistentValue(counter, { all: false }, told);
+    } else if (operations.length === 1) {
+      service.step(counter, stepOf(operation), operation.type === 'step' ? operation.key : null, told);
+    } else {
+      const transaction = transactions.get(counter) ?? { places: [], steps: [] };
+      transactions.set(counter, transaction);
+      transaction.places.push(place);
+      transaction.steps.push(stepOf(operation));
+    }
+  });
+  for (const [counter, { places, steps }] of transactions) {
+    service.transact(counter, steps, (outcomes) => {
+      for (const [at, outcome] of outcomes.entries()) settle(places[at] as number, outcome);
+    });
+  }
 }
 
-/** The same increment, `count` times. One reply follows the other. */
+/** The same increment, `count` times, as one operation. Those that would overflow are rejected one by one. */
 export function addRepeatedly(
   service: CounterService,
   operation: CounterOperation & { readonly type: 'add' },
@@ -99,18 +135,23 @@ export function addRepeatedly(
   done: (replies: string) => void,
 ): void {
   const { counter, amount } = operation;
-  const told = (outcome: Outcome) => {
-    if (outcome.type !== 'counted') done(toldOf(operation, outcome, service.now).reply.repeat(count));
-    else if (count === 1) done(integer(outcome.value));
-    else done(totals(outcome.value, amount, count));
-  };
-  service.increment(counter, count === 1 ? amount : amount * BigInt(count), told, 'never', count);
+  const step = count === 1 ? bounded(amount) : { ...bounded(amount), times: count };
+  service.step(counter, step, null, (outcome) => {
+    if (outcome.type !== 'stepped' || outcome.result.type !== 'counted')
+      done(toldOf(operation, outcome, service.now).reply.repeat(count));
+    else if (count === 1) done(integer(outcome.result.value.total));
+    else {
+      const { value, applied } = outcome.result;
+      const added = amount === 0n ? count : Number(applied / amount);
+      done(totals(value.total, amount, added) + OVERFLOW.repeat(count - added));
+    }
+  });
 }
 
 /** The total after each increment, up to `last`. */
 function totals(last: bigint, amount: bigint, count: number): string {
   const first = last - amount * BigInt(count - 1);
-  const exact = [first, last].every((one) => Number.isSafeInteger(Number(one)));
+  const exact = [first, last, last - first].every((one) => Number.isSafeInteger(Number(one)));
   const [end, by] = exact ? [Number(last), Number(amount)] : [last, amount];
   let replies = '';
   for (let left = count - 1; left >= 0; left -= 1) {
@@ -128,8 +169,6 @@ const KEY_PROBLEMS: Readonly<Record<Exclude<KeyVerdict['type'], 'answered'>, str
 
 function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Told {
   switch (outcome.type) {
-    case 'counted':
-      return { reply: integer(outcome.value), outcome: 'answered' };
     case 'stepped':
       return { reply: operation.reply(outcome.result, outcome.time), outcome: 'answered' };
     case 'read': {
@@ -142,8 +181,9 @@ function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Tol
         return { reply: operation.reply(resultKept(verdict.answer), now), outcome: 'answered' };
       return { reply: error(`ERR ${KEY_PROBLEMS[verdict.type]}`), outcome: 'unknown' };
     }
+    case 'counted':
     case 'recorded':
-      throw new TypeError('an increment that is never recorded was recorded');
+      throw new TypeError('Redis commands make no unbounded increments');
     case 'unavailable':
       return { reply: error(`NOREPLICAS ${outcome.reason}`), outcome: 'unavailable' };
     case 'unknown': {

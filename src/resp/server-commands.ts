@@ -12,8 +12,6 @@ import { COMMANDS, type CommandInfo } from './table.ts';
 
 export interface CommandContext {
   readonly service: CounterService;
-  /** The last total of a counter that this node has learned. It may be old. */
-  readonly knownTotal: (counter: string) => bigint;
   readonly access: Access;
   readonly cursors: Cursors;
   readonly port: number;

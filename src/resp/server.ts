@@ -19,7 +19,6 @@ export interface RespServer {
 
 export interface RespServerOptions {
   readonly service: CounterService;
-  readonly knownTotal: (counter: string) => bigint;
   readonly access: Access;
   readonly clients: Clients;
   readonly security: Security;
@@ -31,7 +30,6 @@ const NO_TLS = error('ERR this port speaks TLS only');
 
 export function createRespServer({
   service,
-  knownTotal,
   access,
   clients,
   security,
@@ -41,7 +39,6 @@ export function createRespServer({
   let port = 0;
   const options = {
     service,
-    knownTotal,
     access,
     onError,
     cursors: new Cursors(),

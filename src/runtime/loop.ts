@@ -5,7 +5,7 @@ import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { CounterInput, Recording } from '../counter/counter.ts';
 import type { Key } from '../counter/keys.ts';
 import type { Step } from '../counter/steps.ts';
-import { HOT_COUNTERS, TELL_PAUSE } from '../limits.ts';
+import { HOT_COUNTERS, STEPS_A_BATCH, TELL_PAUSE } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { CatchUp } from './catch-up.ts';
 import { Counters } from './counters.ts';
@@ -174,6 +174,31 @@ export class Loop {
     this.#request(counter, done, (request) => ({ type: 'step', request, step, key }));
   }
 
+  /**
+   * Applies `steps` in order and atomically: they are admitted, batched and timed out as a unit. `done` gets one reply
+   * per step, all of the same type. Throws a RangeError unless there are 1 to STEPS_A_BATCH steps.
+   */
+  transact(counter: string, steps: readonly Step[], done: (replies: readonly LoopReply[]) => void): void {
+    if (steps.length === 0 || steps.length > STEPS_A_BATCH)
+      throw new RangeError(`a transaction needs 1 to ${STEPS_A_BATCH} operations, not ${steps.length}`);
+    const refusal = this.#refusal(steps.length);
+    if (refusal !== null) {
+      done(steps.map(() => refusal));
+      return;
+    }
+    const replies = new Array<LoopReply>(steps.length);
+    let missing = steps.length;
+    const requests = steps.map((step, at) => {
+      const request = this.#requests.add((reply) => {
+        replies[at] = reply;
+        missing -= 1;
+        if (missing === 0) done(replies);
+      });
+      return { request, step };
+    });
+    this.#enqueue(counter, { type: 'transaction', steps: requests });
+  }
+
   read(counter: string, all: boolean, done: Done): void {
     const environment = this.#environment;
     const deadline = environment.now + this.#options.readTimeout;
@@ -274,15 +299,18 @@ export class Loop {
       done(refusal);
       return;
     }
-    const request = this.#requests.add(done);
-    this.#turns.attempt(() => this.#turns.put(this.#turns.load(counter), input(request)));
+    this.#enqueue(counter, input(this.#requests.add(done)));
+  }
+
+  #enqueue(counter: string, input: CounterInput): void {
+    this.#turns.attempt(() => this.#turns.put(this.#turns.load(counter), input));
     this.#turns.schedule();
   }
 
   /** Why this node takes no requests now; null if it does. */
-  #refusal(): Extract<LoopReply, { type: 'failed' | 'overloaded' | 'removed' }> | null {
+  #refusal(requests = 1): Extract<LoopReply, { type: 'failed' | 'overloaded' | 'removed' }> | null {
     if (this.#turns.failure !== null) return { type: 'failed', error: this.#turns.failure };
-    if (this.#requests.isFull) return { type: 'overloaded' };
+    if (!this.#requests.admits(requests)) return { type: 'overloaded' };
     if (this.#environment.isVoter) return null;
     const { voters } = this.#members.membership.configuration;
     return { type: 'removed', voters: voters.map(({ address }) => address) };

@@ -30,8 +30,9 @@ export class Requests {
   #last = 0;
   #answered: { readonly done: Done; readonly reply: LoopReply }[] = [];
 
-  get isFull(): boolean {
-    return this.#count >= MAX_WAITING;
+  /** Whether `count` more requests stay within MAX_WAITING. */
+  admits(count: number): boolean {
+    return this.#count + count <= MAX_WAITING;
   }
 
   get areMany(): boolean {

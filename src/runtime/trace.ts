@@ -141,6 +141,14 @@ export type CounterEvent =
       readonly value?: string;
       readonly slot?: number;
     }
+  /** A step that changes nothing, answered from the result of the `read finished` before it, as of the time `at`. */
+  | {
+      readonly event: 'step read';
+      readonly status: 200 | 409;
+      readonly step: string;
+      readonly at: number;
+      readonly value: string;
+    }
   /** The node's votes, sent to a voter that carries the counter over into its epoch. */
   | {
       readonly event: 'told';

@@ -58,6 +58,7 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     if (line.status === 503) return;
     const vote = votedOrNone(line.vote);
     const state = stateOf(spec, vote, line.total);
+    site.lastRead = { isMissing: vote === null, state };
     demand(
       compareVotes(vote, round.floor) >= 0,
       'a read returns what was chosen when it began, or later',

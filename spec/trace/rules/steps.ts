@@ -1,6 +1,6 @@
 /** Batches of steps: the answer to each step of a batch follows from the state before it. */
-import { type BatchNumber, compareNumbers } from '../../../src/counter/state.ts';
-import { takeAll } from '../../../src/counter/steps.ts';
+import { type BatchNumber, compareNumbers, valueIn } from '../../../src/counter/state.ts';
+import { createsNothing, isReadOnly, take, takeAll } from '../../../src/counter/steps.ts';
 import type { NodeName } from '../../../src/paxos/ballot.ts';
 import { amountOf, isKey, numberOf, stepsOf, useOf } from '../names.ts';
 import { demand } from '../refusal.ts';
@@ -8,7 +8,9 @@ import { BATCHES, type CounterSpec, type StepSeal } from '../state.ts';
 import { keyAnswered, keyDecided, keySealed } from './keys.ts';
 import type { Rules } from './rule.ts';
 
-export const stepRules: Rules<'steps sealed' | 'steps submitted' | 'steps counted' | 'steps answered'> = {
+export const stepRules: Rules<
+  'steps sealed' | 'steps submitted' | 'steps counted' | 'steps answered' | 'step read'
+> = {
   'steps sealed'(spec, site, line) {
     if (isKey(line.batch)) {
       keySealed(spec, line.batch, line.steps);
@@ -41,6 +43,27 @@ export const stepRules: Rules<'steps sealed' | 'steps submitted' | 'steps counte
   'steps counted'(spec, _site, line) {
     if (isKey(line.batch)) keyDecided(spec, useOf(line.batch));
     else isTaken(spec, line.to, numberOf(line.batch));
+  },
+
+  'step read'(_spec, { lastRead }, line) {
+    const [step] = stepsOf(line.step);
+    demand(
+      lastRead !== null && step !== undefined,
+      'an unwritten step follows a read',
+      () => 'there was none',
+    );
+    demand(
+      isReadOnly(step) || (lastRead.isMissing && createsNothing(step, line.at)),
+      'an unwritten step changes nothing',
+      () => `${line.step} can`,
+    );
+    if (lastRead.state === null) return;
+    const result = take(valueIn(lastRead.state), step, line.at);
+    demand(
+      result.value.total === amountOf(line.value) && (result.type === 'counted') === (line.status === 200),
+      'the answer follows from the state that was read',
+      () => `that is ${result.type} at ${result.value.total}`,
+    );
   },
 
   'steps answered'(spec, site, line) {

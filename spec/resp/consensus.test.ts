@@ -1,0 +1,171 @@
+/** Redis commands against the real loops of an in-process cluster: atomicity, no-op commands and overflow. */
+import test, { type ExecutionContext } from 'ava';
+import { outcomeOf } from '../../src/api/reasons.ts';
+import type { Outcome } from '../../src/api/service.ts';
+import { RESET } from '../../src/counter/steps.ts';
+import { MAX_WAITING, STEPS_A_BATCH } from '../../src/limits.ts';
+import { HIGHEST, LOWEST } from '../../src/resp/arguments.ts';
+import { bounded } from '../../src/resp/operation.ts';
+import type { LoopReply } from '../../src/runtime/requests.ts';
+import { uuidBorn } from '../counter/born.ts';
+import { TestCluster } from '../runtime/test-cluster.ts';
+import { command, replies, serveResp } from './harness.ts';
+
+const OVERFLOW = '-ERR increment or decrement would overflow';
+
+function connected(): TestCluster {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  cluster.connectAll();
+  return cluster;
+}
+
+/** Returns a function that pipelines commands to `node` and resolves with their replies. */
+async function clientOf(t: ExecutionContext, cluster: TestCluster, node: string) {
+  const { loop } = cluster.testNode(node);
+  const reasons = { addressOf: String, doubts: () => '', refusal: () => null };
+  const outcome = (reply: LoopReply) => outcomeOf(reply, reasons);
+  const answer = (done: (one: Outcome) => void) => {
+    setImmediate(() => cluster.quiet());
+    return (reply: LoopReply) => done(outcome(reply));
+  };
+  const { connect } = await serveResp(t, {
+    step: (name, step, key, done) => loop.step(name, step, key, answer(done)),
+    consistentValue: (name, _, done) => loop.read(name, false, answer(done)),
+    transact(name, steps, done) {
+      setImmediate(() => cluster.quiet());
+      loop.transact(name, steps, (all) => done(all.map(outcome)));
+    },
+  });
+  return async (...lines: string[]) => {
+    const client = await connect();
+    client.write([...lines, 'PING'].map(command).join(''));
+    return replies(await client.received('+PONG')).replace(/ \+PONG$/, '');
+  };
+}
+
+function writesOf(cluster: TestCluster): string[] {
+  return [...cluster.nodes.values()].flatMap(({ writes }) =>
+    writes.splice(0).flatMap(({ counters }) => counters.map(({ counter }) => counter)),
+  );
+}
+
+test('a transaction that exceeds the limit of waiting requests is rejected as a whole', async (t) => {
+  const cluster = connected();
+  const send = await clientOf(t, cluster, 'a');
+  cluster.isLost = (_from, _to, message) => 'counter' in message && message.counter === 'stuck';
+  for (let i = 1; i < MAX_WAITING; i += 1) cluster.testNode('a').loop.read('stuck', false, () => {});
+  t.regex(await send('MULTI', 'INCR k', 'EXPIRE k 60', 'EXEC'), /\*2 -NOREPLICAS .* -NOREPLICAS /);
+  t.is(await send('GET k'), '$-1');
+});
+
+test('a batch never splits a transaction, so a timeout cannot either', (t) => {
+  const cluster = connected();
+  const { loop } = cluster.testNode('a');
+  for (let i = 1; i < STEPS_A_BATCH; i += 1) loop.step('k', bounded(1n), null, () => {});
+  const types: string[] = [];
+  loop.transact('k', [bounded(1n), bounded(1n)], (all) => types.push(...all.map(({ type }) => type)));
+  // Only the first batch gets through.
+  cluster.isLost = (_from, _to, sent) =>
+    sent.type === 'counter' && sent.message.type === 'accept' && sent.message.vote.slot > 1;
+  cluster.tick(101);
+  t.deepEqual(types, ['step unknown', 'step unknown']);
+  t.is(loop.counters.chosen('k')?.state.total, BigInt(STEPS_A_BATCH - 1));
+});
+
+test('more operations on one key than fit in a batch are rejected, and change nothing', async (t) => {
+  const send = await clientOf(t, connected(), 'a');
+  const keys = ' k'.repeat(STEPS_A_BATCH);
+  t.regex(await send('MULTI', 'INCR k', `MGET${keys}`, 'EXEC'), / -EXECABORT /);
+  t.regex(await send(`DEL k${keys}`), /^-ERR /);
+  t.is(await send('GET k'), '$-1');
+});
+
+test('commands that leave a missing key missing write nothing at any node', async (t) => {
+  const cluster = connected();
+  const send = await clientOf(t, cluster, 'b');
+  const noOps = {
+    'GET k': '$-1',
+    'GETEX k EX 5': '$-1',
+    'GETDEL k': '$-1',
+    'DEL k l k': ':0',
+    'EXPIRE k 5': ':0',
+    'PERSIST k': ':0',
+    'SET k 1 XX': '$-1',
+    'INCREX k BYINT 5 UBOUND 3': '*2 :0 :0',
+    'INCREX k XX': '*2 :0 :0',
+  };
+  t.is(await send(...Object.keys(noOps)), Object.values(noOps).join(' '));
+  t.is(await send('MULTI', 'MGET k l', 'DEL k', 'EXEC'), '+OK +QUEUED +QUEUED *2 *2 $-1 $-1 :0');
+  cluster.tick(100);
+  t.deepEqual(writesOf(cluster), []);
+  await send(`INCREX k XX IDMP ${uuidBorn(1, 1)} 1`);
+  t.true(writesOf(cluster).includes('k'), 'an idempotency key stores its answer');
+});
+
+test('a transaction that only reads an existing key writes nothing', async (t) => {
+  const cluster = connected();
+  const send = await clientOf(t, cluster, 'b');
+  await send('SET k 7');
+  cluster.tick(100);
+  writesOf(cluster);
+  t.is(await send('MULTI', 'GET k', 'EXISTS k', 'EXEC'), '+OK +QUEUED +QUEUED *2 $1 7 :1');
+  cluster.tick(100);
+  t.deepEqual(writesOf(cluster), []);
+});
+
+test('a node that missed a key still deletes it, before the commands that follow', async (t) => {
+  const cluster = connected();
+  const [a, c] = [await clientOf(t, cluster, 'a'), await clientOf(t, cluster, 'c')];
+  cluster.isLost = (_from, to) => to === 'c';
+  await a('SET k 7');
+  cluster.isLost = () => false;
+  t.is(cluster.testNode('c').loop.counters.chosen('k'), null);
+  t.is(await c('GETDEL k', 'INCR k', 'GETDEL l', 'INCR l', 'GETDEL l'), '$1 7 :1 $-1 :1 $1 1');
+});
+
+test('an operation that arrives during a read is not answered from it', (t) => {
+  const cluster = connected();
+  const [a, c] = [cluster.testNode('a'), cluster.testNode('c')];
+  const before: unknown[] = [];
+  const note = (reply: LoopReply) => before.push(reply.type === 'stepped' ? reply.result.before : reply.type);
+  c.loop.step('k', RESET, null, note);
+  // The replies to c's read are delayed until a has created the counter.
+  cluster.isLost = (_from, to) => to === 'c';
+  cluster.quiet();
+  const late = cluster.sent.filter(
+    ({ message }) => message.type === 'counter' && message.message.type === 'readReply',
+  );
+  a.loop.step('k', bounded(7n), null, () => {});
+  cluster.quiet();
+  cluster.isLost = () => false;
+  c.loop.step('k', RESET, null, note);
+  for (const { from, message } of late) c.loop.receive(from, [message]);
+  cluster.quiet();
+  t.deepEqual(before, [null, 7n]);
+});
+
+test('a no-op whose read gets no majority is rejected, and later operations proceed', (t) => {
+  const cluster = connected();
+  const { loop } = cluster.testNode('a');
+  const types: string[] = [];
+  cluster.isLost = () => true;
+  loop.step('k', RESET, null, ({ type }) => types.push(type));
+  cluster.tick(101);
+  cluster.isLost = () => false;
+  loop.step('k', bounded(1n), null, ({ type }) => types.push(type));
+  cluster.quiet();
+  t.deepEqual(types, ['step refused', 'stepped']);
+});
+
+test('INCR and DECR stop at 64 bits at a node that has not learned the value, also within a pipeline', async (t) => {
+  const cluster = connected();
+  const [a, c] = [await clientOf(t, cluster, 'a'), await clientOf(t, cluster, 'c')];
+  cluster.isLost = (_from, to) => to === 'c';
+  await a(`SET high ${HIGHEST - 5n}`, `SET low ${LOWEST + 2n}`);
+  cluster.isLost = () => false;
+  t.is(
+    await c(...Array<string>(4).fill('INCRBY high 2'), 'INCR high', 'INCR high'),
+    `:${HIGHEST - 3n} :${HIGHEST - 1n} ${OVERFLOW} ${OVERFLOW} :${HIGHEST} ${OVERFLOW}`,
+  );
+  t.is(await c(...Array<string>(3).fill('DECR low')), `:${LOWEST + 1n} :${LOWEST} ${OVERFLOW}`);
+});
