@@ -55,7 +55,8 @@ test.serial('the same list again is fine in any order; another one changes the n
   const refused = await first.ask('POST', '/config', late);
   t.is(refused.status, 409);
   t.regex(refused.body, /the epoch is 1, not 7; nothing was changed/);
-  t.is((await first.ask('POST', '/config', JSON.stringify({ actors: [first.node] }))).status, 200);
+  t.is((await first.ask('POST', '/config', JSON.stringify({ actors: [first.node] }))).status, 428);
+  t.is((await first.ask('POST', '/config', JSON.stringify({ actors: [first.node], epoch: 1 }))).status, 200);
   t.is((await first.ask('POST', '/counter/a', '1')).body, '2');
   for (const node of cluster.nodes.slice(1)) t.is(await node.ended(), 0, 'a removed node ends by itself');
 });

@@ -61,7 +61,9 @@ function scenario(
 
 /** Has `driver` make these the nodes, and clients go to them. */
 async function change({ t, load }: Scene, driver: NodeProcess, nodes: readonly NodeProcess[]): Promise<void> {
-  const { status, body } = await driver.ask('POST', '/config', configOf(nodes));
+  const { epoch } = await report(driver);
+  const actors = nodes.map(({ node }) => node);
+  const { status, body } = await driver.ask('POST', '/config', JSON.stringify({ actors, epoch }));
   t.is(status, 200, body);
   load.aim(nodes);
   await load.succeeds(STRETCH);

@@ -87,3 +87,12 @@ test.serial('what can not be done is said in a sentence, with exit code 1', asyn
   t.is(code, 1);
   t.is(errors, `quorate: ${nowhere} does not answer (ECONNREFUSED); --node ADDRESS asks another node\n`);
 });
+
+test.serial('removing half of the nodes or more needs --force', async (t) => {
+  const { cluster, members } = await clusterOf(t, 2);
+  const removed = cluster.nodes[1]?.node ?? '';
+  const rejected = await members('remove', removed);
+  t.is(rejected.code, 1);
+  t.regex(rejected.errors, /keeps only 1 of the 2 current nodes.*--force/);
+  t.like(await members('remove', removed, '--force'), { code: 0 });
+});

@@ -222,7 +222,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'POST /config': [
     { body: '{}' },
     { service: { configure: async () => UNAVAILABLE } },
-    ...(['changing', 'conflict', 'undecided', 'unidentified'] as const).map((type) => ({
+    ...(['changing', 'conflict', 'unconfirmed', 'undecided', 'unidentified'] as const).map((type) => ({
       service: { configure: async () => ({ type, reason: 'as it is' }) },
     })),
   ],

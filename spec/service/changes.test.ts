@@ -23,7 +23,7 @@ test.serial('a node cannot be listed twice, or by a name that it does not go by'
 test.serial('a voter comes back when all nodes that it knew have ended', async (t) => {
   const [a, b, c, d, e] = await machines(t, 3);
   await recordAlone(c, a, b, d, e);
-  t.regex(await a.configure([c, d, e]), /^200/);
+  t.regex(await a.configure([c, d, e], { epoch: 1 }), /^200/);
   await Promise.all([a.leaves(), b.leaves()]);
   heal(c, d, e);
   await c.says('/readyz', /^200 ready, 3 of 3 nodes can be reached\n/);
@@ -33,7 +33,7 @@ test.serial('a voter comes back when all nodes that it knew have ended', async (
 test.serial('a removed node is counted when all nodes that it knew have ended', async (t) => {
   const [a, b, c, d] = await machines(t, 3);
   await recordAlone(c, a, b, d);
-  t.regex(await a.configure([d]), /^200 configured: .* is removed/);
+  t.regex(await a.configure([d], { epoch: 1 }), /^200 configured: .* is removed/);
   await Promise.all([a.leaves(), b.leaves()]);
   heal(c, d);
   await c.leaves();
@@ -149,3 +149,33 @@ test.serial('once a copy has taken over, a node that never met it refuses the or
   t.regex(c.log, /"increments given up"/);
   await b.says(VALUE, /^200 12$/);
 });
+
+test.serial('a change that keeps less than a majority of the nodes must name the epoch', async (t) => {
+  const [a, b, c, d, e] = await machines(t, 3);
+  for (const list of [[a], [b], [a, d, e], [d, e]]) t.regex(await a.configure(list), /^428 .*"epoch": 1/);
+  t.regex(await d.ask('/readyz'), /not configured/, 'the rejected changes reserved no node');
+  t.regex(await a.configure([a, b]), /^200/);
+  // A removed node forwards the request.
+  c.headers = { accept: 'application/json' };
+  t.regex(await c.configure([a]), /^428 .*"type":"\/problems\/epoch-required"/);
+  t.regex(await a.configure([a], { epoch: 1 }), /^409 the epoch is 2/);
+  t.regex(await a.configure([a], { epoch: 2 }), /^200/);
+  t.regex(await a.configure([a]), /^200 configured already/);
+});
+
+test.serial(
+  'an emptied node that serves another list reports that its old cluster still calls',
+  async (t) => {
+    const [a, b, c] = await machines(t, 3);
+    cut(c, a, b);
+    await c.startOn();
+    await c.configure([c]);
+    t.is(await c.ask('/counter/a', '1'), '200 1');
+    t.regex(await c.ask('/metrics'), /^quorate_claimed_by_other_cluster 0$/m);
+    heal(a, b, c);
+    await c.says('/readyz', /^200 .*warning: .* another cluster/);
+    t.regex(await c.ask('/metrics'), /^quorate_claimed_by_other_cluster 1$/m);
+    t.is(c.log.match(/"error","claimed by another cluster"/g)?.length, 1);
+    t.is(await c.ask('/counter/a', '1'), '200 2');
+  },
+);

@@ -26,9 +26,11 @@ async function change(
     loop: () => loop,
   });
   let outcome: ConfigOutcome | null = null;
-  const asked = driver.change({ addresses, forget: [], epoch: null }).then((told) => {
-    outcome = told;
-  });
+  const asked = driver
+    .change({ addresses, forget: [], epoch: loop.members.membership.configuration.epoch })
+    .then((told) => {
+      outcome = told;
+    });
   for (let isDecided = false; outcome === null; ) {
     cluster.tick(1);
     if (!isDecided && loop.members.membership.configuration.epoch > 1) {

@@ -24,6 +24,11 @@ export const asking = (command: Command) =>
       if (tlsCa !== undefined) await (await import('./ask.ts')).useTls(tlsCa);
     });
 
+const FORCE_FLAG = [
+  '--force',
+  'confirm a change that keeps less than a majority of the current nodes',
+] as const;
+
 const parseAddresses = (text: string, earlier: Address[] = []) => [...earlier, parseAddress(text)];
 
 /** The names of one node have commas between them. */
@@ -53,14 +58,18 @@ export function addOperatorCommands(program: Command): void {
     .command('remove')
     .description('Remove nodes. They end by themselves when all their increments are counted.')
     .argument('<address...>', 'where they are reached', parseAddresses)
-    .action(async (nodes: Address[]) => (await import('./members.ts')).removeMembers(nodes, options()));
+    .option(...FORCE_FLAG)
+    .action(async (nodes: Address[], own: { force?: true }) =>
+      (await import('./members.ts')).removeMembers(nodes, { ...options(), ...own }),
+    );
   members
     .command('replace')
     .description('Put a new node in the place of another one. Twice the same address: its disk was lost.')
     .argument('<old>', 'address of the node that goes', parseAddress)
     .argument('<new>', 'address of the node that comes', parseAddress)
-    .action(async (former: Address, next: Address) =>
-      (await import('./members.ts')).replaceMember(former, next, options()),
+    .option(...FORCE_FLAG)
+    .action(async (former: Address, next: Address, own: { force?: true }) =>
+      (await import('./members.ts')).replaceMember(former, next, { ...options(), ...own }),
     );
   members
     .command('forget')

@@ -197,6 +197,10 @@ export function configAnswer(nodes: readonly NodeName[], outcome: ConfigOutcome)
       };
     case 'conflict':
       return problem(409, outcome.reason, outcome.isPassing ? { 'Retry-After': RETRY_AFTER } : {});
+    case 'unconfirmed': {
+      const answer = problem(428, outcome.reason);
+      return { ...answer, json: { ...answer.json, type: typeOf('epoch-required') } };
+    }
     case 'undecided':
       return problem(OUTCOME_UNKNOWN, outcome.reason);
     case 'unidentified':

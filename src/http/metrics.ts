@@ -59,12 +59,16 @@ function requestMetrics({ http, redis }: Usage): readonly Metric[] {
 
 function nodeMetrics(service: CounterService, usage: Usage): readonly Metric[] {
   const { epoch, nodes, leavers } = service.configuration();
+  const { ready, claimedBy } = service.readiness();
   const { counters, led, pending } = service.holdings();
   const peers = nodes.filter(({ address }) => address !== service.self);
   const seconds = (time = '') => Date.parse(time) / 1_000;
   return [
     gauge('quorate_ready', 'Whether the node serves increments and linearizable reads.', {
-      value: Number(service.readiness().ready),
+      value: Number(ready),
+    }),
+    gauge('quorate_claimed_by_other_cluster', 'Whether another cluster lists this node as a member.', {
+      value: Number(claimedBy !== undefined),
     }),
     gauge('quorate_counters', 'Approximate number of counters that the node stores.', { value: counters }),
     gauge('quorate_led_counters', 'Counters in memory that the node leads.', { value: led }),

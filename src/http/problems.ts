@@ -44,6 +44,9 @@ export const PROBLEMS = {
     'This counter remembers each Idempotency-Key for ten seconds, and has no room for another one now. Send the request ' +
     'again with its key: it counts at most once. To need fewer keys, use one for many requests and count its number up, ' +
     'or add up amounts before you send them.',
+  'epoch-required':
+    'The new list keeps less than a majority of the current nodes, which is usually a mistake. Nothing was changed. To ' +
+    'confirm the change, send it again with the current "epoch" from GET /config.',
 } as const;
 
 export type ProblemName = keyof typeof PROBLEMS;

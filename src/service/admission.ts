@@ -10,6 +10,7 @@ import type { NodeStore, StoreRefusal } from '../runtime/ports.ts';
 import type { Settings } from '../settings.ts';
 import type { GreetingResult } from '../transport/greeting.ts';
 import { clusterOf, FOREIGN, GONE, type Hello, type Refusal, TOO_EARLY } from '../transport/hello.ts';
+import { Claims } from './claims.ts';
 import { holdsVotes, logGivenUp } from './contents.ts';
 import type { Twins } from './twins.ts';
 
@@ -37,6 +38,7 @@ interface AdmissionOptions {
 export class Admission {
   /** Whether a refusal was lifted. The config from before it counts no more. */
   isForgiven = false;
+  readonly claims: Claims;
   readonly #options: AdmissionOptions;
   #refusal: StoreRefusal | null;
   #isLossLogged = false;
@@ -45,6 +47,7 @@ export class Admission {
 
   constructor(options: AdmissionOptions) {
     this.#options = options;
+    this.claims = new Claims(options.log);
     this.#refusal = options.store.refusal;
     if (this.#refusal !== null) options.log('error', 'refused', { reason: this.#refusal.reason });
   }
@@ -91,6 +94,7 @@ export class Admission {
     const { from, id } = hello;
     const present = membership();
     const isOther = present !== null && hello.cluster !== clusterOf(present.cluster);
+    if (isOther) this.claims.note(hello);
     if (isOther && holdsVotes(store)) {
       const nodes = membersOf(present).voters.map(({ address }) => address);
       const reason = `${present.address} holds counters of another cluster, of ${nodes.join(', ')}`;

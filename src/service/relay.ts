@@ -49,6 +49,8 @@ export async function handOn(inquire: Inquire, to: Address, request: ConfigReque
       return { type: 'unidentified', reason };
     case 409:
       return { type: 'conflict', reason, isPassing: reason.startsWith(STILL_CHANGING) };
+    case 428:
+      return { type: 'unconfirmed', reason };
     case 520:
     case undefined:
       return { type: 'undecided', reason };

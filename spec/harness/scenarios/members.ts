@@ -42,7 +42,7 @@ async function change(
   const running = sidesOf(staying.filter((node) => node.isRunning));
   for (const side of [...Object.keys(running), 'all']) stage.demandServed(name, side, limit);
   const began = performance.now();
-  await accepted(driver, members);
+  await accepted(driver, members, before);
   const took = performance.now() - began;
   const within = limit === GAP_MS ? GAP_AFTER_FAULT_MS : ANSWERED_MS;
   stage.demands.push({ what: `${name}: POST /config`, limit: within, measure: () => took });
@@ -59,13 +59,18 @@ function sidesOf(nodes: readonly Instance[]): Record<string, Instance[]> {
   return Object.fromEntries(nodes.map((node) => [`${node.id}`, [node]]));
 }
 
-async function accepted(driver: Instance, members: readonly Instance[]): Promise<void> {
-  const { status, body } = await post(driver, members);
+async function accepted(
+  driver: Instance,
+  members: readonly Instance[],
+  before: readonly Instance[],
+): Promise<void> {
+  const keepsMajority = 2 * before.filter((node) => members.includes(node)).length > before.length;
+  const { status, body } = await post(driver, members, keepsMajority ? null : await epochAt(driver));
   expect(status === 200, `${driver.node} answers ${status} to a change of the nodes: ${body}`);
 }
 
-function post(driver: Instance, members: readonly Instance[]) {
-  return driver.ask('/config', JSON.stringify({ actors: members.map(({ node }) => node) }));
+function post(driver: Instance, members: readonly Instance[], epoch: number | null = null) {
+  return driver.ask('/config', JSON.stringify({ actors: members.map(({ node }) => node), epoch }));
 }
 
 /** Removed nodes end by themselves. */

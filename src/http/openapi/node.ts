@@ -41,7 +41,8 @@ const configure = {
             epoch: {
               type: ['integer', 'null'],
               minimum: 1,
-              description: 'Makes the change only if this is the present epoch.',
+              description:
+                'Makes the change only if this is the current epoch. Required if the list keeps less than a majority of the current nodes.',
             },
             forget: {
               ...ADDRESSES,
@@ -82,6 +83,12 @@ const configure = {
       409,
       'Another change was first, or a listed node cannot be a member. Nothing was changed.',
       'another change was decided first: the nodes are 10.0.0.1, 10.0.0.4',
+    ),
+    428: refused(
+      428,
+      'The list keeps less than a majority of the current nodes, and `epoch` is missing. Nothing was changed.',
+      'this list keeps only 1 of the 5 current nodes; to confirm it, add "epoch": 1 to the request',
+      { fields: { type: typeOf('epoch-required') } },
     ),
     503: refused(
       503,
@@ -155,43 +162,48 @@ const status = {
     200: answer('The text is JSON, too.', {
       text: `${JSON.stringify(STATUS, null, 2)}\n`,
       json: STATUS,
-      schema: object({
-        node: { type: ['string', 'null'], description: 'Null before the node has a config.' },
-        version: TEXT,
-        started: { type: 'string', format: 'date-time' },
-        uptime: { type: 'number', description: 'Seconds.' },
-        ready: { type: 'boolean' },
-        reason: TEXT,
-        ...CONFIG_FIELDS,
-        counters: { ...COUNT, description: 'About how many counters the node stores.' },
-        led: { ...COUNT, description: 'How many of those in memory the node leads.' },
-        pending: {
-          ...COUNT,
-          maximum: PENDING_LOOKED_AT,
-          description: 'How many have increments that are recorded at this node and not counted yet.',
-        },
-        waiting: { ...COUNT, description: 'Requests that have no outcome yet.' },
-        increments: object({
-          counted: COUNT,
-          recorded: COUNT,
-          refused: COUNT,
-          'not-counted': COUNT,
-          unknown: COUNT,
-        }),
-        reads: object({ local: COUNT, linearizable: COUNT, failed: COUNT }),
-        times: {
-          ...object({
-            bounds: { type: 'array', items: { type: 'number' } },
-            increments: TIMES,
-            reads: TIMES,
-            flushes: TIMES,
+      schema: object(
+        {
+          node: { type: ['string', 'null'], description: 'Null before the node has a config.' },
+          version: TEXT,
+          started: { type: 'string', format: 'date-time' },
+          uptime: { type: 'number', description: 'Seconds.' },
+          ready: { type: 'boolean' },
+          reason: TEXT,
+          ...CONFIG_FIELDS,
+          counters: { ...COUNT, description: 'About how many counters the node stores.' },
+          led: { ...COUNT, description: 'How many of those in memory the node leads.' },
+          pending: {
+            ...COUNT,
+            maximum: PENDING_LOOKED_AT,
+            description: 'How many have increments that are recorded at this node and not counted yet.',
+          },
+          waiting: { ...COUNT, description: 'Requests that have no outcome yet.' },
+          increments: object({
+            counted: COUNT,
+            recorded: COUNT,
+            refused: COUNT,
+            'not-counted': COUNT,
+            unknown: COUNT,
           }),
-          description:
-            'How many took at most as long as each bound, in seconds, and longer than the one before. The last ' +
-            'number is for all that took longer than the last bound. `reads` are the linearizable ones.',
+          reads: object({ local: COUNT, linearizable: COUNT, failed: COUNT }),
+          times: {
+            ...object({
+              bounds: { type: 'array', items: { type: 'number' } },
+              increments: TIMES,
+              reads: TIMES,
+              flushes: TIMES,
+            }),
+            description:
+              'How many took at most as long as each bound, in seconds, and longer than the one before. The last ' +
+              'number is for all that took longer than the last bound. `reads` are the linearizable ones.',
+          },
+          journalBytes: { ...COUNT, description: 'Bytes written to the journal.' },
         },
-        journalBytes: { ...COUNT, description: 'Bytes written to the journal.' },
-      }),
+        {
+          claimedBy: { ...TEXT, description: 'A node of another cluster that lists this node as a member.' },
+        },
+      ),
     }),
   },
 };
