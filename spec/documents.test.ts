@@ -10,7 +10,14 @@ const files = (directory: string, extension: string) =>
     .filter((path) => path.endsWith(extension))
     .map((path) => join(directory, path));
 
-const documents = ['README.md', 'CONTRIBUTING.md', 'SECURITY.md', 'CHANGELOG.md', ...files('docs', '.md')];
+const documents = [
+  'README.md',
+  'CONTRIBUTING.md',
+  'SECURITY.md',
+  'CHANGELOG.md',
+  'client/README.md',
+  ...files('docs', '.md'),
+];
 const reference = read('docs/reference.md');
 
 /** As GitHub names the headings of a document. */

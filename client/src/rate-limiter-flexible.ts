@@ -24,7 +24,11 @@ const NEVER_MS = 315_360_000_000;
 /** A negative amount requires a lower bound, but the library lets rewards take a key below 0. */
 const NO_MINIMUM = 1n - 10n ** BigInt(MAX_DIGITS);
 
-/** The base class calls the methods with an underscore. */
+/**
+ * A rate-limiter-flexible store. The base class calls the methods with an underscore.
+ *
+ * As with the library's own stores, `reward` applies to the current window, so a late one raises that window's limit.
+ */
 export class RateLimiterQuorate extends StoreAbstract {
   readonly #quorate: Quorate;
 

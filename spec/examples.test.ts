@@ -1,0 +1,116 @@
+/**
+ * Runs the examples in the docs as a reader would: in a fresh shell that has nothing but PATH, against real nodes. Only the
+ * port numbers are replaced.
+ */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import test, { type ExecutionContext } from 'ava';
+import { LAUNCHER } from './built.ts';
+import { freePorts, ProcessCluster } from './cluster/processes.ts';
+import { connectRaw } from './http/harness.ts';
+import { temporaryDirectory } from './store/temporary.ts';
+
+const root = join(import.meta.dirname, '..');
+const read = (path: string) => readFileSync(join(root, path), 'utf8');
+
+const cluster = await ProcessCluster.start(1);
+test.after.always(() => cluster.dispose());
+const clusterPort = Number(new URL(cluster.nodes[0]?.url ?? '').port);
+
+const shellTest = spawnSync('curl', ['--version']).error === undefined ? test.serial : test.serial.skip;
+
+function blocksOf(markdown: string, language: string): string[] {
+  return [...markdown.matchAll(/^```(\w*)\n(.*?)^```/gms)].flatMap(([, tag, block = '']) =>
+    tag === language ? block : [],
+  );
+}
+
+/** Replaces the documented ports 7777, 7778, 7779 and 6379, in that order. */
+function withPorts(markdown: string, ports: readonly number[]): string {
+  const documented = ['7777', '7778', '7779', '6379'];
+  return markdown.replace(/\b(?:777[789]|6379)\b/g, (port) => `${ports[documented.indexOf(port)]}`);
+}
+
+/** Starts a program in its own process group, so that the teardown also kills the nodes that it leaves running. */
+function start(t: ExecutionContext, command: string, args: readonly string[], cwd: string) {
+  const child = spawn(command, args, { cwd, env: { PATH: process.env.PATH }, detached: true });
+  child.stdin.end();
+  const errors = text(child.stderr);
+  t.teardown(async () => {
+    try {
+      if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL');
+    } catch {
+      // All of its processes have exited.
+    }
+    if (!t.passed) t.log(await errors);
+  });
+  return { output: text(child.stdout), exitCode: once(child, 'exit').then(([code]) => code) };
+}
+
+/** Starts a script in a directory that stands in for a clone. It stops at a failed command or an undefined variable. */
+async function startShell(t: ExecutionContext, script: string) {
+  const clone = await temporaryDirectory(t);
+  await mkdir(join(clone, 'bin'));
+  const launcher = `#!/bin/sh\nexec '${process.execPath}' '${LAUNCHER}' "$@"\n`;
+  await writeFile(join(clone, 'bin/quorate'), launcher, { mode: 0o755 });
+  return start(t, 'sh', ['-euc', script], clone);
+}
+
+/** Runs the `console` blocks in one shell, and compares the whole session with the documented one. */
+async function checkSession(t: ExecutionContext, markdown: string) {
+  const session = blocksOf(markdown, 'console').join('');
+  const commands = [...session.matchAll(/^\$ (.*)$/gm)].map(([, command = '']) => command);
+  const script = commands.map(
+    (command) => `printf '$ %s\\n' '${command.replaceAll("'", "'\\''")}'\n${command}`,
+  );
+  const { output, exitCode } = await startShell(t, script.join('\n'));
+  if (t.is(await exitCode, 0)) t.is(await output, session);
+}
+
+const recipes = read('docs/recipes.md')
+  .split(/^## /m)
+  .filter((section) => section.includes('```'));
+
+test.serial('no example is in a kind of code block that these tests would miss', (t) => {
+  const tags = (path: string) => [...new Set(read(path).match(/^```\w+/gm))];
+  t.deepEqual(['docs/recipes.md', 'docs/tutorial.md', 'client/README.md'].map(tags), [
+    ['```console'],
+    ['```console'],
+    ['```js'],
+  ]);
+});
+
+for (const recipe of recipes) {
+  shellTest(`recipe "${recipe.split('\n')[0]}" prints what the docs say (needs curl)`, (t) =>
+    checkSession(t, withPorts(recipe, [clusterPort])),
+  );
+}
+
+shellTest('the tutorial prints what the docs say (needs curl)', async (t) => {
+  await checkSession(t, withPorts(read('docs/tutorial.md'), await freePorts(3)));
+});
+
+shellTest('the commands in docs/redis.md start a node that accepts Redis writes (needs curl)', async (t) => {
+  const ports = await freePorts(4);
+  const { exitCode } = await startShell(t, blocksOf(withPorts(read('docs/redis.md'), ports), 'sh').join(''));
+  t.is(await exitCode, 0);
+  const client = await connectRaw(t, ports[3] ?? 0);
+  client.write('*2\r\n$4\r\nINCR\r\n$1\r\nc\r\n');
+  t.is(await client.received((reply) => reply.endsWith('\r\n')), ':1\r\n');
+});
+
+test.serial('each program in client/README.md prints what its comments say', async (t) => {
+  for (const block of blocksOf(withPorts(read('client/README.md'), Array(3).fill(clusterPort)), 'js')) {
+    const program = block.replace(
+      /'quorate-client(?:\/([\w-]+))?'/g,
+      (_, entry = 'quorate') => `'./client/src/${entry}.ts'`,
+    );
+    const expected = [...block.matchAll(/console\.log\(.*; \/\/ (.*\n)/g)].map(([, line]) => line).join('');
+    const { output, exitCode } = start(t, process.execPath, ['--input-type=module', '--eval', program], root);
+    t.deepEqual([await exitCode, await output], [0, expected]);
+  }
+});
