@@ -106,7 +106,8 @@ test.serial(
       first.ask('POST', '/counter/a?max=1', '1'),
       first.ask('POST', '/config', JSON.stringify({ actors: [first.node, second.node] })),
     ]);
-    for (const error of [none.errors, ...errors.map(({ body }) => body)])
+    const read = await quorate('get', 'a', '--timeout', '200ms', '--node', first.node);
+    for (const error of [none.errors, read.errors, ...errors.map(({ body }) => body)])
       t.true(error.includes(SEE_RECOVERY), error);
     const alone = async (...source: readonly string[]) => {
       const { code, output, errors } = await quorate('export', ...source);

@@ -75,6 +75,15 @@ export const OF_OPERATIONS: readonly Mutant[] = [
     caughtBy: 'redis',
   },
   {
+    name: 'a restore overwrites an existing counter',
+    breaks: 'Restoring',
+    file: 'api/backup.ts',
+    from: "only: overwrite ? [] : ['new'],",
+    to: 'only: [],',
+    seed: 1,
+    caughtBy: 'bounds',
+  },
+  {
     name: 'a window begins anew with each step',
     breaks: 'Steps, 7',
     file: 'counter/steps.ts',

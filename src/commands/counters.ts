@@ -1,5 +1,5 @@
 /** `quorate add`, `set`, `get`, `reset`, `ls` and `watch`. */
-import { OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
+import { NotCounted, OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
 import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { explain } from '../observe/explain.ts';
@@ -105,6 +105,19 @@ function forCommands(advice: string): string {
     .replace('like ?min=0', 'like --min 0');
 }
 
+/** Milliseconds that a failed command spends on asking the node for a reason. */
+const PROBE_MS = 500;
+
+/** A read without a majority times out here before the node answers it. Empty if the node is ready or doesn't respond. */
+async function whyNotReady(node: Address): Promise<string> {
+  try {
+    const response = await fetchNode(urlOf(node, '/readyz'), { signal: AbortSignal.timeout(PROBE_MS) });
+    return response.status === 503 ? (await response.text()).trim() : '';
+  } catch {
+    return '';
+  }
+}
+
 type Print = (text: string, content: object) => void;
 
 async function ask(
@@ -126,8 +139,10 @@ async function ask(
     });
   } catch (error) {
     const isRefused = error instanceof OutOfBounds;
+    const message = explain(error).trim();
+    const why = isRefused || error instanceof NotCounted ? '' : await whyNotReady(node);
     throw new Failure(
-      forCommands(explain(error).trim()),
+      forCommands(message.includes(why) ? message : `${message}; the node reports: ${why}`),
       isRefused ? 'refused' : error instanceof Unknown ? 'unknown' : 'not changed',
     );
   } finally {

@@ -1,6 +1,5 @@
 /** `quorate import`: verifies a backup, then restores its counters. */
 import { randomUUID } from 'node:crypto';
-import { once } from 'node:events';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -113,6 +112,17 @@ async function* requestsOf(records: AsyncIterable<CounterRecord>): AsyncGenerato
   if (request.length > 0) yield request;
 }
 
+/** Rejects if stdout is closed or full. */
+function print(text: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    process.stdout.once('error', reject).write(text, (error) => {
+      if (error != null) return;
+      process.stdout.off('error', reject);
+      resolve();
+    });
+  });
+}
+
 const Results = z.object({ counters: z.array(RestoreResult) });
 
 /** Null if the body is not from a node, such as the error page of a proxy. */
@@ -179,9 +189,7 @@ class Restore {
           : `is ${existing.value}, and ${record.value} in the backup`;
       if (this.#conflicts.length < CONFLICTS_SHOWN) this.#conflicts.push(`  ${quote(record.name)} ${how}`);
     }
-    if (outcome === 'skipped' && this.#options.listSkipped) {
-      if (!process.stdout.write(jsonLine({ ...record, existing }))) await once(process.stdout, 'drain');
-    }
+    if (outcome === 'skipped' && this.#options.listSkipped) await print(jsonLine({ ...record, existing }));
     return true;
   }
 

@@ -42,6 +42,10 @@ If a majority of the nodes is permanently lost: stop the clients, run \`quorate 
 old nodes, start a new cluster on empty data directories, and run \`quorate import\`. Read the steps first:
 docs/backup.md#recover-from-a-lost-majority`;
 
+const CLIENTS_HELP = `
+Keep clients away until the restore has finished. A counter that a client creates first is skipped, and --overwrite
+discards what the client wrote.`;
+
 export function addOperatorCommands(program: Command): void {
   const members = asking(program.command('members'))
     .helpCommand(true)
@@ -92,6 +96,7 @@ export function addOperatorCommands(program: Command): void {
     .option('--list-skipped', 'print each skipped counter to stdout, as a line of JSON')
     .option('--check', 'only verify the file; needs no cluster')
     .option(...JSON_FLAG)
+    .addHelpText('after', CLIENTS_HELP)
     .action(async (file: string, options: ImportOptions) =>
       (await import('./import.ts')).importCounters(file, options),
     );
