@@ -1,6 +1,5 @@
 import test from 'ava';
 import { number, Originating, recorded } from './originating.ts';
-import { lines } from './words.ts';
 
 const ACCEPT = 'the cluster accepts increments without a majority';
 const REFUSE = 'the cluster refuses increments without a majority';
@@ -191,49 +190,11 @@ test('without a majority here, a pushed batch goes to the reader, who may have o
   t.false(originating.push('b').some((line) => line.startsWith('to b')));
 });
 
-test('what may not wait is taken back from its batch; the rest of the batch is recorded', (t) => {
-  const originating = new Originating();
-  const { origin, world } = originating;
-  originating.increments(1);
-  for (const [request, amount] of [
-    [2, 20n],
-    [3, 300n],
-    [4, 4_000n],
-  ] as const)
-    origin.increment(request, amount, request === 3 ? 'never' : 'if late');
-  t.deepEqual(lines(origin.increment(5, 50_000n, 'never')), []);
-  world.alive = new Set(['a']);
-  t.deepEqual(originating.turn(), [
-    'persist records now',
-    'reply 1, after the flush: recorded',
-    'reply 3: refused',
-    'reply 5: refused',
-    'persist records now',
-    'reply 2, after the flush: recorded',
-    'reply 4, after the flush: recorded',
-  ]);
-  t.is(originating.records, 'sealed #1.1 +1, open #1.2 +4020');
-  t.deepEqual(lines(origin.increment(6, 6n, 'never')), ['reply 6: refused']);
-});
-
-test('what may not wait and has left is unknown at its time limit', (t) => {
-  const originating = new Originating();
-  originating.origin.increment(1, 5n, 'never');
-  originating.increments(7);
-  originating.world.alive = new Set(['a']);
-  t.deepEqual(originating.tickAt(100), [
-    'reply 1: unknown',
-    'persist records now',
-    'reply 1, after the flush: recorded',
-  ]);
-  t.is(originating.records, 'sealed #1.1 +12, open none');
-});
-
 test('increments behind one that was taken back are told their own totals', (t) => {
-  const originating = new Originating();
+  const originating = new Originating({ minority: 'refuse' });
   const { origin, world } = originating;
   originating.increments(1);
-  origin.increment(2, 20n, 'never');
+  origin.increment(2, 20n);
   world.now = 50;
   origin.increment(3, 300n);
   world.now = 100;

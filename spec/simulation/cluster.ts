@@ -1,7 +1,6 @@
 import { restoreStep } from '../../src/api/backup.ts';
 import { type Configuration, formerNode, type Member, nameOf } from '../../src/cluster/configuration.ts';
 import { type Key, resultKept } from '../../src/counter/keys.ts';
-import type { Recording } from '../../src/counter/origin.ts';
 import { Origins } from '../../src/counter/state.ts';
 import type { Expiry, Step, StepResult } from '../../src/counter/steps.ts';
 import { MAX_WINDOW_MS } from '../../src/limits.ts';
@@ -270,7 +269,7 @@ export class Cluster {
     const bounds = this.isHealed || !this.#world.areBounded ? null : boundsOf(amount);
     const key = again === null || bounds === null ? null : keyOf(amount, this.#world.agenda.now);
     const ask = ({ loop }: Life, answer: (reply: LoopReply) => void) => {
-      if (bounds === null) loop.increment(counter, amount, answer, this.#recordingOf(amount));
+      if (bounds === null) loop.increment(counter, amount, answer);
       else if (key !== null || placeOf(amount) % 3 !== 0)
         loop.step(counter, stepOf(amount, bounds), key, answer);
       else loop.transact(counter, [READ, stepOf(amount, bounds), READ], (replies) => answer(atomic(replies)));
@@ -286,11 +285,6 @@ export class Cluster {
         ask(life, this.#answering(operation, node));
       },
     );
-  }
-
-  /** Where steps have bounds, some plain increments are refused without a majority, too. */
-  #recordingOf(amount: bigint): Recording {
-    return this.#world.areBounded && placeOf(amount) % 4 === 2 ? 'never' : 'if late';
   }
 
   /** The client asks another node with the same key. That answer is the outcome of both requests. */

@@ -37,9 +37,6 @@ export interface Minority {
   readonly commitTimeout: number;
 }
 
-/** When an increment is recorded at its origin, to count later: once its time is up, or never. */
-export type Recording = 'if late' | 'never';
-
 /** An increment whose client waits for the answer. */
 interface Increment {
   readonly request: number;
@@ -47,8 +44,6 @@ interface Increment {
   /** The sum of the amounts in its batch up to this one, including it. */
   readonly runningSum: bigint;
   readonly deadline: number;
-  /** Whether the increment is refused at its deadline, even if this node records other increments. */
-  readonly isRefusable: boolean;
 }
 
 interface Gathering {
@@ -139,10 +134,9 @@ export class Origin {
     return earlier(resend, earlier(firstDeadline(batch), firstDeadline(this.#open)));
   }
 
-  increment(request: number, amount: bigint, recording: Recording = 'if late'): OriginEffect[] {
+  increment(request: number, amount: bigint): OriginEffect[] {
     const { now, commitTimeout, incarnation } = this.#environment;
-    const isRefusable = recording === 'never';
-    if (!majorityAlive(this.#environment) && (isRefusable || this.#environment.minority === 'refuse'))
+    if (!majorityAlive(this.#environment) && this.#environment.minority === 'refuse')
       return [reply(request, { type: 'refused' })];
     this.#open ??= {
       number: { incarnation, sequence: this.#environment.nextSequence() },
@@ -153,7 +147,7 @@ export class Origin {
     this.#open.amount += amount;
     const deadline = now + commitTimeout;
     const runningSum = this.#open.amount;
-    this.#open.increments.push({ request, amount, runningSum, deadline, isRefusable });
+    this.#open.increments.push({ request, amount, runningSum, deadline });
     return [];
   }
 
@@ -257,17 +251,13 @@ export class Origin {
       .filter((batch) => batch !== null)
       .filter(({ increments }) => increments.some(isOver));
     if (batches.length === 0) return [];
-    const refusesAll = this.#environment.minority === 'refuse';
-    return batches.flatMap((batch) => [
-      ...this.#refuse(batch, now, refusesAll),
-      ...(refusesAll ? [] : this.#record(batch, now)),
-    ]);
+    const refuses = this.#environment.minority === 'refuse';
+    return batches.flatMap((batch) => (refuses ? this.#refuse(batch, now) : this.#record(batch, now)));
   }
 
   #record(batch: Gathering, now: number): OriginEffect[] {
-    const isOver = ({ isRefusable, deadline }: Increment) => !isRefusable && deadline <= now;
+    const isOver = ({ deadline }: Increment) => deadline <= now;
     const over = batch.increments.filter(isOver);
-    if (over.length === 0) return [];
     batch.isRecorded = true;
     batch.increments = batch.increments.filter((increment) => !isOver(increment));
     const { number } = batch;
@@ -281,10 +271,10 @@ export class Origin {
    * Refuses increments that have not left, and takes back their amounts. Increments that have left may be
    * counted later: their answer is `unknown`, once their time is up.
    */
-  #refuse(batch: Gathering, by: number, refusesAll: boolean): OriginEffect[] {
+  #refuse(batch: Gathering, by: number): OriginEffect[] {
     const hasLeft = batch === this.#underWay;
     const now = hasLeft ? this.#environment.now : by;
-    const isOver = ({ isRefusable, deadline }: Increment) => (refusesAll || isRefusable) && deadline <= now;
+    const isOver = ({ deadline }: Increment) => deadline <= now;
     const over = batch.increments.filter(isOver);
     if (over.length === 0) return [];
     let takenBack = 0n;

@@ -2,7 +2,7 @@ import { type Address, type NodeChange, viewOf } from '../cluster/configuration.
 import { NodeEnvironment, type NodeEnvironmentOptions } from '../cluster/environment.ts';
 import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
-import type { CounterInput, Recording } from '../counter/counter.ts';
+import type { CounterInput } from '../counter/counter.ts';
 import type { Key } from '../counter/keys.ts';
 import type { Step } from '../counter/steps.ts';
 import { HOT_COUNTERS, STEPS_A_BATCH, TELL_PAUSE } from '../limits.ts';
@@ -166,8 +166,8 @@ export class Loop {
     return this.#counters;
   }
 
-  increment(counter: string, amount: bigint, done: Done, recording: Recording = 'if late'): void {
-    this.#request(counter, done, (request) => ({ type: 'increment', request, amount, recording }));
+  increment(counter: string, amount: bigint, done: Done): void {
+    this.#request(counter, done, (request) => ({ type: 'increment', request, amount }));
   }
 
   step(counter: string, step: Step, key: Key | null, done: Done): void {
