@@ -1,5 +1,7 @@
 import test from 'ava';
-import { matches } from '../../src/resp/glob.ts';
+import { Glob } from '../../src/resp/glob.ts';
+
+const matches = (pattern: string, text: string) => new Glob(pattern).matches(text);
 
 const CASES: readonly (readonly [pattern: string, text: string, isMatch: boolean])[] = [
   ['*', '', true],

@@ -6,6 +6,7 @@ import { NOTHING, take } from '../../src/counter/steps.ts';
 import { Clients, type ClientsOptions, UNLIMITED } from '../../src/net/clients.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
 import { HIGHEST } from '../../src/resp/arguments.ts';
+import type { Eviction } from '../../src/resp/connection.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';
 import { stepsText } from '../../src/runtime/trace.ts';
@@ -16,6 +17,7 @@ export interface ServedResp {
   readonly port: number;
   readonly service: StubService;
   readonly errors: unknown[];
+  readonly evictions: Eviction[];
   readonly client: RawClient;
   connect(): Promise<RawClient>;
 }
@@ -26,21 +28,25 @@ export async function serveResp(
   limits: ClientsOptions = UNLIMITED,
   security: Security = OPEN,
   access: Access = NO_TOKENS,
+  memoryLimit?: number,
 ): Promise<ServedResp> {
   const service = stubService({ ...overrides, ...interceptIncr(overrides) });
   const errors: unknown[] = [];
+  const evictions: Eviction[] = [];
   const onError = (error: unknown) => errors.push(error);
   const server = createRespServer({
     service,
     access,
     clients: new Clients(limits),
     security,
+    memoryLimit,
+    onEviction: (eviction) => evictions.push(eviction),
     onError,
   });
   const { port } = await server.listen(0, '127.0.0.1');
   t.teardown(() => server.stop(0));
   const connect = () => connectRaw(t, port);
-  return { server, port, service, errors, connect, client: await connect() };
+  return { server, port, service, errors, evictions, connect, client: await connect() };
 }
 
 /** INCR is a bounded step. For brevity, a test can override `increment` to see and answer just those steps. */

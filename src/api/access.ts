@@ -1,4 +1,5 @@
 /** The rights and limits of clients. Each protocol checks them before it calls the service. */
+import { compareNames } from '../counter/name-order.ts';
 import { limited } from './limited.ts';
 import type { CounterService } from './service.ts';
 
@@ -35,6 +36,17 @@ export class Client {
     const { rights } = this;
     if (rights === null) return false;
     return rights.admin || rights[right].some((beginning) => names.startsWith(beginning));
+  }
+
+  /** The prefixes of all names that the client may read, in byte order. None of them starts with another. */
+  readablePrefixes(): string[] {
+    if (this.may('read', '')) return [''];
+    const prefixes: string[] = [];
+    for (const prefix of this.rights?.read.toSorted(compareNames) ?? []) {
+      const last = prefixes.at(-1);
+      if (prefix.isWellFormed() && (last === undefined || !prefix.startsWith(last))) prefixes.push(prefix);
+    }
+    return prefixes;
   }
 
   /** The service, with this client's limits, so that it leaves room for other clients. */

@@ -1,12 +1,14 @@
 /** Finds a command, checks it, and turns it into operations on counters. */
-import { InvalidName } from '../api/names.ts';
-import { MAX_TRANSACTION, STEPS_A_BATCH } from '../limits.ts';
+import { InvalidName, ownString } from '../api/names.ts';
+import { MAX_TRANSACTION, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, STEPS_A_BATCH } from '../limits.ts';
 import { CommandError } from './arguments.ts';
 import { COUNTER_COMMANDS } from './counter-commands.ts';
-import { asStep, type Prepared, replyTo } from './operation.ts';
+import { OVERHEAD_BYTES } from './memory.ts';
+import { asStep, type Prepared, replyTo, type Told } from './operation.ts';
 import { array, error, OK, QUEUED, simple } from './reply.ts';
-import { type CommandContext, isAuthenticated, SERVER_COMMANDS } from './server-commands.ts';
-import type { Session } from './session.ts';
+import type { Work } from './scheduler.ts';
+import { type CommandContext, isAuthenticated, SERVER_COMMANDS, SLOW_COMMANDS } from './server-commands.ts';
+import type { Session, Transaction } from './session.ts';
 import { COMMANDS, SUBCOMMANDS } from './table.ts';
 
 /** `args`: the name of the command, then its arguments. If one is bad, the reply says so, and nothing is done. */
@@ -30,16 +32,38 @@ function planned(args: readonly string[], session: Session, host: CommandContext
     throw new CommandError('NOAUTH Authentication required.');
   const { transaction } = session;
   if (TRANSACTIONS[name] !== undefined) return TRANSACTIONS[name](session);
-  const command = found(name, args, session, host);
+  const isQueued = transaction !== null && name !== 'QUIT' && name !== 'RESET';
+  // A queued command would otherwise keep the whole packet alive that it came in.
+  const command = found(name, isQueued ? args.map(ownString) : args, session, host);
   demand(session, command);
   checkBatchSize(command.operations);
-  if (transaction === null || name === 'QUIT' || name === 'RESET') return command;
+  if (!isQueued) return command;
+  enqueue(transaction, command, args);
+  return at(QUEUED);
+}
+
+/** The least that the protocol adds to an argument: `$0`, and CRLF twice. */
+const FRAMING_BYTES = 6;
+/** Estimated bytes that V8 needs for an argument, not counting its characters. */
+const ARGUMENT_BYTES = 32;
+
+function enqueue(transaction: Transaction, command: Prepared, args: readonly string[]): void {
+  const { operations } = command;
+  if (operations.some((operation) => operation.type === 'step' && operation.key !== null))
+    throw new CommandError('ERR IDMP is not allowed in transactions');
   if (transaction.commands.length >= MAX_TRANSACTION)
     throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION} commands`);
-  if (command.operations.some((operation) => operation.type === 'step' && operation.key !== null))
-    throw new CommandError('ERR IDMP is not allowed in transactions');
+  if (transaction.keys + operations.length > MAX_TRANSACTION_KEYS)
+    throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION_KEYS} keys`);
+  // Count the framing too, or empty arguments would be free.
+  const size = args.reduce((sum, { length }) => sum + length + FRAMING_BYTES, 0);
+  if (transaction.size + size > MAX_TRANSACTION_BYTES)
+    throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION_BYTES} bytes`);
   transaction.commands.push(command);
-  return at(QUEUED);
+  transaction.keys += operations.length;
+  transaction.size += size;
+  // Names are stored twice: as an argument, and decoded.
+  transaction.bytes += 2 * size + ARGUMENT_BYTES * args.length + OVERHEAD_BYTES * (1 + operations.length);
 }
 
 function demand({ client }: Session, { operations }: Prepared): void {
@@ -63,7 +87,10 @@ function nameOf([given = '', ...args]: readonly string[]): string {
   const name = COMMANDS.has(given) ? given : given.toUpperCase();
   const info = COMMANDS.get(name);
   if (info === undefined) {
-    const shown = args.map((arg) => `'${arg.slice(0, 128)}' `).join('');
+    const shown = args
+      .slice(0, 128)
+      .map((arg) => `'${arg.slice(0, 128)}' `)
+      .join('');
     const beginning = `unknown command '${given.slice(0, 128)}', with args beginning with: ${shown.slice(0, 128)}`;
     throw new CommandError(`ERR ${beginning}`);
   }
@@ -89,9 +116,20 @@ function found(name: string, args: readonly string[], session: Session, host: Co
       throw new CommandError(`ERR unknown subcommand '${word.slice(0, 128)}'. Try ${name} HELP.`);
     checkCount(subcommand, arity, args.length);
   }
-  const run = SERVER_COMMANDS[name];
-  const readsAll = name === 'SCAN' || name === 'DBSIZE';
-  return { operations: [], readsAll, join: () => attempt(() => run?.(args, session, host) ?? '') };
+  const slow = SLOW_COMMANDS[name];
+  if (slow === undefined)
+    return { operations: [], join: () => attempt(() => SERVER_COMMANDS[name]?.(args, session, host) ?? '') };
+  return {
+    operations: [],
+    *work(_, rewind = () => new Map()) {
+      const keyspace = { service: host.service, cursors: host.cursors, client: session.client, rewind };
+      try {
+        yield* slow(args, keyspace, session, host);
+      } catch (thrown) {
+        yield errorReply(thrown);
+      }
+    },
+  };
 }
 
 const WITH_SUBCOMMANDS = new Set(Object.keys(SUBCOMMANDS).map((both) => both.split('|')[0]));
@@ -105,10 +143,15 @@ function attempt(run: () => string): string {
   try {
     return run();
   } catch (thrown) {
-    if (thrown instanceof CommandError) return error(thrown.message);
-    if (thrown instanceof InvalidName) return error(`ERR ${thrown.message}`);
-    throw thrown;
+    return errorReply(thrown);
   }
+}
+
+/** Rethrows anything that is not the client's fault. */
+function errorReply(thrown: unknown): string {
+  if (thrown instanceof CommandError) return error(thrown.message);
+  if (thrown instanceof InvalidName) return error(`ERR ${thrown.message}`);
+  throw thrown;
 }
 
 /** A reply that needs no counter. */
@@ -120,7 +163,7 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
   MULTI(session) {
     // The transaction goes on, as in Redis.
     if (session.transaction !== null) return at(error('ERR MULTI calls can not be nested'));
-    session.transaction = { commands: [], isBroken: false };
+    session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, isBroken: false };
     return at(OK);
   },
   DISCARD(session) {
@@ -139,6 +182,9 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
     for (const command of commands) demand(session, command);
     const operations = commands.flatMap((command) => command.operations).map(asStep);
     checkBatchSize(operations, 'EXECABORT');
+    // Commands like SCAN and AUTH run when the operations have finished, and later commands must wait for them.
+    if (commands.some((command) => command.operations.length === 0))
+      return { operations, work: (told) => replyInOrder(commands, operations, told) };
     return {
       operations,
       join(told) {
@@ -153,3 +199,36 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
     };
   },
 };
+
+/** The reply to EXEC. `told` has the results of `operations`, which are those of all `commands`. */
+function* replyInOrder(
+  commands: readonly Prepared[],
+  operations: Prepared['operations'],
+  told: readonly Told[],
+): Work {
+  yield `*${commands.length}\r\n`;
+  let next = 0;
+  for (const command of commands) {
+    const own = told.slice(next, next + command.operations.length);
+    next += own.length;
+    if (command.work === undefined) yield replyTo(command, own);
+    else {
+      yield* command.work(own, () => existenceBefore(operations.slice(next), told.slice(next)));
+      yield (operations.length - next) >> 2;
+    }
+  }
+}
+
+/** The counters that `operations` created or deleted, with whether each existed before them. */
+function existenceBefore(operations: Prepared['operations'], told: readonly Told[]): Map<string, boolean> {
+  const existed = new Map<string, boolean>();
+  const exists = new Map<string, boolean>();
+  for (const [place, { counter }] of operations.entries()) {
+    const result = told[place]?.result;
+    if (result === undefined) continue;
+    if (!existed.has(counter)) existed.set(counter, result.before !== null);
+    exists.set(counter, result.value.exists);
+  }
+  for (const [counter, before] of existed) if (exists.get(counter) === before) existed.delete(counter);
+  return existed;
+}

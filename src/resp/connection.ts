@@ -1,21 +1,55 @@
 import type { Socket } from 'node:net';
+import type { Client } from '../api/access.ts';
 import type { CounterService } from '../api/service.ts';
-import { LINGER_MS, MAX_COMMAND_BYTES, MAX_PIPELINED, TCP_KEEP_ALIVE_MS } from '../limits.ts';
+import {
+  MAX_IN_FLIGHT_BYTES,
+  MAX_OPERATIONS_IN_FLIGHT,
+  MAX_OUTPUT_BYTES,
+  MAX_PIPELINED,
+  MAX_UNAUTHENTICATED_OUTPUT_BYTES,
+  READ_AHEAD_BYTES,
+  TCP_KEEP_ALIVE_MS,
+} from '../limits.ts';
 import { receive } from '../net/sockets.ts';
 import { prepare } from './commands.ts';
-import { addRepeatedly, type CounterOperation, carryOut, type Prepared, replyTo } from './operation.ts';
-import { type ParsedCommand, ProtocolError, parseCommand } from './parser.ts';
+import { type Consumer, type MemoryBudget, OVERHEAD_BYTES } from './memory.ts';
+import {
+  addRepeatedly,
+  type CounterOperation,
+  carryOut,
+  type Prepared,
+  replyTo,
+  slicesOf,
+  type Told,
+} from './operation.ts';
+import { Output } from './output.ts';
+import { CommandReader, ProtocolError } from './parser.ts';
 import { error } from './reply.ts';
-import type { CommandContext } from './server-commands.ts';
+import { BYTES_PER_UNIT, Quota, type Scheduler } from './scheduler.ts';
+import { type CommandContext, isAuthenticated } from './server-commands.ts';
 import { createSession, type Session } from './session.ts';
 
 /** Milliseconds that a reply waits for those behind it. Each write costs as much as counting. */
 const HELD_MS = 1;
+/** Estimated bytes of one reply to a repeated increment, before the replies are joined. */
+const INTEGER_REPLY_BYTES = 64;
+
+/** Why the node closed a connection. `output`: it left too many replies unread. `total`: all together hold too much. */
+export interface Eviction {
+  readonly limit: 'output' | 'total';
+  readonly address: string;
+  /** The name of the client's token, if it has one. */
+  readonly token: string | undefined;
+  readonly bytes: number;
+}
 
 interface ConnectionOptions extends CommandContext {
+  readonly scheduler: Scheduler;
+  readonly memory: MemoryBudget;
   /** Called when the connection begins to wait for a counter, and when it waits for none any more. */
   readonly busy: (socket: Socket) => void;
   readonly idle: (socket: Socket) => void;
+  readonly onEviction: (eviction: Eviction) => void;
   readonly onError: (error: unknown) => void;
 }
 
@@ -24,21 +58,41 @@ interface Waiting {
   reply: string | null;
   /** The idempotency key of the command, with its counter. */
   readonly key: string | null;
+  /** The command's share of `#inFlightBytes`. */
+  bytes: number;
 }
+
+/** A command in progress. It yields what `Work` does, or null to wait until no operation is in flight. */
+type Job = Generator<number | string | null, void, void>;
 
 /**
  * One client. Replies leave in the order of the commands. Increments are under way together, and so are reads. A
  * command of another kind waits for all commands before it, so that it sees their changes.
+ *
+ * Unread replies don't stop the connection, because some clients write a whole pipeline before they read. They are
+ * buffered up to MAX_OUTPUT_BYTES. Everything else that a connection holds is bounded by not reading from the socket.
  */
-export class Connection {
+export class Connection implements Consumer {
+  reportedBytes = 0;
   readonly #socket: Socket;
   readonly #options: ConnectionOptions;
   readonly #session: Session;
-  /** Commands that have not begun, the last of which may be cut. */
-  #received = '';
+  readonly #reader = new CommandReader();
+  readonly #output: Output;
+  readonly #quota: Quota;
+  /** A command that starts once all earlier ones have finished. */
+  #blocked: readonly string[] | null = null;
+  /** No later command starts until this one has submitted its operations and done its work. */
+  #job: Job | null = null;
+  #isJobWaiting = false;
   #waiting: Waiting[] = [];
   /** How many of `#waiting` have left. */
   #left = 0;
+  #operationsInFlight = 0;
+  /** Estimated memory of `#waiting`. It includes all input since the oldest command, which arguments keep alive. */
+  #inFlightBytes = 0;
+  /** The reader's position after the last command that was started. */
+  #position = 0;
   #kind: 'read' | 'step' | 'keyed' = 'read';
   #replies = '';
   /** Whether `#replies` leave at the end of this turn. */
@@ -53,22 +107,31 @@ export class Connection {
     this.#socket = socket;
     this.#options = options;
     this.#session = createSession(options.access.anybody);
+    this.#output = new Output(socket, () => this.#checkMemory());
+    this.#quota = new Quota(options.scheduler, () => this.#serve());
+    options.memory.add(this);
     socket.setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS);
     receive(socket, (bytes) => {
-      this.#received += bytes.toString('latin1');
+      if (this.#hasEnded) return;
+      this.#reader.push(bytes.toString('latin1'));
       this.#serve();
     });
-    socket.on('drain', () => this.#serve());
     socket.on('end', () => {
       this.#hasSentAll = true;
       this.#serve();
     });
     socket.on('close', () => {
-      this.#hasEnded = true;
-      this.#received = '';
+      this.#output.discard();
+      // A DEL or EXEC that has started still submits the rest of its operations.
+      if (this.#kind === 'read') this.#dropJob();
+      this.end();
     });
     // Errors need no handling: a cut connection also emits `close`.
     socket.on('error', () => {});
+  }
+
+  get client(): Client | null {
+    return isAuthenticated(this.#session) ? this.#session.client : null;
   }
 
   #service(): CounterService {
@@ -82,102 +145,204 @@ export class Connection {
 
   /** Serves no further command. Closes once all replies have left. */
   readonly end = (): void => {
-    this.#hasEnded = true;
-    this.#received = '';
-    if (!this.isBusy) this.#close();
+    this.#stopReading();
+    this.#serve();
   };
 
-  /** Goes on reading while it closes. Otherwise the connection would be reset, and the client could lose the last reply. */
-  #close(): void {
+  evict(limit: Eviction['limit'] = 'total'): void {
     const socket = this.#socket;
-    socket.end();
-    socket.resume();
-    setTimeout(() => socket.destroy(), LINGER_MS).unref();
+    const address = `${socket.remoteAddress}:${socket.remotePort}`;
+    const eviction = { limit, address, token: this.client?.name || undefined, bytes: this.#bytes };
+    if (!socket.destroyed) this.#options.onEviction(eviction);
+    this.#options.memory.delete(this);
+    this.#stopReading();
+    this.#dropJob();
+    this.#output.discard();
+    socket.destroy();
   }
 
+  #stopReading(): void {
+    this.#hasEnded = true;
+    this.#reader.clear();
+    this.#blocked = null;
+    this.#session.transaction = null;
+  }
+
+  #dropJob(): void {
+    this.#job = null;
+    this.#quota.cancel();
+  }
+
+  /** Does as much as the limits allow. It is called whenever one of them may have lifted. */
   #serve(): void {
-    let at = 0;
     try {
-      while (at < this.#received.length && !this.#isFull()) {
-        const command = parseCommand(this.#received, at);
-        if (command === null) break;
-        const end = this.#begin(command, at);
-        if (end === null) break;
-        at = end;
+      while (this.#hasWork() && this.#quota.isAvailable()) {
+        if (this.#job === null) this.#startNext();
+        else this.#resume(this.#job);
       }
     } catch (thrown) {
-      if (!(thrown instanceof ProtocolError)) this.#options.onError(thrown);
-      this.#expect().reply = error(
-        `ERR ${thrown instanceof ProtocolError ? thrown.message : 'internal error'}`,
-      );
-      this.#hasEnded = true;
+      this.#fail(thrown);
     }
-    this.#received = this.#hasEnded ? '' : this.#received.slice(at);
-    if (this.#received.length > MAX_COMMAND_BYTES) this.#socket.pause();
+    const reader = this.#reader;
+    if (reader.unread > READ_AHEAD_BYTES && reader.hasInput) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
     this.#reply();
-    if (this.#hasSentAll && !this.isBusy && !this.#isFull()) this.end();
+    this.#checkMemory();
+    if (this.isBusy || this.#quota.isQueued || !(this.#hasEnded || this.#hasSentAll)) return;
+    this.#stopReading();
+    if (!this.#socket.destroyed) this.#output.end();
   }
 
-  #isFull(): boolean {
-    return this.#hasEnded || this.#waiting.length >= MAX_PIPELINED || this.#socket.writableNeedDrain;
+  #hasWork(): boolean {
+    if (this.#job !== null) return !this.#isJobWaiting;
+    if (this.#hasEnded) return false;
+    if (this.#blocked !== null) return !this.isBusy;
+    const isFull = this.#waiting.length >= MAX_PIPELINED || this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES;
+    return !isFull && this.#reader.hasInput;
   }
 
-  /** Returns where the next command begins; null if this one has to wait. */
-  #begin({ args, end }: ParsedCommand, at: number): number | null {
-    if (args.length === 0) return end;
+  #fail(thrown: unknown): void {
+    if (!(thrown instanceof ProtocolError)) this.#options.onError(thrown);
+    const waiting = (this.#job === null ? undefined : this.#waiting.at(-1)) ?? this.#expect();
+    waiting.reply = error(`ERR ${thrown instanceof ProtocolError ? thrown.message : 'internal error'}`);
+    this.#dropJob();
+    this.#stopReading();
+  }
+
+  get #bytes(): number {
+    const queued = this.#session.transaction?.bytes ?? 0;
+    const blocked = this.#blocked === null ? 0 : this.#reader.consumed - this.#position;
+    const replies = this.#replies.length + this.#output.bytes;
+    return this.#reader.bytes + blocked + queued + this.#inFlightBytes + replies;
+  }
+
+  #checkMemory(): void {
+    const { memory } = this.#options;
+    const limit = this.client === null ? MAX_UNAUTHENTICATED_OUTPUT_BYTES : MAX_OUTPUT_BYTES;
+    if (this.#socket.destroyed && this.#job === null) memory.delete(this);
+    else if (this.#output.bytes > limit) this.evict('output');
+    else memory.report(this, this.#bytes);
+  }
+
+  #startNext(): void {
+    const reader = this.#reader;
+    const before = reader.consumed;
+    const args = this.#blocked ?? reader.next(isAuthenticated(this.#session));
+    this.#blocked = null;
+    if (args === null) return;
+    this.#quota.spend(1 + (args.length >> 2) + Math.floor((reader.consumed - before) / BYTES_PER_UNIT));
+    if (args.length > 0) this.#start(args);
+  }
+
+  #start(args: readonly string[]): void {
     const { transaction } = this.#session;
     const prepared = prepare(args, this.#session, this.#options);
     const [first] = prepared.operations;
     const key = first?.type === 'step' && first.key !== null ? first.key.id + first.counter : null;
     const kind = key === null ? (first?.type === 'add' ? 'step' : (first?.type ?? this.#kind)) : 'keyed';
+    this.#quota.spend(prepared.operations.length >> 2);
     // The next number of a key would take the place of the answer to the number before.
     const isKeyBusy = key !== null && this.#waiting.some((one) => one.key === key);
-    if (this.isBusy && (kind !== this.#kind || isKeyBusy || prepared.readsAll)) {
+    if (this.isBusy && (kind !== this.#kind || isKeyBusy || prepared.work !== undefined)) {
       // A waiting EXEC is prepared again later, and needs its transaction.
       this.#session.transaction = transaction;
-      return null;
+      this.#blocked = args;
+      return;
     }
     this.#kind = kind;
-    if (first?.type === 'add') return this.#add(first, at, end);
-    this.#carryOut(prepared, this.#expect(key));
-    this.#hasEnded = this.#session.isOver;
-    return end;
+    if (first?.type === 'add') {
+      this.#add(first);
+      return;
+    }
+    const waiting = this.#expect(key);
+    // EXEC takes over the memory of its transaction.
+    const queued = this.#session.transaction === null ? transaction?.bytes : undefined;
+    this.#hold(waiting, queued ?? OVERHEAD_BYTES * prepared.operations.length);
+    if (first === undefined && prepared.work === undefined) this.#replyAtOnce(waiting, replyTo(prepared, []));
+    else this.#job = this.#execute(prepared, waiting);
+    if (this.#session.isOver) this.#stopReading();
+  }
+
+  #replyAtOnce(waiting: Waiting, reply: string): void {
+    waiting.reply = reply;
+    this.#hold(waiting, reply.length);
+    this.#quota.spend(1 + Math.floor(reply.length / BYTES_PER_UNIT));
   }
 
   /** Sums up a run of identical increments, and counts them as one. */
-  #add(operation: CounterOperation & { readonly type: 'add' }, at: number, end: number): number {
-    const text = this.#received;
-    const length = end - at;
-    let count = 1;
-    let next = end;
-    // Most other keys differ in their last character.
-    if (text[end - 3] === text[end + length - 3]) {
-      const command = text.slice(at, end);
-      while (text.startsWith(command, next)) {
-        count += 1;
-        next += length;
-      }
-    }
+  #add(operation: CounterOperation & { readonly type: 'add' }): void {
+    const count = 1 + this.#reader.skipRepeats();
     const waiting = this.#expect();
+    this.#hold(waiting, INTEGER_REPLY_BYTES * count);
+    this.#quota.spend(count >> 4);
     addRepeatedly(this.#service(), operation, count, (replies) => {
       waiting.reply = replies;
       this.#reply();
     });
-    return next;
   }
 
-  #carryOut(prepared: Prepared, waiting: Waiting): void {
-    carryOut(this.#service(), prepared.operations, this.#session.readsLocally, (all) => {
-      waiting.reply = replyTo(prepared, all);
-      if (all.length > 0) this.#reply();
-    });
+  *#execute(prepared: Prepared, waiting: Waiting): Job {
+    const { operations, work } = prepared;
+    const all = new Array<Told>(operations.length);
+    let missing = operations.length;
+    for (const places of operations.length === 1 ? [[0]] : slicesOf(operations)) {
+      if (this.#operationsInFlight + places.length > MAX_OPERATIONS_IN_FLIGHT && this.#operationsInFlight > 0)
+        yield null;
+      this.#operationsInFlight += places.length;
+      const slice = places.map((place) => operations[place] as CounterOperation);
+      carryOut(this.#service(), slice, this.#session.readsLocally, (results) => {
+        for (const [at, told] of results.entries()) {
+          all[places[at] as number] = told;
+          this.#hold(waiting, told.reply.length);
+        }
+        missing -= places.length;
+        if (missing === 0 && work === undefined) waiting.reply = replyTo(prepared, all);
+        this.#onOperationsDone(places.length);
+      });
+      if (operations.length > 1) yield places.length;
+    }
+    if (work === undefined) return;
+    if (missing > 0) yield null;
+    for (const progress of work(all)) {
+      if (this.#socket.destroyed) break;
+      yield progress;
+    }
+    waiting.reply = '';
+  }
+
+  #resume(job: Job): void {
+    const { done, value } = job.next();
+    if (done) this.#job = null;
+    else if (value === null) this.#isJobWaiting = true;
+    else if (typeof value === 'number') this.#quota.spend(value);
+    else {
+      // A command with work runs alone, so no earlier reply is outstanding.
+      this.#replies += value;
+      this.#quota.spend(1 + Math.floor(value.length / BYTES_PER_UNIT));
+    }
+  }
+
+  #onOperationsDone(count: number): void {
+    this.#operationsInFlight -= count;
+    if (this.#isJobWaiting && this.#operationsInFlight === 0) {
+      this.#isJobWaiting = false;
+      queueMicrotask(() => this.#serve());
+    }
+    this.#reply();
   }
 
   #expect(key: string | null = null): Waiting {
-    const waiting: Waiting = { reply: null, key };
+    const waiting: Waiting = { reply: null, key, bytes: 0 };
+    const { consumed } = this.#reader;
+    this.#hold(waiting, OVERHEAD_BYTES + consumed - this.#position);
+    this.#position = consumed;
     if (this.#waiting.push(waiting) === 1) this.#options.busy(this.#socket);
     return waiting;
+  }
+
+  #hold(waiting: Waiting, bytes: number): void {
+    waiting.bytes += bytes;
+    this.#inFlightBytes += bytes;
   }
 
   /** Takes the replies that are known, up to the first one that is not. They leave together, unless a later one takes long. */
@@ -188,7 +353,7 @@ export class Connection {
       this.#left += 1;
       next = this.#waiting[this.#left];
     }
-    if (this.#replies === '' || this.#isLeaving) return;
+    if ((this.#replies === '' && this.#left === 0) || this.#isLeaving) return;
     if (next === undefined) {
       this.#isLeaving = true;
       queueMicrotask(this.#write);
@@ -200,12 +365,11 @@ export class Connection {
     this.#isLeaving = false;
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
-    socket.write(this.#replies, 'latin1');
+    if (this.#replies !== '' && !socket.destroyed) this.#output.write(this.#replies);
     this.#replies = '';
-    this.#waiting.splice(0, this.#left);
+    for (const { bytes } of this.#waiting.splice(0, this.#left)) this.#inFlightBytes -= bytes;
     this.#left = 0;
     if (!this.isBusy) this.#options.idle(socket);
-    if (this.#received !== '') this.#serve();
-    else if ((this.#hasEnded || this.#hasSentAll) && !this.isBusy) this.#close();
+    this.#serve();
   };
 }

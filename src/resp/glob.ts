@@ -1,9 +1,39 @@
-/**
- * Whether `text` matches a pattern of Redis: `*`, `?`, `[a-z]`, `[^a]`, and `\` before a character that is meant as it
- * is. In time proportional to the lengths of both, multiplied: a regular expression could take for ever.
- */
-export function matches(pattern: string, text: string): boolean {
-  const parts = partsOf(pattern);
+import { MAX_PATTERN_BYTES } from '../limits.ts';
+import { CommandError } from './arguments.ts';
+
+/** Comparisons of a character that cost about one unit of work. */
+const COMPARISONS_PER_UNIT = 256;
+
+/** A Redis glob-style pattern: `*`, `?`, `[a-z]`, `[^a]`, and `\` to escape a character. */
+export class Glob {
+  readonly #parts: readonly Part[];
+  readonly #length: number;
+
+  /** `pattern` is UTF-8, with one character per byte. Throws a CommandError if it is too long. */
+  constructor(pattern: string) {
+    if (pattern.length > MAX_PATTERN_BYTES)
+      throw new CommandError(`ERR a pattern has at most ${MAX_PATTERN_BYTES} bytes`);
+    this.#parts = partsOf(Buffer.from(pattern, 'latin1').toString());
+    this.#length = pattern.length;
+  }
+
+  /** Units of work that the constructor did. */
+  get compileCost(): number {
+    return 1 + (this.#length >> 2);
+  }
+
+  /** Units of work that `matches` does at most. */
+  matchCost(text: string): number {
+    return Math.floor((this.#length * text.length) / COMPARISONS_PER_UNIT);
+  }
+
+  matches(text: string): boolean {
+    return matches(this.#parts, text);
+  }
+}
+
+/** Takes time proportional to the product of both lengths. A regular expression could take exponential time. */
+function matches(parts: readonly Part[], text: string): boolean {
   let [part, at] = [0, 0];
   /** The position of the last `*`, and how far it has matched the text. */
   let [star, taken] = [-1, 0];

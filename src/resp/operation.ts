@@ -3,8 +3,11 @@ import type { CounterService, Key, KeyVerdict, Outcome, Step, StepResult } from 
 import { resultKept } from '../counter/keys.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
 import { NOTHING, valueAt } from '../counter/steps.ts';
+import { OPERATIONS_PER_SLICE } from '../limits.ts';
 import { HIGHEST, LOWEST } from './arguments.ts';
+import type { Keyspace } from './keyspace.ts';
 import { error, integer } from './reply.ts';
+import type { Work } from './scheduler.ts';
 
 export type CounterOperation = {
   readonly counter: string;
@@ -22,6 +25,8 @@ export type CounterOperation = {
 export interface Told {
   readonly reply: string;
   readonly outcome: 'answered' | 'unavailable' | 'unknown';
+  /** What a step did to its counter. */
+  readonly result?: StepResult;
 }
 
 /** A command whose arguments are right. */
@@ -29,8 +34,11 @@ export interface Prepared {
   readonly operations: readonly CounterOperation[];
   /** One reply for the command. Missing if it has one operation, whose reply it is. */
   readonly join?: (told: readonly Told[]) => string;
-  /** The command reads all counters, so it waits for the commands before it. */
-  readonly readsAll?: boolean;
+  /**
+   * Replaces `join` if the reply takes several turns, or depends on the order of commands. Such a command runs alone: after
+   * all earlier ones, and before any later one. `rewind` is described in keyspace.ts.
+   */
+  readonly work?: (told: readonly Told[], rewind?: Keyspace['rewind']) => Work;
 }
 
 /** One reply of all, or the error if a counter has not answered. */
@@ -127,6 +135,24 @@ export function carryOut(
   }
 }
 
+/**
+ * Splits the operations of a command into slices that can be submitted in different turns, and returns their positions.
+ * All changes of one counter are in the same slice, in order, so that they stay atomic.
+ */
+export function* slicesOf(operations: readonly CounterOperation[]): Generator<readonly number[], void> {
+  const groups = Map.groupBy(operations.keys(), (place) => {
+    const { type, counter } = operations[place] as CounterOperation;
+    return type === 'read' ? place : counter;
+  });
+  let slice: number[] = [];
+  for (const places of groups.values()) {
+    if (slice.push(...places) < OPERATIONS_PER_SLICE) continue;
+    yield slice;
+    slice = [];
+  }
+  if (slice.length > 0) yield slice;
+}
+
 /** The same increment, `count` times, as one operation. Those that would overflow are rejected one by one. */
 export function addRepeatedly(
   service: CounterService,
@@ -170,7 +196,11 @@ const KEY_PROBLEMS: Readonly<Record<Exclude<KeyVerdict['type'], 'answered'>, str
 function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Told {
   switch (outcome.type) {
     case 'stepped':
-      return { reply: operation.reply(outcome.result, outcome.time), outcome: 'answered' };
+      return {
+        reply: operation.reply(outcome.result, outcome.time),
+        outcome: 'answered',
+        result: outcome.result,
+      };
     case 'read': {
       const { vote, time } = outcome;
       return { reply: operation.reply(read(vote?.state ?? null, time), time), outcome: 'answered' };

@@ -1,5 +1,11 @@
 /** Commands of the Redis serialization protocol, from text that has a character for each byte. */
-import { MAX_ARGUMENTS, MAX_COMMAND_BYTES } from '../limits.ts';
+import {
+  MAX_ARGUMENTS,
+  MAX_COMMAND_BYTES,
+  MAX_UNAUTHENTICATED_ARGUMENTS,
+  MAX_UNAUTHENTICATED_BYTES,
+} from '../limits.ts';
+import { ByteQueue } from './byte-queue.ts';
 
 /** After this, the end of a command cannot be told: the connection has to be closed. */
 export class ProtocolError extends Error {
@@ -9,43 +15,188 @@ export class ProtocolError extends Error {
   }
 }
 
-export interface ParsedCommand {
-  /** The command's name first. Empty for an empty line, which is not answered. */
-  readonly args: readonly string[];
-  /** Where the next command begins. */
-  readonly end: number;
-}
+/** The longest line that announces a length: the type, a sign, ten digits and CRLF. */
+const MAX_HEADER_BYTES = 14;
+/** Estimated bytes that V8 needs for a string in an array, not counting its characters. */
+const STRING_BYTES = 32;
 
-/** The command that begins at `at`. Null: its end has not arrived. Throws a ProtocolError. */
-export function parseCommand(text: string, at: number): ParsedCommand | null {
-  const command = text.startsWith('*', at) ? parseArray(text, at) : parseLine(text, at);
-  const length = (command?.end ?? text.length) - at;
-  if (length > MAX_COMMAND_BYTES) throw new ProtocolError(`a command has at most ${MAX_COMMAND_BYTES} bytes`);
-  return command;
-}
+/**
+ * Splits one connection's input into commands. It takes linear time however the input is fragmented: parsed arguments
+ * are kept, and packets are only queued until they complete the next argument or line.
+ */
+export class CommandReader {
+  /** The input being parsed, one character per byte. Arguments are slices of it, and keep all of it alive. */
+  #text = '';
+  #at = 0;
+  /** Where the current or last command starts in `#text`. Negative if it started in an earlier text. */
+  #start = 0;
+  /** Input that follows `#text`. */
+  readonly #queue = new ByteQueue();
+  /** The arguments of an incomplete command, and how many are missing. */
+  #args: string[] = [];
+  #missing = 0;
+  /** How many unread bytes it takes to make progress. A newline also does while `#needsNewline` is set. */
+  #needed = 1;
+  #needsNewline = false;
+  /** Bytes of all commands returned or skipped so far. */
+  consumed = 0;
 
-function parseArray(text: string, at: number): ParsedCommand | null {
-  let end = text.indexOf('\r\n', at);
-  if (end < 0) return null;
-  const count = lengthIn(text, at, end);
-  if (count === null || count > MAX_ARGUMENTS) throw new ProtocolError('invalid multibulk length');
-  end += 2;
-  const args: string[] = [];
-  while (args.length < count) {
-    if (end === text.length) return null;
-    if (!text.startsWith('$', end)) throw new ProtocolError(`expected '$', got '${text[end]}'`);
-    const begin = text.indexOf('\r\n', end) + 2;
-    if (begin === 1) return null;
-    const length = lengthIn(text, end, begin - 2);
-    if (length === null || length < 0 || length > MAX_COMMAND_BYTES)
-      throw new ProtocolError('invalid bulk length');
-    end = begin + length + 2;
-    if (end > text.length) return null;
-    if (text.charCodeAt(end - 2) !== CR || text.charCodeAt(end - 1) !== LF)
-      throw new ProtocolError('invalid CRLF in request');
-    args.push(text.slice(begin, begin + length));
+  /** Bytes received but not parsed yet. */
+  get unread(): number {
+    return this.#text.length - this.#at + this.#queue.length;
   }
-  return { args, end };
+
+  /** Whether enough input has arrived for `next` to make progress. */
+  get hasInput(): boolean {
+    return this.unread >= this.#needed;
+  }
+
+  /** Estimated memory in use, in bytes. */
+  get bytes(): number {
+    const partial = this.#missing > 0 ? STRING_BYTES * this.#args.length - Math.min(0, this.#start) : 0;
+    return this.#text.length + this.#queue.capacity + partial;
+  }
+
+  /** `text` has one character per byte. */
+  push(text: string): void {
+    if (this.#needsNewline && text.includes('\n')) this.#needed = 1;
+    if (this.unread === 0) this.#replaceText(text);
+    else this.#queue.push(text);
+  }
+
+  /**
+   * Returns the next command, name first, or null if it is incomplete. An empty line yields no arguments and gets no
+   * reply. Limits are much lower before authentication, as in Redis. Throws a ProtocolError.
+   */
+  next(isAuthenticated: boolean): string[] | null {
+    while (this.hasInput) {
+      if (this.#text.length - this.#at < this.#needed || this.#needsNewline) this.#refill();
+      this.#needed = 1;
+      this.#needsNewline = false;
+      if (this.#missing === 0) this.#start = this.#at;
+      const isArray = this.#missing > 0 || this.#text.startsWith('*', this.#at);
+      const args = isArray ? this.#readArray(isAuthenticated) : this.#readLine(isAuthenticated);
+      if (args !== null) {
+        this.consumed += this.#at - this.#start;
+        this.#releaseText();
+        return args;
+      }
+      if (this.#needsNewline && this.#queue.length > 0) this.#needed = 1;
+    }
+    return null;
+  }
+
+  /** Skips the exact copies of the last command that follow it in the same packet, and returns their number. */
+  skipRepeats(): number {
+    const text = this.#text;
+    const end = this.#at;
+    const length = end - this.#start;
+    // Most other keys differ in their last character.
+    if (this.#start < 0 || text[end - 3] !== text[end + length - 3]) return 0;
+    const command = text.slice(this.#start, end);
+    while (text.startsWith(command, this.#at)) this.#at += length;
+    this.#start = this.#at - length;
+    const skipped = this.#at - end;
+    this.consumed += skipped;
+    this.#releaseText();
+    return skipped / length;
+  }
+
+  /** Discards all input. */
+  clear(): void {
+    this.#replaceText('');
+    this.#queue.clear();
+    this.#args = [];
+    this.#missing = 0;
+  }
+
+  #refill(): void {
+    let text = this.#text.slice(this.#at);
+    for (let chunk = this.#queue.shift(); chunk !== null; chunk = this.#queue.shift())
+      text += chunk.toString('latin1');
+    this.#replaceText(text);
+  }
+
+  /** Otherwise an idle connection would keep its last packet alive. */
+  #releaseText(): void {
+    if (this.#at === this.#text.length) this.#replaceText('');
+  }
+
+  #replaceText(text: string): void {
+    this.#start -= this.#at;
+    this.#text = text;
+    this.#at = 0;
+  }
+
+  #readArray(isAuthenticated: boolean): string[] | null {
+    const text = this.#text;
+    if (this.#missing === 0) {
+      const end = this.#endOfHeader('invalid multibulk length');
+      if (end < 0) return null;
+      const count = lengthIn(text, this.#at, end);
+      if (count === null || count > MAX_ARGUMENTS) throw new ProtocolError('invalid multibulk length');
+      if (!isAuthenticated && count > MAX_UNAUTHENTICATED_ARGUMENTS)
+        throw new ProtocolError('unauthenticated multibulk length');
+      this.#missing = Math.max(0, count);
+      this.#at = end + 2;
+    }
+    const args = this.#args;
+    for (; this.#missing > 0; this.#missing -= 1) {
+      const at = this.#at;
+      if (at === text.length) return null;
+      if (!text.startsWith('$', at)) throw new ProtocolError(`expected '$', got '${text[at]}'`);
+      const begin = this.#endOfHeader('invalid bulk length') + 2;
+      if (begin === 1) return null;
+      const length = lengthIn(text, at, begin - 2);
+      if (length === null || length < 0 || length > MAX_COMMAND_BYTES)
+        throw new ProtocolError('invalid bulk length');
+      const end = begin + length + 2;
+      checkSize(end - this.#start, isAuthenticated, 'bulk');
+      if (end > text.length) {
+        this.#needed = end - at;
+        return null;
+      }
+      if (text.charCodeAt(end - 2) !== CR || text.charCodeAt(end - 1) !== LF)
+        throw new ProtocolError('invalid CRLF in request');
+      args.push(text.slice(begin, begin + length));
+      this.#at = end;
+    }
+    this.#args = [];
+    return args;
+  }
+
+  /** The position of the CRLF after a length, or -1 if it has not arrived. */
+  #endOfHeader(problem: string): number {
+    const end = this.#text.indexOf('\r\n', this.#at);
+    if (end >= 0) return end;
+    const length = this.#text.length - this.#at;
+    if (length >= MAX_HEADER_BYTES) throw new ProtocolError(problem);
+    this.#needed = length + 1;
+    return -1;
+  }
+
+  /** An inline command, as a person types it: words or quoted strings. */
+  #readLine(isAuthenticated: boolean): string[] | null {
+    const text = this.#text;
+    const end = text.indexOf('\n', this.#at);
+    checkSize((end < 0 ? text.length : end + 1) - this.#at, isAuthenticated, 'inline');
+    if (end < 0) {
+      this.#needed = 1 + (isAuthenticated ? MAX_COMMAND_BYTES : MAX_UNAUTHENTICATED_BYTES);
+      this.#needsNewline = true;
+      return null;
+    }
+    const line = text.slice(this.#at, text[end - 1] === '\r' ? end - 1 : end);
+    // Any page in a browser can send a request to this port, with commands in its body.
+    if (HTTP.test(line)) throw new ProtocolError('this port does not serve HTTP');
+    this.#at = end + 1;
+    return wordsOf(line, isAuthenticated ? MAX_ARGUMENTS : MAX_UNAUTHENTICATED_ARGUMENTS);
+  }
+}
+
+function checkSize(bytes: number, isAuthenticated: boolean, kind: 'bulk' | 'inline'): void {
+  if (bytes <= MAX_UNAUTHENTICATED_BYTES) return;
+  if (!isAuthenticated) throw new ProtocolError(`unauthenticated ${kind} length`);
+  if (bytes > MAX_COMMAND_BYTES) throw new ProtocolError(`a command has at most ${MAX_COMMAND_BYTES} bytes`);
 }
 
 /** The number between the type at `at` and `end`; null if there is none. */
@@ -61,24 +212,16 @@ const ZERO = 0x30;
 const CR = 0x0d;
 const LF = 0x0a;
 
-/** A command as a person types it: words, or quoted strings. */
-function parseLine(text: string, at: number): ParsedCommand | null {
-  const end = text.indexOf('\n', at);
-  if (end < 0) return null;
-  const line = text.slice(at, text[end - 1] === '\r' ? end - 1 : end);
-  // Any page in a browser can send a request to this port, with commands in its body.
-  if (HTTP.test(line)) throw new ProtocolError('this port does not serve HTTP');
-  return { args: wordsOf(line), end: end + 1 };
-}
-
 const WORD = /[ \t\r]*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^ \t\r"']+))(?=[ \t\r]|$)/y;
 const ESCAPED = /\\(?:x([0-9a-f]{2})|(.))/gi;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
 
-function wordsOf(line: string): string[] {
+function wordsOf(line: string, limit: number): string[] {
   const words: string[] = [];
   WORD.lastIndex = 0;
-  while (line.slice(WORD.lastIndex).trim() !== '') {
+  const end = line.trimEnd().length;
+  while (WORD.lastIndex < end) {
+    if (words.length === limit) throw new ProtocolError('too many arguments in inline request');
     const [word, quoted, literal, bare = ''] = WORD.exec(line) ?? [];
     if (word === undefined) throw new ProtocolError('unbalanced quotes in request');
     words.push(quoted === undefined ? (literal?.replace(/\\'/g, "'") ?? bare) : unescaped(quoted));

@@ -1,12 +1,15 @@
-/** The commands that ask the node or change the connection. They are answered at once. */
+/** The commands that ask the node or change the connection. */
 import type { Access } from '../api/access.ts';
+import { ownString } from '../api/names.ts';
 import type { CounterService } from '../api/service.ts';
-import { COUNTERS_A_LIST, MAX_CLIENT_NAME } from '../limits.ts';
+import { MAX_CLIENT_NAME } from '../limits.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { CLUSTER_COMMANDS } from './cluster-commands.ts';
 import type { Cursors } from './cursors.ts';
-import { matches } from './glob.ts';
+import { Glob } from './glob.ts';
+import { countKeys, dbsize, type Keyspace, scan } from './keyspace.ts';
 import { array, bulk, integer, map, nothing, OK, simple, type Version } from './reply.ts';
+import type { Work } from './scheduler.ts';
 import type { Session } from './session.ts';
 import { COMMANDS, type CommandInfo } from './table.ts';
 
@@ -75,7 +78,7 @@ function authenticate(session: Session, access: Access, user: string, password: 
 }
 
 function clientName(name: string): string {
-  if (/^[!-~]*$/.test(name) && name.length <= MAX_CLIENT_NAME) return name;
+  if (/^[!-~]*$/.test(name) && name.length <= MAX_CLIENT_NAME) return ownString(name);
   throw new CommandError('ERR Client names cannot contain spaces, newlines or special characters.');
 }
 
@@ -141,21 +144,31 @@ const SETTINGS = {
   timeout: '0',
 };
 
-function config([, , ...patterns]: readonly string[], { version }: Session): string {
-  const found = Object.entries(SETTINGS).filter(([name]) =>
-    patterns.some((pattern) => matches(pattern.toLowerCase(), name)),
-  );
-  return map(
+function* config([, , ...patterns]: readonly string[], _: Keyspace, { version }: Session): Work {
+  const wanted = new Set<string>();
+  for (const pattern of patterns) {
+    const glob = new Glob(pattern.toLowerCase());
+    for (const name of Object.keys(SETTINGS)) if (glob.matches(name)) wanted.add(name);
+    yield glob.compileCost;
+  }
+  const found = Object.entries(SETTINGS).filter(([name]) => wanted.has(name));
+  yield map(
     found.map(([name, value]) => [name, bulk(value)] as const),
     version,
   );
 }
 
-function info(
+function* info(
   [, ...sections]: readonly string[],
+  keyspace: Keyspace,
   _: Session,
   { service, port, clients }: CommandContext,
-): string {
+): Work {
+  const wanted = sections.map((section) => section.toLowerCase());
+  const isAll = wanted.length === 0 || wanted.some((one) => ['all', 'default', 'everything'].includes(one));
+  // Counting a token's own counters could take seconds, and clients send INFO whenever they connect.
+  const showsKeys = (isAll || wanted.includes('keyspace')) && keyspace.client?.may('read', '');
+  const keys = showsKeys ? yield* countKeys(keyspace) : null;
   const { nodes } = service.configuration();
   const texts = {
     server: {
@@ -169,56 +182,15 @@ function info(
     persistence: { loading: 0, aof_enabled: 1 },
     replication: { role: 'master', connected_slaves: Math.max(0, nodes.length - 1) },
     cluster: { cluster_enabled: 0 },
-    keyspace: { db0: `keys=${sizeOf(service)},expires=0,avg_ttl=0` },
+    keyspace: keys === null ? {} : { db0: `keys=${keys},expires=0,avg_ttl=0` },
   };
-  const wanted = sections.map((section) => section.toLowerCase());
-  const isAll = wanted.length === 0 || wanted.some((one) => ['all', 'default', 'everything'].includes(one));
   const parts = Object.entries(texts)
     .filter(([name]) => isAll || wanted.includes(name))
     .map(([name, values]) => {
       const lines = Object.entries(values).map(([key, value]) => `${key}:${value}\r\n`);
       return `# ${name.charAt(0).toUpperCase()}${name.slice(1)}\r\n${lines.join('')}`;
     });
-  return bulk(parts.join('\r\n'));
-}
-
-/** About how many counters there are. */
-function sizeOf(service: CounterService): number {
-  let size = 0;
-  service.page({ after: null, limit: 1, isLocal: true }, (page) => {
-    if (page.type === 'page') size = page.size;
-  });
-  return size;
-}
-
-/** Exact while one page has all counters. The estimate includes deleted ones. */
-function size(_: readonly string[], __: Session, { service }: CommandContext): string {
-  const page = service.list(null, COUNTERS_A_LIST);
-  return integer(page.type === 'list' && page.next === null ? page.values.length : sizeOf(service));
-}
-
-function scan(args: readonly string[], { client }: Session, { service, cursors }: CommandContext): string {
-  const [, cursor = ''] = args;
-  const after = cursor === '0' ? null : cursors.nameAt(cursor);
-  if (after === undefined)
-    throw new CommandError('ERR invalid cursor: it is not known here any more. Begin again with 0');
-  const options = new Options(args, 2);
-  let [pattern, count, isOfIntegers] = ['*', 10, true];
-  while (options.areLeft) {
-    const word = options.word();
-    if (word === 'MATCH') pattern = options.value();
-    else if (word === 'COUNT') count = Number(integerIn(options.value()));
-    else if (word === 'TYPE') isOfIntegers = options.word() === 'STRING';
-    else throw new CommandError(SYNTAX);
-  }
-  if (count < 1) throw new CommandError(SYNTAX);
-  const page = service.list(after, Math.min(count, COUNTERS_A_LIST));
-  if (page.type !== 'list') throw new CommandError(`NOREPLICAS ${page.reason}`);
-  const wanted = Buffer.from(pattern, 'latin1').toString();
-  const names = page.values
-    .map(([name]) => name)
-    .filter((name) => isOfIntegers && matches(wanted, name) && client?.may('read', name));
-  return array([bulk(page.next === null ? '0' : cursors.after(page.next)), array(names.map(bulk))]);
+  yield bulk(parts.join('\r\n'));
 }
 
 function time(_: readonly string[], __: Session, { service: { now } }: CommandContext): string {
@@ -266,15 +238,19 @@ export const SERVER_COMMANDS: Readonly<Record<string, Run>> = {
   },
   CLIENT: client,
   COMMAND: command,
-  CONFIG: config,
   CLUSTER: ([, what = ''], { version }, { service }) =>
     CLUSTER_COMMANDS[what.toUpperCase()]?.(service, version) ?? '',
-  INFO: info,
   READONLY: reading(true),
   READWRITE: reading(false),
-  SCAN: scan,
-  DBSIZE: size,
   TIME: time,
 };
+
+/** The commands that can take several turns of the event loop, by name. */
+export const SLOW_COMMANDS: Readonly<
+  Record<
+    string,
+    (args: readonly string[], keyspace: Keyspace, session: Session, host: CommandContext) => Work
+  >
+> = { SCAN: scan, DBSIZE: dbsize, INFO: info, CONFIG: config };
 
 export type { Version };

@@ -2,13 +2,16 @@
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import type { Access } from '../api/access.ts';
 import type { CounterService } from '../api/service.ts';
+import { MAX_REDIS_CLIENTS_BYTES } from '../limits.ts';
 import type { Clients } from '../net/clients.ts';
 import { Door } from '../net/door.ts';
 import type { Security } from '../net/security.ts';
 import { CommandError } from './arguments.ts';
-import { Connection } from './connection.ts';
+import { Connection, type Eviction } from './connection.ts';
 import { Cursors } from './cursors.ts';
+import { MemoryBudget } from './memory.ts';
 import { error } from './reply.ts';
+import { Scheduler } from './scheduler.ts';
 
 export interface RespServer {
   /** Port 0 leaves the choice to the operating system. Rejects if the address cannot be listened on. */
@@ -22,6 +25,10 @@ export interface RespServerOptions {
   readonly access: Access;
   readonly clients: Clients;
   readonly security: Security;
+  /** Bytes that all connections may hold together. Defaults to MAX_REDIS_CLIENTS_BYTES. */
+  readonly memoryLimit?: number | undefined;
+  /** Called when a connection is closed because it holds too much memory. */
+  readonly onEviction: (eviction: Eviction) => void;
   readonly onError: (error: unknown) => void;
 }
 
@@ -33,6 +40,8 @@ export function createRespServer({
   access,
   clients,
   security,
+  memoryLimit = MAX_REDIS_CLIENTS_BYTES,
+  onEviction,
   onError,
 }: RespServerOptions): RespServer {
   const connections = new Map<Socket, Connection>();
@@ -40,8 +49,11 @@ export function createRespServer({
   const options = {
     service,
     access,
+    onEviction,
     onError,
     cursors: new Cursors(),
+    scheduler: new Scheduler(),
+    memory: new MemoryBudget(memoryLimit),
     get port() {
       return port;
     },

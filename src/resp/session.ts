@@ -19,6 +19,11 @@ export interface Session {
 /** The commands between MULTI and EXEC. */
 export interface Transaction {
   readonly commands: Prepared[];
+  /** The keys that they name, and their size in bytes as sent. */
+  keys: number;
+  size: number;
+  /** Their estimated memory, in bytes. */
+  bytes: number;
   /** A command was refused: EXEC does nothing. */
   isBroken: boolean;
 }

@@ -1,0 +1,140 @@
+/** SCAN and DBSIZE: permissions, order and cursors. */
+import test, { type ExecutionContext } from 'ava';
+import fc from 'fast-check';
+import { CACHED_CURSORS } from '../../src/limits.ts';
+import { UNLIMITED } from '../../src/net/clients.ts';
+import { OPEN } from '../../src/net/security.ts';
+import { tokensOf } from '../api/access.ts';
+import { type RawClient, stubService } from '../http/harness.ts';
+import { command, replies, serveResp } from './harness.ts';
+
+/** Returns a function that sends a pipeline and resolves with its replies. */
+function pipelines(client: RawClient): (...lines: string[]) => Promise<string> {
+  const end = '+PONG\r\n';
+  let seen = 0;
+  return async (...lines) => {
+    client.write([...lines, 'PING'].map(command).join(''));
+    const text = await client.received((all) => all.length > seen && all.endsWith(end));
+    const reply = text.slice(seen, -end.length);
+    seen = text.length;
+    return replies(reply).replaceAll('  ', ' ');
+  };
+}
+
+function pageIn(reply: string): { readonly cursor: string; readonly names: string[] } {
+  const [, , cursor = '', , ...rest] = reply.split(' ');
+  return { cursor, names: rest.filter((_, index) => index % 2 === 1) };
+}
+
+const TOKENS = {
+  ops: { admin: true },
+  shop: { read: ['shop/eu/', 'cart', 'shop/'] },
+  writer: { add: ['*'] },
+};
+
+/** `read` collects the names of all records that the node has read. */
+async function serveCounters(t: ExecutionContext, names: readonly string[]) {
+  const counters = stubService();
+  for (const name of names) counters.increment(name, 1n, () => {});
+  const read: string[] = [];
+  const list: typeof counters.list = (...range) => {
+    const page = counters.list(...range);
+    if (page.type === 'list') read.push(...page.records);
+    return page;
+  };
+  const served = await serveResp(t, { ...counters, list }, UNLIMITED, OPEN, tokensOf(TOKENS));
+  const as = async (token: string) => {
+    const send = pipelines(await served.connect());
+    await send(`AUTH ${token}`);
+    return send;
+  };
+  return { as, read };
+}
+
+const OWN = ['cart', 'cart2', 'shop/a', 'shop/eu/b', 'shop/z'];
+const FOREIGN = ['a', 'bank/1', 'bank/2', 'd1', 'd2', 'd3', 'shop', 'shop0', 'z1', 'z2'];
+
+test("SCAN, DBSIZE and INFO read no record outside the token's prefixes", async (t) => {
+  const { as, read } = await serveCounters(t, [...OWN, ...FOREIGN]);
+  const send = await as('shop');
+  const pages: string[][] = [];
+  let cursor = '0';
+  do {
+    const page = pageIn(await send(`SCAN ${cursor} COUNT 2`));
+    pages.push(page.names);
+    cursor = page.cursor;
+  } while (cursor !== '0');
+  t.deepEqual(pages, [OWN.slice(0, 2), OWN.slice(2, 4), OWN.slice(4)]);
+  t.is(await send('DBSIZE'), ':5');
+  t.notRegex(await send('INFO'), /keys=/);
+  t.deepEqual([...new Set(read)], OWN);
+  read.length = 0;
+  t.is(await (await as('writer'))('SCAN 0 COUNT 1', 'DBSIZE'), '*2 $1 0 *0 :0');
+  t.deepEqual(read, []);
+  t.regex(await (await as('ops'))('INFO keyspace'), /keys=15,/);
+});
+
+test("a cursor at another tenant's name is invalid", async (t) => {
+  const { as } = await serveCounters(t, [...OWN, ...FOREIGN]);
+  const { cursor } = pageIn(await (await as('ops'))('SCAN 0 COUNT 2'));
+  t.regex(await (await as('shop'))(`SCAN ${cursor}`), /^-ERR invalid cursor/);
+});
+
+test('SCAN and DBSIZE in a transaction or pipeline see all earlier commands and no later one', async (t) => {
+  const { as } = await serveCounters(t, []);
+  const send = await as('ops');
+  const lines = ['a', 'b', 'c'].flatMap((name) => [`INCR ${name}`, `DEL ${name}`, `GET ${name}`]);
+  const reads = ['SCAN 0', 'SCAN 0 MATCH [ab]', 'DBSIZE', 'INFO keyspace'];
+  await fc.assert(
+    fc.asyncProperty(fc.array(fc.constantFrom(...lines, ...reads), { minLength: 1 }), async (commands) => {
+      const reset = () => send('DEL b c', 'SET a 1');
+      await reset();
+      const expected: string[] = [];
+      for (const line of commands) expected.push(await send(line));
+      await reset();
+      t.is(await send(...commands), expected.join(' '));
+      await reset();
+      const queued = `+OK${' +QUEUED'.repeat(commands.length)}`;
+      t.is(await send('MULTI', ...commands, 'EXEC'), `${queued} *${commands.length} ${expected.join(' ')}`);
+    }),
+    { numRuns: 60 },
+  );
+});
+
+test('commands after a transaction wait for the AUTH inside it', async (t) => {
+  const counters = stubService();
+  const transact: typeof counters.transact = (...asked) =>
+    void setImmediate(() => counters.transact(...asked));
+  const { client } = await serveResp(t, { transact }, UNLIMITED, OPEN, tokensOf(TOKENS));
+  const text = await pipelines(client)('AUTH ops', 'MULTI', 'DEL a b', 'AUTH shop', 'EXEC', 'SET a 1');
+  t.regex(text, /\*2 :0 \+OK -NOPERM/);
+});
+
+test('a cursor survives any number of other scans, and works on any connection', async (t) => {
+  const all = Array.from({ length: CACHED_CURSORS + 10 }, (_, index) => `${10_000 + index}`);
+  let recordsRead = 0;
+  const { client, connect } = await serveResp(t, {
+    list(after, limit) {
+      const start = after === null ? 0 : Number(after) - 9_999;
+      const records = all.slice(start, start + limit);
+      recordsRead += records.length;
+      // The counter at the cursor has been deleted.
+      const values = records.filter((name) => name !== all[1]).map((name) => [name, 1n] as const);
+      return { type: 'list', values, records, next: records[limit - 1] ?? null };
+    },
+  });
+  const [send, other] = [pipelines(client), pipelines(await connect())];
+  const { cursor } = pageIn(await send('SCAN 0 COUNT 2'));
+  const cursors = [pageIn(await other('SCAN 0 COUNT 3')).cursor];
+  while (cursors.length < CACHED_CURSORS + 5)
+    cursors.push(pageIn(await other(`SCAN ${cursors.at(-1)} COUNT 1`)).cursor);
+
+  recordsRead = 0;
+  t.deepEqual(pageIn(await other(`SCAN ${cursor} COUNT 2`)).names, all.slice(2, 4));
+  t.is(recordsRead, 2, 'a full scan leaves a paused cursor in the cache');
+
+  await other(...cursors.slice(5).map((one) => `SCAN ${one} COUNT 1`));
+  recordsRead = 0;
+  t.deepEqual(pageIn(await send(`SCAN ${cursor} COUNT 2`)).names, all.slice(2, 4));
+  t.true(recordsRead > 2, 'the cursor was evicted, and found again');
+});

@@ -1,0 +1,219 @@
+/** What one connection, and all of them together, can take from a node. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
+import type { CounterService } from '../../src/api/service.ts';
+import {
+  LISTED_A_TURN,
+  MAX_OPERATIONS_IN_FLIGHT,
+  MAX_OUTPUT_BYTES,
+  MAX_PATTERN_BYTES,
+  OPERATIONS_PER_SLICE,
+  WORK_PER_CONNECTION,
+  WORK_PER_TURN,
+} from '../../src/limits.ts';
+import { UNLIMITED } from '../../src/net/clients.ts';
+import { OPEN } from '../../src/net/security.ts';
+import { ALL, tokensOf } from '../api/access.ts';
+import { rawClient, readOutcome, stubService } from '../http/harness.ts';
+import { command, replies, serveResp } from './harness.ts';
+
+const names = (count: number, prefix = 'k') => Array.from({ length: count }, (_, index) => prefix + index);
+
+/** Records the most work that was done in one turn of the event loop. */
+function turnMeter(t: ExecutionContext) {
+  let current = 0;
+  let immediate = setImmediate(function reset() {
+    current = 0;
+    immediate = setImmediate(reset);
+  });
+  t.teardown(() => clearImmediate(immediate));
+  const meter = {
+    peak: 0,
+    add(units: number) {
+      current += units;
+      meter.peak = Math.max(meter.peak, current);
+    },
+  };
+  return meter;
+}
+
+/** A node with 900 counters. The meter counts the records that it lists and reads. */
+async function serveMetered(t: ExecutionContext) {
+  const meter = turnMeter(t);
+  const all = names(900).sort();
+  const overrides: Partial<CounterService> = {
+    list(after, limit) {
+      const start = after === null ? 0 : all.indexOf(after) + 1;
+      const records = all.slice(start, start + limit);
+      meter.add(records.length);
+      return {
+        type: 'list',
+        values: records.map((name) => [name, 1n]),
+        records,
+        next: records[limit - 1] ?? null,
+      };
+    },
+    value(_, done) {
+      meter.add(1);
+      done(readOutcome(1n, 1));
+    },
+  };
+  return { meter, ...(await serveResp(t, overrides)) };
+}
+
+const FLOODS = {
+  DBSIZE: Array(30).fill('DBSIZE'),
+  INFO: Array(30).fill('INFO'),
+  'SCAN with a huge COUNT': Array(30).fill('SCAN 0 COUNT 1000000000 MATCH x*'),
+  'SCAN with an unknown cursor': Array(10).fill('SCAN 123'),
+  'DBSIZE in a transaction': ['MULTI', ...Array(30).fill('DBSIZE'), 'EXEC'],
+  'local GET': ['READONLY', ...Array(5_000).fill('GET a')],
+  'local MGET': ['READONLY', `MGET ${names(4_000).join(' ')}`],
+};
+
+for (const [kind, lines] of Object.entries(FLOODS)) {
+  test.serial(`a pipeline of ${kind} yields to the event loop`, async (t) => {
+    const { client, meter } = await serveMetered(t);
+    client.write([...lines, 'PING'].map(command).join(''));
+    await client.received((text) => text.endsWith('+PONG\r\n'));
+    t.true(meter.peak > 0 && meter.peak <= 2 * (WORK_PER_CONNECTION + LISTED_A_TURN), `${meter.peak}`);
+  });
+}
+
+test.serial(
+  'many busy connections share one quota per turn, and a light client overtakes them',
+  async (t) => {
+    const { client, connect, meter } = await serveMetered(t);
+    const busy = await Promise.all(Array.from({ length: 40 }, connect));
+    for (const one of busy) one.write(command('DBSIZE').repeat(3));
+    const finished = busy.map((one) => one.received(':900\r\n'.repeat(3)));
+    await busy[0]?.received(':900');
+    client.write(command('PING'));
+    t.is(await Promise.race([client.received('+PONG'), ...finished]), '+PONG\r\n');
+    await Promise.all(finished);
+    t.true(meter.peak <= 2 * (WORK_PER_TURN + LISTED_A_TURN), `${meter.peak}`);
+  },
+);
+
+test.serial('a flood of AUTH yields to the event loop', async (t) => {
+  const meter = turnMeter(t);
+  const clientWith = () => {
+    meter.add(1);
+    return null;
+  };
+  const { client } = await serveResp(t, {}, UNLIMITED, OPEN, { anybody: null, clientWith });
+  client.write(`${'AUTH x\n'.repeat(900)}QUIT\n`);
+  await client.closed();
+  t.true(meter.peak > 0 && meter.peak <= WORK_PER_CONNECTION, `${meter.peak}`);
+});
+
+test('a pattern that is too long is rejected', async (t) => {
+  const { client } = await serveResp(t);
+  const pattern = '?'.repeat(MAX_PATTERN_BYTES + 1);
+  client.write([`SCAN 0 MATCH ${pattern}`, `CONFIG GET ${pattern}`, 'PING'].map(command).join(''));
+  const rejection = `-ERR a pattern has at most ${MAX_PATTERN_BYTES} bytes`;
+  t.is(replies(await client.received('+PONG')), `${rejection} ${rejection} +PONG`);
+});
+
+test('pipelined multi-key commands have a bounded number of operations in flight', async (t) => {
+  const held: (() => void)[] = [];
+  let peak = 0;
+  const release = async () => {
+    // Enough turns for the connection to submit everything that it may.
+    for (let turn = 0; turn < 20; turn += 1) await nextTurn();
+    for (const answer of held.splice(0)) answer();
+  };
+  const { client } = await serveResp(t, {
+    consistentValue(_name, _options, done) {
+      const count = held.push(() => done(readOutcome(1n, 1)));
+      peak = Math.max(peak, count);
+      if (count === 1) void release();
+    },
+  });
+  client.write(command(`EXISTS ${names(3_000).join(' ')}`).repeat(3));
+  await client.received(':3000\r\n'.repeat(3));
+  t.is(peak, MAX_OPERATIONS_IN_FLIGHT);
+});
+
+test("a large transaction submits one counter's operations together, even if the client disconnects", async (t) => {
+  const counters = stubService();
+  const sizes: number[] = [];
+  const finished = Promise.withResolvers<void>();
+  const keys = names(20 * OPERATIONS_PER_SLICE);
+  const { client } = await serveResp(t, {
+    transact(name, steps, done) {
+      if (name === 'a') client.reset();
+      if (name === 'a') sizes.push(steps.length);
+      if (name === keys.at(-1)) finished.resolve();
+      setImmediate(() => counters.transact(name, steps, done));
+    },
+  });
+  client.write(['MULTI', 'INCR a', `DEL ${keys.join(' ')}`, 'EXPIRE a 9', 'EXEC'].map(command).join(''));
+  await finished.promise;
+  t.deepEqual(sizes, [2]);
+});
+
+for (const [limit, line, count] of [
+  ['10000 keys', `MGET ${names(4_000).join(' ')}`, 3],
+  ['1048576 bytes', `ECHO ${'a'.repeat(60_000)}`, 18],
+  ['1048576 bytes', `COMMAND INFO${' '.repeat(4_000)}`, 44],
+] as const) {
+  test(`a transaction of ${line.slice(0, 4)} is limited to ${limit}`, async (t) => {
+    const { client, service } = await serveResp(t);
+    client.write(['MULTI', 'INCR a', ...Array(count).fill(line), 'EXEC', 'PING'].map(command).join(''));
+    const text = replies(await client.received('+PONG'));
+    t.true(text.includes(`+QUEUED -ERR a transaction has at most ${limit} -EXECABORT`), text);
+    t.deepEqual(service.calls, []);
+  });
+}
+
+/** A client that reads nothing until it is resumed. */
+async function connectPaused(t: ExecutionContext, port: number) {
+  const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true }).pause();
+  t.teardown(() => socket.destroy());
+  socket.on('error', () => {});
+  await once(socket, 'connect');
+  return socket;
+}
+
+const PAYLOAD = 'a'.repeat(60_000);
+
+test('a client that reads only after writing a long pipeline and closing its half gets every reply', async (t) => {
+  const { port, evictions } = await serveResp(t);
+  const socket = await connectPaused(t, port);
+  const count = 400;
+  await new Promise<void>((resolve) => socket.end(`ECHO ${PAYLOAD}\nINCR a\n`.repeat(count), resolve));
+  const client = rawClient(t, socket);
+  socket.resume();
+  const expected = names(count).map((_, index) => `$60000\r\n${PAYLOAD}\r\n:${index + 1}\r\n`);
+  t.true((await client.closed()) === expected.join(''));
+  t.deepEqual(evictions, []);
+});
+
+test('a client that never reads is disconnected at the output limit', async (t) => {
+  const { port, evictions } = await serveResp(t);
+  const socket = await connectPaused(t, port);
+  const echo = command(`ECHO ${PAYLOAD}`);
+  while (!socket.destroyed) await new Promise((resolve) => socket.write(echo, resolve));
+  t.like(evictions, [{ limit: 'output' }]);
+  t.true((evictions[0]?.bytes ?? Infinity) < MAX_OUTPUT_BYTES + 1_000_000);
+});
+
+test('at the memory limit of all connections, the token that holds the most loses connections', async (t) => {
+  const { client, connect, evictions } = await serveResp(t, {}, UNLIMITED, OPEN, tokensOf(ALL), 1_000_000);
+  const hold = (token: string, count: number) =>
+    [`AUTH ${token}`, 'MULTI', ...Array(count).fill(`ECHO ${PAYLOAD}`)].map(command).join('');
+  client.write(hold('shop', 3));
+  await client.received('+QUEUED\r\n'.repeat(3));
+  for (let opened = 0; opened < 10; opened += 1) {
+    const other = await connect();
+    other.write(hold('reader', 1));
+    await Promise.race([other.received('+QUEUED'), other.closed()]);
+  }
+  t.true(evictions.length > 0);
+  for (const eviction of evictions) t.like(eviction, { limit: 'total', token: 'reader' });
+  client.write(command('DISCARD'));
+  t.regex(await Promise.race([client.received('+QUEUED\r\n+OK'), client.closed()]), /\+OK\r\n$/);
+});

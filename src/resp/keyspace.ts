@@ -1,0 +1,136 @@
+/** SCAN and DBSIZE. They read only the ranges of names that the client may read, one page at a time. */
+import type { Client } from '../api/access.ts';
+import type { CounterService, ListOutcome } from '../api/service.ts';
+import { compareNames } from '../counter/name-order.ts';
+import { COUNTERS_A_LIST, LISTED_A_TURN } from '../limits.ts';
+import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
+import type { Cursors } from './cursors.ts';
+import { Glob } from './glob.ts';
+import { array, bulk, integer } from './reply.ts';
+import type { Work } from './scheduler.ts';
+
+export interface Keyspace {
+  readonly service: CounterService;
+  readonly cursors: Cursors;
+  readonly client: Client | null;
+  /**
+   * The counters that later commands of the same transaction created (false) or deleted (true), with whether they existed
+   * before those commands. A transaction's changes to a counter are atomic, so they are all applied before a scan runs.
+   */
+  readonly rewind: () => ReadonlyMap<string, boolean>;
+}
+
+type Page = Extract<ListOutcome, { readonly type: 'list' }>;
+
+/** Units of work for opening a range in the store. */
+const SEEK_COST = 8;
+
+/** Reads up to `limit` records after the name `after`. Throws a CommandError. */
+function* pagesOf({ service, client }: Keyspace, after: string | null, limit: number): Generator<Page, void> {
+  let left = limit;
+  for (const prefix of client?.readablePrefixes() ?? []) {
+    if (after !== null && !after.startsWith(prefix) && compareNames(after, prefix) > 0) continue;
+    let last = after;
+    do {
+      // The token can lose rights between two pages.
+      if (left === 0 || !client?.may('read', prefix)) break;
+      const page = service.list(last, Math.min(left, LISTED_A_TURN), prefix);
+      if (page.type !== 'list') throw new CommandError(`NOREPLICAS ${page.reason}`);
+      left -= page.records.length;
+      last = page.next;
+      yield page;
+    } while (last !== null);
+  }
+}
+
+const costOf = ({ records }: Page) => SEEK_COST + records.length;
+
+/** https://redis.io/docs/latest/commands/scan/ */
+export function* scan(args: readonly string[], keyspace: Keyspace): Work {
+  const { cursors, client } = keyspace;
+  const { glob, limit, wantsStrings } = scanOptions(args);
+  yield glob.compileCost;
+  const after = yield* positionOf(args[1] ?? '', keyspace);
+  const names = new Set<string>();
+  const records: string[] = [];
+  for (const page of pagesOf(keyspace, after, limit)) {
+    for (const [name] of page.values) names.add(name);
+    records.push(...page.records);
+    yield costOf(page);
+  }
+  const rewound = keyspace.rewind();
+  const found: string[] = [];
+  for (const name of wantsStrings ? records : []) {
+    if (!(rewound.get(name) ?? names.has(name)) || !client?.may('read', name)) continue;
+    if (glob.matches(name)) found.push(bulk(name));
+    yield glob.matchCost(name);
+  }
+  const last = records[limit - 1];
+  yield array([bulk(last === undefined ? '0' : cursors.issue(last)), array(found)]);
+}
+
+function scanOptions(args: readonly string[]) {
+  const options = new Options(args, 2);
+  let [pattern, count, wantsStrings] = ['*', 10, true];
+  while (options.areLeft) {
+    const word = options.word();
+    if (word === 'MATCH') pattern = options.value();
+    else if (word === 'COUNT') count = Number(integerIn(options.value()));
+    else if (word === 'TYPE') wantsStrings = options.word() === 'STRING';
+    else throw new CommandError(SYNTAX);
+  }
+  if (count < 1) throw new CommandError(SYNTAX);
+  return { glob: new Glob(pattern), limit: Math.min(count, COUNTERS_A_LIST), wantsStrings };
+}
+
+const CURSOR = /^[1-9][0-9]{0,15}$/;
+
+/** The name that the scan continues after, or null to start. Throws a CommandError. */
+function* positionOf(cursor: string, keyspace: Keyspace): Generator<number, string | null, void> {
+  if (cursor === '0') return null;
+  const { cursors, client } = keyspace;
+  const cached = cursors.use(cursor);
+  if (cached !== undefined && client?.may('read', cached)) return cached;
+  for (const page of CURSOR.test(cursor) ? pagesOf(keyspace, null, Infinity) : []) {
+    const name = page.records.find((record) => cursors.cursorOf(record) === cursor);
+    yield costOf(page);
+    if (name !== undefined) return name;
+  }
+  throw new CommandError('ERR invalid cursor: restart the scan at 0');
+}
+
+/** https://redis.io/docs/latest/commands/dbsize/ */
+export function* dbsize(_: readonly string[], keyspace: Keyspace): Work {
+  yield integer(yield* countKeys(keyspace));
+}
+
+/**
+ * The number of counters that the client may read. For a large store, a client that may read them all gets the store's
+ * estimate, which includes deleted counters. Throws a CommandError.
+ */
+export function* countKeys(keyspace: Keyspace): Generator<number, number, void> {
+  const { service, client } = keyspace;
+  const rewound = keyspace.rewind();
+  if (client?.may('read', '')) {
+    const createdLater = [...rewound.values()].filter((existed) => !existed).length;
+    const estimate = estimateSize(service) - createdLater;
+    yield SEEK_COST;
+    // A node that has not joined a cluster can't list counters, but clients need its INFO to connect.
+    if (estimate >= COUNTERS_A_LIST || service.list(null, 1).type !== 'list') return estimate;
+  }
+  let count = 0;
+  for (const page of pagesOf(keyspace, null, Infinity)) {
+    count += page.values.filter(([name]) => !rewound.has(name)).length;
+    count += page.records.filter((name) => rewound.get(name) === true).length;
+    yield costOf(page);
+  }
+  return count;
+}
+
+function estimateSize(service: CounterService): number {
+  let size = 0;
+  service.page({ after: null, limit: 1, isLocal: true }, (page) => {
+    if (page.type === 'page') size = page.size;
+  });
+  return size;
+}

@@ -1,0 +1,62 @@
+/** Limits the memory of all Redis connections together, like `maxmemory-clients` in Redis. */
+import type { Client } from '../api/access.ts';
+
+/** Estimated bytes of a queued or in-flight command, and of each of its operations, not counting its arguments. */
+export const OVERHEAD_BYTES = 256;
+
+export interface Consumer {
+  /** Null before authentication. */
+  readonly client: Client | null;
+  /** Bytes last reported. Only `MemoryBudget` changes it. */
+  reportedBytes: number;
+  /** Closes the connection and frees its memory. */
+  evict(): void;
+}
+
+/** Eviction frees a tenth of the budget, so that it does not sort all connections for every packet. */
+const LOW_WATERMARK = 0.9;
+
+export class MemoryBudget {
+  readonly #limit: number;
+  readonly #consumers = new Set<Consumer>();
+  #total = 0;
+
+  /** `limit` is in bytes. */
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  add(consumer: Consumer): void {
+    this.#consumers.add(consumer);
+  }
+
+  delete(consumer: Consumer): void {
+    if (this.#consumers.delete(consumer)) this.#total -= consumer.reportedBytes;
+  }
+
+  /** Records what `consumer` holds now. This can evict any connection, including that one. */
+  report(consumer: Consumer, bytes: number): void {
+    if (bytes === consumer.reportedBytes || !this.#consumers.has(consumer)) return;
+    this.#total += bytes - consumer.reportedBytes;
+    consumer.reportedBytes = bytes;
+    if (this.#total > this.#limit) this.#evict();
+  }
+
+  /**
+   * Evicts the largest connections of the token that holds the most, starting with unauthenticated ones. Going by size
+   * alone would let many small connections push out another tenant's pipeline.
+   */
+  #evict(): void {
+    const candidates = [...this.#consumers].filter(({ reportedBytes }) => reportedBytes > 0);
+    const totals = new Map<Client | null, number>([[null, Number.MAX_VALUE]]);
+    for (const { client, reportedBytes } of candidates)
+      totals.set(client, (totals.get(client) ?? 0) + reportedBytes);
+    const totalOf = ({ client }: Consumer) => totals.get(client) ?? 0;
+    candidates.sort((a, b) => totalOf(b) - totalOf(a) || b.reportedBytes - a.reportedBytes);
+    for (const consumer of candidates) {
+      if (this.#total <= LOW_WATERMARK * this.#limit) break;
+      this.delete(consumer);
+      consumer.evict();
+    }
+  }
+}
