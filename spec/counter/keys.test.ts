@@ -216,3 +216,23 @@ test('a key that gives way to long totals does not count again', (t) => {
     state = apply(state, { origin, number: { ...number, sequence: 2 }, amount: 0n }, now);
   t.is(repeat(state).total, 0n);
 });
+
+test('keys give way to a long total that is restored, as they do to one that is added', (t) => {
+  const now = 1_000_000;
+  const step = add(1n);
+  let full = zero;
+  for (let at = 0; at < 500; at += 1)
+    full = apply(
+      full,
+      { origin: 'a', id: keyBorn(now + at, at), number: 1, digest: digestOf(step), step },
+      now,
+    );
+  const restore: Step = { type: 'set', total: 10n ** 999n, expiry: null, only: [] };
+  const restored = apply(
+    full,
+    { origin: 'a', number: { incarnation: 1, sequence: 1 }, steps: [restore] },
+    now,
+  );
+  const keysIn = (state: CounterState) => state.steps?.keys.lengths.length ?? 0;
+  t.true(keysIn(restored) < keysIn(full));
+});

@@ -1,4 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
+import { SEE_RECOVERY } from '../../src/api/reasons.ts';
 import type { Outcome } from '../../src/api/service.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
 import { uuidBorn } from '../counter/born.ts';
@@ -64,7 +65,7 @@ test('what was certainly not changed is told apart from what may have been', asy
   const refused = `-NOREPLICAS ${reason}`;
   t.is(
     replies(await client.received((text) => text.split('\r\n').length === 6)),
-    `${refused} ${refused} -ERR no majority answered in time; the change may be made once or not at all ` +
+    `${refused} ${refused} -ERR no majority answered in time (${SEE_RECOVERY}); the change may be made once or not at all ` +
       `-ERR only 1 of 2 counters have answered: NOREPLICAS ${reason} ${refused}`,
   );
 });

@@ -1,4 +1,5 @@
 /** The operations of a command on one counter, and their replies. */
+import { SEE_RECOVERY } from '../api/reasons.ts';
 import type { CounterService, Key, KeyVerdict, Outcome, Step, StepResult } from '../api/service.ts';
 import { resultKept } from '../counter/keys.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
@@ -217,7 +218,7 @@ function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Tol
     case 'unavailable':
       return { reply: error(`NOREPLICAS ${outcome.reason}`), outcome: 'unavailable' };
     case 'unknown': {
-      const { reason = 'no majority answered in time' } = outcome;
+      const { reason = `no majority answered in time (${SEE_RECOVERY})` } = outcome;
       return { reply: error(`ERR ${reason}; the change may be made once or not at all`), outcome: 'unknown' };
     }
   }
