@@ -59,6 +59,8 @@ spec:
   # kubernetes-rollout.sh evicts the pods instead.
   updateStrategy:
     type: OnDelete
+    # Clears the default when this file is applied to an existing StatefulSet.
+    rollingUpdate: null
   # Scaling down by mistake, even to zero, must not delete data.
   persistentVolumeClaimRetentionPolicy:
     whenScaled: Retain
@@ -157,6 +159,14 @@ spec:
   containers:
     - name: bootstrap
       image: quorate:0.3.0
+      env:
+        # Needed only if the nodes require tokens.
+        - name: QUORATE_TOKEN
+          valueFrom:
+            secretKeyRef:
+              name: quorate-bootstrap
+              key: token
+              optional: true
       command: ["sh", "-ec"]
       args:
         - |

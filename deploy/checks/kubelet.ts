@@ -19,6 +19,12 @@ const SYNC_MS = 200;
 /** A container with this image exits with an error at every start. */
 export const BROKEN_IMAGE = 'quorate:broken';
 
+interface Variable {
+  readonly name: string;
+  readonly value?: string;
+  readonly valueFrom?: { readonly secretKeyRef?: { readonly name: string; readonly key: string } };
+}
+
 interface Pod {
   readonly metadata: { readonly name: string; readonly uid: string; readonly deletionTimestamp?: string };
   readonly spec: {
@@ -30,7 +36,7 @@ interface Pod {
         readonly image: string;
         readonly command?: readonly string[];
         readonly args?: readonly string[];
-        readonly env?: readonly { readonly name: string; readonly value?: string }[];
+        readonly env?: readonly Variable[];
         readonly readinessProbe?: { readonly httpGet: { readonly path: string } };
       },
     ];
@@ -112,6 +118,15 @@ async function api<T>(method: string, path: string, body?: object): Promise<T> {
   return (await fetch(`${NAMESPACE}/${path}`, { method, ...content })).json() as Promise<T>;
 }
 
+/** Supports literal values, optional Secret keys, and the pod's name as the only field reference. */
+async function resolve({ value, valueFrom }: Variable, pod: string): Promise<string | undefined> {
+  const reference = valueFrom?.secretKeyRef;
+  if (reference === undefined) return value?.replace('$(POD_NAME)', pod) ?? pod;
+  const { data } = await api<{ data?: Record<string, string> }>('GET', `secrets/${reference.name}`);
+  const encoded = data?.[reference.key];
+  return encoded === undefined ? undefined : atob(encoded);
+}
+
 export class Kubelet {
   /** Pods whose containers are killed and kept from starting. */
   readonly down = new Set<string>();
@@ -163,7 +178,7 @@ export class Kubelet {
   async #start({ metadata: { name }, spec }: Pod, container: Container): Promise<void> {
     const [{ image, command = ['quorate'], args = ['start', '1'], env = [] }] = spec.containers;
     const environment: NodeJS.ProcessEnv = { ...process.env };
-    for (const { name: key, value = name } of env) environment[key] = value.replace('$(POD_NAME)', name);
+    for (const variable of env) environment[variable.name] = await resolve(variable, name);
     const claim = spec.volumes?.find((volume) => volume.persistentVolumeClaim)?.persistentVolumeClaim;
     if (claim !== undefined) {
       // Keyed by UID, so that a recreated claim gets an empty volume.

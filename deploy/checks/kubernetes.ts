@@ -1,5 +1,6 @@
 /** Runs the Kubernetes procedures of docs/operations.md against real controllers and real nodes. See deploy/check.sh. */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../../spec/cluster/processes.ts';
@@ -139,6 +140,23 @@ await step('Scale up again on the retained volumes', async () => {
   await members('add', host(3), host(4));
   assert.deepEqual([pod(3)?.starts, pod(4)?.starts], [1, 2]);
 });
+
+console.log('Bootstrap a new cluster that requires tokens');
+await kubectl('delete', 'statefulset/quorate', 'pod/quorate-bootstrap');
+await Promise.all([0, 1, 2, 3, 4].map(isGone));
+await kubectl('delete', 'persistentvolumeclaims', '--all');
+const [secret, tokens] = [join(directory, 'secret'), join(directory, 'quorate-tokens.json')];
+writeFileSync(secret, randomBytes(32).toString('base64'));
+const token = (
+  await execute('quorate', ['tokens', 'add', 'ops', '--admin'], { cwd: directory })
+).stdout.trim();
+await kubectl('create', 'secret', 'generic', 'quorate-bootstrap', `--from-literal=token=${token}`);
+// The stand-in kubelet mounts no Secrets, so the pods inherit these paths instead.
+Object.assign(process.env, { QUORATE_SECRET: secret, QUORATE_TOKENS: tokens });
+await apply({ replicas: 3 });
+await bootstrapped();
+await rollout();
+assert.equal((await fetch(`http://${host(0)}:7777/counter/apples`)).status, 401);
 
 console.log('passed');
 process.exit(0);

@@ -2,7 +2,7 @@
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
-  - name: A node is killed, and another one is cut off from it
+  - name: One node dies, and the cluster stays available
     interval: 1m
     input_series:
       - { series: 'up{job="quorate", instance="a"}', values: "1x30" }
@@ -17,19 +17,21 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quorate, instance: b }
             exp_annotations:
-              summary: b does not answer
-              description: Start it again. The cluster counts as long as a majority of the nodes runs.
+              summary: b is down
+              description: Restart it. The cluster stays available while a majority of its nodes is running.
       - { eval_time: 6m, alertname: QuorateLinkDown, exp_alerts: [] }
       - eval_time: 7m
         alertname: QuorateLinkDown
         exp_alerts:
           - exp_labels: { severity: warning, job: quorate, instance: a, peer: b }
             exp_annotations:
-              summary: a has no link to b
-              description: The peer is down, or the network between the two is cut.
+              summary: a cannot reach b
+              description: The peer is down, or the network between the two is partitioned.
       - { eval_time: 20m, alertname: QuorateNotReady, exp_alerts: [] }
+    promql_expr_test:
+      - { eval_time: 20m, expr: 'ALERTS{severity="critical"}', exp_samples: [] }
 
-  - name: A node without a majority records increments, and some have an unknown outcome
+  - name: A node without a majority has pending increments and unknown outcomes
     interval: 1m
     input_series:
       - { series: 'quorate_ready{job="quorate", instance="a"}', values: "1 0x30" }
@@ -39,27 +41,27 @@ tests:
       - series: 'quorate_increments_total{job="quorate", instance="a", protocol="http", outcome="counted"}'
         values: "0+60x30"
     alert_rule_test:
-      - eval_time: 2m
+      - eval_time: 6m
         alertname: QuorateNotReady
         exp_alerts:
-          - exp_labels: { severity: critical, job: quorate, instance: a }
+          - exp_labels: { severity: warning, job: quorate, instance: a }
             exp_annotations:
-              summary: a serves no linearizable reads
-              description: GET /readyz of the node says why. Mostly it reaches no majority.
+              summary: a is not ready
+              description: GET /readyz on the node gives the reason.
       - eval_time: 6m
         alertname: QuoratePendingIncrements
         exp_alerts:
           - exp_labels: { severity: warning, job: quorate, instance: a }
             exp_annotations:
-              summary: a has increments of 3 counters that are not counted
-              description: They are on the disk of this node alone, and count when it reaches a majority. Keep its data.
+              summary: a has uncommitted increments for 3 counters
+              description: They exist only on this node's disk and commit when it reaches a majority. Do not delete its data.
       - eval_time: 3m
         alertname: QuorateUnknownOutcomes
         exp_alerts:
-          - exp_labels: { severity: warning, instance: a }
+          - exp_labels: { severity: warning, job: quorate, instance: a }
             exp_annotations:
-              summary: a could not tell clients whether increments were counted
-              description: Clients that repeat increments need idempotency keys.
+              summary: a is reporting writes with an unknown outcome
+              description: Clients that retry these writes need idempotency keys.
       - { eval_time: 12m, alertname: QuorateUnknownOutcomes, exp_alerts: [] }
 
   - name: A slow disk, and a client that leaks connections
@@ -77,12 +79,105 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
-              summary: The disk of a takes 297.8ms for a flush
-              description: Each increment waits for a flush on a majority of the nodes.
+              summary: p99 flush latency on a is 297.8ms
+              description: Every write waits for a flush on a majority of the nodes.
       - eval_time: 5m
         alertname: QuorateOpenFiles
         exp_alerts:
           - exp_labels: { severity: warning, job: quorate, instance: a }
             exp_annotations:
-              summary: a uses 95% of its file descriptors
+              summary: a is using 95% of its file descriptors
               description: Find the client that leaks connections, or raise ulimit -n.
+
+  - name: Four clusters lose all their nodes in different ways, and a fifth stays healthy
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quorate", cluster="down", instance="a"}', values: "1 1 0x1500" }
+      - { series: 'up{job="quorate", cluster="down", instance="b"}', values: "1 1 0x1500" }
+      - { series: 'up{job="quorate", cluster="vanished", instance="c"}', values: "1 1 stale" }
+      - { series: 'up{job="quorate", namespace="vanished", instance="d"}', values: "1 1 stale" }
+      - { series: 'up{job="quorate-never-up", instance="e"}', values: "0x1500" }
+      - { series: 'up{job="quorate", cluster="healthy", instance="old-pod"}', values: "1 1 stale" }
+      - { series: 'up{job="quorate", cluster="healthy", instance="new-pod"}', values: "_ _ 1x1500" }
+      - { series: 'up{job="other", instance="f"}', values: "0x1500" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: QuorateClusterDown
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quorate, cluster: down }
+            exp_annotations: &down
+              summary: No node of the cluster can be scraped
+              description: Every node is down, unreachable or missing from service discovery.
+          - { exp_labels: { severity: critical, job: quorate, cluster: vanished }, exp_annotations: *down }
+          - { exp_labels: { severity: critical, job: quorate, namespace: vanished }, exp_annotations: *down }
+          - { exp_labels: { severity: critical, job: quorate-never-up }, exp_annotations: *down }
+      - eval_time: 25h
+        alertname: QuorateClusterDown
+        exp_alerts:
+          - { exp_labels: { severity: critical, job: quorate, cluster: down }, exp_annotations: *down }
+          - { exp_labels: { severity: critical, job: quorate-never-up }, exp_annotations: *down }
+
+  - name: The only cluster vanishes from service discovery, and a critical alert still fires days later
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quorate", instance="a"}', values: "1 1 stale" }
+    alert_rule_test:
+      - { eval_time: 23h, alertname: QuorateNoTargets, exp_alerts: [] }
+      - eval_time: 23h
+        alertname: QuorateClusterDown
+        exp_alerts:
+          - { exp_labels: { severity: critical, job: quorate }, exp_annotations: *down }
+      - eval_time: 49h
+        alertname: QuorateNoTargets
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: Prometheus has no Quorate targets
+              description: Check service discovery, and that the job name starts with "quorate".
+
+  - name: One cluster loses its majority, and another only has an isolated node
+    interval: 1m
+    input_series:
+      - { series: 'quorate_ready{job="quorate", cluster="lost", instance="a"}', values: "1 1 0x30" }
+      - { series: 'quorate_ready{job="quorate", cluster="lost", instance="b"}', values: "1 1 stale" }
+      - { series: 'quorate_ready{job="quorate", cluster="lost", instance="c"}', values: "1 1 stale" }
+      - { series: 'quorate_ready{job="quorate", cluster="fine", instance="d"}', values: "1 1 0x30" }
+      - { series: 'quorate_ready{job="quorate", cluster="fine", instance="e"}', values: "1x30" }
+      - { series: 'quorate_ready{job="quorate", cluster="fine", instance="f"}', values: "1x30" }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: QuorateNoMajority, exp_alerts: [] }
+      - eval_time: 3m
+        alertname: QuorateNoMajority
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quorate, cluster: lost }
+            exp_annotations:
+              summary: No node of the cluster reaches a majority
+              description: Writes cannot commit and linearizable reads fail. GET /readyz on any node gives the reason.
+
+  - name: Certificates expire in 30, 20 and 2 days
+    interval: 1m
+    input_series:
+      - { series: 'quorate_tls_certificate_expiry_timestamp_seconds{instance="a"}', values: "2592000x10" }
+      - { series: 'quorate_tls_certificate_expiry_timestamp_seconds{instance="b"}', values: "1728000x10" }
+      - { series: 'quorate_tls_certificate_expiry_timestamp_seconds{instance="c"}', values: "172800x10" }
+    promql_expr_test:
+      - eval_time: 5m
+        expr: count by (instance, severity) (ALERTS{alertname="QuorateCertificateExpiring", alertstate="firing"})
+        exp_samples:
+          - { labels: '{instance="b", severity="warning"}', value: 1 }
+          - { labels: '{instance="c", severity="warning"}', value: 1 }
+          - { labels: '{instance="c", severity="critical"}', value: 1 }
+
+  - name: An emptied node has started a second database
+    interval: 1m
+    input_series:
+      - { series: 'quorate_claimed_by_other_cluster{instance="a"}', values: "0 1x10" }
+      - { series: 'quorate_claimed_by_other_cluster{instance="b"}', values: "0x11" }
+    promql_expr_test:
+      - eval_time: 2m
+        expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {
+              labels: '{alertname="QuorateClaimedByOtherCluster", instance="a", severity="critical"}',
+              value: 1,
+            }

@@ -1,60 +1,103 @@
-# Alerts for a cluster that Prometheus scrapes as the job "quorate":
+# Alerting rules for Quorate. prometheus.yaml shows how to load them, and `promtool test rules alerts.test.yaml` tests them.
 #
-#   rule_files: [alerts.yaml]
-#   scrape_configs:
-#     - job_name: quorate
-#       static_configs:
-#         - targets: ["10.0.0.1:7777", "10.0.0.2:7777", "10.0.0.3:7777"]
-#
-# `promtool test rules alerts.test.yaml` shows when each one fires.
+# They expect job names that start with "quorate". Targets with the same job, namespace and cluster labels form one
+# cluster; the last two labels are optional.
 groups:
   - name: quorate
     rules:
-      - alert: QuorateNodeDown
-        expr: up{job="quorate"} == 0
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          description: Start it again. The cluster counts as long as a majority of the nodes runs.
-      - alert: QuorateNotReady
-        expr: quorate_ready == 0
+      # Targets that vanish from service discovery have no `up` series at all, so look back for clusters that had one.
+      # After retiring or relabeling a cluster, silence this alert for a day.
+      - alert: QuorateClusterDown
+        expr: |
+          group by (job, namespace, cluster) (last_over_time(up{job=~"quorate.*"}[1d]))
+            unless on (job, namespace, cluster) up{job=~"quorate.*"} == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} serves no linearizable reads"
-          description: GET /readyz of the node says why. Mostly it reaches no majority.
+          summary: No node of the cluster can be scraped
+          description: Every node is down, unreachable or missing from service discovery.
+      - alert: QuorateNoTargets
+        expr: absent_over_time(up{job=~"quorate.*"}[1d])
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus has no Quorate targets
+          description: Check service discovery, and that the job name starts with "quorate".
+      # A node is ready only while it reaches a majority, so one ready node proves that there is one.
+      - alert: QuorateNoMajority
+        expr: max by (job, namespace, cluster) (quorate_ready) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No node of the cluster reaches a majority
+          description: Writes cannot commit and linearizable reads fail. GET /readyz on any node gives the reason.
+      - alert: QuorateClaimedByOtherCluster
+        expr: quorate_claimed_by_other_cluster == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Another cluster lists {{ $labels.instance }} as its member"
+          description: Clients may be writing to two separate databases. See "A lost disk" in docs/operations.md.
+      - alert: QuorateNodeDown
+        expr: up{job=~"quorate.*"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is down"
+          description: Restart it. The cluster stays available while a majority of its nodes is running.
+      - alert: QuorateNotReady
+        expr: quorate_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is not ready"
+          description: GET /readyz on the node gives the reason.
       - alert: QuorateLinkDown
         expr: quorate_link_up == 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has no link to {{ $labels.peer }}"
-          description: The peer is down, or the network between the two is cut.
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
+          description: The peer is down, or the network between the two is partitioned.
       - alert: QuoratePendingIncrements
         expr: quorate_pending_counters > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has increments of {{ $value }} counters that are not counted"
-          description: They are on the disk of this node alone, and count when it reaches a majority. Keep its data.
+          summary: "{{ $labels.instance }} has uncommitted increments for {{ $value }} counters"
+          description: They exist only on this node's disk and commit when it reaches a majority. Do not delete its data.
       - alert: QuorateUnknownOutcomes
-        expr: sum by (instance) (rate(quorate_increments_total{outcome="unknown"}[5m])) > 0
+        expr: sum without (protocol, outcome) (rate(quorate_increments_total{outcome="unknown"}[5m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} could not tell clients whether increments were counted"
-          description: Clients that repeat increments need idempotency keys.
+          summary: "{{ $labels.instance }} is reporting writes with an unknown outcome"
+          description: Clients that retry these writes need idempotency keys.
       - alert: QuorateSlowDisk
         expr: histogram_quantile(0.99, rate(quorate_flush_duration_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a flush"
-          description: Each increment waits for a flush on a majority of the nodes.
+          summary: "p99 flush latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: Every write waits for a flush on a majority of the nodes.
       - alert: QuorateOpenFiles
-        expr: process_open_fds{job="quorate"} / process_max_fds > 0.9
+        expr: process_open_fds{job=~"quorate.*"} / process_max_fds > 0.9
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
+          summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its file descriptors"
           description: Find the client that leaks connections, or raise ulimit -n.
+      # Lower both thresholds if your certificates are routinely renewed with less time left.
+      - alert: QuorateCertificateExpiring
+        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 21 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} expires within 21 days"
+          description: Renew it. If you already have, check the node's log for why it rejected the new files.
+      - alert: QuorateCertificateExpiring
+        expr: quorate_tls_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} expires within 3 days, or has expired"
+          description: Renew it now. Once it expires, peers and clients reject new connections.
