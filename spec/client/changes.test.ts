@@ -89,6 +89,28 @@ test('a change within bounds is a request of its own; beyond them it is OutOfBou
   t.is(await quorate.consistentValue('seats'), 0n);
 });
 
+test('a set whose response is lost is retried without overwriting a later write', async (t) => {
+  const cluster = await StandIn.start(t, 1);
+  let isFirst = true;
+  const loseFirstResponse: typeof fetch = async (...request) => {
+    const response = await fetch(...request);
+    if (!isFirst) return response;
+    isFirst = false;
+    await patient(cluster.urls).add('c', 1);
+    throw new Error('connection reset');
+  };
+  const quorate = new Quorate({ nodes: cluster.urls, timeout: 60_000, fetch: loseFirstResponse });
+  t.deepEqual(await quorate.set('c', -5), { value: -5n, ttlMs: null });
+  t.deepEqual(await quorate.get('c'), { value: -4n, ttlMs: null });
+});
+
+test('set rejects options that would silently drop the TTL', async (t) => {
+  const cluster = await StandIn.start(t, 1);
+  for (const options of [60, { window: '60s' }, { ttl: 0 }, { ttl: null }, { ttl: '' }])
+    await t.throwsAsync(patient(cluster.urls).set('c', 1, options as never), { name: 'NotCounted' });
+  t.deepEqual(cluster.asked, []);
+});
+
 test('windows and limits: the answers tell how many seconds are left', async (t) => {
   const { urls } = await StandIn.start(t);
   const quorate = patient(urls);

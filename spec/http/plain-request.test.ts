@@ -286,3 +286,9 @@ test('a connection reads each request as a new one would, whatever stands where 
     }),
   );
 });
+
+test('a PUT stays on the fast path, even if it arrives in pieces', (t) => {
+  const request = post('c?ttl=60s', '-5').replace('POST', 'PUT');
+  t.like(plain(request), { type: 'set', segment: 'c', query: 'ttl=60s', body: '-5' });
+  for (let length = 1; length < request.length; length += 1) t.is(plain(request.slice(0, length)), 'cut');
+});
