@@ -274,7 +274,8 @@ export class Counters {
         method: 'POST',
         body: amount,
         credentials: token === '' ? 'same-origin' : 'omit',
-        headers: token === '' ? {} : { Authorization: `Bearer ${token}` },
+        // The custom header proves to the node that this is a same-origin request, even if a proxy rewrites Host.
+        headers: { 'Quorate-Dashboard': '1', ...(token === '' ? {} : { Authorization: `Bearer ${token}` }) },
       });
       watched.outcome = outcomeOf(answer.headers.get('Counter-Outcome'), (await answer.text()).trim());
       if (answer.status === 401 || (answer.status === 403 && token === '')) {

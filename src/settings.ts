@@ -13,6 +13,8 @@ export interface Settings {
   readonly tokens?: string;
   /** The origins of the web pages that may use counters. */
   readonly allowOrigins?: readonly string[];
+  /** Host names that browsers may use over plain HTTP, in addition to private ones. */
+  readonly allowHosts?: readonly string[];
   /** The address of this node in the config, if it cannot find out itself. */
   readonly advertise?: Address;
   /** Parent of the data directories, one per id. */
@@ -55,9 +57,22 @@ export function isOpen({
   return tokens === undefined && [listen, redis].some(isReachable);
 }
 
-/** Whether other machines can pose as nodes, which need no token. */
-export function admitsAnyNode({ listen, secret, tlsCa }: Omit<Settings, 'id'>): boolean {
-  return secret === undefined && tlsCa === undefined && isReachable(listen);
+/**
+ * Throws if clients would need a token while anyone could use the routes under `/peer/`, which have full access to the
+ * cluster. A loopback address is no exception, because other local users and proxies can reach it.
+ */
+export function checkPeerAuthentication({ tokens, secret, tlsCert, tlsCa, unsecured }: Settings): void {
+  if (tokens === undefined) return;
+  if (secret === undefined && tlsCa === undefined)
+    throw new Error(
+      '--tokens requires --secret or --tls-ca: without them, anyone could pose as a node and bypass the tokens. ' +
+        'See "Secure a cluster" in docs/operations.md',
+    );
+  if (unsecured === 'accept' && (secret === undefined || tlsCert === undefined))
+    throw new Error(
+      'with --tokens, --unsecured accept can only move a cluster between --secret and TLS, and requires both. ' +
+        'To secure an open cluster, finish that first and add --tokens afterward',
+    );
 }
 
 function isReachable({ host }: ListenAddress): boolean {
@@ -93,6 +108,12 @@ export const settingOptions = (data?: string): readonly Option[] => [
   )
     .env('QUORATE_ALLOW_ORIGINS')
     .argParser(parseOrigins),
+  new Option(
+    '--allow-hosts <list>',
+    'public host names that browsers may use over plain HTTP, like a.example,*.b.example',
+  )
+    .env('QUORATE_ALLOW_HOSTS')
+    .argParser(parseHosts),
   new Option('--advertise <address>', 'address of this node in the config, if it cannot find out itself')
     .env('QUORATE_ADVERTISE')
     .argParser(parseAddress),
@@ -199,6 +220,14 @@ export function parseOrigins(text: string): string[] {
   if (origins.every((origin) => URL.parse(origin)?.origin === origin)) return origins;
   throw new InvalidArgumentError(
     'Expected origins without a path, like https://shop.example,http://localhost:3000.',
+  );
+}
+
+export function parseHosts(text: string): string[] {
+  const hosts = text.toLowerCase().split(',');
+  if (hosts.every((host) => /^(?:\*|[\w-]+)(?:\.[\w-]+)*$/.test(host))) return hosts;
+  throw new InvalidArgumentError(
+    'Expected host names without a port, like a.example,*.b.example, or * for all.',
   );
 }
 

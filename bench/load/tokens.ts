@@ -1,5 +1,6 @@
 /** A file of tokens, made as an operator does it. */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { randomBytes } from 'node:crypto';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { quorate } from '../../spec/commands/quorate.ts';
@@ -21,7 +22,10 @@ export function withTokens<T>(use: (tokens: Tokens) => Promise<T>): Promise<T> {
       const file = join(directory, 'tokens.json');
       const admin = await add(file, 'admin', '--admin');
       const client = await add(file, 'client', '--read', 'bench-', '--add', 'bench-');
-      return use({ flags: ['--tokens', file], admin, client });
+      // A node with tokens has to authenticate its peers.
+      const secret = join(directory, 'secret');
+      await writeFile(secret, randomBytes(32).toString('base64'));
+      return use({ flags: ['--tokens', file, '--secret', secret], admin, client });
     },
   );
 }

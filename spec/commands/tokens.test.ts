@@ -77,12 +77,15 @@ test.serial('a node with the file asks for tokens at each of its ports, and one 
     await node.start();
     return node;
   };
+  const secret = join(directory, 'secret');
+  await writeFile(secret, 's'.repeat(32));
   const [node, open] = await Promise.all([
-    start('1', port, '--tokens', file, '--redis', `127.0.0.1:${redis}`),
+    start('1', port, '--tokens', file, '--secret', secret, '--redis', `127.0.0.1:${redis}`),
     start('2', other),
   ]);
 
   t.is((await node.ask('GET', '/counter/a')).status, 401);
+  t.is((await node.ask('POST', '/peer/configuration', '{}')).status, 403);
   const client = await connectRaw(t, redis);
   client.write('GET a\r\n');
   await client.received('-NOAUTH');
@@ -97,6 +100,21 @@ test.serial('a node with the file asks for tokens at each of its ports, and one 
 
   await Promise.all([node.end('SIGTERM'), open.end('SIGTERM')]);
   t.notRegex(node.log, /open to everybody/);
-  t.regex(node.log, /any machine can be a node.*--secret/);
   t.is(open.log.match(/open to everybody.*quorate tokens add/g)?.length, 1);
+});
+
+test('a node with tokens does not start while its peer routes would be open', async (t) => {
+  const { directory, file } = await fileOf(t);
+  const tls = ['--tls-cert', 'cert.pem', '--tls-key', 'key.pem'];
+  const combinations = [
+    [[], /--tokens requires --secret or --tls-ca/],
+    [tls, /--tokens requires --secret or --tls-ca/],
+    [[...tls, '--tls-ca', 'ca.pem', '--unsecured', 'accept'], /add --tokens afterward/],
+  ] as const;
+  for (const [flags, reason] of combinations) {
+    const options = ['--data', directory, '--listen', '127.0.0.1:0', '--tokens', file, ...flags];
+    const { code, errors } = await quorate('start', '1', ...options);
+    t.is(code, 1);
+    t.regex(errors, reason);
+  }
 });

@@ -1,7 +1,9 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { mock } from 'node:test';
 import test from 'ava';
+import { DASHBOARD_QUERIES_AT_ONCE } from '../../src/limits.ts';
 import { eventually } from '../cluster/processes.ts';
 import { ask, serve } from './harness.ts';
 
@@ -93,4 +95,25 @@ test('a link that is lost while the node waits for the others is told at once', 
   });
   const { own } = JSON.parse((await ask(port, 'GET', '/dashboard/nodes')).text);
   t.like(own.nodes[0], { unreachableSince: '' });
+});
+
+test.serial('a node forwards a limited number of dashboard queries to its peers at once', async (t) => {
+  // Without its timeout, a query lasts until the peer responds.
+  const timeout = mock.method(AbortSignal, 'timeout', () => new AbortController().signal);
+  t.teardown(() => timeout.mock.restore());
+  const peer = createServer().listen(0, '127.0.0.1');
+  t.teardown(() => peer.close());
+  await once(peer, 'listening');
+  const address = `127.0.0.1:${(peer.address() as AddressInfo).port}`;
+  const nodes = [{ id: 'a', carriedOver: 1, address, reachableSince: '' }];
+  const { port } = await serve(t, { configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }) });
+  const queries: Promise<unknown>[] = [];
+  while (queries.length < DASHBOARD_QUERIES_AT_ONCE) {
+    queries.push(ask(port, 'GET', '/dashboard/nodes'));
+    await once(peer, 'request');
+  }
+  t.is((await ask(port, 'GET', '/dashboard/nodes')).status, 503);
+  peer.on('request', (_, response) => response.end('{}')).closeAllConnections();
+  await Promise.all(queries);
+  t.is((await ask(port, 'GET', '/dashboard/nodes')).status, 200);
 });

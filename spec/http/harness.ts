@@ -170,13 +170,14 @@ export interface Served {
 }
 
 type ServeOptions = Partial<CounterService> &
-  Pick<AppOptions, 'gate' | 'certificateExpiry' | 'origins' | 'peerRoutes' | 'bodyTimeoutMs'> &
+  Pick<AppOptions, 'gate' | 'certificateExpiry' | 'origins' | 'hosts' | 'peerRoutes' | 'bodyTimeoutMs'> &
   Pick<HttpServerOptions, 'headTimeoutMs' | 'upgrades' | 'clients' | 'security'> & { readonly clock?: Clock };
 
 export async function serve(t: ExecutionContext, options: ServeOptions = {}): Promise<Served> {
   const {
     gate,
     origins,
+    hosts,
     certificateExpiry = () => null,
     peerRoutes,
     bodyTimeoutMs,
@@ -193,6 +194,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
   const handler = createHandler({
     service,
     origins,
+    hosts,
     certificateExpiry,
     onError,
     ...(gate === undefined ? {} : { gate }),

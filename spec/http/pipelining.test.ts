@@ -155,6 +155,24 @@ test('a body in many one-byte chunks arrives intact', async (t) => {
   t.is(responsesIn(await client.closed())[0], `HTTP/1.1 200 OK: ${digits}`);
 });
 
+test('a watch ends if its client half-closed the connection before the watch began', async (t) => {
+  const { increment, arrived, release } = heldIncrements();
+  const { port } = await serve(t, {
+    increment,
+    watch(_, watcher) {
+      queueMicrotask(() => watcher(readOutcome(1n, 1)));
+      return () => {};
+    },
+  });
+  const client = await connectRaw(t, port);
+  client.write(post('c', '1') + get('/counter/c', 'Accept: text/event-stream'));
+  client.endWriting();
+  await arrived(1);
+  await ask(port, 'GET', '/livez');
+  release({ type: 'counted', value: 1n, slot: 1 });
+  t.is(responsesIn(await client.closed()).length, 2);
+});
+
 /** A client that never reads. */
 async function connectDeaf(t: ExecutionContext, port: number): Promise<Socket> {
   const socket = connect({ port, host: '127.0.0.1' }).pause();

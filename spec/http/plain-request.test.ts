@@ -56,7 +56,7 @@ const CLIENTS: Readonly<Record<string, string>> = {
     'sec-ch-ua: "Chromium";v="130", "Not?A_Brand";v="99"',
     'sec-ch-ua-mobile: ?0',
     'Accept: */*',
-    'Sec-Fetch-Site: cross-site',
+    'User-Agent: Mozilla/5.0',
     'Referer: http://a/',
     'Cookie: a=b; c=d',
   ),

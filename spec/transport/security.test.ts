@@ -100,6 +100,23 @@ for (const [what, given] of Object.entries(ways)) {
   });
 }
 
+test.serial(
+  'with tokens, a cluster moves between a secret and TLS without admitting anyone else',
+  async (t) => {
+    const changing = () => securityOf({ own, ca, secret }, { acceptsUnsecured: true, requiresProof: true });
+    t.regex(String(changing().refusal(new Socket())), /^only for nodes: /);
+    for (const given of [{ secret }, { own, ca }, { own, ca, secret }]) {
+      const [dialing] = await pair(t, changing(), securityOf(given));
+      const [dialed] = await pair(t, securityOf(given), changing());
+      await until(() => dialing.links.alive().size + dialed.links.alive().size === 2);
+    }
+    const [open] = await pair(t, OPEN, changing());
+    t.regex(String(await refusalAt(open)), /^only for nodes: /);
+    const [secured] = await pair(t, changing(), OPEN);
+    t.regex(String(await refusalAt(secured)), /has no secret/);
+  },
+);
+
 const strangers: readonly (readonly [string, Given, Given, RegExp])[] = [
   ['another secret', { secret }, { secret: 'b'.repeat(32) }, /does not have the same secret/],
   [

@@ -2,7 +2,7 @@
 import { Command } from 'commander';
 import manifest from '../../package.json' with { type: 'json' };
 import { MAX_NODES } from '../limits.ts';
-import { admitsAnyNode, idArgument, isOpen, parseCount, type Settings, settingOptions } from '../settings.ts';
+import { idArgument, isOpen, parseCount, type Settings, settingOptions } from '../settings.ts';
 import type { CheckOptions } from './check.ts';
 import { addCounterCommands } from './counter-commands.ts';
 import type { ClusterOptions } from './local-cluster.ts';
@@ -19,11 +19,8 @@ export const program = new Command('quorate')
   .configureHelp({ showGlobalOptions: true });
 
 const TO_CLOSE =
-  'Other machines can read and change all counters. Start the node with --tokens FILE, which `quorate tokens add` makes. ' +
-  'Or let a firewall close the port.';
-
-const TO_ADMIT =
-  'Nodes need no token, so other machines can still change all counters. Start all nodes with --secret FILE or --tls-ca FILE.';
+  'Other machines can read and change all counters. Start the node with --tokens FILE, which `quorate tokens add` makes, ' +
+  'and with --secret FILE or --tls-ca FILE. Or let a firewall close the port.';
 
 const start = program
   .command('start')
@@ -32,7 +29,6 @@ const start = program
   .action(async (id: string, options: Omit<Settings, 'id'>) => {
     const log = await runNode({ ...options, id });
     if (isOpen(options)) log('warn', 'open to everybody', { advice: TO_CLOSE });
-    else if (admitsAnyNode(options)) log('warn', 'any machine can be a node', { advice: TO_ADMIT });
   });
 for (const option of settingOptions('quorate-data')) start.addOption(option);
 

@@ -27,6 +27,10 @@ export class Gate {
     this.#access = access;
   }
 
+  get requiresToken(): boolean {
+    return this.#access.anybody === null;
+  }
+
   /** Throws an HttpProblem if there is no such client. `reads`: the request changes nothing. */
   clientOf(authorization: string | undefined, reads: boolean): Client {
     const { anybody } = this.#access;

@@ -11,6 +11,7 @@ import { OPEN } from '../net/security.ts';
 import { admit, Gate } from './access.ts';
 import { respond } from './answer.ts';
 import { mountBatches } from './batch-routes.ts';
+import { guardAgainstPages } from './browsers.ts';
 import { mountConfig } from './config-routes.ts';
 import { INCREMENT_PATH, mountCounters } from './counter-routes.ts';
 import { dashboard } from './dashboard.ts';
@@ -30,6 +31,8 @@ export interface AppOptions {
   readonly gate?: Gate;
   /** The origins of the web pages that may use counters. */
   readonly origins?: readonly string[] | undefined;
+  /** Host names that browsers may use, in addition to private ones. */
+  readonly hosts?: readonly string[] | undefined;
   /** Counts the requests of clients. */
   readonly usage?: Usage;
   /** When the node's TLS certificate chain expires. Null without TLS. */
@@ -47,6 +50,7 @@ export function createApp({
   service,
   gate = new Gate(NO_TOKENS),
   origins = [],
+  hosts = [],
   usage = new Usage(),
   certificateExpiry = () => null,
   peerRoutes,
@@ -80,6 +84,7 @@ export function createApp({
     if (!isDisconnect(error)) onError(error);
   });
   app.use(answerErrors(onError));
+  app.use(guardAgainstPages({ service, origins, hosts, requiresToken: gate.requiresToken }));
   app.use(allowOrigins(origins));
   app.use(admit(gate));
   app.use(dashboard({ service, usage, answerList, gate, agent }));

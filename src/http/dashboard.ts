@@ -6,9 +6,11 @@ import type { Agent } from 'node:http';
 import type { Middleware } from 'koa';
 import type { CounterService } from '../api/service.ts';
 import type { Usage } from '../api/usage.ts';
+import { DASHBOARD_QUERIES_AT_ONCE } from '../limits.ts';
 import type { Gate } from './access.ts';
 import { type Answer, type Headers, sendAnswer } from './answer.ts';
 import { dashboardFile } from './dashboard-files.ts';
+import { HttpProblem } from './errors.ts';
 import type { Lister } from './list-routes.ts';
 import { askPeer } from './peers.ts';
 import { statusOf } from './status-routes.ts';
@@ -35,6 +37,7 @@ interface DashboardOptions {
 
 /** Answers `/` only to clients that accept HTML. To all others there is no such path. */
 export function dashboard({ service, usage, answerList, gate, agent }: DashboardOptions): Middleware {
+  let inFlight = 0;
   return async (ctx, next) => {
     const { path, query } = targetOf(ctx.url);
     const isPage = path === '/' && ctx.req.headers.accept?.includes('text/html') === true;
@@ -66,13 +69,20 @@ export function dashboard({ service, usage, answerList, gate, agent }: Dashboard
    * more than if the browser had asked them.
    */
   async function askOthers(path: string, authorization: string | undefined): Promise<object> {
+    if (inFlight >= DASHBOARD_QUERIES_AT_ONCE)
+      throw new HttpProblem(503, 'too many dashboard queries are in flight', {
+        headers: { 'Retry-After': '1' },
+      });
     const others = service.configuration().nodes.filter(({ address }) => address !== service.self);
+    inFlight += 1;
     const answers = await Promise.all(
       others.map(async ({ address, reachableSince }) => [
         address,
         reachableSince === undefined ? null : await askPeer(agent, address, path, authorization),
       ]),
-    );
+    ).finally(() => {
+      inFlight -= 1;
+    });
     return Object.fromEntries(answers);
   }
 }

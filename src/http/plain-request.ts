@@ -3,6 +3,7 @@
 import { ownString } from '../api/names.ts';
 import { MAX_HEADER_BYTES, MAX_INCREMENT_BODY, MAX_URL_BYTES } from '../limits.ts';
 import { type Form, formOf } from './answer.ts';
+import { BROWSER_HEADERS, needsGuard } from './browsers.ts';
 
 export interface PlainRequest {
   readonly type: 'increment' | 'set' | 'value' | 'consistent_value';
@@ -34,10 +35,12 @@ const BEGINNINGS = ['POST /counter/', 'GET /counter/', 'PUT /counter/'];
 
 /** A request with one of these is left to node:http. */
 const FOREIGN =
-  /^(?:transfer-encoding|content-encoding|expect|origin|proxy-connection):|^accept:[^\r]*text\/event-stream/im;
+  /^(?:transfer-encoding|content-encoding|expect|proxy-connection):|^accept:[^\r]*text\/event-stream/im;
 /** The fields that change how a request is answered. node:http and the routes ignore all others, too. */
 const MEANINGFUL =
   /^(host|content-length|connection|accept|authorization|(?:x-)?idempotency-key):[\t ]*([^\r]*)/gim;
+/** Requests that may come from a web page are left to node:http, where browsers.ts checks them. */
+const OF_BROWSERS = new RegExp(`^(${BROWSER_HEADERS.join('|')}):[\\t ]*([^\\r]*)`, 'gim');
 const KEY_FIELD = /^idempotency-key:[^\r]*/im;
 const KEY = /[!-~][\t -~]*/y;
 const LENGTH = /^[0-9]{1,4}[\t ]*$/;
@@ -144,13 +147,24 @@ function isCut(text: string, at: number): boolean {
 /** Null: the request is left to node:http, also if a field that has a meaning is there twice. */
 function read(text: string): Fields | null {
   if (FOREIGN.test(text)) return null;
+  const [headers, hints] = [headersIn(text, MEANINGFUL), headersIn(text, OF_BROWSERS)];
+  if (headers === null || hints === null) return null;
+  const { host = '', 'content-length': length = '0', accept } = headers;
+  if (host === '' || !LENGTH.test(length) || Number(length) > MAX_INCREMENT_BODY) return null;
+  if (needsGuard(hints, host)) return null;
+  return { headers, bodyLength: Number(length), form: formOf(accept) };
+}
+
+/** The fields that `pattern` matches, by their names in lowercase. Null if one of them is repeated. */
+function headersIn(text: string, pattern: RegExp): Record<string, string> | null {
   const headers: Record<string, string> = {};
-  for (const [, field = '', value = ''] of text.matchAll(MEANINGFUL)) {
+  // `matchAll` would copy the pattern on every call.
+  pattern.lastIndex = 0;
+  for (let match = pattern.exec(text); match !== null; match = pattern.exec(text)) {
+    const [, field = '', value = ''] = match;
     const name = field.toLowerCase();
     if (headers[name] !== undefined) return null;
     headers[name] = value;
   }
-  const { host = '', 'content-length': length = '0', accept } = headers;
-  if (host === '' || !LENGTH.test(length) || Number(length) > MAX_INCREMENT_BODY) return null;
-  return { headers, bodyLength: Number(length), form: formOf(accept) };
+  return headers;
 }

@@ -9,6 +9,12 @@ export const PROBLEMS = {
     'The token has no right to this. Nothing was changed. The administrator of the cluster gives rights: to read or to ' +
     'change the counters whose names have a given beginning, or to everything. A browser that sends a name and a password ' +
     'can only read.',
+  'cross-origin':
+    'A web page from another origin tried to change something. Nothing was changed. To let a page use counters, start the ' +
+    'nodes with its origin in --allow-origins. No page from another origin may use the other routes.',
+  'host-not-allowed':
+    'A browser reached the node over plain HTTP under a host name that the node does not know, as in a DNS rebinding ' +
+    'attack. Nothing was changed. If the name is yours, add it to --allow-hosts, or use the IP address or HTTPS.',
   'out-of-bounds':
     'The result would have been above max or below min. Nothing was changed. The answer has the present value ' +
     'and the bounds. Send a smaller amount, or add "saturate" to take what the bound leaves room for.',

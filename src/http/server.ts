@@ -14,6 +14,7 @@ import { Clients, UNLIMITED } from '../net/clients.ts';
 import { Door } from '../net/door.ts';
 import { OPEN, type Security } from '../net/security.ts';
 import { type Answer, hasBody, problem, sendAnswer } from './answer.ts';
+import { isFromBrowser } from './browsers.ts';
 import { type OnError, withOutcome } from './errors.ts';
 import { interceptInput } from './exchange.ts';
 import type { Handler } from './handler.ts';
@@ -88,7 +89,8 @@ export function createHttpServer(
       keepAliveTimeoutBuffer: KEEP_ALIVE_GRACE_MS,
       // `serve` refuses a request without Host, and says why.
       requireHostHeader: false,
-      shouldUpgradeCallback: (request) => !hasBody(request) && (upgrades?.wants(request) ?? false),
+      shouldUpgradeCallback: (request) =>
+        !hasBody(request) && !isFromBrowser(request.headers) && (upgrades?.wants(request) ?? false),
     },
     serve,
   );

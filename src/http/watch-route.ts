@@ -25,6 +25,8 @@ export function watch(
     response.end();
   };
   const end = client.use(service).watch(name, (outcome) => {
+    // The watch lasts until the response is flushed, and writing to an ended response is an error.
+    if (response.writableEnded) return;
     if (outcome.type !== 'read') {
       if (!response.headersSent) sendAnswer(request, response, outcomeAnswer(name, service, outcome), 'text');
       finish();

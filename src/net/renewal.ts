@@ -14,6 +14,8 @@ import { Seldom } from './seldom.ts';
 export interface RenewalOptions {
   readonly files: CredentialFiles;
   readonly acceptsUnsecured: boolean;
+  /** See SecurityOptions. */
+  readonly requiresProof?: boolean;
   readonly log: SecurityLog;
 }
 

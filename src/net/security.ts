@@ -19,6 +19,8 @@ export type SecurityLog = (
 export interface SecurityOptions {
   /** Also takes connections without TLS, and nodes without a certificate or the secret. */
   readonly acceptsUnsecured?: boolean;
+  /** Limits `acceptsUnsecured`: a node still needs either a certificate or the secret. */
+  readonly requiresProof?: boolean;
   readonly log?: SecurityLog;
 }
 
@@ -36,13 +38,18 @@ export class Security {
   /** Holds for connections that are opened from now on. */
   credentials: Credentials;
   readonly acceptsUnsecured: boolean;
+  readonly #requiresProof: boolean;
   readonly #log: SecurityLog;
   readonly #refusals = new Seldom(SAY_AGAIN_AFTER_MS);
   readonly #proven = new WeakSet<Socket>();
 
-  constructor(credentials: Credentials, { acceptsUnsecured = false, log = () => {} }: SecurityOptions = {}) {
+  constructor(
+    credentials: Credentials,
+    { acceptsUnsecured = false, requiresProof = false, log = () => {} }: SecurityOptions = {},
+  ) {
     this.credentials = credentials;
     this.acceptsUnsecured = acceptsUnsecured;
+    this.#requiresProof = requiresProof;
     this.#log = log;
   }
 
@@ -60,6 +67,7 @@ export class Security {
       { tls: null, secret },
     ];
     const ways = [{ tls, secret }, ...(tls === null || secret === null ? [] : parts)];
+    const last = (this.#requiresProof ? ways.pop() : undefined) ?? { tls: null, secret: null };
     for (const way of ways) {
       let isThere = false;
       try {
@@ -71,7 +79,7 @@ export class Security {
         if (!isThere) throw error;
       }
     }
-    return openWith({ tls: null, secret: null }, to, signal, connected);
+    return openWith(last, to, signal, connected);
   }
 
   /** For HTTP requests to nodes. Their URLs begin with `http:`, as TLS is a matter of the connection. */
@@ -87,10 +95,12 @@ export class Security {
   /** The reason to refuse the caller on routes that are only for nodes. Null if it may use them. */
   refusal(caller: Socket): string | null {
     const { tls, secret } = this.credentials;
-    if (this.acceptsUnsecured) return null;
-    if (tls?.pem.ca !== undefined && !(caller instanceof TLSSocket && caller.authorized))
+    const isCertified = tls?.pem.ca !== undefined && hasValidCertificate(caller);
+    const knowsSecret = this.#proven.has(caller);
+    if (this.acceptsUnsecured && (!this.#requiresProof || isCertified || knowsSecret)) return null;
+    if (tls?.pem.ca !== undefined && !isCertified)
       return this.refuse(caller, `only for nodes: ${certificateProblem(caller)}`);
-    if (secret !== null && !this.#proven.has(caller))
+    if (secret !== null && !knowsSecret)
       return this.refuse(caller, 'only for nodes: the caller has not proven that it knows the secret');
     return null;
   }
@@ -101,6 +111,10 @@ export class Security {
       this.#log('warn', 'caller refused', { from: caller.remoteAddress, reason, advice: CALLER_ADVICE });
     return reason;
   }
+}
+
+function hasValidCertificate(caller: Socket): boolean {
+  return caller instanceof TLSSocket && caller.authorized && caller.getPeerX509Certificate() !== undefined;
 }
 
 function certificateProblem(caller: Socket): string {

@@ -236,7 +236,7 @@ export const RESPONSES = {
   ),
   NoRight: refused(
     403,
-    'The token has no right to this. Nothing was changed.',
+    'The token has no right to this, or a web page sent it from an origin or host name that is not allowed. Nothing was changed.',
     'the token "shop" may not read "pears", only what begins with "shop/"; nothing was changed',
     { ...EARLY, fields: { type: typeOf('not-allowed') } },
   ),

@@ -1,0 +1,122 @@
+/**
+ * Protects a node from web pages, which can send requests to any address that their visitor's browser can reach.
+ * Other clients are not affected. docs/security.md, "Web pages", explains the rules to operators.
+ */
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import { isIP } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import type { Middleware } from 'koa';
+import { quote } from '../api/quote.ts';
+import type { CounterService } from '../api/service.ts';
+import { nodeEndpoint } from '../cluster/addresses.ts';
+import { HttpProblem, isRead } from './errors.ts';
+import { isAllowedOrigin } from './origins.ts';
+import { type ProblemName, typeOf } from './problems.ts';
+
+/** The headers that `isFromBrowser` reads. */
+export const BROWSER_HEADERS = [
+  'origin',
+  'referer',
+  'sec-fetch-site',
+  'sec-fetch-mode',
+  'user-agent',
+  'accept-language',
+  'accept-encoding',
+];
+
+/**
+ * Whether a browser may have sent the request. A same-origin GET over plain HTTP has neither Origin nor Sec-Fetch-*,
+ * so this has to go by headers that a page can't remove.
+ */
+export function isFromBrowser(headers: IncomingHttpHeaders): boolean {
+  if ((headers.origin ?? headers.referer ?? headers['sec-fetch-site']) !== undefined) return true;
+  // Node.js's fetch sends this header alone. A browser sends it only with Sec-Fetch-Site, and a page can't set it.
+  if (headers['sec-fetch-mode'] !== undefined) return false;
+  if (/^Mozilla\/(?!.*PowerShell\/)/.test(headers['user-agent'] ?? '')) return true;
+  // Some browsers let a page replace User-Agent, but not Accept-Encoding, which is `identity` for a range request.
+  return headers['accept-language'] !== undefined && /deflate|identity/.test(`${headers['accept-encoding']}`);
+}
+
+/** False if `guardAgainstPages` would let the request pass with any options, so that the fast path may serve it. */
+export function needsGuard(headers: IncomingHttpHeaders, host: string): boolean {
+  if ((headers.origin ?? headers['sec-fetch-site']) !== undefined) return true;
+  return isFromBrowser(headers) && isDomain(hostNameOf(`http://${host}`));
+}
+
+/** An address or a name with a single label can't be an attacker's domain. */
+function isDomain(name: string): boolean {
+  return name.includes('.') && isIP(name) === 0;
+}
+
+export interface BrowserOptions {
+  readonly service: Pick<CounterService, 'configuration'>;
+  /** Origins whose pages may use counters. */
+  readonly origins: readonly string[];
+  /** Host names that browsers may use, in addition to private ones. A leading `*` matches any beginning. */
+  readonly hosts: readonly string[];
+  /** A page gains nothing from DNS rebinding if it needs a token. */
+  readonly requiresToken: boolean;
+}
+
+/** Nobody can register names under these in the public DNS. */
+const PRIVATE_HOSTS = ['*.localhost', '*.local', '*.internal', '*.home.arpa', '*.svc'];
+/** Monitoring services often identify as browsers, and these paths reveal no counters. */
+const HEALTH_CHECKS = ['/livez', '/readyz'];
+
+/** Rejects cross-origin writes and DNS rebinding with 403, on all routes. */
+export function guardAgainstPages({ service, origins, hosts, requiresToken }: BrowserOptions): Middleware {
+  const patterns = [...PRIVATE_HOSTS, ...hosts];
+  const isTrusted = (name: string) =>
+    !isDomain(name) ||
+    patterns.some((pattern) =>
+      pattern.startsWith('*') ? name.endsWith(pattern.slice(1)) : name === pattern,
+    ) ||
+    service.configuration().actors.some((address) => nodeEndpoint(address).host === name);
+
+  return (ctx, next) => {
+    const { headers, method } = ctx.req;
+    if (!isFromBrowser(headers) || isAllowedOrigin(origins, ctx.req)) return next();
+    // A browser applies no CORS to a WebSocket, so an upgrade counts as a write.
+    const isWrite = !isRead(method) || headers.upgrade !== undefined;
+    if (isWrite && isCrossOrigin(headers)) {
+      const page = headers.origin === undefined ? 'another site' : quote(headers.origin);
+      throw rejection('cross-origin', `a page from ${page} may not send this request: see --allow-origins`);
+    }
+    if (requiresToken || isOverHttps(ctx.req) || HEALTH_CHECKS.includes(ctx.path)) return next();
+    // If a proxy replaces Host, the Origin of a write still has the name that the browser used.
+    const urls = [`http://${headers.host}`, ...(isWrite && headers.origin ? [headers.origin] : [])];
+    const untrusted = urls.map(hostNameOf).find((name) => !isTrusted(name));
+    if (untrusted === undefined) return next();
+    const detail = `browsers may not use the host name ${quote(untrusted)}: add it to --allow-hosts`;
+    throw rejection('host-not-allowed', detail);
+  };
+}
+
+/** The check of Go's `http.CrossOriginProtection`, plus a rule for the dashboard. */
+function isCrossOrigin(headers: IncomingHttpHeaders): boolean {
+  const { origin, host, 'sec-fetch-site': site } = headers;
+  if (site !== undefined) return site !== 'same-origin' && site !== 'none';
+  if (origin === undefined) return false;
+  const url = URL.parse(origin);
+  if (url === null) return true;
+  // Behind a proxy that rewrites Host, the dashboard proves its origin with a custom header. Other origins would
+  // need a preflight that allows the header.
+  return url.host !== host?.toLowerCase() && headers['quorate-dashboard'] === undefined;
+}
+
+/** A name can't be rebound over HTTPS, because the browser checks the certificate. */
+function isOverHttps({ socket, headers }: IncomingMessage): boolean {
+  if (socket instanceof TLSSocket) return true;
+  // A page can forge X-Forwarded-Proto, but not Sec-Fetch-Site, which browsers omit over plain HTTP.
+  if (headers['sec-fetch-site'] === undefined) return false;
+  return headers['x-forwarded-proto'] === 'https' || /^https:/.test(headers.origin ?? headers.referer ?? '');
+}
+
+/** In lowercase, without a port, brackets or a trailing dot. */
+function hostNameOf(url: string): string {
+  return (URL.parse(url)?.hostname ?? url).replace(/^\[|[\].]$/g, '');
+}
+
+function rejection(name: ProblemName, detail: string): HttpProblem {
+  return new HttpProblem(403, `${detail}; nothing was changed`, { members: { type: typeOf(name) } });
+}
