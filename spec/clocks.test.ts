@@ -1,71 +1,217 @@
 import test from 'ava';
-import { Clocks } from '../src/cluster/clocks.ts';
-import { TELL_TIME_EVERY } from '../src/limits.ts';
+import { ClusterClock } from '../src/cluster/clocks.ts';
+import { TICK_MS } from '../src/limits.ts';
+import { Agenda } from './simulation/agenda.ts';
 
-const NAMES = ['a', 'b', 'c', 'd'];
+const EPOCH = 1_700_000_000_000;
+const HOUR = 3_600_000;
 
-/** Nodes whose clocks are ahead of the right time by so many milliseconds, all of which have heard each other. */
-function clocks(...ahead: number[]) {
-  const names = NAMES.slice(0, ahead.length);
-  const told: string[] = [];
-  const all = ahead.map((by, at) => {
-    const wrong = (reason: string) => told.push(`${names[at]}: ${reason}`);
-    return new Clocks({ clock: () => 1_000_000 + by, nodes: () => names, wrong });
-  });
-  for (const one of all)
-    all.forEach((other, at) => {
-      if (other !== one) one.linkUp(names[at] ?? '', other.own);
-    });
-  return { all, told, times: all.map(({ now }) => now - 1_000_000) };
+interface Machine {
+  /** Milliseconds by which its wall clock is ahead, and that its monotonic clock has missed. */
+  error: number;
+  missed: number;
+  /** Milliseconds that each message to it takes. */
+  delay: number;
+  clock: ClusterClock | null;
 }
 
-test('all nodes go by the median of their clocks, so a wrong one changes nothing', (t) => {
-  t.deepEqual(clocks(0, 300_000, 0).times, [0, 0, 0]);
-  t.deepEqual(clocks(0, -300_000, 0).times, [0, 0, 0]);
-  t.deepEqual(clocks(0, 300_000, 600_000).times, [300_000, 300_000, 300_000]);
-  t.deepEqual(clocks(5_000, 0).times, [0, 0]);
-  t.deepEqual(clocks(0, 9_000, 5_000, 2_000).times, [2_000, 2_000, 2_000, 2_000]);
-  t.deepEqual(clocks(7).times, [7]);
-});
+/** Machines whose wall clocks are ahead by `errors` milliseconds. Those in `down` are not started. */
+class Clocks {
+  readonly machines: Machine[];
+  readonly log: string[] = [];
+  readonly #agenda = new Agenda();
 
-test('clocks that differ little are taken as they are', (t) => {
-  t.deepEqual(clocks(0, 900, -90).times, [0, 900, -90]);
-});
-
-test('a node whose clock is wrong is told so once, and goes by its own when it is right again', (t) => {
-  const { told, all } = clocks(0, 300_000, 0);
-  const [, wrong] = all;
-  if (wrong === undefined) return t.fail();
-  t.deepEqual(told, ['b: it is 300 s ahead of the clocks of the other nodes']);
-  for (const name of ['a', 'c']) wrong.heard(name, wrong.own);
-  t.not(wrong.now, wrong.own);
-  for (let ticks = 0; ticks < TELL_TIME_EVERY; ticks += 1) wrong.tick();
-  t.is(wrong.now, wrong.own);
-  t.is(told.length, 1);
-});
-
-test('a clock at the limit is called wrong once', (t) => {
-  const { told, all } = clocks(0, 1_000, 0);
-  const [, wrong] = all;
-  if (wrong === undefined) return t.fail();
-  for (let times = 0; times < 9; times += 1) {
-    // Messages take longer, or not.
-    for (const name of ['a', 'c']) wrong.heard(name, wrong.own - (times % 2 === 0 ? 990 : 1_010));
-    for (let ticks = 0; ticks < TELL_TIME_EVERY; ticks += 1) wrong.tick();
+  constructor(errors: readonly number[], { down = [] as number[], delay = 1 } = {}) {
+    this.machines = errors.map((error) => ({ error, missed: 0, delay, clock: null }));
+    for (const node of errors.keys()) if (!down.includes(node)) this.start(node);
   }
-  t.is(told.length, 1);
+
+  at(node: number): Machine {
+    return this.machines[node] as Machine;
+  }
+
+  start(node: number): void {
+    const machine = this.at(node);
+    const names = this.machines.map((_, at) => `${at}`);
+    machine.clock = new ClusterClock({
+      wall: () => Math.floor(EPOCH + this.#agenda.now + machine.error),
+      monotonic: () => this.#agenda.now - machine.missed,
+      self: () => `${node}`,
+      voters: () => names,
+      linked: () => new Set(names.filter((name) => this.at(Number(name)).clock !== null)),
+      send: (to, message) => {
+        const { clock, delay } = this.at(Number(to));
+        this.#agenda.after(delay, () => clock?.receive(`${node}`, message));
+      },
+      synchronized: () => {},
+      failed: (reason) => this.log.push(`${node}: ${reason}`),
+      wrong: (offset) => this.log.push(`${node} is off by ${Math.round(offset / 1_000)} s`),
+    });
+    for (const { clock } of this.machines) clock?.peersChanged();
+  }
+
+  stop(node: number): void {
+    this.at(node).clock = null;
+    for (const { clock } of this.machines) clock?.peersChanged();
+  }
+
+  /** Lets time pass. Returns the largest error that a synchronized node had meanwhile. */
+  run(milliseconds: number): number {
+    let worst = 0;
+    for (let passed = 0; passed < milliseconds; passed += TICK_MS) {
+      this.#agenda.runUntil(this.#agenda.now + TICK_MS);
+      for (const { clock } of this.machines) clock?.tick();
+      worst = Math.max(worst, ...this.errors.map((error) => Math.abs(error ?? 0)));
+    }
+    return worst;
+  }
+
+  /** Each node's cluster time minus the true time, rounded to 10 ms; null if it is down or not synchronized. */
+  get errors(): (number | null)[] {
+    return this.machines.map(({ clock }) =>
+      clock?.isSynchronized ? 10 * Math.round((clock.now - EPOCH - this.#agenda.now) / 10) + 0 : null,
+    );
+  }
+}
+
+for (const [errors, expected] of [
+  [[70], [70]],
+  [
+    [0, HOUR, 0],
+    [0, 0, 0],
+  ],
+  [
+    [-HOUR, 0, 0],
+    [0, 0, 0],
+  ],
+  [
+    [0, 5_000, 9_000],
+    [5_000, 5_000, 5_000],
+  ],
+  [
+    [0, 0, 0, HOUR],
+    [0, 0, 0, 0],
+  ],
+  [
+    [HOUR, HOUR, 0, 0, 0],
+    [0, 0, 0, 0, 0],
+  ],
+  [
+    [0, HOUR],
+    [null, null],
+  ],
+  [
+    [0, 0, HOUR, HOUR],
+    [null, null, null, null],
+  ],
+] as const) {
+  test(`nodes that start with clock errors of ${errors.join(', ')} ms end up with ${expected.map(String).join(', ')}`, (t) => {
+    const clocks = new Clocks(errors);
+    clocks.run(3_000);
+    t.deepEqual(clocks.errors, [...expected]);
+  });
+}
+
+for (const [size, down] of [
+  [2, []],
+  [3, []],
+  [3, [2]],
+  [4, []],
+  [4, [3]],
+  [5, [3, 4]],
+] as const) {
+  test(`with ${size - down.length} of ${size} nodes up, one clock's step, correction or restart moves no time`, (t) => {
+    for (const step of [HOUR, -HOUR, 300, -60]) {
+      const clocks = new Clocks(new Array(size).fill(0), { down: [...down] });
+      clocks.run(1_000);
+      clocks.at(0).error = step;
+      const stepped = clocks.run(3_000);
+      clocks.stop(0);
+      clocks.start(0);
+      const restarted = clocks.run(3_000);
+      clocks.at(0).error = 0;
+      t.deepEqual([stepped, restarted, clocks.run(3_000)], [0, 0, 0], `a step of ${step} ms`);
+      t.is(clocks.errors.filter((error) => error === 0).length, size - down.length);
+    }
+  });
+}
+
+test('a step of a majority is followed, forward and back', (t) => {
+  for (const errors of [[0], [0, 0], [0, 0, 0], [0, 0, 0, 0, 0]]) {
+    const clocks = new Clocks(errors);
+    for (const step of [0, HOUR, -HOUR, 0]) {
+      for (const machine of clocks.machines.slice(0, errors.length / 2 + 1)) machine.error = step;
+      clocks.run(2_500);
+      t.deepEqual(new Set(clocks.errors), new Set([step]));
+    }
+  }
 });
 
-test('times that waited in a socket while this process was stopped do not move its clock', (t) => {
-  let own = 0;
-  const clocks = new Clocks({
-    clock: () => own,
-    nodes: () => ['a', 'b', 'c'],
-    wrong: (reason) => t.fail(reason),
-  });
-  for (const node of ['b', 'c']) clocks.linkUp(node, 0);
-  own = 6_000;
-  for (const node of ['b', 'c']) clocks.heard(node, 1_000);
-  for (let tick = 0; tick < TELL_TIME_EVERY; tick += 1) clocks.tick();
-  t.is(clocks.now, own);
+test('two clocks that are wrong together for less than one round move no time', (t) => {
+  const clocks = new Clocks([HOUR, 0, 0]);
+  clocks.run(2_000);
+  clocks.at(1).error = HOUR;
+  const together = clocks.run(100);
+  clocks.at(0).error = 0;
+  t.deepEqual([together, clocks.run(3_000)], [0, 0]);
+});
+
+test('a delay is not mistaken for skew, and replies that are too slow synchronize nobody', (t) => {
+  const clocks = new Clocks([0, 0, 0], { down: [2], delay: 7_000 });
+  clocks.run(20_000);
+  t.deepEqual(clocks.errors, [null, null, null]);
+  t.regex(String(clocks.log[0]), /too few nodes answered a clock probe within 500 ms/);
+  clocks.at(0).delay = 400;
+  clocks.at(1).delay = 1;
+  t.is(clocks.run(3_000), 0);
+  clocks.at(0).delay = 7_000;
+  t.is(clocks.run(20_000), 0);
+  t.deepEqual(clocks.errors, [0, 0, null]);
+});
+
+test('a large cluster accepts longer round trips', (t) => {
+  const clocks = new Clocks(new Array(25).fill(0), { delay: 500 });
+  clocks.run(3_000);
+  t.deepEqual(new Set(clocks.errors), new Set([0]));
+});
+
+test('two starting nodes that disagree fail until a third one decides', (t) => {
+  const clocks = new Clocks([0, HOUR, 0], { down: [2] });
+  clocks.run(5_000);
+  t.true(clocks.at(0).clock?.hasFailed);
+  t.deepEqual(
+    clocks.log,
+    [0, 1].map((node) => `${node}: no majority of the nodes has clocks within 500 ms of each other`),
+  );
+  clocks.start(2);
+  clocks.run(1_000);
+  t.deepEqual(clocks.errors, [0, 0, 0]);
+  t.false(clocks.at(0).clock?.hasFailed);
+});
+
+test('a node whose monotonic clock stopped distrusts its time at once, and catches up', (t) => {
+  const clocks = new Clocks([0, 0, 0]);
+  clocks.run(1_000);
+  clocks.at(0).missed = HOUR;
+  t.deepEqual(clocks.errors, [null, 0, 0]);
+  t.is(clocks.run(1_000), 0);
+  t.deepEqual(clocks.errors, [0, 0, 0]);
+});
+
+test('a node that was paused with both of its clocks distrusts its time once its links close', (t) => {
+  const clocks = new Clocks([0, 0, 0]);
+  clocks.run(1_000);
+  const { clock } = clocks.at(0);
+  for (const node of [1, 2]) clocks.stop(node);
+  Object.assign(clocks.at(0), { missed: HOUR, error: -HOUR });
+  t.deepEqual([clock?.isSynchronized, clock?.isSet], [false, true]);
+});
+
+test('a wrong clock is reported once per departure from cluster time', (t) => {
+  const clocks = new Clocks([0, 0, 0]);
+  for (const error of [0, HOUR, 510, 490, 510, 0, -7_000]) {
+    clocks.at(1).error = error;
+    clocks.run(2_000);
+  }
+  t.deepEqual(clocks.log, ['1 is off by 3600 s', '1 is off by -7 s']);
 });

@@ -33,7 +33,7 @@ export async function linked({ up, receive }: LinkedOptions): Promise<Linked> {
     nonce: randomUUID(),
     id: '',
     listener: {
-      clocks: { own: 0, heard: () => {} },
+      receiveClock: () => {},
       up,
       down: () => {},
       receive: (_, messages) => receive(messages),

@@ -116,6 +116,7 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
     configure: async () => ({ type: 'configured', self: '10.0.0.1', changed: true }),
     configuration: () => ({ actors: ['10.0.0.1'], epoch: 1, nodes: [], leavers: [] }),
     readiness: () => ({ ready: true, reason: 'a majority is reachable' }),
+    clockStatus: () => ({ isSynchronized: true, wallOffset: 0 }),
     holdings: () => ({ counters: counters.size, led: 0, pending: 0 }),
     ...overrides,
   };
@@ -157,6 +158,7 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
     },
     configuration: () => service.configuration(),
     readiness: () => service.readiness(),
+    clockStatus: () => service.clockStatus(),
     holdings: () => service.holdings(),
   };
 }

@@ -35,7 +35,8 @@ for (let seed = Number(first); seed <= Number(last) && caught === null; seed += 
 }
 console.log(JSON.stringify(caught));
 
-async function simulation({ areNodesChanged }: Mutant): Promise<(seed: number) => void> {
+async function simulation({ areNodesChanged, isOfTime }: Mutant): Promise<(seed: number) => void> {
+  if (isOfTime === true) return (await import('../simulation/time.ts')).runTimeSeed;
   const { run } = await import('../simulation/run.ts');
   const { drawChangingPlan, drawPlan } = await import('../simulation/plan.ts');
   const draw = areNodesChanged === true ? drawChangingPlan : drawPlan;

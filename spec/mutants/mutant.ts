@@ -11,6 +11,8 @@ export interface Mutant {
   readonly areNodesChanged?: boolean;
   /** Whether its runs are the short ones of one counter, with bounds and keys. */
   readonly isOfOperations?: boolean;
+  /** Whether its runs are those with wrong clocks, windows and TTLs. */
+  readonly isOfTime?: boolean;
   /** A seed at which the simulation catches it, and the invariant that fails. */
   readonly seed: number;
   readonly caughtBy: string;

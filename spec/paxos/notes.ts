@@ -24,6 +24,7 @@ const covers = (state: readonly Note[], node: NodeName, number: number) =>
   state.some((note) => note.origin === node && note.number >= number);
 
 export const notes: Machine<Notes> = {
+  needsTime: () => false,
   zero: [],
   apply: (state, note) => (covers(state, note.origin, note.number) ? state : [...state, note]),
   origin: ({ origin }) => origin,
@@ -98,6 +99,7 @@ export function worldOf(self: NodeName, ...nodes: NodeName[]): World {
     },
     incarnation: 1,
     isTraced: false,
+    isSynchronized: true,
     now: 0,
     time: 0,
     alive: new Set(nodes),

@@ -1,8 +1,10 @@
 /** Moments that the simulation rarely meets, while a node stores a page of counters that others have sent. */
+
 import test from 'ava';
 import { NodeEnvironment } from '../../src/cluster/environment.ts';
 import { Counters, EMPTY } from '../../src/runtime/counters.ts';
 import { Flushes } from '../../src/runtime/flushes.ts';
+import { synchronizedClock } from '../clock.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 import { chosen } from '../store/samples.ts';
 
@@ -20,7 +22,7 @@ function holding(...names: string[]) {
     view: { self: 'd', epoch: 2, nodes: ['a', 'b', 'd'], before: ['a', 'b', 'c'], leavers: [], gone: [] },
     incarnation: 1,
     random: () => 0,
-    clock: () => 0,
+    clock: synchronizedClock(),
     isTraced: false,
     inCompany: () => false,
     minority: 'refuse',

@@ -91,6 +91,20 @@ for (const [kind, begin] of Object.entries(READS)) {
     t.deepEqual(results, [true]);
   });
 
+  test(`${kind} at a node whose clock is ahead and not synchronized doesn't report an expiry`, (t) => {
+    const { cluster } = expiring();
+    const node = cluster.testNode('c');
+    node.time = 3_600_000;
+    node.clock.isSynchronized = false;
+    const results: boolean[] = [];
+    begin(cluster, (exists) => results.push(exists));
+    node.turn();
+    node.time = 500;
+    node.clock.isSynchronized = true;
+    cluster.quiet();
+    t.deepEqual(results, [true]);
+  });
+
   test(`once ${kind} has reported an expiry, a leader whose clock is behind can't renew the counter`, (t) => {
     const { cluster, at, step } = expiring();
     at(1_000);
@@ -110,4 +124,47 @@ test('an expiry is committed once, and not by a list long after it', (t) => {
   };
   at(1_000 + RECENT_EXPIRY_MS);
   t.deepEqual(['a list', 'a read', 'a read'].map(slotAfter), [1, 2, 2]);
+});
+
+test("a proposer whose clock isn't synchronized leaves windows alone, and still counts everything else", (t) => {
+  const { cluster } = expiring();
+  const leader = cluster.testNode('a');
+  const replies: string[] = [];
+  const send = (counter: string, step: Step) => {
+    leader.loop.step(counter, step, null, (reply) => {
+      replies.push(`${counter}: ${reply.type === 'stepped' ? reply.result.value.total : reply.type}`);
+    });
+    cluster.quiet();
+  };
+  leader.time = 3_600_000;
+  leader.clock.isSynchronized = false;
+  send('k', PLAIN);
+  send('new', { type: 'set', total: 5n, expiry: { ...TTL, type: 'at' }, only: [] });
+  send('bounded', { ...PLAIN, max: 5n });
+  t.deepEqual(replies.splice(0), ['bounded: 1']);
+
+  leader.clock.hasFailed = true;
+  send('k', PLAIN);
+  send('bounded', RENEW);
+  send('bounded', PLAIN);
+  t.deepEqual(replies.splice(0), ['k: no time', 'bounded: no time', 'bounded: 2']);
+
+  leader.time = 500;
+  Object.assign(leader.clock, { isSynchronized: true, hasFailed: false });
+  leader.loop.clockSynchronized();
+  cluster.quiet();
+  t.deepEqual(replies.sort(), ['k: 8', 'new: 5']);
+  t.is(leader.loop.counters.chosen('new')?.state.total, 5n);
+});
+
+test("a local read doesn't judge a TTL by the wall clock of a node that has just started", (t) => {
+  const { cluster } = expiring();
+  const node = cluster.testNode('c');
+  node.time = 3_600_000;
+  Object.assign(node.clock, { isSet: false, isSynchronized: false, hasFailed: true });
+  const replies: string[] = [];
+  for (const counter of ['k', 'other'])
+    node.loop.value(counter, ({ type }) => replies.push(`${counter}: ${type}`));
+  cluster.quiet();
+  t.deepEqual(replies.sort(), ['k: no time', 'other: read']);
 });

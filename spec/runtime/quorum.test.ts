@@ -2,6 +2,7 @@ import test from 'ava';
 import { NodeEnvironment } from '../../src/cluster/environment.ts';
 import { LATE_FOR } from '../../src/limits.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
+import { synchronizedClock } from '../clock.ts';
 
 function environmentOf(
   self: NodeName,
@@ -12,7 +13,7 @@ function environmentOf(
     view: { epoch: 1, self, nodes, leavers: [], before: [], gone: [] },
     incarnation: 1,
     isTraced: false,
-    clock: () => 0,
+    clock: synchronizedClock(),
     random: () => 0,
     minority: 'accept',
     commitTimeout: 100,

@@ -7,6 +7,7 @@ import type { NodeName } from '../../src/paxos/ballot.ts';
 import { Loop } from '../../src/runtime/loop.ts';
 import type { PeerMessage, StoreWrite } from '../../src/runtime/ports.ts';
 import type { LoopReply } from '../../src/runtime/requests.ts';
+import { synchronizedClock } from '../clock.ts';
 import { answerWords, counting } from '../counter/words.ts';
 import { membershipOf } from '../membership.ts';
 import { messageWords } from '../paxos/words.ts';
@@ -48,6 +49,7 @@ export class TestNode {
   frames: Frame[] = [];
   /** Cluster time at this node, in milliseconds since 1970. */
   time = 0;
+  readonly clock = synchronizedClock(() => this.time);
   #scheduled: (() => void)[] = [];
   #delayed: (() => void)[] = [];
   #underWay: UnderWay | null = null;
@@ -78,7 +80,7 @@ export class TestNode {
       store: this.store,
       transport: { send: (to, messages) => this.frames.push({ to, messages }) },
       random: () => 0,
-      clock: () => this.time,
+      clock: this.clock,
       schedule: (run) => this.#scheduled.push(run),
       delay: (run) => this.#delayed.push(run),
       minority,
@@ -169,7 +171,11 @@ export class TestNode {
   #answer(name: string, reply: LoopReply): void {
     const { type } = reply;
     const words =
-      type === 'overloaded' || type === 'removed' || type === 'failed' || type === 'interrupted'
+      type === 'overloaded' ||
+      type === 'no time' ||
+      type === 'removed' ||
+      type === 'failed' ||
+      type === 'interrupted'
         ? type
         : answerWords(reply);
     this.answers.push(`${name}: ${words}`);

@@ -267,6 +267,7 @@ function environmentOf(self: NodeName, nodes: readonly NodeName[], incarnation: 
     preferredLeader: setting.preferredLeader ?? self,
     quorum: setting.isThrifty ? thrifty(self, nodes) : nodes,
     isTraced: false,
+    isSynchronized: true,
     adaptiveTimeout: ADAPTIVE_TIMEOUT,
     hedge: ADAPTIVE_TIMEOUT,
     sequence: 0,

@@ -75,6 +75,7 @@ export class Cluster {
       const host = new Host(node, world, {
         ...options,
         send: (from, life, to, messages) => this.#send(from, life, to, messages),
+        sendClock: (from, to, message) => this.network.carryClock(from.node, to, message),
         ended: (operations) => {
           for (const operation of operations) this.#end(operation, 'lost');
           if (this.#askedNow.some(({ driver }) => driver === node)) world.history.strike('driver stopped');
@@ -382,6 +383,7 @@ export class Cluster {
         this.#end(operation, operation.kind === 'increment' ? 'unknown' : 'refused');
         break;
       case 'no majority':
+      case 'no time':
       case 'overloaded':
       case 'removed':
       case 'failed':
@@ -522,5 +524,5 @@ function readOf({ values, unheard }: PageReply & { readonly type: 'page' }, coun
   const total = values.find(([name]) => name === counter)?.[1].total;
   const state = { total: total ?? 0n, origins: new Origins() };
   const vote = total === undefined ? null : { ballot: { round: 0, node: '' }, slot: 0, state };
-  return { type: 'read', vote, time: 0, unheard, began: null };
+  return { type: 'read', vote, time: 0, isSynchronized: true, unheard, began: null };
 }

@@ -1,9 +1,11 @@
+import { type ClockMessage, ClusterClock } from '../../src/cluster/clocks.ts';
 import type { Address, Configuration } from '../../src/cluster/configuration.ts';
 import { firstMembership, invited, type News } from '../../src/cluster/membership.ts';
 import { FLUSH_GROUP_MS, TICK_MS, ticks } from '../../src/limits.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import { Loop, type LoopOptions } from '../../src/runtime/loop.ts';
 import type { StoreWrite, Transport } from '../../src/runtime/ports.ts';
+import { synchronizedClock } from '../clock.ts';
 import type { Operation } from '../history/operation.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { membershipOf } from '../membership.ts';
@@ -14,6 +16,8 @@ import type { World } from './world.ts';
 export interface Life {
   readonly loop: Loop;
   readonly store: MemoryStore;
+  /** Null unless the world has wall clocks. */
+  readonly clock: ClusterClock | null;
   readonly operations: Set<Operation>;
   /** A write that failed, but may be on the disk all the same: the next start finds out. */
   doubtful: (() => void) | null;
@@ -27,6 +31,7 @@ export type Moment = `sends ${string}` | 'begins a flush' | 'ends a flush';
 
 export interface HostOptions extends Pick<LoopOptions, 'minority' | 'hotCounters' | 'pageSize'> {
   readonly send: (host: Host, life: Life, ...message: Parameters<LoopOptions['transport']['send']>) => void;
+  readonly sendClock: (host: Host, to: NodeName, message: ClockMessage) => void;
   /** The process ended, with these operations of clients under way. */
   readonly ended: (operations: Iterable<Operation>) => void;
   /** The node has stored how far it has caught up with its peers. */
@@ -39,6 +44,9 @@ export interface HostOptions extends Pick<LoopOptions, 'minority' | 'hotCounters
 /** Ticks that stand for the commit timeout and the read timeout of production. */
 const COMMIT_TIMEOUT = ticks(1_000);
 const READ_TIMEOUT = ticks(3_000);
+
+/** The true time at which a run begins, in milliseconds since 1970. */
+export const EPOCH = 1_700_000_000_000;
 
 /** Where a node is reached, if the nodes are told apart by more than their addresses. */
 const addressOf = (node: NodeName): Address => `host of ${node}`;
@@ -58,6 +66,8 @@ export class Host {
   slowness = 0;
   /** Milliseconds of its clock per millisecond. */
   clockRate = 1;
+  /** Milliseconds by which its wall clock is ahead of the true time. */
+  wallError: () => number = () => 0;
   diskFault: DiskFault | null = null;
   /** A factor for the climate's time of a flush. */
   diskSlowness = 1;
@@ -69,6 +79,9 @@ export class Host {
   /** The actions that wait, in order, while the node is paused or slow. */
   #mailbox: (() => void)[] = [];
   #isWorking = false;
+  /** Milliseconds that its monotonic clock has missed while the machine was suspended. */
+  #suspendedFor = 0;
+  #suspendedAt: number | null = null;
 
   constructor(node: NodeName, world: World, options: HostOptions) {
     this.node = node;
@@ -92,7 +105,7 @@ export class Host {
   }
 
   start(): void {
-    if (this.life !== null) return;
+    if (this.life !== null || this.#suspendedAt !== null) return;
     const { membership } = this.disk;
     // No node has told it of a cluster, or it was removed from one.
     if (membership === null || this.hasLeft) return;
@@ -115,13 +128,14 @@ export class Host {
     };
     const transport: Transport = { send: (to, messages) => this.#send(current(), to, messages) };
     const tracing = this.#world.tracing?.(this.node, store);
+    const clock = this.#world.hasWallClocks === true ? this.#clusterClock(current) : null;
     const loop = new Loop({
       membership,
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(transport) ?? transport,
       tracing,
       random: this.#dice.loop.next,
-      clock: () => Math.floor(this.#world.agenda.now * this.clockRate),
+      clock: clock ?? synchronizedClock(() => Math.floor(this.#world.agenda.now * this.clockRate)),
       schedule: (run) => this.#world.agenda.after(0, () => this.run(current(), run)),
       delay: (run) => this.#world.agenda.after(FLUSH_GROUP_MS, () => this.run(current(), run)),
       flushGroup: this.#flushGroup,
@@ -138,7 +152,7 @@ export class Host {
       ...this.#options,
     });
     this.epoch = membership.configuration.epoch;
-    this.life = { loop, store, operations: new Set(), doubtful: null, hasFailed: false };
+    this.life = { loop, store, clock, operations: new Set(), doubtful: null, hasFailed: false };
     this.#world.journal?.note(`${this.node} starts, incarnation ${store.incarnation}`);
     this.#options.changed(this, false);
   }
@@ -174,11 +188,34 @@ export class Host {
   }
 
   pause(isPaused: boolean): void {
-    if (this.isPaused === isPaused) return;
+    if (this.isPaused === isPaused || (!isPaused && this.#suspendedAt !== null)) return;
     this.#world.journal?.note(`${this.node} ${isPaused ? 'pauses' : 'goes on'}`);
     this.isPaused = isPaused;
     this.#work();
     this.#options.changed(this, false);
+  }
+
+  /** Pauses the process and stops the monotonic clock, while the wall clock goes on. */
+  suspend(isSuspended: boolean): void {
+    const { now } = this.#world.agenda;
+    this.#suspendedFor += now - (this.#suspendedAt ?? now);
+    this.#suspendedAt = isSuspended ? now : null;
+    this.pause(isSuspended);
+  }
+
+  #clusterClock(current: () => Life | null): ClusterClock {
+    const { agenda, nodes } = this.#world;
+    return new ClusterClock({
+      wall: () => Math.floor(EPOCH + agenda.now + this.wallError()),
+      monotonic: () => (this.#suspendedAt ?? agenda.now) - this.#suspendedFor,
+      self: () => this.node,
+      voters: () => nodes,
+      linked: () => current()?.loop.alive ?? new Set(),
+      send: (to, message) => this.#options.sendClock(this, to, message),
+      synchronized: () => current()?.loop.clockSynchronized(),
+      failed: () => {},
+      wrong: () => {},
+    });
   }
 
   /** Replaces the disk by an empty one. Nodes that knew the former store will not admit the new one. */
@@ -216,8 +253,9 @@ export class Host {
     this.diskSlowness = 1;
     this.slowness = 0;
     this.clockRate = 1;
+    this.wallError = () => 0;
     if (this.life?.hasFailed) this.crash();
-    this.pause(false);
+    this.suspend(false);
     this.start();
   }
 
@@ -297,7 +335,10 @@ export class Host {
   /** Ticks come when its clock says so. Those that it was too busy for are lost, as an interval timer's are. */
   #clock(first: number): void {
     this.#world.agenda.after(first, () => {
-      if (this.life !== null && !this.isPaused && this.#mailbox.length === 0) this.life.loop.tick();
+      if (this.life !== null && !this.isPaused && this.#mailbox.length === 0) {
+        this.life.loop.tick();
+        this.life?.clock?.tick();
+      }
       this.#clock(TICK_MS / this.clockRate);
     });
   }

@@ -3,6 +3,7 @@ import { integer } from '../command-line.ts';
 import { drawChangingPlan, drawPlan } from './plan.ts';
 import { run } from './run.ts';
 import { shrink, transcribe } from './shrink.ts';
+import { runTimeSeed } from './time.ts';
 import { Violation } from './violation.ts';
 
 interface Options {
@@ -12,6 +13,7 @@ interface Options {
   readonly from: number;
   readonly messages: boolean;
   readonly changes: boolean;
+  readonly time: boolean;
 }
 
 const MOST_SEEDS = 999_999_999;
@@ -25,6 +27,7 @@ const { seed: only, ...options } = new Command('sim')
   .option('--seconds <count>', 'runs for so long', integer(1, 1_000_000))
   .option('--from <number>', 'the first seed', integer(0, MOST_SEEDS), 1)
   .option('--changes', 'runs in which nodes are added, removed and replaced', false)
+  .option('--time', 'runs with wrong clocks, windows and TTLs; a failure is not shrunk', false)
   .option('--messages', 'with --seed: tells the run step by step, with its messages', false)
   .parse()
   .opts<Options>();
@@ -39,6 +42,7 @@ let [runs, events, virtualMs, slowest] = [0, 0, 0, 0];
 
 function fail(seed: number, violation: Violation): never {
   console.error(`seed ${seed} fails:`, violation);
+  if (options.time) process.exit(1);
   const { plan, tries } = shrink(draw(seed), violation.invariant);
   console.error(`\nThe shortest run found that breaks ${violation.invariant} too, after ${tries} others:\n`);
   console.error(transcribe(plan, options.messages));
@@ -50,12 +54,12 @@ function fail(seed: number, violation: Violation): never {
 
 for (let seed = first; runs < most && performance.now() < end; seed += 1) {
   try {
-    const report = run(draw(seed));
+    const report = options.time ? runTimeSeed(seed) : run(draw(seed));
     runs += 1;
     events += report.events;
     virtualMs += report.virtualMs;
     slowest = Math.max(slowest, report.convergedIn);
-    if (isOne) console.log(options.messages ? transcribe(draw(seed), true) : report);
+    if (isOne) console.log(options.messages && !options.time ? transcribe(draw(seed), true) : report);
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     fail(seed, error);

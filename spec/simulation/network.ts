@@ -1,3 +1,4 @@
+import type { ClockMessage } from '../../src/cluster/clocks.ts';
 import { type Instance, objection } from '../../src/cluster/instance.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import type { PeerMessage } from '../../src/runtime/ports.ts';
@@ -82,18 +83,32 @@ export class Network {
 
   carry(from: NodeName, to: NodeName, message: PeerMessage): void {
     const way = this.#way(from, to);
+    const { disk } = way.to;
+    this.#transmit(way, () => {
+      // The message reaches any later life of the receiver, but only on the same store.
+      if (way.to.disk !== disk) return;
+      this.#world.journal?.arrived(from, to, message);
+      way.to.run(way.to.life, ({ loop }) => loop.receive(from, [message]));
+    });
+  }
+
+  /** Probes are numbered per process, and like the connection they use, they don't outlive either end. */
+  carryClock(from: NodeName, to: NodeName, message: ClockMessage): void {
+    const way = this.#way(from, to);
+    const [sender, receiver] = [way.from.life, way.to.life];
+    if (!way.isUp) return;
+    this.#transmit(way, () => {
+      way.to.run(receiver, ({ clock }) => way.from.life === sender && clock?.receive(from, message));
+    });
+  }
+
+  #transmit(way: Way, arrive: () => void): void {
     const { random } = way;
     const { loss, duplication, delay } = this.#world.climate;
-    const { disk } = way.to;
     const copies = duplication > 0 && random.chance(duplication) ? 2 : 1;
     for (let i = 0; i < copies; i += 1) {
       if (loss > 0 && random.chance(loss)) continue;
-      this.#world.agenda.after(random.next() * delay + way.slowness, () => {
-        // The message reaches any later life of the receiver, but only on the same store.
-        if (way.isCut || way.to.disk !== disk) return;
-        this.#world.journal?.arrived(from, to, message);
-        way.to.run(way.to.life, ({ loop }) => loop.receive(from, [message]));
-      });
+      this.#world.agenda.after(random.next() * delay + way.slowness, () => way.isCut || arrive());
     }
   }
 
@@ -117,7 +132,10 @@ export class Network {
       one.isUp = true;
       // The instance of the store that was admitted: a slow node hears of it late, when there may be another.
       const instance = instanceOf(one.to);
-      one.from.run(one.from.life, ({ loop }) => loop.linkUp(one.to.node, instance, one.to.address));
+      one.from.run(one.from.life, ({ loop, clock }) => {
+        loop.linkUp(one.to.node, instance, one.to.address);
+        clock?.peersChanged();
+      });
     }
   }
 
@@ -125,7 +143,10 @@ export class Network {
     if (!way.isUp) return;
     for (const one of this.#both(way)) {
       one.isUp = false;
-      one.from.run(one.from.life, ({ loop }) => loop.linkDown(one.to.node));
+      one.from.run(one.from.life, ({ loop, clock }) => {
+        loop.linkDown(one.to.node);
+        clock?.peersChanged();
+      });
     }
   }
 

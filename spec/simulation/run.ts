@@ -89,7 +89,7 @@ export function run(plan: Plan, reading: Reading | null = null): RunReport {
   });
 }
 
-function tally(names: readonly string[]): Record<string, number> {
+export function tally(names: readonly string[]): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const name of names) counts[name] = (counts[name] ?? 0) + 1;
   return counts;

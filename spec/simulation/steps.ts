@@ -34,6 +34,11 @@ type Fault = { readonly for: number } & (
   | { readonly kind: 'pause'; readonly node: NodeName }
   | { readonly kind: 'slow process'; readonly node: NodeName; readonly takes: number }
   | { readonly kind: 'clock'; readonly node: NodeName; readonly rate: number }
+  /** The wall clock steps by `by` milliseconds, and back at the end. */
+  | { readonly kind: 'wall clock'; readonly node: NodeName; readonly by: number }
+  /** The wall clock gains `rate` milliseconds per millisecond, and is stepped back at the end. */
+  | { readonly kind: 'drift'; readonly node: NodeName; readonly rate: number }
+  | { readonly kind: 'suspend'; readonly node: NodeName }
   | { readonly kind: 'disk'; readonly node: NodeName; readonly fault: DiskFault }
   | { readonly kind: 'slow disk'; readonly node: NodeName; readonly times: number }
   | { readonly kind: 'cut'; readonly ways: readonly Way[] }
@@ -141,13 +146,21 @@ function begin(step: Step & Exclude<Fault, { kind: 'ambush' }>, cluster: Cluster
         world.climate = before;
       };
     }
+    case 'wall clock':
+    case 'drift': {
+      const host = cluster.host(step.node);
+      host.wallError = () => (step.kind === 'drift' ? (world.agenda.now - step.at) * step.rate : step.by);
+      return () => {
+        host.wallError = () => 0;
+      };
+    }
     default:
       return befall(step, cluster);
   }
 }
 
 function befall(
-  step: Step & { kind: 'pause' | 'slow process' | 'clock' | 'disk' | 'slow disk' },
+  step: Step & { kind: 'pause' | 'suspend' | 'slow process' | 'clock' | 'disk' | 'slow disk' },
   cluster: Cluster,
 ): () => void {
   const host = cluster.host(step.node);
@@ -155,6 +168,13 @@ function befall(
     case 'pause':
       host.pause(true);
       return () => host.pause(false);
+    case 'suspend':
+      host.suspend(true);
+      return () => {
+        host.suspend(false);
+        // It may have crashed in the meantime.
+        host.start();
+      };
     case 'slow process':
       host.slowness = step.takes;
       return () => {

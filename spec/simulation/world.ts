@@ -25,6 +25,8 @@ export interface World {
   readonly areStrangers: boolean;
   /** Some of the increments have a bound. */
   readonly areBounded: boolean;
+  /** The nodes derive cluster time from wall clocks that can be wrong. Otherwise each just trusts its own. */
+  readonly hasWallClocks?: boolean;
   readonly agenda: Agenda;
   readonly history: History;
   readonly journal: Journal | null;

@@ -35,8 +35,7 @@ function slow() {
     channel,
     pace: () => paceOf(3),
     log: (...line) => logged.push(line),
-    time: () => 0,
-    told: () => {},
+    receiveClock: () => {},
     receive: () => {},
     closed,
   });

@@ -69,7 +69,7 @@ export async function startNode(
     id: `id at ${host}`,
     security,
     listener: {
-      clocks: { own: 0, heard: () => {} },
+      receiveClock: () => {},
       up: (peer, hello) => void happened.push({ kind: 'up', peer, hello }),
       down: (peer, reason) => void happened.push({ kind: 'down', peer, reason }),
       receive: (peer, messages) => void happened.push({ kind: 'receive', peer, messages }),

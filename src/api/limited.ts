@@ -106,6 +106,7 @@ export function limited(service: CounterService, client: Client): CounterService
     configure: (asked) => service.configure(asked),
     configuration: () => service.configuration(),
     readiness: () => service.readiness(),
+    clockStatus: () => service.clockStatus(),
     holdings: () => service.holdings(),
   };
 }

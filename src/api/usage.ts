@@ -76,6 +76,7 @@ export function metered(service: CounterService, tally: Tally): CounterService {
     configure: (request) => service.configure(request),
     configuration: () => service.configuration(),
     readiness: () => service.readiness(),
+    clockStatus: () => service.clockStatus(),
     holdings: () => service.holdings(),
   };
 }

@@ -1,74 +1,308 @@
-import { CLOCKS_DIFFER_MS, TELL_TIME_EVERY } from '../limits.ts';
+/**
+ * Cluster time: the time that windows and TTLs are measured in (docs/protocol.md, "Time").
+ *
+ * It is this node's monotonic clock plus an offset, so a step of the local wall clock doesn't change it. Once a second the
+ * node probes the other voters. As in NTP (RFC 5905, section 8), a reply bounds the peer's clock to an interval as wide as
+ * the round trip, so a delay makes a sample less precise but never wrong.
+ *
+ * The offset moves forward only as far as a majority of the wall clocks is certainly ahead of it, and back only as far as a
+ * majority is certainly behind. Every majority contains a correct clock, so a minority can't pull it away from the correct time.
+ */
+import { CLOCK_PROBE_MS, CLOCK_STEP_MS, MAX_CLOCK_SKEW_MS, UNSCALED_NODES } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
+import { majority } from '../paxos/environment.ts';
 
-interface ClocksOptions {
-  /** The clock of this machine: milliseconds since 1970. */
-  readonly clock: () => number;
-  /** The nodes of the cluster, this one among them. */
-  readonly nodes: () => readonly NodeName[];
-  /** Called once when this node's clock turns out to be wrong. */
-  readonly wrong: (reason: string) => void;
+/** Times are whole milliseconds since 1970. */
+export type ClockMessage =
+  | { readonly type: 'probe'; readonly round: number }
+  /** `time` is the sender's cluster time, or null if it has never been synchronized. */
+  | { readonly type: 'reading'; readonly round: number; readonly wall: number; readonly time: number | null };
+
+export interface ClusterClockOptions {
+  /** This machine's wall clock, in whole milliseconds since 1970. */
+  readonly wall: () => number;
+  /** Milliseconds since an arbitrary origin. It never steps, but may stop while the machine is suspended. */
+  readonly monotonic: () => number;
+  readonly self: () => NodeName;
+  /** Empty while this node has no configuration. */
+  readonly voters: () => readonly NodeName[];
+  /** The peers with an open link. */
+  readonly linked: () => ReadonlySet<NodeName>;
+  readonly send: (to: NodeName, message: ClockMessage) => void;
+  /** Called whenever `isSynchronized` becomes true. */
+  readonly synchronized: () => void;
+  /** Called whenever `hasFailed` becomes true. */
+  readonly failed: (reason: string) => void;
+  /** Called once each time the local wall clock departs from cluster time, with the new `wallOffset`. */
+  readonly wrong: (wallOffset: number) => void;
 }
 
-/**
- * The time that all nodes of a cluster go by, for windows and keys: the median of their clocks. So one wrong clock changes
- * nothing. While this node's clock is about right, it is taken as it is.
- */
-export class Clocks {
-  readonly #options: ClocksOptions;
-  /** Milliseconds by which the clock of each other node was ahead of this one the last two times that it was heard. */
-  readonly #ahead = new Map<NodeName, readonly [last: number, before: number]>();
-  /** Milliseconds by which most clocks are ahead of this one; 0 if that is little. */
-  #correction = 0;
-  #ticks = 0;
+/** The range in which some clock minus the local monotonic clock lies, in milliseconds. */
+interface Interval {
+  readonly low: number;
+  readonly high: number;
+}
 
-  constructor(options: ClocksOptions) {
+interface Sample {
+  readonly wall: Interval;
+  readonly time: Interval | null;
+}
+
+/** One probe of all voters. Only samples of the same round are compared, so they describe nearly the same moment. */
+interface Round {
+  readonly number: number;
+  /** By the monotonic clock. */
+  readonly startedAt: number;
+  /** Milliseconds after which a reply is too imprecise to use. */
+  readonly timeout: number;
+  /** The voters that were probed, including this node if it is one. */
+  readonly probed: number;
+  readonly quorum: number;
+  readonly ownWall: Interval;
+  /** The peers' samples, shortest round trip first. */
+  readonly samples: Map<NodeName, Sample>;
+}
+
+/** What the loop needs of the clock. */
+export type ClusterTime = Pick<ClusterClock, 'now' | 'isSet' | 'isSynchronized' | 'hasFailed'>;
+
+const UNBOUNDED: Interval = { low: -Infinity, high: Infinity };
+/** A majority's step takes two rounds to follow, so only a longer outage is reported. */
+const FAILS_AFTER_ROUNDS = 2;
+
+export class ClusterClock {
+  readonly #options: ClusterClockOptions;
+  /** Cluster time minus the monotonic clock. Null until the first synchronization. */
+  #offset: number | null = null;
+  #isSynchronized = false;
+  #round: Round | null = null;
+  #rounds = 0;
+  /** The majority's bounds in the previous round. */
+  #previous = UNBOUNDED;
+  /** Consecutive rounds that probed a majority and ended without synchronization. */
+  #failures = 0;
+  #isWrong = false;
+
+  constructor(options: ClusterClockOptions) {
     this.#options = options;
   }
 
-  /** The clock of this machine: milliseconds since 1970. */
-  get own(): number {
-    return this.#options.clock();
-  }
-
-  /** The time of the cluster: milliseconds since 1970. */
+  /** Cluster time in whole milliseconds since 1970. Until `isSet`, the local wall clock. */
   get now(): number {
-    return this.own + this.#correction;
+    const { wall, monotonic } = this.#options;
+    return this.#offset === null ? wall() : Math.floor(monotonic() + this.#offset);
   }
 
-  /** A link to `node` comes up. Its clock is compared at once if it was never heard, before this node leads a counter. */
-  linkUp(node: NodeName, time: number | undefined): void {
-    if (time === undefined || this.#ahead.has(node)) return;
-    this.heard(node, time);
-    this.#compare();
+  /** Whether this process has ever been synchronized. That is enough for local reads, which may be stale anyway. */
+  get isSet(): boolean {
+    return this.#offset !== null;
   }
 
-  /** Records a reading without comparing it: after a pause of this process, all readings arrive late. */
-  heard(node: NodeName, time: number): void {
-    const ahead = time - this.own;
-    this.#ahead.set(node, [ahead, this.#ahead.get(node)?.[0] ?? ahead]);
+  /** Whether a majority has confirmed `now`. Only then may it start or end a window. */
+  get isSynchronized(): boolean {
+    this.#detectStep();
+    return this.#isSynchronized;
   }
 
+  /** Whether a majority is reachable but has repeatedly not confirmed `now`, so that waiting for it is pointless. */
+  get hasFailed(): boolean {
+    return this.#failures >= FAILS_AFTER_ROUNDS;
+  }
+
+  /** Milliseconds by which the local wall clock is ahead of cluster time; negative if it is behind. */
+  get wallOffset(): number {
+    return this.#options.wall() - this.now;
+  }
+
+  /** Call this when a link opens or closes, and when the voters change. */
+  peersChanged(): void {
+    const round = this.#round;
+    if (this.#reachable().length < majority(this.#options.voters().length)) {
+      // The links also close if this machine was paused with all of its clocks.
+      this.#suspend();
+      this.#failures = 0;
+    } else if (!this.#isSynchronized && !(round !== null && this.#mayStillSucceed(round))) this.#startRound();
+  }
+
+  /** Call this every TICK_MS. */
   tick(): void {
-    this.#ticks += 1;
-    if (this.#ticks % TELL_TIME_EVERY === 0) this.#compare();
+    this.#detectStep();
+    const round = this.#round;
+    if (round !== null) {
+      const age = this.#options.monotonic() - round.startedAt;
+      if (age < round.timeout * (this.#isSynchronized ? 2 : 1)) return;
+      this.#finish(round);
+    }
+    this.#startRound();
   }
 
-  #compare(): void {
-    // A delay makes a clock seem behind. So the higher reading is the better one (RFC 5905, section 10).
-    const others = this.#options.nodes().flatMap((node) => {
-      const readings = this.#ahead.get(node);
-      return readings === undefined ? [] : Math.max(...readings);
-    });
-    const ahead = [0, ...others].sort((a, b) => a - b);
-    const median = ahead[Math.floor((ahead.length - 1) / 2)] ?? 0;
-    const wasRight = this.#correction === 0;
-    // A clock at the limit would be right and wrong by turns.
-    const isRight = Math.abs(median) < (wasRight ? CLOCKS_DIFFER_MS : CLOCKS_DIFFER_MS / 2);
-    this.#correction = isRight ? 0 : median;
-    if (!wasRight || this.#correction === 0) return;
-    const seconds = Math.round(Math.abs(median) / 1_000);
-    const order = median > 0 ? 'behind' : 'ahead of';
-    this.#options.wrong(`it is ${seconds} s ${order} the clocks of the other nodes`);
+  receive(from: NodeName, message: ClockMessage): void {
+    const { wall, monotonic, send } = this.#options;
+    if (message.type === 'probe') {
+      send(from, { type: 'reading', round: message.round, wall: wall(), time: this.isSet ? this.now : null });
+      return;
+    }
+    this.#detectStep();
+    const round = this.#round;
+    if (round?.number !== message.round || round.samples.has(from)) return;
+    const receivedAt = monotonic();
+    if (receivedAt - round.startedAt > round.timeout) return;
+    const measured = (reading: number) => intervalOf(reading, round.startedAt, receivedAt);
+    const time = message.time === null ? null : measured(message.time);
+    round.samples.set(from, { wall: measured(message.wall), time });
+    this.#evaluate(round);
   }
+
+  /** A step of the wall clock looks exactly like a suspend, which stops the monotonic clock. Only the peers can tell. */
+  #detectStep(): void {
+    const { wall, monotonic } = this.#options;
+    if (this.#round !== null && distance(wall() - monotonic(), this.#round.ownWall) > CLOCK_STEP_MS)
+      this.#suspend();
+  }
+
+  /** Distrusts the time until a new round, which the next tick starts, confirms it. */
+  #suspend(): void {
+    this.#isSynchronized = false;
+    this.#round = null;
+    this.#previous = UNBOUNDED;
+  }
+
+  /** The voters that this node has a link to, and itself if it is one. */
+  #reachable(): NodeName[] {
+    const { voters, self, linked } = this.#options;
+    const peers = linked();
+    return voters().filter((node) => node === self() || peers.has(node));
+  }
+
+  #mayStillSucceed(round: Round): boolean {
+    return round.probed >= round.quorum && this.#samplesOf(round).length < round.probed;
+  }
+
+  #startRound(): void {
+    const { wall, monotonic, voters, self, send } = this.#options;
+    const all = voters();
+    if (all.length === 0) return;
+    const reachable = this.#reachable();
+    const startedAt = monotonic();
+    const ownWall = intervalOf(wall(), startedAt, monotonic());
+    this.#previous = this.#round === null ? UNBOUNDED : this.#boundsOf(this.#round);
+    this.#rounds += 1;
+    const round: Round = {
+      number: this.#rounds,
+      startedAt,
+      // Like the links' timeouts, it grows with the cluster, so that probes cost each node the same CPU.
+      timeout: CLOCK_PROBE_MS * Math.max(1, all.length / UNSCALED_NODES),
+      probed: reachable.length,
+      quorum: majority(all.length),
+      ownWall,
+      samples: new Map(),
+    };
+    this.#round = round;
+    for (const node of reachable) if (node !== self()) send(node, { type: 'probe', round: round.number });
+    this.#evaluate(round);
+  }
+
+  /** The samples of the voters. This node's own has no cluster time, since that is what is being checked. */
+  #samplesOf({ samples, ownWall }: Round): Sample[] {
+    const { voters, self } = this.#options;
+    const peers = [...samples.values()];
+    return voters().includes(self()) ? [...peers, { wall: ownWall, time: null }] : peers;
+  }
+
+  /** A majority of the wall clocks is at or above `low`, and a majority is at or below `high`. */
+  #boundsOf(round: Round): Interval {
+    const walls = this.#samplesOf(round).map(({ wall }) => wall);
+    return majorityBounds(walls, round.quorum);
+  }
+
+  #evaluate(round: Round): void {
+    if (round.samples.size + 1 < round.quorum) return;
+    const bounds = this.#boundsOf(round);
+    if (this.#offset === null) this.#offset = this.#firstOffset(round, bounds);
+    else {
+      // Two rounds must agree, so that clocks that were wrong one after the other don't add up to a majority.
+      const low = Math.min(bounds.low, this.#previous.low);
+      const high = Math.max(bounds.high, this.#previous.high);
+      this.#offset = clamp(this.#offset, { low, high });
+    }
+    if (this.#offset === null) return;
+    if (distance(this.#offset, bounds) > MAX_CLOCK_SKEW_MS) this.#isSynchronized = false;
+    else if (this.#isConfirmed(round, this.#offset)) this.#confirm();
+  }
+
+  /**
+   * A starting node prefers the time of a running one, which a majority confirmed earlier, to its own wall clock. If no
+   * node has a time yet, the wall clocks of a majority must agree. Otherwise no choice is safe, and this returns null.
+   */
+  #firstOffset(round: Round, bounds: Interval): number | null {
+    const samples = this.#samplesOf(round);
+    const own = middle(round.ownWall);
+    const candidates = samples.flatMap(({ time }) => {
+      return time === null ? [] : [distance(own, time) === 0 ? own : middle(time)];
+    });
+    // With the ends swapped, the bounds span only the disagreement that round trips can't explain.
+    const swapped = samples.map(({ wall }) => ({ low: wall.high, high: wall.low }));
+    const { low, high } = majorityBounds(swapped, round.quorum);
+    if (high - low <= MAX_CLOCK_SKEW_MS) candidates.push(own);
+    const offsets = candidates.map((offset) => clamp(offset, bounds));
+    return offsets.find((offset) => this.#isConfirmed(round, offset)) ?? null;
+  }
+
+  /** A peer without a time has no objection: it is about to adopt this node's. */
+  #isConfirmed(round: Round, offset: number): boolean {
+    const isClose = (interval: Interval) => distance(offset, interval) <= MAX_CLOCK_SKEW_MS;
+    const agrees = ({ wall, time }: Sample) => time === null || isClose(time) || isClose(wall);
+    return this.#samplesOf(round).filter(agrees).length >= round.quorum;
+  }
+
+  #confirm(): void {
+    const { wallOffset } = this;
+    const wasWrong = this.#isWrong;
+    // Two thresholds, or a clock right at the limit would be reported over and over.
+    this.#isWrong = Math.abs(wallOffset) > MAX_CLOCK_SKEW_MS / (wasWrong ? 2 : 1);
+    if (this.#isWrong && !wasWrong) this.#options.wrong(wallOffset);
+    this.#failures = 0;
+    if (this.#isSynchronized) return;
+    this.#isSynchronized = true;
+    this.#options.synchronized();
+  }
+
+  /** Late replies alone don't end a synchronization, because the monotonic clock carries on without them. */
+  #finish(round: Round): void {
+    const isAnswered = this.#samplesOf(round).length >= round.quorum;
+    if (isAnswered && this.#offset !== null && !this.#isConfirmed(round, this.#offset))
+      this.#isSynchronized = false;
+    if (this.#isSynchronized || round.probed < round.quorum) return;
+    this.#failures += 1;
+    if (this.#failures !== FAILS_AFTER_ROUNDS) return;
+    this.#options.failed(
+      isAnswered
+        ? `no majority of the nodes has clocks within ${MAX_CLOCK_SKEW_MS} ms of each other`
+        : `too few nodes answered a clock probe within ${Math.round(round.timeout)} ms`,
+    );
+  }
+}
+
+/** A clock showed `reading`, rounded down, at some moment between `from` and `to` on the local monotonic clock. */
+function intervalOf(reading: number, from: number, to: number): Interval {
+  return { low: reading - to, high: reading + 1 - from };
+}
+
+/** Unbounded if there are fewer than `quorum` intervals. */
+function majorityBounds(intervals: readonly Interval[], quorum: number): Interval {
+  const lows = intervals.map(({ low }) => low).sort((a, b) => b - a);
+  const highs = intervals.map(({ high }) => high).sort((a, b) => a - b);
+  return { low: lows[quorum - 1] ?? -Infinity, high: highs[quorum - 1] ?? Infinity };
+}
+
+function clamp(value: number, { low, high }: Interval): number {
+  return Math.min(Math.max(value, low), high);
+}
+
+function distance(value: number, interval: Interval): number {
+  return Math.abs(value - clamp(value, interval));
+}
+
+function middle({ low, high }: Interval): number {
+  return (low + high) / 2;
 }

@@ -11,6 +11,7 @@ import {
 import type { NodeName } from '../paxos/ballot.ts';
 import type { Observation } from '../paxos/effects.ts';
 import { type Environment, majority, type Random } from '../paxos/environment.ts';
+import type { ClusterTime } from './clocks.ts';
 import type { View } from './configuration.ts';
 
 export interface NodeEnvironmentOptions extends Minority {
@@ -19,8 +20,7 @@ export interface NodeEnvironmentOptions extends Minority {
   /** The last result of `nextSequence` in this incarnation: this node may have left the cluster and come back. */
   readonly lastSequence?: number;
   readonly random: Random;
-  /** Milliseconds since 1970. */
-  readonly clock: () => number;
+  readonly clock: ClusterTime;
   readonly isTraced: boolean;
   /** False if the cluster may never count what this node records. Then `minority` is `refuse`. */
   readonly isAdmitted?: () => boolean;
@@ -118,7 +118,11 @@ export class NodeEnvironment implements Environment, Minority {
   }
 
   get time(): number {
-    return this.#options.clock();
+    return this.#options.clock.now;
+  }
+
+  get isSynchronized(): boolean {
+    return this.#options.clock.isSynchronized;
   }
 
   get minority(): Minority['minority'] {

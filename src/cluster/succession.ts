@@ -21,6 +21,7 @@ export interface Proposal {
 export const successionMachine: Machine<SuccessionShape> = {
   zero: null,
   apply: (state, { configuration }) => state ?? configuration,
+  needsTime: () => false,
   origin: ({ origin }) => origin,
   areOfOneLane: (proposal, other) => proposal.origin === other.origin,
   isLater: () => true,

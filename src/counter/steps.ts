@@ -119,7 +119,10 @@ export function valueAt(value: Value, now: number): Value {
   return { ...value, period, spent };
 }
 
-/** If the clock that began the period was ahead of `now`, the period begins now, with the same length. */
+/**
+ * Restarts a period that begins in the future, so that it doesn't last too long after a majority of the clocks was set back.
+ * Only a synchronized clock may write the result: one that is behind would end the period early for all the others.
+ */
 function shifted<P extends Period>(period: P, now: number): P {
   return now < period.from ? { ...period, from: now, ends: now + period.ends - period.from } : period;
 }
@@ -186,6 +189,12 @@ export function take(given: Value, step: Step, now: number): StepResult {
   if (others.length + changed.length > MAX_WINDOWS)
     return refused('too many windows', Math.min(...others.map(({ ends }) => ends)));
   return counted({ total, exists: true, period, spent: [...others, ...changed] });
+}
+
+/** Whether `step` can give a counter a TTL or start the window of a limit. */
+export function setsExpiry(step: Step): boolean {
+  const windows = step.type === 'add' ? step.limits : (step.spent ?? []);
+  return windows.length > 0 || (step.expiry !== null && step.expiry.type !== 'never');
 }
 
 function fitsEmptyCounter({ amount, min, max, limits }: Step & { readonly type: 'add' }): boolean {

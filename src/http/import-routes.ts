@@ -12,6 +12,7 @@ import {
   restoreStep,
 } from '../api/backup.ts';
 import { quote } from '../api/quote.ts';
+import { NO_TIME } from '../api/reasons.ts';
 import type { CounterService, Outcome, Step, Value } from '../api/service.ts';
 import { NOTHING, take } from '../counter/steps.ts';
 import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
@@ -54,6 +55,9 @@ async function restore(
   overwrite: boolean,
 ): Promise<Restored> {
   const { name, expiresAt = Infinity } = record;
+  const hasTimes = record.expiresAt !== undefined || record.limits !== undefined;
+  if (hasTimes && !service.clockStatus().isSynchronized)
+    return { name, outcome: 'unavailable', reason: NO_TIME };
   if (expiresAt <= service.now) return { name, outcome: 'expired' };
   const step = restoreStep(record, overwrite, service.now);
   const outcome = await new Promise<Outcome>((done) => service.step(name, step, null, done));

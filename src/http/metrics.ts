@@ -61,6 +61,7 @@ function nodeMetrics(service: CounterService, usage: Usage): readonly Metric[] {
   const { epoch, nodes, leavers } = service.configuration();
   const { ready, claimedBy } = service.readiness();
   const { counters, led, pending } = service.holdings();
+  const { isSynchronized, wallOffset } = service.clockStatus();
   const peers = nodes.filter(({ address }) => address !== service.self);
   const seconds = (time = '') => Date.parse(time) / 1_000;
   return [
@@ -69,6 +70,12 @@ function nodeMetrics(service: CounterService, usage: Usage): readonly Metric[] {
     }),
     gauge('quorate_claimed_by_other_cluster', 'Whether another cluster lists this node as a member.', {
       value: Number(claimedBy !== undefined),
+    }),
+    gauge('quorate_clock_synchronized', "Whether a majority has confirmed the node's cluster time.", {
+      value: Number(isSynchronized),
+    }),
+    gauge('quorate_clock_offset_seconds', 'The local wall clock minus cluster time.', {
+      value: wallOffset / 1_000,
     }),
     gauge('quorate_counters', 'Approximate number of counters that the node stores.', { value: counters }),
     gauge('quorate_led_counters', 'Counters in memory that the node leads.', { value: led }),

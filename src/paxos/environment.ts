@@ -8,6 +8,8 @@ export interface Machine<T extends Shape> {
    * Returns `state` itself if it includes `command`, or has no room for it now. `time`: milliseconds since 1970.
    */
   apply(state: T['state'], command: T['command'], time: number): T['state'];
+  /** Whether applying `command` to `state` requires a synchronized clock. */
+  needsTime(state: T['state'], command: T['command']): boolean;
   origin(command: T['command']): NodeName;
   /** Whether the later one of the two replaces the other. */
   areOfOneLane(command: T['command'], other: T['command']): boolean;
@@ -48,8 +50,10 @@ export interface Environment {
   readonly isTraced: boolean;
   /** Ticks since the loop started. */
   readonly now: number;
-  /** The clock of this node: milliseconds since 1970. It may go back, and differ from the others'. */
+  /** Cluster time in milliseconds since 1970. It may go back, and differs slightly from node to node. */
   readonly time: number;
+  /** Whether a majority has confirmed `time`. If not, it may be arbitrarily wrong, and no result may depend on it. */
+  readonly isSynchronized: boolean;
   /** The voters that are not suspected, including this node if it is one. */
   readonly alive: ReadonlySet<NodeName>;
   isLinked(node: NodeName): boolean;

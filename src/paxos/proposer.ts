@@ -197,12 +197,14 @@ export class Proposer<T extends Shape> {
   /** Phase 2: proposes the latest state with every waiting command applied. */
   #accept(phase: Phase<T> & { name: 'leading' }) {
     const { ballot, latest } = phase;
-    const { nodes, quorum, now, time, hedge, isTraced, gone } = this.#environment;
+    const { nodes, quorum, now, time, isSynchronized, hedge, isTraced, gone } = this.#environment;
     const base = this.#machine.without(latest?.state ?? this.#machine.zero, gone);
-    const { state, declined } = this.#waiting.applied(base, latest?.slot ?? 0, time);
+    const { state, declined } = this.#waiting.applied(base, latest?.slot ?? 0, time, isSynchronized);
     const nothingNew = state === base && phase.latestIsChosen && !this.#waiting.hasReads;
-    if (nothingNew && latest !== null)
-      return joined(declined, this.#waiting.countedAgain(latest, this.#known.chosen));
+    if (nothingNew)
+      return latest === null
+        ? declined
+        : joined(declined, this.#waiting.countedAgain(latest, this.#known.chosen));
     const vote: VoteOf<T> = { ballot, slot: (latest?.slot ?? 0) + 1, state };
     phase.latest = vote;
     phase.latestIsChosen = false;

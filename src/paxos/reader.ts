@@ -11,13 +11,13 @@ import {
 } from './environment.ts';
 import type { ReadAnswer, RoundId, Shape, VoteOf } from './message.ts';
 
-/**
- * The result of a read: a chosen vote, or null if nothing was chosen yet. `time` is when the round began, in milliseconds
- * since 1970. Expiry must be judged at that time, because by the end of the round the vote may be outdated.
- */
+/** The result of a read: a chosen vote, or null if nothing was chosen yet. */
 export type ReadReply<T extends Shape> =
-  | ({ readonly type: 'read'; readonly vote: VoteOf<T> | null; readonly time: number } & Hearing)
+  | ({ readonly type: 'read'; readonly vote: VoteOf<T> | null } & Moment & Hearing)
   | ({ readonly type: 'no majority' } & Hearing);
+
+/** The clock when a round began. Expiry must be judged at that time, because by its end the vote may be outdated. */
+type Moment = Pick<Environment, 'time' | 'isSynchronized'>;
 
 interface Hearing {
   /** The nodes that did not answer. */
@@ -47,11 +47,10 @@ interface Request {
   readonly deadline: number;
 }
 
-interface Round<T extends Shape> {
+interface Round<T extends Shape> extends Moment {
   id: RoundId;
   /** Its first identifier. Each repetition gets a new one. */
   readonly began: RoundId;
-  readonly time: number;
   /** Whether every node has to answer. */
   readonly all: boolean;
   readonly drained: readonly NodeName[];
@@ -179,6 +178,7 @@ export class Reader<T extends Shape> {
       id,
       began: id,
       time: this.#environment.time,
+      isSynchronized: this.#environment.isSynchronized,
       all,
       drained: this.#environment.drained,
       requests: waiting.splice(0),
@@ -270,10 +270,12 @@ export class Reader<T extends Shape> {
       return missing;
     }
     this.#rounds.delete(round.id.sequence);
-    const { began, time } = round;
+    const { began, time, isSynchronized } = round;
     const unheard = this.#unheard(round);
     return [
-      ...round.requests.map(({ request }) => reply(request, { type: 'read', vote, time, unheard, began })),
+      ...round.requests.map(({ request }) =>
+        reply(request, { type: 'read', vote, time, isSynchronized, unheard, began }),
+      ),
       ...this.step({ type: 'turn' }),
     ];
   }

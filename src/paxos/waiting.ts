@@ -59,13 +59,15 @@ export class Waiting<T extends Shape> {
 
   /**
    * Applies all commands to `base`. Those that it has no room for are removed, and their origins are told: the
-   * commands would be applied in vain again and again.
+   * commands would be applied in vain again and again. Without a synchronized clock, those that need it are dropped
+   * like lost messages. Their origins send them again, and take over if this node still doesn't answer.
    */
-  applied(base: T['state'], slot: number, time: number) {
-    const { apply, counts, outcome, origin } = this.#machine;
+  applied(base: T['state'], slot: number, time: number, isSynchronized: boolean) {
+    const { apply, needsTime, counts, outcome, origin } = this.#machine;
     const declined: Effect<T>[] = [];
     let state = base;
     this.keep((command) => {
+      if (!isSynchronized && needsTime(state, command)) return false;
       const before = state;
       state = apply(before, command, time);
       if (state !== before || counts(state, command)) return true;

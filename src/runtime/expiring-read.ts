@@ -1,3 +1,4 @@
+import { dependsOnTime } from '../counter/state.ts';
 import type { Step } from '../counter/steps.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Done } from './requests.ts';
@@ -28,20 +29,21 @@ export interface ExpiringRead {
  *
  * A read round can't conclude that a counter has expired: a renewal that was applied in time may still be in flight, and
  * the next proposer's clock may be slightly behind. So the first read that finds it expired commits the expiry, and
- * reads again if the proposer finds the counter alive.
+ * reads again if the proposer finds the counter alive. A read whose own clock is not synchronized does the same.
  */
 export function readExpiring(read: ExpiringRead, done: Done): void {
   read.round((reply) => {
-    const period = reply.type === 'read' ? (reply.vote?.state.steps?.period ?? null) : null;
-    if (reply.type !== 'read' || period === null) done(reply);
+    if (reply.type !== 'read' || !dependsOnTime(reply.vote?.state)) return done(reply);
+    const { from = 0, ends = Infinity } = reply.vote?.state.steps?.period ?? {};
     // The TTL may have been set after the round began.
-    else if (reply.time < period.ends) done({ ...reply, time: Math.max(reply.time, period.from) });
-    else {
-      read.step(CHECK_EXPIRY, (checked) => {
-        if (checked.type === 'stepped' && !checked.result.value.exists) done({ ...reply, time: period.ends });
-        else if (read.environment.now < read.deadline) readExpiring(read, done);
-        else done({ type: 'no majority', unheard: [], began: null });
-      });
-    }
+    if (reply.isSynchronized && reply.time < ends)
+      return done({ ...reply, time: Math.max(reply.time, from) });
+    read.step(CHECK_EXPIRY, (checked) => {
+      const isGone = checked.type === 'stepped' && !checked.result.value.exists;
+      if (isGone && ends !== Infinity) done({ ...reply, time: ends });
+      else if (checked.type === 'no time') done(checked);
+      else if (read.environment.now < read.deadline) readExpiring(read, done);
+      else done({ type: 'no majority', unheard: [], began: null });
+    });
   });
 }

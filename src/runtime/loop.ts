@@ -4,7 +4,8 @@ import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { CounterInput } from '../counter/counter.ts';
 import type { Key } from '../counter/keys.ts';
-import type { Step } from '../counter/steps.ts';
+import { dependsOnTime } from '../counter/state.ts';
+import { type Step, setsExpiry } from '../counter/steps.ts';
 import { HOT_COUNTERS, STEPS_A_BATCH, TELL_PAUSE } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { CatchUp } from './catch-up.ts';
@@ -39,6 +40,8 @@ export interface LoopOptions
   readonly pageSize?: number;
   readonly tracing?: Tracing | undefined;
 }
+
+const NO_TIME: LoopReply = { type: 'no time' };
 
 /**
  * All counters of a node, and what keeps them in step with the other nodes (docs/how-it-works.md, "The loop").
@@ -125,7 +128,12 @@ export class Loop {
       },
       chosen: (counter) => this.#counters.chosen(counter),
     });
-    this.#values = new Values({ ...shared, counters: this.#counters, tracing: options.tracing });
+    this.#values = new Values({
+      ...shared,
+      clock: options.clock,
+      counters: this.#counters,
+      tracing: options.tracing,
+    });
     this.#pages = new PageReader({
       ...options,
       ...shared,
@@ -171,7 +179,8 @@ export class Loop {
   }
 
   step(counter: string, step: Step, key: Key | null, done: Done): void {
-    this.#request(counter, done, (request) => ({ type: 'step', request, step, key }));
+    if (this.#lacksTime(counter, [step])) done(NO_TIME);
+    else this.#request(counter, done, (request) => ({ type: 'step', request, step, key }));
   }
 
   /**
@@ -181,7 +190,7 @@ export class Loop {
   transact(counter: string, steps: readonly Step[], done: (replies: readonly LoopReply[]) => void): void {
     if (steps.length === 0 || steps.length > STEPS_A_BATCH)
       throw new RangeError(`a transaction needs 1 to ${STEPS_A_BATCH} operations, not ${steps.length}`);
-    const refusal = this.#refusal(steps.length);
+    const refusal = this.#lacksTime(counter, steps) ? NO_TIME : this.#refusal(steps.length);
     if (refusal !== null) {
       done(steps.map(() => refusal));
       return;
@@ -270,7 +279,12 @@ export class Loop {
     this.#livenessChanged();
   }
 
-  /** Advances the only clock there is. Call it every TICK_MS. */
+  /** Resubmits the commands that were dropped while the clock was not synchronized. */
+  clockSynchronized(): void {
+    this.#livenessChanged();
+  }
+
+  /** Advances the clock of all timeouts. Call it every TICK_MS. */
   tick(): void {
     if (this.#turns.failure !== null) return;
     this.#environment.now += 1;
@@ -305,6 +319,13 @@ export class Loop {
   #enqueue(counter: string, input: CounterInput): void {
     this.#turns.attempt(() => this.#turns.put(this.#turns.load(counter), input));
     this.#turns.schedule();
+  }
+
+  /** Whether `steps` need the time and the clock has failed. During a short outage they wait for it instead. */
+  #lacksTime(counter: string, steps: readonly Step[]): boolean {
+    if (!this.#options.clock.hasFailed) return false;
+    const chosen = this.#turns.attempt(() => this.#counters.chosen(counter));
+    return steps.some(setsExpiry) || dependsOnTime(chosen?.state);
   }
 
   /** Why this node takes no requests now; null if it does. */

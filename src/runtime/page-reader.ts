@@ -1,6 +1,6 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { type BatchNumber, type CounterState, counts, valueIn } from '../counter/state.ts';
+import { type BatchNumber, type CounterState, counts, dependsOnTime, valueIn } from '../counter/state.ts';
 import { NOTHING, type Value, valueAt } from '../counter/steps.ts';
 import { COUNTERS_A_READ, PAGES_AT_ONCE, RECENT_EXPIRY_MS } from '../limits.ts';
 import { compareVotes, type NodeName, type VoteId } from '../paxos/ballot.ts';
@@ -75,6 +75,7 @@ interface Round {
   readonly epoch: number;
   /** When the round began, in milliseconds since 1970. Expiry is judged at this time. */
   readonly time: number;
+  readonly isSynchronized: boolean;
   /** The leavers that had drained when the round began. */
   readonly drained: readonly NodeName[];
   /** Until then the round waits for all nodes that can be reached, then for a majority. */
@@ -143,7 +144,7 @@ export class PageReader {
   }
 
   #begin({ after, limit, done, deadline }: Pick<Round, 'after' | 'limit' | 'done' | 'deadline'>): void {
-    const { epoch, drained, now, time, adaptiveTimeout } = this.#options.environment;
+    const { epoch, drained, now, time, isSynchronized, adaptiveTimeout } = this.#options.environment;
     const wakeAt = now + adaptiveTimeout;
     const round: Round = {
       after,
@@ -152,6 +153,7 @@ export class PageReader {
       deadline,
       epoch,
       time,
+      isSynchronized,
       drained,
       wakeAt,
       own: null,
@@ -223,7 +225,7 @@ export class PageReader {
     for (const name of [...heard.keys()].sort(compareNames)) {
       if (until !== null && compareNames(name, until) > 0) break;
       const found = this.#stateOf(heard.get(name) ?? [], own.counters.get(name));
-      const state = found !== null && mayStillBeRenewed(found, time) ? null : found;
+      const state = found !== null && isExpiryUncertain(found, round) ? null : found;
       values.set(name, state === null ? NOTHING : valueAt(valueIn(state), time));
       if (state === null) open.push(name);
     }
@@ -275,8 +277,9 @@ export class PageReader {
   }
 }
 
-/** Whether the counter expired so recently that it must be read by itself, which commits the expiry. */
-function mayStillBeRenewed(state: CounterState, time: number): boolean {
+/** Whether the counter must be read by itself: the time is unknown, or a renewal may still be in flight. */
+function isExpiryUncertain(state: CounterState, { time, isSynchronized }: Round): boolean {
+  if (!isSynchronized) return dependsOnTime(state);
   const ends = state.steps?.period?.ends ?? Infinity;
   return ends <= time && time < ends + RECENT_EXPIRY_MS;
 }

@@ -5,6 +5,8 @@ import { MAX_WAITING } from '../limits.ts';
 export type LoopReply =
   | CounterReply
   | { readonly type: 'overloaded' }
+  /** The request depends on the time, and this node's clock is not synchronized. */
+  | { readonly type: 'no time' }
   /** This node was removed from the cluster, whose nodes are `voters` now. */
   | { readonly type: 'removed'; readonly voters: readonly Address[] }
   | { readonly type: 'failed'; readonly error: Error }

@@ -1,4 +1,5 @@
-import type { CounterState } from '../counter/state.ts';
+import type { ClusterTime } from '../cluster/clocks.ts';
+import { type CounterState, hasTtl } from '../counter/state.ts';
 import type { Vote } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Counters } from './counters.ts';
@@ -8,7 +9,8 @@ import type { Tracing } from './tracing.ts';
 import type { Turns } from './turns.ts';
 
 interface ValuesOptions {
-  readonly environment: Pick<Environment, 'epoch' | 'time'> & { readonly isVoter: boolean };
+  readonly environment: Pick<Environment, 'epoch'> & { readonly isVoter: boolean };
+  readonly clock: ClusterTime;
   readonly counters: Counters;
   readonly turns: Turns;
   readonly tracing: Tracing | undefined;
@@ -44,12 +46,14 @@ export class Values {
   }
 
   #showKnown(counter: string, done: Done): void {
-    const { environment, counters, turns, tracing } = this.#options;
+    const { clock, counters, turns, tracing, read } = this.#options;
     // Taken before any wait for a flush, during which the TTL may be renewed.
-    const { time } = environment;
+    const { now: time, isSet } = clock;
     const tell = (vote: Vote<CounterState> | null) => {
+      // Right after a start there is only the local wall clock, which may be wrong.
+      if (!isSet && hasTtl(vote?.state)) return read(counter, done);
       tracing?.shown(counter, vote);
-      done({ type: 'read', vote, time, unheard: [], began: null });
+      done({ type: 'read', vote, time, isSynchronized: isSet, unheard: [], began: null });
     };
     const isAdopting = counters.isAdopting(counter);
     const entry = isAdopting ? turns.attempt(() => turns.load(counter)) : counters.peek(counter);

@@ -167,7 +167,7 @@ const PROBLEM = {
   status: { type: 'integer' },
   detail: { type: 'string', description: 'What is wrong, for a person.' },
 };
-const TIME = { type: 'string', format: 'date-time', description: 'The clock of the node.' };
+const TIME = { type: 'string', format: 'date-time', description: 'Cluster time at the node.' };
 const NODE = { address: TEXT, id: TEXT };
 
 /** Fields of a schema. */

@@ -1,0 +1,77 @@
+import type { Mutant } from './mutant.ts';
+
+const isOfTime = true;
+
+/** Rules of docs/protocol.md, "Time". */
+export const OF_TIME: readonly Mutant[] = [
+  {
+    name: 'cluster time follows the local wall clock',
+    breaks: 'Time, 1',
+    file: 'cluster/clocks.ts',
+    from: 'return this.#offset === null ? wall() : Math.floor(monotonic() + this.#offset);',
+    to: 'return wall();',
+    isOfTime,
+    seed: 1,
+    caughtBy: 'cluster time',
+  },
+  {
+    name: 'a clock reading is taken to arrive without delay',
+    breaks: 'Time, 2',
+    file: 'cluster/clocks.ts',
+    from: 'high: reading + 1 - from };',
+    to: 'high: reading + 1 - to };',
+    isOfTime,
+    seed: 4,
+    caughtBy: 'cluster time',
+  },
+  {
+    name: 'one fast clock moves cluster time',
+    breaks: 'Time, 3',
+    file: 'cluster/clocks.ts',
+    from: 'low: lows[quorum - 1] ?? -Infinity,',
+    to: 'low: lows[quorum - 2] ?? -Infinity,',
+    isOfTime,
+    seed: 1,
+    caughtBy: 'cluster time',
+  },
+  {
+    name: 'a starting node trusts its wall clock without a majority that agrees',
+    breaks: 'Time, 4',
+    file: 'cluster/clocks.ts',
+    from: 'if (high - low <= MAX_CLOCK_SKEW_MS) candidates.push(own);',
+    to: 'candidates.push(own);',
+    isOfTime,
+    seed: 1,
+    caughtBy: 'cluster time',
+  },
+  {
+    name: 'a suspend goes unnoticed',
+    breaks: 'Time, 5',
+    file: 'cluster/clocks.ts',
+    from: '> CLOCK_STEP_MS)',
+    to: '> Infinity)',
+    isOfTime,
+    seed: 2,
+    caughtBy: 'cluster time',
+  },
+  {
+    name: 'a proposer applies windows with a clock that is not synchronized',
+    breaks: 'Time, 6',
+    file: 'paxos/waiting.ts',
+    from: 'if (!isSynchronized && needsTime(state, command)) return false;',
+    to: '',
+    isOfTime,
+    seed: 1,
+    caughtBy: 'never early',
+  },
+  {
+    name: 'a read reports an expiry without committing it',
+    breaks: 'Time, 7',
+    file: 'runtime/expiring-read.ts',
+    from: 'if (reply.isSynchronized && reply.time < ends)',
+    to: 'if (reply.isSynchronized)',
+    isOfTime,
+    seed: 17,
+    caughtBy: 'expiry is final',
+  },
+];

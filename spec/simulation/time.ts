@@ -1,0 +1,261 @@
+/** Runs in which a minority of the wall clocks is wrong, while clients use a limit, a window and a lock with a TTL. */
+import { valueIn } from '../../src/counter/state.ts';
+import { NOTHING, type Step as Operation, type Value, valueAt } from '../../src/counter/steps.ts';
+import { CLOCK_PROBE_MS, MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
+import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { LoopReply } from '../../src/runtime/requests.ts';
+import { PLAIN } from '../counter/operations.ts';
+import type { SeededRandom } from '../history/random.ts';
+import { Agenda } from './agenda.ts';
+import { Cluster } from './cluster.ts';
+import { History } from './history.ts';
+import { EPOCH, type Host } from './host.ts';
+import { type RunReport, tally } from './run.ts';
+import { perform, type Step } from './steps.ts';
+import { FAULTS, named } from './swarm.ts';
+import { must, Violation } from './violation.ts';
+import { die, type World } from './world.ts';
+
+/** Milliseconds. */
+const WINDOW = 2_000;
+const FAULTS_FOR = 12_000;
+const HOUR = 3_600_000;
+
+interface TimePlan {
+  readonly nodes: readonly NodeName[];
+  readonly delay: number;
+  /** Milliseconds by which a window may end early, and a node's time may be off. */
+  readonly tolerance: number;
+  readonly steps: readonly Step[];
+}
+
+/**
+ * Most runs have large clock errors together with all other faults. The rest have small errors, drift and one slow
+ * node, where the tolerance can be far below the errors.
+ */
+function drawTimePlan(random: SeededRandom): TimePlan {
+  const nodes = named(random.pick([3, 3, 3, 4, 5]), 'node');
+  const isSubtle = random.chance(0.25);
+  const steps = [...clockFaults(random, nodes, isSubtle)];
+  if (isSubtle) {
+    const slow = random.pick(nodes);
+    const ways = nodes.filter((node) => node !== slow).map((node) => [node, slow] as const);
+    steps.push({ kind: 'slow link', at: random.between(1_000, 6_000), for: 4_000, ways, takes: 300 });
+    return { nodes, delay: 2, tolerance: 15, steps };
+  }
+  for (let at = random.between(0, 1_500); at < FAULTS_FOR; at += random.between(300, 2_500)) {
+    const faults = random.pick(FAULTS)(random, nodes, at);
+    steps.push(...faults.filter(({ kind }) => kind !== 'wipe'));
+  }
+  return { nodes, delay: random.pick([2, 20, 60]), tolerance: MAX_CLOCK_SKEW_MS, steps };
+}
+
+/** One sequence of faults for each clock that may be wrong at a time, on disjoint sets of nodes. */
+function* clockFaults(random: SeededRandom, nodes: readonly NodeName[], isSubtle: boolean): Generator<Step> {
+  const minority = Math.floor((nodes.length - 1) / 2);
+  for (let lane = 0; lane < minority; lane += 1) {
+    const own = nodes.filter((_, at) => at % minority === lane);
+    for (let at = isSubtle ? 1_000 : random.pick([0, 1_000]); at < FAULTS_FOR; ) {
+      const fault = { at, node: random.pick(own), for: random.between(1_000, 5_000) };
+      const sign = random.pick([-1, 1]);
+      if (isSubtle && random.chance(0.5)) yield { ...fault, kind: 'drift', rate: sign * 0.08 };
+      else if (isSubtle) yield { ...fault, kind: 'wall clock', by: sign * random.between(50, 900) };
+      else if (random.chance(0.25)) yield { ...fault, kind: 'suspend' };
+      else {
+        yield { ...fault, kind: 'wall clock', by: sign * random.pick([1_500, 7_000, HOUR]) };
+        // A node that starts has nothing but its wrong clock to go by.
+        if (random.chance(0.5))
+          yield { kind: 'crash', at: at + random.between(0, 500), for: 100, nodes: [fault.node] };
+      }
+      // Clocks that are wrong during the same probe count as wrong together.
+      at += fault.for + CLOCK_PROBE_MS;
+    }
+  }
+}
+
+/** A completed request, with its start and end in true time. */
+interface Observed {
+  readonly counter: string;
+  readonly start: number;
+  readonly end: number;
+  /** `began`: it started a window or a TTL. `renewed`: it extended one. */
+  readonly kind: 'began' | 'renewed' | 'found' | 'missed';
+  /** The lock's total, which identifies its holder. */
+  readonly holder: bigint;
+}
+
+const TTL = { type: 'in', time: WINDOW, keepsFirst: false } as const;
+const LIMITED: Operation = { ...PLAIN, limits: [{ max: 3n, window: WINDOW }] };
+const WINDOWED: Operation = { ...PLAIN, max: 3n, expiry: { type: 'window', time: WINDOW } };
+const RENEW: Operation = { ...PLAIN, amount: 0n, expiry: TTL, only: ['existing'] };
+
+class Clients {
+  readonly observed: Observed[] = [];
+  readonly #agenda: Agenda;
+  #holders = 0n;
+
+  constructor(agenda: Agenda) {
+    this.#agenda = agenda;
+  }
+
+  limit(host: Host): void {
+    this.#write(host, 'limit', LIMITED, ({ spent }) => (spent[0]?.amount === 1n ? 'began' : 'found'));
+  }
+
+  window(host: Host): void {
+    this.#write(host, 'window', WINDOWED, ({ total }) => (total === 1n ? 'began' : 'found'));
+  }
+
+  lock(host: Host): void {
+    this.#holders += 1n;
+    this.#write(
+      host,
+      'lock',
+      { type: 'set', total: this.#holders, expiry: TTL, only: ['new'] },
+      () => 'began',
+    );
+  }
+
+  renew(host: Host): void {
+    this.#write(host, 'lock', RENEW, () => 'renewed');
+  }
+
+  read(host: Host): void {
+    const found = this.#reader();
+    host.run(host.life, ({ loop }) =>
+      loop.read('lock', false, (reply) => {
+        if (reply.type === 'read')
+          found(reply.vote ? valueAt(valueIn(reply.vote.state), reply.time) : NOTHING);
+      }),
+    );
+  }
+
+  list(host: Host): void {
+    const found = this.#reader();
+    host.run(host.life, ({ loop }) =>
+      loop.readPage(null, 10, (reply) => {
+        if (reply.type === 'page') found(new Map(reply.values).get('lock') ?? NOTHING);
+      }),
+    );
+  }
+
+  #reader(): (value: Value) => void {
+    const start = this.#agenda.now;
+    return (value) => this.#observe('lock', start, value.exists ? 'found' : 'missed', value);
+  }
+
+  #write(
+    host: Host,
+    counter: string,
+    operation: Operation,
+    kindOf: (value: Value) => Observed['kind'],
+  ): void {
+    const start = this.#agenda.now;
+    const done = (reply: LoopReply) => {
+      if (reply.type !== 'stepped') return;
+      const { type, value } = reply.result;
+      if (type === 'counted') this.#observe(counter, start, kindOf(value), value);
+      else this.#observe(counter, start, value.exists ? 'found' : 'missed', value);
+    };
+    host.run(host.life, ({ loop }) => loop.step(counter, operation, null, done));
+  }
+
+  #observe(counter: string, start: number, kind: Observed['kind'], { total }: Value): void {
+    this.observed.push({ counter, start, end: this.#agenda.now, kind, holder: total });
+  }
+}
+
+/** No request finds a window over, or starts the next one, before the window has lasted its length in true time. */
+function neverEarly(observed: readonly Observed[], tolerance: number): void {
+  for (const first of observed.filter(({ kind }) => kind === 'began' || kind === 'renewed')) {
+    const early = observed.find(
+      ({ counter, kind, start, end }) =>
+        counter === first.counter &&
+        (kind === 'began' || kind === 'missed') &&
+        start > first.end &&
+        end < first.start + WINDOW - tolerance,
+    );
+    if (early !== undefined)
+      throw new Error(`${first.counter}: ${first.kind} at ${first.start} or later, over by ${early.end}`);
+  }
+}
+
+/** A lock that a request has found expired never comes back. This holds without any tolerance. */
+function expiryIsFinal(observed: readonly Observed[]): void {
+  const held = observed.filter(({ counter, kind }) => counter === 'lock' && kind !== 'missed');
+  for (const miss of observed.filter(({ kind }) => kind === 'missed')) {
+    const former = new Set(held.filter(({ end }) => end < miss.start).map(({ holder }) => holder));
+    const back = held.find(({ start, holder }) => start > miss.end && former.has(holder));
+    if (back !== undefined)
+      throw new Error(`lock ${back.holder} was gone by ${miss.end}, and back at ${back.start}`);
+  }
+}
+
+function checkTime({ node, life }: Host, now: number, tolerance: number): void {
+  const clock = life?.clock;
+  const error = clock?.isSynchronized ? clock.now - EPOCH - now : 0;
+  if (Math.abs(error) > tolerance)
+    throw new Violation('cluster time', `${node} is off by ${error} ms at ${now}`);
+}
+
+/** Runs one seed. Throws a Violation. */
+export function runTimeSeed(seed: number): Omit<RunReport, 'chosen'> {
+  const random = die(seed, 'time');
+  const { nodes, delay, tolerance, steps } = drawTimePlan(random);
+  const agenda = new Agenda();
+  const world: World = {
+    nodes,
+    spares: [],
+    areStrangers: false,
+    areBounded: true,
+    hasWallClocks: true,
+    agenda,
+    history: new History(nodes.length),
+    journal: null,
+    climate: { loss: 0, duplication: 0, delay, flush: random.pick([1, 10, 60]) },
+    die: (purpose) => die(seed, purpose),
+  };
+  const cluster = new Cluster(world, { minority: 'accept', late: new Set() });
+  const clients = new Clients(agenda);
+  for (const step of steps) agenda.after(step.at, () => cluster.isHealed || perform(step, cluster, world));
+  for (let at = 0; at < FAULTS_FOR; at += random.between(5, 60)) {
+    const host = cluster.host(random.pick(nodes));
+    const request = random.pick(['limit', 'window', 'lock', 'read', 'read', 'list'] as const);
+    agenda.after(at, () => {
+      checkTime(host, at, tolerance);
+      clients[request](host);
+    });
+  }
+  // Renewals race with the expiry of the lock.
+  for (let at = WINDOW; at < FAULTS_FOR; at += random.between(WINDOW - 100, WINDOW + 100)) {
+    const host = cluster.host(random.pick(nodes));
+    agenda.after(at, () => clients.renew(host));
+  }
+  must('no node stops', () => agenda.runUntil(FAULTS_FOR));
+  must('never early', () => neverEarly(clients.observed, tolerance));
+  must('expiry is final', () => expiryIsFinal(clients.observed));
+  must('recovers', () => recover(cluster, agenda));
+  return {
+    seed,
+    nodes: nodes.length,
+    events: agenda.events,
+    tally: tally([...steps, ...clients.observed].map(({ kind }) => kind)),
+    convergedIn: agenda.now - FAULTS_FOR,
+    virtualMs: agenda.now,
+  };
+}
+
+/** Once the faults have stopped, every node has the true time and serves a limit. */
+function recover(cluster: Cluster, agenda: Agenda): void {
+  cluster.heal();
+  agenda.runUntil(agenda.now + 4_000);
+  const clients = new Clients(agenda);
+  const hosts = [...cluster.hosts];
+  for (const host of hosts) {
+    checkTime(host, agenda.now, 15);
+    clients.limit(host);
+  }
+  agenda.runUntil(agenda.now + 1_000);
+  if (clients.observed.length < hosts.length) throw new Error('a node does not serve');
+  if (!clients.observed.some(({ kind }) => kind === 'began')) throw new Error('the window has not ended');
+}
