@@ -82,7 +82,8 @@ test('a page whose name was rebound to the node can neither read nor write', asy
     { Origin: EVIL },
     { Referer: `${EVIL}/` },
     { ...CHROME, 'X-Forwarded-Proto': 'https', 'X-Forwarded-Host': 'localhost' },
-    { 'User-Agent': 'curl/8', 'Accept-Language': '*', 'Accept-Encoding': 'gzip, deflate' },
+    // A page in Firefox that imitates Node.js.
+    { 'User-Agent': 'node', 'Accept-Language': '*', 'Accept-Encoding': 'gzip, deflate', Priority: 'u=4' },
     { 'User-Agent': 'PowerShell/7', 'Accept-Language': '', 'Accept-Encoding': 'identity' },
   ]) {
     for (const line of [
@@ -121,6 +122,8 @@ test('clients that are not browsers may use any host name', async (t) => {
     { 'User-Agent': 'curl/8.5.0' },
     { 'User-Agent': 'python-requests/2.32', 'Accept-Encoding': 'gzip, deflate' },
     { 'Sec-Fetch-Mode': 'cors', 'Accept-Language': '*', 'Accept-Encoding': 'gzip, deflate' },
+    // Node.js 26 omits Sec-Fetch-Mode over plain HTTP, except to loopback addresses.
+    { 'User-Agent': 'node', 'Accept-Language': '*', 'Accept-Encoding': 'gzip, deflate' },
     { 'User-Agent': 'Deno/2.5', 'Accept-Language': '*', 'Accept-Encoding': 'gzip,br' },
     {
       'User-Agent': 'Mozilla/5.0 (Windows NT 10.0) PowerShell/7.5.0',

@@ -22,6 +22,7 @@ export const BROWSER_HEADERS = [
   'user-agent',
   'accept-language',
   'accept-encoding',
+  'priority',
 ];
 
 /**
@@ -33,6 +34,9 @@ export function isFromBrowser(headers: IncomingHttpHeaders): boolean {
   // Node.js's fetch sends this header alone. A browser sends it only with Sec-Fetch-Site, and a page can't set it.
   if (headers['sec-fetch-mode'] !== undefined) return false;
   if (/^Mozilla\/(?!.*PowerShell\/)/.test(headers['user-agent'] ?? '')) return true;
+  // Node.js 26 sends no Sec-Fetch-Mode to a domain over plain HTTP. A page in Firefox can imitate the rest of its
+  // headers, but can't remove Priority.
+  if (headers['accept-language'] === '*' && headers.priority === undefined) return false;
   // Some browsers let a page replace User-Agent, but not Accept-Encoding, which is `identity` for a range request.
   return headers['accept-language'] !== undefined && /deflate|identity/.test(`${headers['accept-encoding']}`);
 }
