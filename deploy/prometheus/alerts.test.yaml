@@ -181,3 +181,21 @@ tests:
               labels: '{alertname="QuorateClaimedByOtherCluster", instance="a", severity="critical"}',
               value: 1,
             }
+
+  - name: One clock is behind, one node has no cluster time, and an isolated node has none either
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quorate", instance="a"}', values: "1x10" }
+      - { series: 'quorate_clock_offset_seconds{instance="a"}', values: "-3x10" }
+      - { series: 'quorate_clock_offset_seconds{instance="b"}', values: "0.1x10" }
+      - { series: 'quorate_clock_synchronized{instance="b"}', values: "0x10" }
+      - { series: 'quorate_ready{instance="b"}', values: "1x10" }
+      - { series: 'quorate_clock_synchronized{instance="c"}', values: "0x10" }
+      - { series: 'quorate_ready{instance="c"}', values: "0x10" }
+    promql_expr_test:
+      - eval_time: 5m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="QuorateClockOffset", instance="a"}', value: 1 }
+          - { labels: '{alertname="QuorateNoClusterTime", instance="b"}', value: 1 }
+          - { labels: '{alertname="QuorateNotReady", instance="c"}', value: 1 }

@@ -38,6 +38,21 @@ groups:
         annotations:
           summary: "Another cluster lists {{ $labels.instance }} as its member"
           description: Clients may be writing to two separate databases. See "A lost disk" in docs/operations.md.
+      # A node without a majority has no cluster time either, and other alerts already cover that.
+      - alert: QuorateNoClusterTime
+        expr: quorate_clock_synchronized == 0 and quorate_ready == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has no cluster time"
+          description: Operations on windows and TTLs fail there. Synchronize the clocks, or start the nodes that are down.
+      - alert: QuorateClockOffset
+        expr: abs(quorate_clock_offset_seconds) > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off cluster time"
+          description: Check NTP on that machine. The cluster tolerates only a minority of wrong clocks.
       - alert: QuorateNodeDown
         expr: up{job=~"quorate.*"} == 0
         for: 1m

@@ -208,6 +208,7 @@ for (const proxy of PROXIES) {
     await receive('data: 0\n');
     t.is((await increment(url, name, { Origin: url })).status, 200);
     await receive('data: 1\n');
+    t.is((await increment(url, name, { Origin: 'http://shop.example' })).status, 403);
 
     t.is((await node.ask('GET', '/peer/id')).status, 200);
     for (const path of ['/peer/id', '//peer/id', '/%70eer/id', '/PEER/id']) {
