@@ -40,6 +40,8 @@ interface Node {
   readonly url: string;
   /** A node that failed is asked last until this time. 0 if the node answers. */
   restsUntil: number;
+  /** A node that reported stale data is asked after the healthy ones until this time. */
+  staleUntil: number;
 }
 
 /** Errors of Node.js that come before a connection is there. */
@@ -56,7 +58,7 @@ export class Nodes {
 
   constructor(urls: readonly string[], attemptTimeoutMs: number, fetcher: typeof fetch, token?: string) {
     // All clients have the same order, in whatever order they were told the nodes.
-    this.#nodes = [...new Set(urls.map(baseOf))].sort().map((url) => ({ url, restsUntil: 0 }));
+    this.#nodes = [...new Set(urls.map(baseOf))].sort().map((url) => ({ url, restsUntil: 0, staleUntil: 0 }));
     this.#attemptTimeoutMs = attemptTimeoutMs;
     this.#fetch = fetcher;
     this.#headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
@@ -71,7 +73,8 @@ export class Nodes {
     const order = [...this.#nodes.slice(first), ...this.#nodes.slice(0, first)];
     for (let round = 0; ; round += 1) {
       const now = performance.now();
-      const rest = ({ restsUntil }: Node) => (restsUntil > now ? restsUntil : 0);
+      const rest = ({ restsUntil, staleUntil }: Node) =>
+        restsUntil > now ? restsUntil : Number(staleUntil > now);
       for (const node of order.toSorted((one, other) => rest(one) - rest(other))) {
         const left = deadline - performance.now();
         // An attempt without the time for an answer would only make the outcome unknown.
@@ -87,6 +90,12 @@ export class Nodes {
       const pause = Math.min(PAUSE_MS * 2 ** round, MAX_PAUSE_MS) * (0.5 + Math.random() / 2);
       await sleep(Math.min(pause, left / 2), signal);
     }
+  }
+
+  /** Whether some node has neither failed nor reported stale data. */
+  get hasHealthy(): boolean {
+    const now = performance.now();
+    return this.#nodes.some(({ restsUntil, staleUntil }) => restsUntil === 0 && staleUntil <= now);
   }
 
   /** Never throws. */
@@ -128,6 +137,7 @@ export class Nodes {
       const init = { ...request, headers, redirect: 'manual', signal } as const;
       const response = await this.#fetch(`${node.url}${path}`, init);
       node.restsUntil = response.status < 500 ? 0 : performance.now() + REST_MS;
+      if (isStale(response.headers)) node.staleUntil = performance.now() + REST_MS;
       return response;
     } catch (error) {
       node.restsUntil = performance.now() + REST_MS;
@@ -178,6 +188,11 @@ export function ttlOf(headers: Headers): number | null {
 /** Whether a read or a DELETE found no counter. */
 export function isMissing(headers: Headers): boolean {
   return headers.get('Counter-Exists') === 'false';
+}
+
+/** Whether the value comes from a node without a majority. */
+export function isStale(headers: Headers): boolean {
+  return headers.has('Counter-Stale');
 }
 
 /** Whether any other node would say the same. */

@@ -1,7 +1,7 @@
 /** Reads, each from one node after the other until one answers. */
 import { QuorateError } from './errors.ts';
 import { MAX_CALLS, MAX_REQUESTS, PAGE } from './limits.ts';
-import { isFinal, isMissing, type Nodes, type Reply, ttlOf } from './nodes.ts';
+import { isFinal, isMissing, isStale, type Nodes, type Reply, ttlOf } from './nodes.ts';
 import { Queue } from './queue.ts';
 
 export interface Counter {
@@ -68,12 +68,16 @@ export class Reads {
 
   async #repeat(name: string, path: string, accept: string, deadline: number): Promise<Reply> {
     let reason = 'the client waited for other reads';
+    let stale: Reply | null = null;
     for await (const turn of this.#nodes.turns(name, deadline)) {
       const reply = await this.#nodes.ask(turn, { method: 'GET', path, headers: { Accept: accept } });
-      if (reply.status === 200) return reply;
+      if (reply.status === 200 && !isStale(reply.headers)) return reply;
+      if (reply.status === 200) stale = reply;
+      if (stale !== null && !this.#nodes.hasHealthy) return stale;
       if (isFinal(reply.status)) throw new QuorateError(reply.reason);
       reason = reply.reason;
     }
+    if (stale !== null) return stale;
     throw new QuorateError(`no node answered within ${this.#timeoutMs} ms: ${reason}`);
   }
 }

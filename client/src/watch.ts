@@ -79,7 +79,8 @@ async function* states(
     const isStream = response.headers.get('Content-Type')?.startsWith('text/event-stream');
     if (isFinal(status) || (status === 200 && !isStream))
       throw new QuorateError(`${node.url} answered ${status} and no events: ${await response.text()}`);
-    if (status !== 200 || body === null) throw new Error(`it answered ${status}`);
+    if (status !== 200 || body === null)
+      throw new Error(`it answered ${status}: ${(await response.text()).trim()}`);
     const reader = body.pipeThrough(new TextDecoderStream()).getReader();
     for (let text = ''; ; ) {
       const { done, value } = await reader.read();

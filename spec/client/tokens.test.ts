@@ -50,7 +50,7 @@ test('a change is not in doubt if no connection was made, or the certificate was
   ] as const;
   for (const [cause, isSent] of cases) {
     const nodes = new Nodes([], 1_000, () => Promise.reject(new TypeError('fetch failed', { cause })));
-    const turn = { node: { url: 'https://a', restsUntil: 0 }, timeoutMs: 1_000 };
+    const turn = { node: { url: 'https://a', restsUntil: 0, staleUntil: 0 }, timeoutMs: 1_000 };
     t.like(await nodes.ask(turn, { method: 'POST', path: '/', headers: {} }), { isSent }, cause.code);
   }
 });

@@ -77,7 +77,7 @@ test('the node asks the others for the dashboard, but not those without a link',
   t.deepEqual(nodes.others, { [reached]: { node: 'a' }, '10.0.0.3': null });
   const counters = JSON.parse((await ask(port, 'GET', '/dashboard/counters?prefix=a&limit=2')).text);
   t.deepEqual(counters, { own: { counters: [], next: null }, others: { [reached]: null, '10.0.0.3': null } });
-  t.deepEqual([...asked], ['/status', '/counters?prefix=a&limit=2']);
+  t.deepEqual([...asked], ['/status', '/counters?prefix=a&limit=2&stale']);
   t.is((await ask(port, 'GET', '/dashboard/counters?limit=0')).status, 400);
 });
 

@@ -117,6 +117,7 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
     configuration: () => ({ actors: ['10.0.0.1'], epoch: 1, nodes: [], leavers: [] }),
     readiness: () => ({ ready: true, reason: 'a majority is reachable' }),
     clockStatus: () => ({ isSynchronized: true, wallOffset: 0 }),
+    isolation: () => null,
     holdings: () => ({ counters: counters.size, led: 0, pending: 0 }),
     ...overrides,
   };
@@ -147,7 +148,7 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
       service.consistentValue(name, options, done);
     },
     watch: (name, watcher) => service.watch(name, watcher),
-    list: (after, limit, prefix) => service.list(after, limit, prefix),
+    list: (...args) => service.list(...args),
     page(request, done) {
       calls.push(`page ${JSON.stringify(request)}`);
       service.page(request, done);
@@ -159,6 +160,7 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
     configuration: () => service.configuration(),
     readiness: () => service.readiness(),
     clockStatus: () => service.clockStatus(),
+    isolation: () => service.isolation(),
     holdings: () => service.holdings(),
   };
 }

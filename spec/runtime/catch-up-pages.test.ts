@@ -97,14 +97,16 @@ test('who asks now and then turns the pages with pauses, each time those of anot
 });
 
 /** `a` and `b` know the same 20 pages of changes, which neither has asked for. Then `b` is cut off, and misses one more. */
-function behindKnownChanges(): TestCluster {
+function behindKnownChanges(lostLinks = ['a', 'c']): TestCluster {
   const testCluster = new TestCluster(['a', 'b', 'c'], { hotCounters: Infinity });
   testCluster.connectAll();
   for (let at = 0; at < 20 * CHANGES_A_PAGE; at += 1) testCluster.testNode('a').increment(`${at}`, 1);
   testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
-  for (const node of ['a', 'c']) testCluster.disconnect('b', node);
+  for (const node of lostLinks) testCluster.disconnect('b', node);
+  testCluster.isLost = (_from, to) => to === 'b';
   testCluster.testNode('a').increment('7', 1);
   testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  testCluster.isLost = () => false;
   return testCluster;
 }
 
@@ -112,7 +114,8 @@ const totalAtB = (testCluster: TestCluster) =>
   testCluster.testNode('b').loop.counters.chosen('7')?.state.total;
 
 test('while clients count, pages without news are turned with pauses, and a value is refreshed when it is read', (t) => {
-  const testCluster = behindKnownChanges();
+  // It keeps its majority, and so stays in service.
+  const testCluster = behindKnownChanges(['a']);
   const b = testCluster.testNode('b');
   const count = (ticks: number) => {
     for (let tick = 0; tick < ticks; tick += 1) {

@@ -137,14 +137,18 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   },
   {
     weight: 1,
-    arbitrary: fc.record({
-      type: fc.constant<'changed'>('changed'),
-      identity: name,
-      since: natural,
-      until: natural,
-      more: fc.boolean(),
-      changes: fc.array(fc.record({ counter, chosen: id }), { maxLength: 5 }),
-    }),
+    arbitrary: fc.record(
+      {
+        type: fc.constant<'changed'>('changed'),
+        identity: name,
+        since: natural,
+        until: natural,
+        more: fc.boolean(),
+        isBehind: fc.constant(true as const),
+        changes: fc.array(fc.record({ counter, chosen: id }), { maxLength: 5 }),
+      },
+      { requiredKeys: ['type', 'identity', 'since', 'until', 'more', 'changes'] },
+    ),
   },
 );
 

@@ -101,12 +101,13 @@ export function limited(service: CounterService, client: Client): CounterService
         end();
       };
     },
-    list: (after, limit, prefix) => service.list(after, limit, prefix),
+    list: (...args) => service.list(...args),
     page: (asked, done) => request(done, (told) => service.page(asked, told)),
     configure: (asked) => service.configure(asked),
     configuration: () => service.configuration(),
     readiness: () => service.readiness(),
     clockStatus: () => service.clockStatus(),
+    isolation: () => service.isolation(),
     holdings: () => service.holdings(),
   };
 }

@@ -71,12 +71,13 @@ export function metered(service: CounterService, tally: Tally): CounterService {
       });
     },
     watch: (counter, watcher) => service.watch(counter, watcher),
-    list: (after, limit, prefix) => service.list(after, limit, prefix),
+    list: (...args) => service.list(...args),
     page: (request, done) => service.page(request, done),
     configure: (request) => service.configure(request),
     configuration: () => service.configuration(),
     readiness: () => service.readiness(),
     clockStatus: () => service.clockStatus(),
+    isolation: () => service.isolation(),
     holdings: () => service.holdings(),
   };
 }

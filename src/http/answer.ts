@@ -18,6 +18,8 @@ export interface Answer {
   readonly headers: Headers;
   readonly text: string;
   readonly json: Readonly<Record<string, unknown>>;
+  /** Sends `Connection: close`, so that a load balancer can route the client's next request to another node. */
+  readonly closes?: boolean;
 }
 
 /** Receives the answer, once. */
@@ -65,6 +67,7 @@ export function sendAnswer(
   form: Form,
 ): void {
   if (response.headersSent || response.destroyed || !request.socket.writable) return;
+  if (answer.closes) response.shouldKeepAlive = false;
   const body = bodyOf(answer, form);
   const headers = headersOf(answer, body, form);
   if (!request.complete && hasBody(request)) {
@@ -255,8 +258,9 @@ function valueAnswer(name: string, value: bigint, slot: number, headers: Headers
   return { status: 200, headers, text, json: { name, value: text, slot } };
 }
 
-export function refusal({ reason }: Unavailable, headers: Headers): Answer {
-  return problem(503, reason, { 'Retry-After': RETRY_AFTER, ...headers });
+export function refusal({ reason, isIsolated }: Unavailable, headers: Headers): Answer {
+  const answer = problem(503, reason, { 'Retry-After': RETRY_AFTER, ...headers });
+  return isIsolated ? { ...answer, closes: true } : answer;
 }
 
 function byNode(self: NodeName | null): Headers {

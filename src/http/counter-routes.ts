@@ -86,7 +86,11 @@ function remove(
 export function value(service: CounterService, client: Client, segment: string, done: Respond): void {
   const name = decodeName(segment);
   demand(client, 'read', name);
-  service.value(name, (outcome) => done(outcomeAnswer(name, service, outcome, 'local')));
+  service.value(name, (outcome) => {
+    const answer = outcomeAnswer(name, service, outcome, 'local');
+    const isStale = outcome.type === 'read' && service.isolation()?.isLasting === true;
+    done(isStale ? { ...answer, headers: { ...answer.headers, 'Counter-Stale': 'true' } } : answer);
+  });
 }
 
 export function consistentValue(

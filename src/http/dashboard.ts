@@ -53,9 +53,11 @@ export function dashboard({ service, usage, answerList, gate, agent }: Dashboard
       const others = await askOthers('/status', authorization);
       answer(told(statusOf(service, usage), others), 'json');
     } else if (name === 'counters') {
-      const own = await answerList(gate.clientFrom(ctx.req), query);
+      // The page compares the nodes, so it also shows those that are behind.
+      const stale = `${query}&stale`;
+      const own = await answerList(gate.clientFrom(ctx.req), stale);
       if (own.status !== 200) answer(own, 'json');
-      else answer(told(own.json, await askOthers(`/counters?${query}`, authorization)), 'json');
+      else answer(told(own.json, await askOthers(`/counters?${stale}`, authorization)), 'json');
     } else await next();
 
     function answer(what: Answer, form: 'text' | 'json'): void {

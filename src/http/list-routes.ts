@@ -15,9 +15,10 @@ interface ListRequest {
   readonly after: string;
   readonly limit: number;
   readonly isSum: boolean;
+  readonly allowsStale: boolean;
 }
 
-const PARAMETERS = ['prefix', 'after', 'limit', 'sum'];
+const PARAMETERS = ['prefix', 'after', 'limit', 'sum', 'stale'];
 
 function listRequest(query: string): ListRequest {
   const parameters = new URLSearchParams(query);
@@ -35,19 +36,25 @@ function listRequest(query: string): ListRequest {
   const limit = parameters.get('limit') ?? `${COUNTERS_A_LIST}`;
   if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > COUNTERS_A_LIST)
     throw new HttpProblem(400, `limit must be a number from 1 to ${COUNTERS_A_LIST}; got ${quote(limit)}`);
-  return { prefix, after, limit: Number(limit), isSum: parameters.has('sum') };
+  return {
+    prefix,
+    after,
+    limit: Number(limit),
+    isSum: parameters.has('sum'),
+    allowsStale: parameters.has('stale'),
+  };
 }
 
 /** The counters whose names begin with `prefix`, in byte order. */
 async function* pagesOf(
   service: CounterService,
   turns: RoundRobin,
-  { prefix, after }: ListRequest,
+  { prefix, after, allowsStale }: ListRequest,
 ): AsyncGenerator<ListOutcome> {
   let last = after === '' ? null : after;
   do {
     await turns.next();
-    const page = service.list(last, LISTED_A_TURN, prefix);
+    const page = service.list(last, LISTED_A_TURN, prefix, allowsStale);
     yield page;
     last = page.type === 'list' ? page.next : null;
   } while (last !== null);
@@ -75,7 +82,7 @@ async function list(service: CounterService, turns: RoundRobin, request: ListReq
   }
   const values = found.slice(0, limit);
   const next = found.length > limit ? (values.at(-1)?.[0] ?? null) : null;
-  const link = `</counters?${new URLSearchParams({ prefix, after: next ?? '', limit: `${limit}` })}>; rel="next"`;
+  const link = `</counters?${new URLSearchParams({ prefix, after: next ?? '', limit: `${limit}` })}${request.allowsStale ? '&stale' : ''}>; rel="next"`;
   return {
     status: 200,
     headers: next === null ? LOCAL : { ...LOCAL, Link: link },

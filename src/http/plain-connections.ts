@@ -365,7 +365,8 @@ class PlainConnection {
     const socket = this.#socket;
     const isIdle = this.#waiting.length === 0;
     const hasMore = this.#input !== '';
-    const isLast = isIdle && (this.#isOver || (this.#hasEnded && !hasMore) || this.#all.isStopping);
+    const isDone = (this.#hasEnded || answer.closes === true) && !hasMore;
+    const isLast = isIdle && (this.#isOver || isDone || this.#all.isStopping);
     this.#silence = 0;
     this.#hasAnswered = true;
     socket.write(responseOf(answer, form, isLast), this.#left);

@@ -28,7 +28,13 @@ export function watch(
     // The watch lasts until the response is flushed, and writing to an ended response is an error.
     if (response.writableEnded) return;
     if (outcome.type !== 'read') {
-      if (!response.headersSent) sendAnswer(request, response, outcomeAnswer(name, service, outcome), 'text');
+      const answer = outcomeAnswer(name, service, outcome);
+      if (!response.headersSent) sendAnswer(request, response, answer, 'text');
+      else if (!response.writableEnded) {
+        response.write(`event: error\ndata: ${JSON.stringify(answer.json)}\n\n`);
+        // The headers promised keep-alive, but a reconnect on this connection would reach the same node.
+        response.once('finish', () => request.socket.end());
+      }
       finish();
       return;
     }

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import type { CounterService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
+import { CommandError } from './arguments.ts';
 import { array, bulk, integer, map, type Version } from './reply.ts';
 
 const LAST_SLOT = 16_383;
@@ -27,17 +28,27 @@ function nodesOf({ self, configuration }: CounterService): readonly Node[] {
     );
 }
 
+/**
+ * The nodes to give a client as the topology. Throws a CommandError on a node without a majority: a client replaces its
+ * list with the reply, so it would forget the nodes that still work. After an error it asks the next node.
+ */
+function topologyOf(service: CounterService): readonly Node[] {
+  const isolation = service.isolation();
+  if (isolation !== null) throw new CommandError(`CLUSTERDOWN ${isolation.reason}`);
+  return nodesOf(service);
+}
+
 /** By the second word. */
 export const CLUSTER_COMMANDS: Readonly<
   Record<string, (service: CounterService, version: Version) => string>
 > = {
   SLOTS(service) {
-    const nodes = nodesOf(service);
+    const nodes = topologyOf(service);
     const told = nodes.map(({ id, host, port }) => array([bulk(host), integer(port), bulk(id), array([])]));
     return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...told])]);
   },
   SHARDS(service, version) {
-    const nodes = nodesOf(service).map(({ id, host, port }, index) =>
+    const nodes = topologyOf(service).map(({ id, host, port }, index) =>
       map(
         [
           ['id', bulk(id)],
@@ -63,7 +74,7 @@ export const CLUSTER_COMMANDS: Readonly<
     ]);
   },
   NODES(service) {
-    const [own, ...others] = nodesOf(service);
+    const [own, ...others] = topologyOf(service);
     if (own === undefined) return bulk('');
     const line = ({ id, host, port }: Node, role: string, primary: string, slots: string) =>
       `${id} ${host}:${port}@${port} ${role} ${primary} 0 0 1 connected${slots}\n`;

@@ -4,7 +4,7 @@ import { MAX_TRANSACTION, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, STEPS_A_B
 import { CommandError } from './arguments.ts';
 import { COUNTER_COMMANDS } from './counter-commands.ts';
 import { OVERHEAD_BYTES } from './memory.ts';
-import { asStep, type Prepared, replyTo, type Told } from './operation.ts';
+import { asStep, type Prepared, replyTo, safeToReport, type Told } from './operation.ts';
 import { array, error, OK, QUEUED, simple } from './reply.ts';
 import type { Work } from './scheduler.ts';
 import { type CommandContext, isAuthenticated, SERVER_COMMANDS, SLOW_COMMANDS } from './server-commands.ts';
@@ -30,6 +30,7 @@ function planned(args: readonly string[], session: Session, host: CommandContext
   const name = nameOf(args);
   if (!isAuthenticated(session) && !FOR_ALL.includes(name))
     throw new CommandError('NOAUTH Authentication required.');
+  if (isHandshake(name, args)) checkConnectable(session, host);
   const { transaction } = session;
   if (TRANSACTIONS[name] !== undefined) return TRANSACTIONS[name](session);
   const isQueued = transaction !== null && name !== 'QUIT' && name !== 'RESET';
@@ -64,6 +65,22 @@ function enqueue(transaction: Transaction, command: Prepared, args: readonly str
   transaction.size += size;
   // Names are stored twice: as an argument, and decoded.
   transaction.bytes += 2 * size + ARGUMENT_BYTES * args.length + OVERHEAD_BYTES * (1 + operations.length);
+}
+
+/** Libraries send these commands when they connect, and load balancers as a health check. */
+function isHandshake(name: string, args: readonly string[]): boolean {
+  return name === 'HELLO' || name === 'PING' || (name === 'CLIENT' && args[1]?.toUpperCase() === 'SETINFO');
+}
+
+/**
+ * Ends the connection on a member that has lost its majority, because node-redis and valkey-glide reload the topology
+ * only while reconnecting fails. A node that has no cluster yet replies, for scripts that wait for it to start.
+ */
+function checkConnectable(session: Session, { service }: CommandContext): void {
+  const isolation = service.isolation();
+  if (!isolation?.isLasting || service.self === null) return;
+  session.isOver = true;
+  throw new CommandError(`CLUSTERDOWN ${isolation.reason}`);
 }
 
 function demand({ client }: Session, { operations }: Prepared): void {
@@ -184,10 +201,11 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
     checkBatchSize(operations, 'EXECABORT');
     // Commands like SCAN and AUTH run when the operations have finished, and later commands must wait for them.
     if (commands.some((command) => command.operations.length === 0))
-      return { operations, work: (told) => replyInOrder(commands, operations, told) };
+      return { operations, work: (told) => replyInOrder(commands, operations, safeToReport(told)) };
     return {
       operations,
-      join(told) {
+      join(results) {
+        const told = safeToReport(results);
         let next = 0;
         const replies = commands.map((command) => {
           const own = told.slice(next, next + command.operations.length);

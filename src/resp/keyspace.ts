@@ -101,6 +101,8 @@ function* positionOf(cursor: string, keyspace: Keyspace): Generator<number, stri
 
 /** https://redis.io/docs/latest/commands/dbsize/ */
 export function* dbsize(_: readonly string[], keyspace: Keyspace): Work {
+  // Throws if this node may have missed counters, which the store's estimate would hide.
+  pagesOf(keyspace, null, 1).next();
   yield integer(yield* countKeys(keyspace));
 }
 

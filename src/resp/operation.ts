@@ -1,5 +1,5 @@
 /** The operations of a command on one counter, and their replies. */
-import { SEE_RECOVERY } from '../api/reasons.ts';
+import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
 import type { CounterService, Key, KeyVerdict, Outcome, Step, StepResult } from '../api/service.ts';
 import { resultKept } from '../counter/keys.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
@@ -53,6 +53,16 @@ export function together(join: (replies: readonly string[]) => string): (told: r
       `ERR only ${answered} of ${told.length} counters have answered: ${failed.reply.slice(1).trimEnd()}`,
     );
   };
+}
+
+/** Clients retry a whole transaction on CLUSTERDOWN, so it must not contain that code if any part may have run. */
+export function safeToReport(told: readonly Told[]): readonly Told[] {
+  if (told.every(({ outcome }) => outcome === 'unavailable')) return told;
+  return told.map((one) =>
+    one.outcome === 'unavailable'
+      ? { ...one, reply: one.reply.replace(/^-CLUSTERDOWN/, '-NOREPLICAS') }
+      : one,
+  );
 }
 
 export function replyTo({ join }: Prepared, told: readonly Told[]): string {
@@ -119,7 +129,7 @@ export function carryOut(
     const told = (outcome: Outcome) => settle(place, outcome);
     if (operation.type === 'read') {
       if (readsLocally) service.value(counter, told);
-      else service.consistentValue(counter, { all: false }, told);
+      else readConsistently(service, counter, told);
     } else if (operations.length === 1) {
       service.step(counter, stepOf(operation), operation.type === 'step' ? operation.key : null, told);
     } else {
@@ -152,6 +162,13 @@ export function* slicesOf(operations: readonly CounterOperation[]): Generator<re
     slice = [];
   }
   if (slice.length > 0) yield slice;
+}
+
+/** Fails fast on a node that sends its clients away: waiting for a majority would only delay their failover. */
+function readConsistently(service: CounterService, counter: string, done: (outcome: Outcome) => void): void {
+  const isolation = service.isolation();
+  if (isolation?.isLasting) done(isolated(isolation.reason));
+  else service.consistentValue(counter, { all: false }, done);
 }
 
 /** The same increment, `count` times, as one operation. Those that would overflow are rejected one by one. */
@@ -215,8 +232,11 @@ function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Tol
     case 'counted':
     case 'recorded':
       throw new TypeError('Redis commands make no unbounded increments');
-    case 'unavailable':
-      return { reply: error(`NOREPLICAS ${outcome.reason}`), outcome: 'unavailable' };
+    case 'unavailable': {
+      // On CLUSTERDOWN, cluster clients reload the topology and retry at another node.
+      const code = outcome.isIsolated ? 'CLUSTERDOWN' : 'NOREPLICAS';
+      return { reply: error(`${code} ${outcome.reason}`), outcome: 'unavailable' };
+    }
     case 'unknown': {
       const { reason = `no majority answered in time (${SEE_RECOVERY})` } = outcome;
       return { reply: error(`ERR ${reason}; the change may be made once or not at all`), outcome: 'unknown' };

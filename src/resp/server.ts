@@ -16,6 +16,12 @@ import { Scheduler } from './scheduler.ts';
 export interface RespServer {
   /** Port 0 leaves the choice to the operating system. Rejects if the address cannot be listened on. */
   listen(port: number, host?: string): Promise<AddressInfo>;
+  /**
+   * Call this every DISMISS_EVERY_MS. On a node that has no majority, it closes the connections that were already open at the
+   * previous call, so that their clients move on. Each gets its outstanding replies first, so none has to resend a command
+   * that ran. New connections are still served, to report the error.
+   */
+  dismiss(): void;
   /** Accepts nothing more, and lets the commands under way finish for at most `boundMs`. Returns how many connections it had to cut. */
   stop(boundMs: number): Promise<number>;
 }
@@ -45,6 +51,7 @@ export function createRespServer({
   onError,
 }: RespServerOptions): RespServer {
   const connections = new Map<Socket, Connection>();
+  const dismissible = new WeakSet<Connection>();
   let port = 0;
   const options = {
     service,
@@ -100,6 +107,13 @@ export function createRespServer({
           resolve(address);
         });
       }),
+    dismiss() {
+      if (!service.isolation()?.isLasting) return;
+      for (const connection of connections.values()) {
+        if (dismissible.delete(connection)) connection.end();
+        else dismissible.add(connection);
+      }
+    },
     async stop(boundMs) {
       const closed = new Promise((resolve) => server.close(resolve));
       door.close();

@@ -10,7 +10,7 @@ import {
   KNOWN_CHANGES_PAUSE,
 } from '../limits.ts';
 import { compareVotes, type NodeName, type VoteId } from '../paxos/ballot.ts';
-import type { Environment } from '../paxos/environment.ts';
+import { type Environment, majority } from '../paxos/environment.ts';
 import type { PeerMessage, Store } from './ports.ts';
 
 type Changed = PeerMessage & { readonly type: 'changed' };
@@ -18,6 +18,8 @@ export type CatchUpMessage = PeerMessage & { readonly type: 'changes' | 'changed
 
 interface CatchUpOptions {
   readonly peers: Membership['peers'];
+  /** Whether this is a new node, which gets its counters from a state transfer. */
+  readonly isNew: boolean;
   readonly store: Store;
   readonly environment: Pick<Environment, 'self' | 'nodes' | 'alive'>;
   /** Whether this node has carried over all counters. */
@@ -36,6 +38,21 @@ interface CatchUpOptions {
   /** Handles the news of the peer `from` that a vote is chosen. */
   notice(from: NodeName, counter: string, chosen: VoteId): void;
   chosen(counter: string): VoteId | null;
+}
+
+/**
+ * - `current`: the node has learned what it missed while it was down or had no majority.
+ * - `behind`: it hasn't yet.
+ * - `recovering`: it hasn't yet, but neither has a majority, and there is no sign that it missed more than they did.
+ */
+export type Freshness = 'current' | 'behind' | 'recovering';
+
+/** What a node has found out since it started or lost its majority. */
+interface Gap {
+  /** Chosen votes that it turned out to lack. */
+  missed: number;
+  /** Peers that were catching up too. */
+  readonly peersBehind: Set<NodeName>;
 }
 
 /** A page of changes. This node is fetching the states in `missing`. */
@@ -67,6 +84,10 @@ export class CatchUp {
   readonly #untold = new Set<NodeName>();
   /** The peers that had more than one page, when asked without a cut. */
   readonly #unfinished = new Set<NodeName>();
+  /** Each peer's horizon: this node's last change when the peer first asked on its current link. */
+  readonly #horizons = new Map<NodeName, number>();
+  /** Null once a majority, this node included, has reported its changes. */
+  #gap: Gap | null;
   /** A link has come up or gone down, and this node has not called `doubt` since. */
   #mayHaveMissed = false;
   #ticksSinceAsked = 0;
@@ -78,6 +99,27 @@ export class CatchUp {
   constructor(options: CatchUpOptions) {
     this.#options = options;
     this.#peers = new Map(Object.entries(options.peers));
+    this.#gap = options.isNew ? null : { missed: 0, peersBehind: new Set() };
+    this.#closeGap();
+  }
+
+  get freshness(): Freshness {
+    const gap = this.#gap;
+    if (gap === null) return 'current';
+    // A crash loses the last few chosen notices at every node, so a handful of missed votes means nothing.
+    const isShared = 1 + gap.peersBehind.size >= this.#majority && gap.missed < CHANGES_A_PAGE;
+    return isShared ? 'recovering' : 'behind';
+  }
+
+  get #majority(): number {
+    return majority(this.#options.environment.nodes.length);
+  }
+
+  /** Every chosen vote was accepted by a majority, so the changes of any majority include it. */
+  #closeGap(): void {
+    if (this.#gap === null) return;
+    const reported = [...this.#options.environment.alive].filter((node) => !this.#untold.has(node));
+    if (reported.length >= this.#majority) this.#gap = null;
   }
 
   /** The last instance of `node` that had a link; null if none had. */
@@ -101,7 +143,10 @@ export class CatchUp {
     this.#ask(node);
   }
 
-  linkDown(node: NodeName): void {
+  /** `hadMajority`: whether this node had a majority until now. */
+  linkDown(node: NodeName, hadMajority: boolean): void {
+    if (hadMajority && this.#options.environment.alive.size < this.#majority)
+      this.#gap = { missed: this.#gap?.missed ?? 0, peersBehind: new Set() };
     this.#giveUp(node);
     this.#unfinished.delete(node);
     this.#mayHaveMissed = true;
@@ -117,11 +162,18 @@ export class CatchUp {
     }
     const since = message.identity === this.#options.store.identity ? message.since : 0;
     // The first question on a new link gets all changes. Later ones get those that are durable.
-    if (this.#returned.delete(from)) this.#options.whenDurable(() => this.#answer(from, since));
-    else this.#answer(from, since);
+    if (!this.#returned.delete(from)) {
+      this.#answer(from, since);
+      return;
+    }
+    this.#options.whenDurable(() => {
+      this.#horizons.set(from, this.#options.store.lastChange());
+      this.#answer(from, since);
+    });
   }
 
   tick(): void {
+    this.#closeGap();
     for (const [node, page] of this.#pages) {
       page.ticksLeft -= 1;
       page.pause -= 1;
@@ -172,23 +224,27 @@ export class CatchUp {
     if (memory === undefined) return;
     const { identity, since } = memory;
     // A new node gets most of it in larger pages while it carries the counters over.
-    if (since > 0 || this.#options.isWhole()) this.#options.send(node, { type: 'changes', identity, since });
+    if (since > 0 || this.#options.isWhole() || this.#gap !== null)
+      this.#options.send(node, { type: 'changes', identity, since });
   }
 
   #answer(to: NodeName, since: number): void {
     const { store } = this.#options;
     const page = store.changes(since, CHANGES_A_PAGE);
     const until = page.at(-1)?.number ?? since;
-    const more = until < store.lastChange();
+    // Later changes reach the peer over its link. Without this limit it could chase a busy node forever.
+    const horizon = this.#horizons.get(to) ?? 0;
+    const more = until < (since < horizon ? horizon : store.lastChange());
     // The chosen votes may be newer than the changes, and not durable. They are chosen all the same.
     const changes = page.flatMap(({ counter }) => {
       const chosen = this.#options.chosen(counter);
       return chosen === null ? [] : [{ counter, chosen: { ballot: chosen.ballot, slot: chosen.slot } }];
     });
-    this.#options.send(to, { type: 'changed', identity: store.identity, since, until, more, changes });
+    const answer = { identity: store.identity, since, until, more, changes };
+    this.#options.send(to, { type: 'changed', ...answer, ...(this.#gap !== null && { isBehind: true }) });
   }
 
-  #changed(from: NodeName, { identity, since, until, more, changes }: Changed): void {
+  #changed(from: NodeName, { identity, since, until, more, changes, isBehind }: Changed): void {
     const known = this.#peers.get(from)?.since ?? 0;
     // This page answers a question from before a restart. That process may have known more than it made
     // durable.
@@ -200,6 +256,10 @@ export class CatchUp {
       if (this.#knows(counter, chosen)) continue;
       missing.set(counter, chosen);
       if (!this.#isFetched(counter, chosen)) this.#options.notice(from, counter, chosen);
+    }
+    if (this.#gap !== null) {
+      this.#gap.missed += missing.size;
+      if (isBehind && this.#options.environment.alive.has(from)) this.#gap.peersBehind.add(from);
     }
     const pause = more && missing.size === 0 ? this.#putOff() : 0;
     const page = { identity, until, more, missing, pause, ticksLeft: CATCH_UP_TIMEOUT };
@@ -216,6 +276,8 @@ export class CatchUp {
     if (!isInUse()) return 0;
     if (this.#mayHaveMissed) doubt();
     this.#mayHaveMissed = false;
+    // The node is out of service until it is done, and a rolling update waits for it.
+    if (this.freshness === 'behind') return 0;
     return isWhole() ? KNOWN_CHANGES_PAUSE : CATCH_UP_PAUSE;
   }
 
@@ -251,6 +313,7 @@ export class CatchUp {
     if (!page.more) this.#untold.delete(from);
     else if (this.#untold.has(from) || !this.#isAtEase) this.#ask(from);
     else this.#unfinished.add(from);
+    this.#closeGap();
   }
 
   #knows(counter: string, chosen: VoteId): boolean {

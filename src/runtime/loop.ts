@@ -8,7 +8,8 @@ import { dependsOnTime } from '../counter/state.ts';
 import { type Step, setsExpiry } from '../counter/steps.ts';
 import { HOT_COUNTERS, STEPS_A_BATCH, TELL_PAUSE } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
-import { CatchUp } from './catch-up.ts';
+import { majority } from '../paxos/environment.ts';
+import { CatchUp, type Freshness } from './catch-up.ts';
 import { Counters } from './counters.ts';
 import { readExpiring } from './expiring-read.ts';
 import type { FlushesOptions } from './flushes.ts';
@@ -119,6 +120,7 @@ export class Loop {
     this.#catchUp = new CatchUp({
       ...shared,
       peers: membership.peers,
+      isNew: membership.cursor !== null && Object.keys(membership.peers).length === 0,
       remember: (peers, when) => this.#members.rememberPeers(peers, when),
       hurry: () => flushes.hurryAll(),
       doubt: () => this.#counters.doubtAll(),
@@ -154,6 +156,16 @@ export class Loop {
 
   get alive(): ReadonlySet<NodeName> {
     return this.#environment.alive;
+  }
+
+  /** Whether this node is a voter with links to a majority of the voters. */
+  get hasMajority(): boolean {
+    const { isVoter, alive, nodes } = this.#environment;
+    return isVoter && alive.size >= majority(nodes.length);
+  }
+
+  get freshness(): Freshness {
+    return this.#catchUp.freshness;
   }
 
   instanceOf(node: NodeName): PeerMemory | null {
@@ -271,9 +283,10 @@ export class Loop {
 
   linkDown(node: NodeName): void {
     this.#options.tracing?.link('link down', node);
+    const hadMajority = this.hasMajority;
     this.#environment.linkDown(node);
     this.#turns.attempt(() => {
-      this.#catchUp.linkDown(node);
+      this.#catchUp.linkDown(node, hadMajority);
       this.#members.linkDown();
     });
     this.#livenessChanged();

@@ -159,6 +159,8 @@ export type PeerMessage =
       readonly since: number;
       readonly until: number;
       readonly more: boolean;
+      /** The sender is catching up itself. */
+      readonly isBehind?: true;
       readonly changes: readonly { readonly counter: string; readonly chosen: VoteId }[];
     };
 

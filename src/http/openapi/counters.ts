@@ -244,7 +244,7 @@ answer goes on: an event for the value now, and one whenever it changes at this 
     ...READ,
     200: answer('The value. A stream of events has none of these headers.', {
       ...VALUE,
-      headers: ['Counter-Slot?', 'Counter-Consistency?', 'Counter-Node?', ...STATE],
+      headers: ['Counter-Slot?', 'Counter-Consistency?', 'Counter-Node?', 'Counter-Stale?', ...STATE],
       more: { 'text/event-stream': { schema: TEXT, example: 'id: 1\ndata: 5\n\n' } },
     }),
     400: BAD_READ,

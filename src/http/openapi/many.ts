@@ -95,6 +95,15 @@ const list = {
       schema: TEXT,
       example: '',
     },
+    {
+      name: 'stale',
+      in: 'query',
+      description:
+        'Answers even if this node has no majority or is catching up, instead of 503. It needs no value.',
+      allowEmptyValue: true,
+      schema: TEXT,
+      example: '',
+    },
   ],
   responses: {
     ...READ,

@@ -39,6 +39,11 @@ const HEADERS = {
     schema: TEXT,
     example: '10.0.0.1',
   },
+  'Counter-Stale': {
+    description: 'The node has no majority, so it learns of no changes. Another node may have a newer value.',
+    schema: { const: 'true' },
+    example: 'true',
+  },
   'Counter-Unreachable': {
     description: 'The nodes that did not answer a consistent read.',
     schema: TEXT,

@@ -1,0 +1,72 @@
+/** How a node without a majority sends Redis clients away. */
+import test from 'ava';
+import { isolated } from '../../src/api/reasons.ts';
+import type { Outcome } from '../../src/api/service.ts';
+import { command, replies, serveResp } from './harness.ts';
+
+const reason = 'no majority';
+const isolation = () => ({ reason, isLasting: true });
+
+test('commands get CLUSTERDOWN, except local reads and a transaction that may have partly run', async (t) => {
+  const { client } = await serveResp(t, {
+    isolation,
+    step: (_name, _step, _key, done) => done(isolated(reason)),
+    transact: (name, steps, done) =>
+      done(steps.map(() => (name === 'a' ? isolated(reason) : { type: 'unknown', reason: 'late' }))),
+    list: () => isolated(reason),
+  });
+  const rejected = ['INCR a', 'GET a', 'CLUSTER SLOTS', 'CLUSTER SHARDS', 'CLUSTER NODES'];
+  const lines = [
+    ...rejected,
+    'SCAN 0',
+    'DBSIZE',
+    'MULTI',
+    'INCR a',
+    'INCR b',
+    'EXEC',
+    'READONLY',
+    'GET a',
+    'QUIT',
+  ];
+  client.write(lines.map(command).join(''));
+  const [down, other] = [`-CLUSTERDOWN ${reason} `, `-NOREPLICAS ${reason} `];
+  const unknown = '-ERR late; the change may be made once or not at all ';
+  t.is(
+    replies(await client.closed()),
+    `${down.repeat(rejected.length)}${other.repeat(2)}+OK +QUEUED +QUEUED *2 ${other}${unknown}+OK $-1 +OK`,
+  );
+});
+
+test('a connection is closed after its outstanding replies, and later commands do not run', async (t) => {
+  const started = Promise.withResolvers<(outcome: Outcome) => void>();
+  let isLasting = false;
+  const { client, server, service } = await serveResp(t, {
+    isolation: () => ({ reason, isLasting }),
+    increment: (_name, _amount, done) => started.resolve(done),
+  });
+  const dismissTwice = () => {
+    server.dismiss();
+    server.dismiss();
+  };
+  dismissTwice();
+  client.write(command('INCR a'));
+  const finish = await started.promise;
+  isLasting = true;
+  dismissTwice();
+  client.write(command('INCR b'));
+  finish({ type: 'counted', value: 1n, slot: 1 });
+  t.is(replies(await client.closed()), ':1');
+  t.is(service.calls.length, 1);
+});
+
+test('handshakes and health checks fail and end the connection, except on an unconfigured node', async (t) => {
+  const { connect } = await serveResp(t, { isolation });
+  for (const line of ['HELLO 3', 'PING', 'CLIENT SETINFO LIB-VER 1']) {
+    const client = await connect();
+    client.write(command(line) + command('INCR a'));
+    t.is(replies(await client.closed()), `-CLUSTERDOWN ${reason}`, line);
+  }
+  const { client } = await serveResp(t, { isolation, self: null });
+  client.write(command('PING'));
+  t.is(await client.received('\r\n'), '+PONG\r\n');
+});
