@@ -1,6 +1,7 @@
 import { once } from 'node:events';
-import { connect as connectPlain } from 'node:net';
+import { connect as connectPlain, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { Clients } from '../../src/net/clients.ts';
@@ -38,6 +39,23 @@ test('a client that ends its half of the connection still gets the answer', asyn
   await arrived(1);
   release({ type: 'counted', value: 7n, slot: 1 });
   t.regex(await client.closed(), /\r\n\r\n7$/);
+});
+
+test('a connection that is backed up does not pile up small TLS records', async (t) => {
+  const accepted = Promise.withResolvers<Socket>();
+  const { port } = await serve(t, {
+    security: securityOf({ own }),
+    // This route never responds.
+    peerRoutes: (router) => router.get('/wait', (ctx) => new Promise(() => accepted.resolve(ctx.req.socket))),
+  });
+  const client = await connectTls(t, port);
+  client.write(get('/wait'));
+  const socket = await accepted.promise;
+  for (let record = 0; record < 500; record += 1) {
+    client.write('x'.repeat(20));
+    await setImmediate();
+  }
+  t.true(socket.readableLength < 2_000, `${socket.readableLength} bytes are buffered`);
 });
 
 test('a client needs no certificate, although nodes do', async (t) => {

@@ -10,7 +10,7 @@ import type { Tls } from './credentials.ts';
 import { tlsServer } from './handshake.ts';
 import { PROOF, StrangerError, untilReadable, verify } from './proof.ts';
 import { type Security, strangerOr } from './security.ts';
-import { adopt } from './sockets.ts';
+import { adopt, limitReadAhead } from './sockets.ts';
 
 export interface DoorOptions {
   readonly security: Security;
@@ -96,6 +96,7 @@ export class Door {
     accepted.allowHalfOpen = false;
     const secured = await this.#handshakes.secure(accepted);
     secured.allowHalfOpen = allowHalfOpen;
+    limitReadAhead(secured);
     return secured;
   }
 }

@@ -39,6 +39,17 @@ export function adopt(accepted: Socket & Accepted): Socket {
   return Object.assign(socket, { server: _server, _server });
 }
 
+/** Bytes that a paused TLS socket still reads. */
+const READ_AHEAD_BYTES = 256;
+
+/**
+ * Makes a TLS socket stop reading soon after it is paused. By default it goes on for 64 kB and keeps a Buffer per
+ * record, which takes 10 MB if each record holds one byte. The `highWaterMark` option would also throttle writes.
+ */
+export function limitReadAhead(socket: Socket & { _readableState?: { highWaterMark: number } }): void {
+  if (socket._readableState !== undefined) socket._readableState.highWaterMark = READ_AHEAD_BYTES;
+}
+
 /** Passes received bytes to `receiver`, in place of events. The bytes are valid only until it returns. */
 export function receive(socket: Duplex, receiver: (bytes: Buffer) => void): void {
   receivers.set(socket, receiver);
