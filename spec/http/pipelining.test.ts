@@ -7,7 +7,12 @@ import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import type { CounterService } from '../../src/api/service.ts';
 import { Exchange } from '../../src/http/exchange.ts';
-import { HTTP_BYTES_PER_TURN, MAX_HTTP_BUFFERED_BYTES, MAX_PIPELINED } from '../../src/limits.ts';
+import {
+  ALL_HTTP_BYTES_PER_TURN,
+  HTTP_BYTES_PER_TURN,
+  MAX_HTTP_BUFFERED_BYTES,
+  MAX_PIPELINED,
+} from '../../src/limits.ts';
 import {
   ask,
   connectRaw,
@@ -256,6 +261,22 @@ test('a long pipeline on the fast path yields to the event loop', async (t) => {
   t.is(responsesIn(await client.closed()).length, 3_001);
   // Our turn and the connection's can be offset, so two of its shares can fall into one.
   t.true(counts.most <= 2 * MAX_PIPELINED, `${counts.most} requests in one turn`);
+});
+
+test('many connections that pipeline at the same moment share one budget per turn', async (t) => {
+  const { counts, note } = perTurn();
+  const { port } = await serve(t, {
+    value(_, done) {
+      note();
+      done(readOutcome(1n, 1));
+    },
+  });
+  const clients = await Promise.all(Array.from({ length: 32 }, () => connectRaw(t, port)));
+  await ask(port, 'GET', '/livez');
+  for (const client of clients) client.write(get('/counter/c').repeat(200) + CLOSE);
+  await Promise.all(clients.map((client) => client.closed()));
+  const budget = (MAX_PIPELINED * ALL_HTTP_BYTES_PER_TURN) / HTTP_BYTES_PER_TURN;
+  t.true(counts.most <= 2 * budget, `${counts.most} requests in one turn`);
 });
 
 test('a pipeline of requests for node:http yields after each one', async (t) => {

@@ -11,6 +11,7 @@ import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { ownString } from '../api/names.ts';
 import {
+  ALL_HTTP_BYTES_PER_TURN,
   HTTP_BYTES_PER_TURN,
   HTTP_CONNECTIONS_PER_TURN,
   HTTP_TURN_MS,
@@ -61,6 +62,8 @@ export class PlainConnections {
   underWay = 0;
   /** Each connection closes with its next answer. */
   isStopping = false;
+  /** Bytes that all connections together may parse before the rest of the node gets its turn. */
+  credit = ALL_HTTP_BYTES_PER_TURN;
   readonly #connections = new Map<Socket, PlainConnection>();
   /** Connections that wait for credit, first come first served. */
   readonly #queue = new Set<PlainConnection>();
@@ -136,6 +139,7 @@ export class PlainConnections {
   }
 
   readonly #turn = (): void => {
+    this.credit = ALL_HTTP_BYTES_PER_TURN;
     const deadline = performance.now() + HTTP_TURN_MS;
     // A connection that uses up its credit again joins the end of the queue, and must not run twice.
     let count = Math.min(this.#queue.size, HTTP_CONNECTIONS_PER_TURN);
@@ -143,7 +147,7 @@ export class PlainConnections {
       this.#queue.delete(connection);
       connection.grantCredit();
       count -= 1;
-      if (count === 0 || performance.now() > deadline) break;
+      if (count === 0 || this.credit <= 0 || performance.now() > deadline) break;
     }
     this.#isTurnScheduled = this.#queue.size > 0;
     if (this.#isTurnScheduled) setImmediate(this.#turn);
@@ -266,7 +270,7 @@ class PlainConnection {
     this.#isAdvanceScheduled = false;
     this.#isCut = false;
     while (this.#isOpen() && this.#input !== '') {
-      if (this.#credit <= 0) {
+      if (this.#credit <= 0 || this.#all.credit <= 0) {
         this.#all.enqueue(this);
         break;
       }
@@ -308,9 +312,11 @@ class PlainConnection {
   };
 
   #consume(length: number): void {
+    const cost = Math.max(length, MIN_COST);
     this.#input = this.#input.slice(length);
     this.#pieces = 0;
-    this.#credit -= Math.max(length, MIN_COST);
+    this.#credit -= cost;
+    this.#all.credit -= cost;
   }
 
   /** Starts the next request. False if it has to wait. */
