@@ -1,22 +1,35 @@
 import test from 'ava';
 import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 
-/** Five minutes. */
-const AHEAD = 'data:text/javascript,const{now}=Date;Date.now=()=>now()+300000';
+/** The wall clock starts two hours ahead, and each SIGUSR1 steps it back by two hours. */
+const STEPPING = `data:text/javascript,${encodeURIComponent(
+  'const{now}=Date;let by=72e5;Date.now=()=>now()+by;process.on("SIGUSR1",()=>{by-=72e5})',
+)}`;
 
-test('whichever node is asked, a window ends at the same time, though the clock of its leader is wrong', async (t) => {
+test("a window ends at the same time at all nodes, although its leader's clock is wrong, corrected, and wrong again", async (t) => {
   const cluster = await ProcessCluster.spawn(3);
   t.teardown(() => cluster.dispose());
   const [first, wrong, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
   await wrong.end('SIGTERM');
-  await wrong.start(`export NODE_OPTIONS='--import=${AHEAD}'`);
+  await wrong.start(`export NODE_OPTIONS='--import=${STEPPING}'`);
   t.is((await first.ask('POST', '/config', cluster.config)).status, 200);
   await eventually('the clock is found wrong', async () => (/clock is wrong/.test(wrong.log) ? true : null));
   const path = '/counter/calls?max=5&window=1h';
   t.is((await wrong.ask('POST', path, '5')).body, '5');
-  for (const node of [first, wrong, third]) {
-    const refused = await node.ask('POST', path, '1');
-    const seconds = Number(refused.headers.get('Retry-After'));
-    t.true(seconds > 3_400 && seconds <= 3_600, `${refused.status} ${seconds}`);
+  for (const hours of [2, 0, -2]) {
+    await eventually('the metric shows the offset', async () => {
+      const [, seconds] =
+        /^quorate_clock_offset_seconds (.+)$/m.exec((await wrong.ask('GET', '/metrics')).body) ?? [];
+      return Math.round(Number(seconds) / 3_600) === hours ? true : null;
+    });
+    for (const node of [wrong, first, third]) {
+      const rejected = await eventually('a definite response', async () => {
+        const response = await node.ask('POST', path, '1');
+        return response.status < 500 ? response : null;
+      });
+      const seconds = Number(rejected.headers.get('Retry-After'));
+      t.true(seconds > 3_400 && seconds <= 3_600, `${hours} h: ${rejected.status} ${seconds}`);
+    }
+    wrong.signal('SIGUSR1');
   }
 });
