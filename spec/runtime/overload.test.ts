@@ -1,7 +1,18 @@
 import test from 'ava';
-import { MAX_WAITING } from '../../src/limits.ts';
-import { accepted, promise } from './messages.ts';
-import { TestNode } from './test-node.ts';
+import { Counter } from '../../src/counter/counter.ts';
+import {
+  INPUTS_PER_TURN,
+  MAX_IN_FLIGHT,
+  MAX_IN_FLIGHT_SLOW_DISK,
+  MAX_INBOX,
+  MAX_UNFLUSHED,
+  MAX_WAITING,
+  SLOW_DISK_AFTER,
+} from '../../src/limits.ts';
+import { bounded } from '../../src/resp/operation.ts';
+import { about, accepted, ask, prepare, promise } from './messages.ts';
+import { TestCluster } from './test-cluster.ts';
+import { instanceOn, TestNode } from './test-node.ts';
 
 test('beyond MAX_WAITING clients, one more is refused; when some are answered, there is room again', (t) => {
   const testNode = new TestNode().connect();
@@ -20,4 +31,134 @@ test('beyond MAX_WAITING clients, one more is refused; when some are answered, t
   t.is(testNode.answers.at(-1), `${MAX_WAITING}: counted ${MAX_WAITING}, slot 1`, 'without what was refused');
   testNode.increment('hits', 1);
   t.is(testNode.answers.length, MAX_WAITING + 2);
+});
+
+const names = (count: number, prefix = 'c') => Array.from({ length: count }, (_, at) => `${prefix}${at}`);
+
+/** Runs turns, but finishes no flush. */
+function work(node: TestNode): void {
+  while (node.hasWork) node.turn();
+}
+
+/** How many answers of each kind the node has given since the last call. */
+function tally(node: TestNode): Record<string, number> {
+  const kinds = Object.groupBy(node.answers.splice(0), (answer) => answer.split(/[ ,]/)[1] ?? '');
+  return Object.fromEntries(Object.entries(kinds).map(([kind, all]) => [kind, all?.length ?? 0]));
+}
+
+/** How many inputs all counters handle during `run`. */
+function inputsDuring(run: () => void): number {
+  const { step } = Counter.prototype;
+  let count = 0;
+  Counter.prototype.step = function (input) {
+    count += 1;
+    return step.call(this, input);
+  };
+  try {
+    run();
+  } finally {
+    Counter.prototype.step = step;
+  }
+  return count;
+}
+
+test('counters still count as in flight after their 202, so a node whose peers hang sheds new ones', (t) => {
+  const node = new TestNode().connect();
+  for (const name of names(MAX_IN_FLIGHT)) {
+    node.increment(name, 1);
+    if (name.endsWith('999')) node.quiet();
+  }
+  node.tick(100);
+  node.quiet();
+  t.deepEqual(tally(node), { recorded: MAX_IN_FLIGHT });
+  node.increment('new', 1);
+  node.loop.step('new', bounded(1n), null, ({ type }) => node.answers.push(`step: ${type}`));
+  node.loop.transact('new', [bounded(1n)], ([one]) => node.answers.push(`transaction: ${one?.type}`));
+  node.increment('c0', 1);
+  node.read('new');
+  t.deepEqual(tally(node), { overloaded: 3 }, 'but not reads, or changes that join a counter in flight');
+
+  node.loop.linkDown('b');
+  node.loop.linkDown('c');
+  node.increment('new', 1);
+  while (node.hasWork || node.isWriting) node.quiet();
+  t.deepEqual(tally(node), { recorded: 2 }, 'without a majority, increments are still accepted');
+});
+
+test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 counts exactly once', (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  cluster.connectAll();
+  const node = cluster.testNode('a');
+  node.increment('first', 1);
+  work(node);
+  node.tick(SLOW_DISK_AFTER);
+  const all = names(MAX_IN_FLIGHT_SLOW_DISK + 99);
+  for (const name of all) node.increment(name, 1);
+  t.deepEqual(tally(node), { overloaded: 100 });
+  work(node);
+  const inputs = inputsDuring(() => node.tick(200));
+  t.true(inputs < 20 * all.length, `${inputs} inputs: counters must not poll the disk on every tick`);
+  cluster.quiet();
+  cluster.tick(20);
+  t.deepEqual(tally(node), { recorded: MAX_IN_FLIGHT_SLOW_DISK });
+  const totals = all.map((name) => cluster.testNode('b').loop.counters.chosen(name)?.state.total ?? 0n);
+  t.deepEqual(
+    totals,
+    all.map((_, at) => (at < all.length - 100 ? 1n : 0n)),
+  );
+  node.increment('after', 1);
+  cluster.quiet();
+  t.deepEqual(tally(node), { counted: 1 });
+});
+
+test('a node whose flush hangs stops taking on counters from its peers, and resumes afterward', (t) => {
+  const node = new TestNode().connect();
+  node.loop.receive('b', [prepare('first', '1.b')]);
+  work(node);
+  node.loop.receive(
+    'b',
+    names(MAX_UNFLUSHED).map((name) => prepare(name, '1.b')),
+  );
+  work(node);
+  const command = { origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 1n };
+  const more = [prepare('x', '1.b'), about('y', { type: 'submit', leader: null, command })];
+  node.loop.receive('b', more);
+  t.is(node.loop.counters.size, MAX_UNFLUSHED + 1);
+  node.quiet();
+  node.frames = [];
+  node.loop.receive('b', more);
+  node.quiet();
+  t.regex(node.sent().join(), /x promise.*y prepare/);
+});
+
+test('a long inbox is spread over turns, however often links flap, and it has a limit', (t) => {
+  const node = new TestNode().connect();
+  const count = 3 * INPUTS_PER_TURN;
+  for (const name of names(count)) node.read(name);
+  // Each read takes five inputs: the request, a question and its answer, and two ends of a turn.
+  t.true(inputsDuring(() => node.turn()) <= 5 * INPUTS_PER_TURN);
+  work(node);
+  for (let flap = 0; flap < 10; flap += 1) {
+    node.loop.linkDown('b');
+    node.loop.linkUp('b', instanceOn('disk of b'), 'b');
+  }
+  t.is(
+    inputsDuring(() => work(node)),
+    2 * count,
+  );
+
+  node.loop.receive('b', Array(MAX_INBOX).fill(accepted('c0', '1.b/1')));
+  node.loop.receive('b', [ask('late', 1)]);
+  work(node);
+  t.false(node.sent().join().includes('late'));
+});
+
+test('a partitioned node accepts increments for any number of counters in bounded memory', (t) => {
+  const node = new TestNode({ hotCounters: 100 });
+  for (let batch = 0; batch < 6; batch += 1) {
+    for (const name of names(1_000, `${batch}/`)) node.increment(name, 1);
+    node.quiet();
+  }
+  t.deepEqual(tally(node), { recorded: 6_000 });
+  t.true(node.loop.counters.size <= 2_000, `${node.loop.counters.size} counters in memory`);
 });

@@ -1,7 +1,7 @@
 import { type ClockMessage, ClusterClock } from '../../src/cluster/clocks.ts';
 import type { Address, Configuration } from '../../src/cluster/configuration.ts';
 import { firstMembership, invited, type News } from '../../src/cluster/membership.ts';
-import { FLUSH_GROUP_MS, TICK_MS, ticks } from '../../src/limits.ts';
+import { FLUSH_GROUP_MS, INPUTS_PER_TURN, TICK_MS, ticks } from '../../src/limits.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import { Loop, type LoopOptions } from '../../src/runtime/loop.ts';
 import type { StoreWrite, Transport } from '../../src/runtime/ports.ts';
@@ -72,6 +72,7 @@ export class Host {
   /** A factor for the climate's time of a flush. */
   diskSlowness = 1;
   readonly #flushGroup: number;
+  readonly #inputsPerTurn: number;
   #ambush: { readonly moment: Moment; readonly spring: () => void } | null = null;
   readonly #world: World;
   readonly #options: HostOptions;
@@ -91,6 +92,8 @@ export class Host {
     this.#dice = { disk: world.die(`disk of ${node}`), loop: world.die(`loop of ${node}`) };
     // Runs have few counters: some never wait for others, some for a second one.
     this.#flushGroup = world.die(`flushes of ${node}`).pick([2, Infinity]);
+    // Runs have short inboxes, so only a tiny limit spreads one over several turns.
+    this.#inputsPerTurn = world.die(`turns of ${node}`).chance(0.2) ? 1 : INPUTS_PER_TURN;
     this.disk = this.#newDisk('first');
     this.#clock(this.#dice.disk.next() * TICK_MS);
   }
@@ -139,6 +142,7 @@ export class Host {
       schedule: (run) => this.#world.agenda.after(0, () => this.run(current(), run)),
       delay: (run) => this.#world.agenda.after(FLUSH_GROUP_MS, () => this.run(current(), run)),
       flushGroup: this.#flushGroup,
+      inputsPerTurn: this.#inputsPerTurn,
       commitTimeout: COMMIT_TIMEOUT,
       readTimeout: READ_TIMEOUT,
       failed: () => this.#failed(current()),

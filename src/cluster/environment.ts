@@ -7,6 +7,7 @@ import {
   MIN_ADAPTIVE_TIMEOUT,
   MIN_HEDGE,
   PREFERRED_LEADER_RESTS,
+  RETRIES_PER_TICK,
 } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import type { Observation } from '../paxos/effects.ts';
@@ -38,6 +39,8 @@ export class NodeEnvironment implements Environment, Minority {
   readonly alive = new Set<NodeName>();
   now = 0;
   isVoter = false;
+  /** How many counters have work in flight. The loop updates it every turn. */
+  inFlight = 0;
   readonly #adaptiveTimeout = new AdaptiveTimeout();
   readonly #options: NodeEnvironmentOptions;
   readonly #restUntil = new Map<NodeName, number>();
@@ -133,8 +136,10 @@ export class NodeEnvironment implements Environment, Minority {
     return this.#sequence;
   }
 
+  /** Grows with the backlog too: while nothing completes there are no samples, and retries would crowd out the work. */
   get adaptiveTimeout(): number {
-    return this.#adaptiveTimeout.ticks;
+    const paced = Math.min(MAX_ADAPTIVE_TIMEOUT, Math.floor(this.inFlight / RETRIES_PER_TICK));
+    return Math.max(this.#adaptiveTimeout.ticks, paced);
   }
 
   get hedge(): number {

@@ -9,6 +9,7 @@ import { readBody, textOf } from './body.ts';
 import { parseAmount } from './counter-routes.ts';
 import { HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
+import { RoundRobin } from './round-robin.ts';
 import { stepAnswer, stepOf } from './steps.ts';
 import { decodeName } from './target.ts';
 
@@ -115,12 +116,13 @@ export function mountBatches(
   gate: Gate,
   bodyTimeoutMs: number,
 ): void {
+  const turns = new RoundRobin();
   router.post('/counters', async (ctx) => {
     const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };
     const key = keyOf(ctx.req.headers, service);
-    const asked = additionsOf(
-      textOf(await readBody(ctx.req, ctx.res, limits), `${EXPECTED}; nothing was changed`),
-    );
+    const body = await readBody(ctx.req, ctx.res, limits);
+    await turns.next();
+    const asked = additionsOf(textOf(body, `${EXPECTED}; nothing was changed`));
     const client = gate.clientFrom(ctx.req);
     for (const { name } of asked) demand(client, 'add', name);
     const own = client.use(service);

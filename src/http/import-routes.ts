@@ -22,6 +22,7 @@ import { readBody } from './body.ts';
 import { parseBody } from './config-routes.ts';
 import { HttpProblem } from './errors.ts';
 import { type ProblemName, typeOf } from './problems.ts';
+import { RoundRobin } from './round-robin.ts';
 
 const Import = z.strictObject({
   counters: arrayOfAtMost(COUNTERS_AN_IMPORT).pipe(z.array(CounterRecord)),
@@ -101,9 +102,12 @@ export function mountImport(
   gate: Gate,
   bodyTimeoutMs: number,
 ): void {
+  const turns = new RoundRobin();
   router.post('/import', async (ctx) => {
     const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };
-    const { records, overwrite } = parseImport(await readBody(ctx.req, ctx.res, limits));
+    const body = await readBody(ctx.req, ctx.res, limits);
+    await turns.next();
+    const { records, overwrite } = parseImport(body);
     const own = gate.clientFrom(ctx.req).use(service);
     respond(ctx, importAnswer(await Promise.all(records.map((record) => restore(own, record, overwrite)))));
   });

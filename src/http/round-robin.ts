@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 
-/** Requests that read many counters take turns: one reads a page, then the node serves everything else. */
+/** Requests for many counters take turns: one handles a page or a batch, then the node serves everything else. */
 export class RoundRobin {
   #last: Promise<unknown> = Promise.resolve();
   /** Requests that have not read all their pages. */

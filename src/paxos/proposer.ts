@@ -82,7 +82,8 @@ export class Proposer<T extends Shape> {
   #phaseAlarm(): number | null {
     const phase = this.#phase;
     if (phase.name === 'pausing') return this.#waiting.isEmpty ? null : phase.until;
-    if (phase.name === 'preparing') return phase.resendAt;
+    // There is nothing to resend while this node's own promise waits for the disk.
+    if (phase.name === 'preparing') return phase.promises.has(this.#environment.self) ? phase.resendAt : null;
     return this.#accepting()?.resendAt ?? null;
   }
 
@@ -170,6 +171,7 @@ export class Proposer<T extends Shape> {
     if (phase.name !== 'preparing' || compareBallots(ballot, phase.ballot) !== 0 || phase.promises.has(from))
       return [];
     phase.promises.set(from, promised);
+    if (from === self) phase.resendAt = this.#resendTime();
     const promisedBy = [...phase.promises.keys()];
     if (!isMajority(nodes, promisedBy))
       return from === self ? this.#toOthers({ type: 'prepare', ballot }, promisedBy) : [];

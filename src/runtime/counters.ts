@@ -1,7 +1,7 @@
 import { Counter, type Durable } from '../counter/counter.ts';
 import { compareNames, placeBehind } from '../counter/name-order.ts';
 import type { Minority } from '../counter/origin.ts';
-import { DOUBT_AFTER, EVICTIONS_A_TURN } from '../limits.ts';
+import { DOUBT_AFTER, EVICTIONS_A_TURN, INPUTS_PER_TURN } from '../limits.ts';
 import { compareVotes, epochOf } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Flushes } from './flushes.ts';
@@ -25,10 +25,16 @@ export interface Entry {
   isConfirmed: boolean;
   /** Whether the counter was used since `evict` last looked at it. */
   isHot: boolean;
+  /** Whether the counter has queued inputs, or was busy at the end of its last turn. */
+  isInFlight: boolean;
 
-  // loop.ts
+  // turns.ts
   /** Whether the counter takes part in the current turn. */
   isTouched: boolean;
+  /** How many of its inputs are in the inbox. */
+  queued: number;
+  /** Whether one of them is a change of liveness. */
+  isLivenessQueued: boolean;
 
   // alarms.ts
   alarmAt: number | null;
@@ -79,6 +85,10 @@ export class Counters {
   /** Those that had no chosen vote in the store when they were loaded. Listing drops the ones that have one now. */
   readonly #unstored = new Set<Entry>();
 
+  #inFlight = 0;
+  /** Counters loaded since the last call of `evict`. */
+  #loaded = 0;
+
   /** `isSwept`: whether this node has carried over all counters up to this one. */
   constructor(
     store: Store,
@@ -94,6 +104,17 @@ export class Counters {
 
   get size(): number {
     return this.#entries.size;
+  }
+
+  /** How many counters in memory have work in flight. */
+  get inFlight(): number {
+    return this.#inFlight;
+  }
+
+  setInFlight(entry: Entry, isInFlight: boolean): void {
+    if (entry.isInFlight === isInFlight) return;
+    entry.isInFlight = isInFlight;
+    this.#inFlight += isInFlight ? 1 : -1;
   }
 
   /** How many counters in memory this node leads. */
@@ -136,7 +157,10 @@ export class Counters {
       written,
       change,
       isConfirmed: false,
+      isInFlight: false,
       isTouched: false,
+      queued: 0,
+      isLivenessQueued: false,
       isHot: false,
       unwritten: 'nothing',
       recordsAreUnwritten: false,
@@ -146,6 +170,7 @@ export class Counters {
       alarmAt: null,
     };
     this.#entries.set(name, entry);
+    this.#loaded += 1;
     if (durable.register.chosen === null) this.#unstored.add(entry);
     if (isAdopting) this.#loadedMeanwhile.push(entry);
     return entry;
@@ -296,16 +321,21 @@ export class Counters {
    * Experiment with the Multics System, 1968). An unwritten one is flushed first, and goes next time.
    */
   evict(alarms: { forget(entry: Entry): void }, flushes: { hurry(entry: Entry): void }): void {
-    let looks = Math.min(EVICTIONS_A_TURN, this.#entries.size - this.#most);
+    let looks = Math.min(
+      EVICTIONS_A_TURN + 2 * Math.min(this.#loaded, INPUTS_PER_TURN),
+      this.#entries.size - this.#most,
+    );
+    this.#loaded = 0;
     if (looks <= 0) return;
     for (const [name, entry] of this.#entries) {
       if (looks-- <= 0) return;
       this.#entries.delete(name);
-      const stays = entry.isHot || entry.isFlushing || entry.counter.isPinned;
+      const stays = entry.isHot || entry.isFlushing || entry.queued > 0 || entry.counter.isPinned;
       entry.isHot = false;
       if (!stays) flushes.hurry(entry);
       if (!stays && entry.unwritten === 'nothing') {
         alarms.forget(entry);
+        this.setInFlight(entry, false);
         this.#unstored.delete(entry);
       } else this.#entries.set(name, entry);
     }

@@ -1,6 +1,12 @@
 import type { Membership } from '../cluster/membership.ts';
 import type { CounterEffect } from '../counter/counter.ts';
-import { CHOSEN_A_TICK, CHOSEN_FLUSH_AFTER, CHOSEN_FLUSH_LATEST, DISK_BUSY_FOR } from '../limits.ts';
+import {
+  CHOSEN_A_TICK,
+  CHOSEN_FLUSH_AFTER,
+  CHOSEN_FLUSH_LATEST,
+  DISK_BUSY_FOR,
+  SLOW_DISK_AFTER,
+} from '../limits.ts';
 import type { Entry } from './counters.ts';
 import type { CounterWrite, Delay, Store, StoreWrite } from './ports.ts';
 
@@ -56,6 +62,9 @@ export class Flushes {
   #next = emptyFlush();
   #bulk: Flush | null = null;
   #running: Flush | null = null;
+  /** The tick in which the latest flush began, and how many ticks the latest finished one took. */
+  #beganAt = 0;
+  #lastTook = 0;
   /** Counters with changes that nothing waits for, and the tick of the first such change. Oldest first. */
   readonly #later = new Map<Entry, number>();
   /** A membership that nothing waits for, and the tick of its first change. */
@@ -76,6 +85,16 @@ export class Flushes {
 
   get isIdle(): boolean {
     return this.#running === null && this.#bulk === null && !this.#isUnwritten();
+  }
+
+  /** How many counters wait for the next flush to begin. */
+  get backlog(): number {
+    return this.#next.entries.length;
+  }
+
+  /** Whether a flush is running, and it or the one before has taken SLOW_DISK_AFTER or longer. */
+  get isSlow(): boolean {
+    return this.#running !== null && Math.max(this.#lastTook, this.#now - this.#beganAt) >= SLOW_DISK_AFTER;
   }
 
   persist(entry: Entry, what: 'register' | 'records', when: 'now' | 'later'): void {
@@ -224,8 +243,10 @@ export class Flushes {
   #run(flush: Flush, write: StoreWrite): void {
     const { store, release, failed } = this.#options;
     this.#running = flush;
+    this.#beganAt = this.#now;
     store.write(write, (error) => {
       this.#running = null;
+      this.#lastTook = this.#now - this.#beganAt;
       if (error !== null) {
         failed(error);
         showAll(flush.held);

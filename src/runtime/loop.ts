@@ -14,6 +14,7 @@ import { Counters } from './counters.ts';
 import { readExpiring } from './expiring-read.ts';
 import type { FlushesOptions } from './flushes.ts';
 import { Members } from './members.ts';
+import { Overload } from './overload.ts';
 import { PageReader, type PageReply } from './page-reader.ts';
 import type { NamedRegister, PeerMessage, Schedule, Store, Transport } from './ports.ts';
 import { readable } from './readable.ts';
@@ -38,6 +39,7 @@ export interface LoopOptions
   /** This node was removed from the cluster, and nothing of it is left to count. */
   readonly left?: () => void;
   readonly hotCounters?: number;
+  readonly inputsPerTurn?: number;
   readonly pageSize?: number;
   readonly tracing?: Tracing | undefined;
 }
@@ -54,6 +56,7 @@ export class Loop {
   readonly #store: Store;
   readonly #counters: Counters;
   readonly #turns: Turns;
+  readonly #overload: Overload;
   readonly #members: Members;
   readonly #catchUp: CatchUp;
   readonly #resubmission: Resubmission;
@@ -88,6 +91,7 @@ export class Loop {
         options.failed(error);
       },
     });
+    this.#overload = new Overload(this.#environment, this.#counters, this.#turns);
     const { flushes } = this.#turns;
     const shared = {
       store,
@@ -187,12 +191,16 @@ export class Loop {
   }
 
   increment(counter: string, amount: bigint, done: Done): void {
-    this.#request(counter, done, (request) => ({ type: 'increment', request, amount }));
+    this.#request(counter, this.#changeRefusal(counter), done, (request) => ({
+      type: 'increment',
+      request,
+      amount,
+    }));
   }
 
   step(counter: string, step: Step, key: Key | null, done: Done): void {
-    if (this.#lacksTime(counter, [step])) done(NO_TIME);
-    else this.#request(counter, done, (request) => ({ type: 'step', request, step, key }));
+    const refusal = this.#lacksTime(counter, [step]) ? NO_TIME : this.#changeRefusal(counter);
+    this.#request(counter, refusal, done, (request) => ({ type: 'step', request, step, key }));
   }
 
   /**
@@ -202,7 +210,7 @@ export class Loop {
   transact(counter: string, steps: readonly Step[], done: (replies: readonly LoopReply[]) => void): void {
     if (steps.length === 0 || steps.length > STEPS_A_BATCH)
       throw new RangeError(`a transaction needs 1 to ${STEPS_A_BATCH} operations, not ${steps.length}`);
-    const refusal = this.#lacksTime(counter, steps) ? NO_TIME : this.#refusal(steps.length);
+    const refusal = this.#lacksTime(counter, steps) ? NO_TIME : this.#changeRefusal(counter, steps.length);
     if (refusal !== null) {
       done(steps.map(() => refusal));
       return;
@@ -224,7 +232,7 @@ export class Loop {
     const environment = this.#environment;
     const deadline = environment.now + this.#options.readTimeout;
     const round = (next: Done) =>
-      this.#request(counter, next, (request) => ({ type: 'read', request, all, deadline }));
+      this.#request(counter, this.#refusal(), next, (request) => ({ type: 'read', request, all, deadline }));
     const step = (check: Step, next: Done) => this.step(counter, check, null, next);
     readExpiring({ environment, deadline, round, step }, done);
   }
@@ -251,9 +259,11 @@ export class Loop {
       this.#deferred.push({ from, messages });
       return;
     }
+    const { isInboxFull } = this.#overload;
     this.#turns.attempt(() => {
       for (const message of messages) {
         if (message.type === 'counter') {
+          if (isInboxFull || this.#overload.drops(message.counter, message.message)) continue;
           const input = { type: 'message', from, message: message.message } as const;
           this.#turns.put(this.#turns.load(message.counter), input);
         } else if (message.type === 'changes' || message.type === 'changed')
@@ -315,13 +325,18 @@ export class Loop {
   /** Makes everything durable, then calls `done`. Also calls it if the store has failed. */
   settle(done: () => void): void {
     const { flushes } = this.#turns;
+    while (this.#turns.backlog > 0 && this.#turns.failure === null) this.#turns.run();
     flushes.hurryAll();
     this.#turns.finish();
     flushes.whenIdle(done);
   }
 
-  #request(counter: string, done: Done, input: (request: number) => CounterInput): void {
-    const refusal = this.#refusal();
+  #request(
+    counter: string,
+    refusal: LoopReply | null,
+    done: Done,
+    input: (request: number) => CounterInput,
+  ): void {
     if (refusal !== null) {
       done(refusal);
       return;
@@ -348,6 +363,11 @@ export class Loop {
     if (this.#environment.isVoter) return null;
     const { voters } = this.#members.membership.configuration;
     return { type: 'removed', voters: voters.map(({ address }) => address) };
+  }
+
+  /** Unlike a read, a change can outlive its request, so it is also subject to load shedding. */
+  #changeRefusal(counter: string, requests = 1): LoopReply | null {
+    return this.#refusal(requests) ?? (this.#overload.rejects(counter) ? { type: 'overloaded' } : null);
   }
 
   #entered(isNewEpoch: boolean): void {

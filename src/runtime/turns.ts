@@ -1,5 +1,6 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { CounterInput } from '../counter/counter.ts';
+import { INPUTS_PER_TURN } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { Alarms } from './alarms.ts';
 import type { Counters, Entry } from './counters.ts';
@@ -17,13 +18,19 @@ interface TurnsOptions extends Pick<FlushesOptions, 'store' | 'delay' | 'flushGr
   readonly transport: Transport;
   readonly schedule: Schedule;
   readonly tracing?: Tracing | undefined;
+  readonly inputsPerTurn?: number;
   /** The store has failed, and nothing more is sent or written. */
   readonly failed: (error: Error) => void;
 }
 
+interface Queued {
+  readonly entry: Entry;
+  readonly input: CounterInput;
+}
+
 /**
  * Steps the counters: inbox → step → persist → send → reply. Inputs that arrive together are one turn, with one frame
- * per peer and one write.
+ * per peer and one write. A long inbox is spread over several turns.
  */
 export class Turns {
   readonly flushes: Flushes;
@@ -32,7 +39,7 @@ export class Turns {
   readonly #options: TurnsOptions;
   readonly #outgoing: Outgoing;
   readonly #alarms = new Alarms<Entry>();
-  #inbox: { readonly entry: Entry; readonly input: CounterInput }[] = [];
+  #inbox: Queued[] = [];
   /** The counters that take part in the current turn. */
   #touched: Entry[] = [];
   #isScheduled = false;
@@ -60,15 +67,29 @@ export class Turns {
     return this.#failure;
   }
 
+  /** How many inputs wait for a turn. */
+  get backlog(): number {
+    return this.#inbox.length;
+  }
+
   put(entry: Entry, input: CounterInput): void {
+    if (input.type === 'liveness') {
+      // A counter looks at the liveness of the moment, so flapping links need not multiply the inputs.
+      if (entry.isLivenessQueued) return;
+      entry.isLivenessQueued = true;
+    }
+    entry.queued += 1;
+    this.#options.counters.setInFlight(entry, true);
     this.#inbox.push({ entry, input });
   }
 
   /** Another epoch has begun. Its counters hear that before all messages that wait, which are of the former voters. */
   enterEpoch(): void {
     const { counters } = this.#options;
-    const changed = counters.all().map((entry) => ({ entry, input: { type: 'epoch' } as const }));
-    this.#inbox = [...changed, ...this.#inbox];
+    const waiting = this.#inbox;
+    this.#inbox = [];
+    for (const entry of counters.all()) this.put(entry, { type: 'epoch' });
+    this.#inbox = this.#inbox.concat(waiting);
   }
 
   send(to: NodeName, message: PeerMessage): void {
@@ -118,6 +139,34 @@ export class Turns {
   run(): void {
     if (this.#failure !== null) return;
     const { environment, counters, requests, tracing } = this.#options;
+    environment.inFlight = counters.inFlight;
+    const postponed = this.#takeExcess();
+    this.#drain();
+    if (postponed !== null && this.#failure === null) {
+      this.#inbox = postponed;
+      this.schedule();
+    }
+    tracing?.turn();
+    this.#outgoing.send('urgent');
+    counters.evict(this.#alarms, this.flushes);
+    this.flushes.start();
+    requests.deliver();
+  }
+
+  /**
+   * Removes and returns the inputs that this turn has no time for; null if there are none. Adjacent inputs of one counter
+   * stay together: a client must not get its result a turn before this node learns the vote that came with it.
+   */
+  #takeExcess(): Queued[] | null {
+    const inbox = this.#inbox;
+    let end = this.#options.inputsPerTurn ?? INPUTS_PER_TURN;
+    while (end < inbox.length && inbox[end]?.entry === inbox[end - 1]?.entry) end += 1;
+    return end < inbox.length ? inbox.splice(end) : null;
+  }
+
+  /** Handles the inbox, and the messages that this node sends itself as a result. */
+  #drain(): void {
+    const { environment, counters } = this.#options;
     while (this.#inbox.length > 0 || this.#touched.length > 0) {
       this.steppedAt = environment.now;
       const inbox = this.#inbox;
@@ -125,6 +174,8 @@ export class Turns {
       for (const { entry, input } of inbox) {
         if (!entry.isTouched) this.#touched.push(entry);
         entry.isTouched = true;
+        entry.queued -= 1;
+        if (input.type === 'liveness') entry.isLivenessQueued = false;
         this.#step(entry, input);
       }
       if (this.#inbox.length > 0) continue;
@@ -132,17 +183,14 @@ export class Turns {
       this.#touched = [];
       for (const entry of touched) {
         entry.isTouched = false;
-        if (!entry.counter.isBusy) continue;
-        this.#step(entry, { type: 'turn' });
-        const { alarm } = entry.counter;
-        if (alarm !== null) this.#alarms.set(entry, Math.max(alarm, environment.now + 1));
+        if (entry.counter.isBusy) {
+          this.#step(entry, { type: 'turn' });
+          const { alarm } = entry.counter;
+          if (alarm !== null) this.#alarms.set(entry, Math.max(alarm, environment.now + 1));
+        }
+        if (entry.queued === 0 && !entry.counter.isBusy) counters.setInFlight(entry, false);
       }
     }
-    tracing?.turn();
-    this.#outgoing.send('urgent');
-    counters.evict(this.#alarms, this.flushes);
-    this.flushes.start();
-    requests.deliver();
   }
 
   #step(entry: Entry, input: CounterInput): void {

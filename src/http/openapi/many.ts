@@ -47,7 +47,7 @@ counter are then added up first. Counter-Outcome is that of all lines, or unknow
     ...WITH_BODY,
     200: answer('A line for each line: the new value, or the outcome and the reason.', {
       headers: ['Counter-Outcome'],
-      text: 'apples 5\nshop%2Fpears not-counted this node has too many waiting requests; try again later\n',
+      text: 'apples 5\nshop%2Fpears not-counted this node is overloaded; retry later\n',
       json: { counters: [{ name: 'apples', outcome: 'counted', value: '5', slot: 1 }] },
       schema: object({ counters: { type: 'array', items: schema('Line') } }),
     }),
@@ -243,12 +243,10 @@ transaction, but safe to retry at any node.`,
       'counters.1.name: "apples" is a duplicate; nothing was changed',
       { fields: { type: typeOf('bad-request') } },
     ),
-    503: refused(
-      503,
-      'Nothing was changed. Retry at any node.',
-      'this node has too many waiting requests; try again later',
-      { headers: ['Retry-After'], fields: { type: typeOf('unavailable') } },
-    ),
+    503: refused(503, 'Nothing was changed. Retry at any node.', 'this node is overloaded; retry later', {
+      headers: ['Retry-After'],
+      fields: { type: typeOf('unavailable') },
+    }),
     520: refused(
       520,
       'Some counters may not be restored. Retry those whose outcome in `counters` is `unavailable` or `unknown`, or all.',
