@@ -90,6 +90,10 @@ for (const recipe of recipes) {
   );
 }
 
+shellTest('the README prints what it says (needs curl)', (t) =>
+  checkSession(t, withPorts(read('README.md'), Array(3).fill(clusterPort))),
+);
+
 shellTest('the tutorial prints what the docs say (needs curl)', async (t) => {
   await checkSession(t, withPorts(read('docs/tutorial.md'), await freePorts(3)));
 });
