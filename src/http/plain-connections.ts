@@ -50,6 +50,8 @@ export interface PlainConnectionsOptions {
 const LOOK_MS = 1_000;
 /** Credit that even the shortest request or piece of input costs. */
 const MIN_COST = 128;
+/** Shared credit that a request to node:http costs on top of its bytes. */
+const EXCHANGE_COST = ALL_HTTP_BYTES_PER_TURN / HTTP_CONNECTIONS_PER_TURN;
 /** Reads that may be joined to one request. Beyond that node:http takes over, whose parser doesn't start again each time. */
 const MAX_PIECES = 8;
 /** Buffers below this size don't count against the shared budget. They are part of the cost of any connection. */
@@ -388,13 +390,13 @@ class PlainConnection {
     }
   }
 
-  /** Leaves the next request to node:http. It can be expensive, so it waits in line with other connections. */
+  /** Leaves the next request to node:http. */
   #handOver(): true {
     // Some clients send an extra empty line after a body (RFC 9112, section 2.2).
     const [newlines] = LEADING_NEWLINES.exec(this.#input) ?? [];
     if (newlines === undefined) {
       this.#exchange = new Exchange();
-      this.#credit = 0;
+      this.#all.credit -= EXCHANGE_COST;
     } else this.#consume(newlines.length);
     return true;
   }
@@ -441,6 +443,8 @@ class PlainConnection {
   #completeExchange(): void {
     if (this.#exchange?.isAnswered !== true || !this.#exchange.hasArrived) return;
     this.#exchange = null;
+    // Such requests can be expensive, so a connection gets one per turn.
+    this.#credit = 0;
     this.#silence = 0;
     this.#hasAnswered = true;
     // The keep-alive timer of node:http doesn't know about requests on the fast path.
