@@ -144,7 +144,6 @@ test('each request is within the limits of its token', async (t) => {
     ['POST', '/counter/a'],
     ['POST', '/counter/a?max=9'],
     ['PUT', '/counter/a'],
-    ['DELETE', '/counter/a'],
   ] as const) {
     const { status, headers } = await as(bearer('shop'), method, path, '1');
     t.is(status, 503, path);

@@ -283,7 +283,8 @@ function exampleOf({ path, parameters, json }: Operation, isFull: boolean): Sent
 }
 
 /** Headers of HTTP itself. */
-const PLAIN = /^(?:cache-control|connection|content-length|content-type|date|keep-alive|transfer-encoding)$/;
+const PLAIN =
+  /^(?:cache-control|connection|content-length|content-type|date|keep-alive|transfer-encoding|x-accel-buffering)$/;
 
 async function checkReply(t: ExecutionContext, { title, method, path, json }: Operation, reply: Reply) {
   const { status, headers, text } = reply;

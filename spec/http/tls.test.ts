@@ -48,11 +48,12 @@ test('a connection that is backed up does not pile up small TLS records', async 
     // This route never responds.
     peerRoutes: (router) => router.get('/wait', (ctx) => new Promise(() => accepted.resolve(ctx.req.socket))),
   });
-  const client = await connectTls(t, port);
-  client.write(get('/wait'));
+  // Without Nagle's algorithm, each record arrives on its own.
+  const client = connect({ port, host: '127.0.0.1', ca }).setNoDelay();
+  rawClient(t, client).write(get('/wait'));
   const socket = await accepted.promise;
   for (let record = 0; record < 500; record += 1) {
-    client.write('x'.repeat(20));
+    await new Promise((resolve) => client.write('x'.repeat(20), resolve));
     await setImmediate();
   }
   t.true(socket.readableLength < 2_000, `${socket.readableLength} bytes are buffered`);
