@@ -13,14 +13,13 @@ import { COMMANDS, SUBCOMMANDS } from './table.ts';
 
 /** `args`: the name of the command, then its arguments. If one is bad, the reply says so, and nothing is done. */
 export function prepare(args: readonly string[], session: Session, host: CommandContext): Prepared {
-  let prepared: Prepared | null = null;
-  const refusal = attempt(() => {
-    prepared = planned(args, session, host);
-    return '';
-  });
-  if (prepared !== null) return prepared;
-  if (session.transaction !== null) session.transaction.isBroken = true;
-  return at(refusal);
+  try {
+    return planned(args, session, host);
+  } catch (thrown) {
+    const reply = errorReply(thrown);
+    if (session.transaction !== null) session.transaction.isBroken = true;
+    return at(reply);
+  }
 }
 
 /** These are served before a client has shown its token. */
@@ -100,19 +99,19 @@ function checkBatchSize(operations: Prepared['operations'], code = 'ERR'): void 
   }
 }
 
-function nameOf([given = '', ...args]: readonly string[]): string {
-  const name = COMMANDS.has(given) ? given : given.toUpperCase();
-  const info = COMMANDS.get(name);
+function nameOf(args: readonly string[]): string {
+  const given = args[0] ?? '';
+  const info = COMMANDS.get(given) ?? COMMANDS.get(given.toUpperCase());
   if (info === undefined) {
     const shown = args
-      .slice(0, 128)
+      .slice(1, 128)
       .map((arg) => `'${arg.slice(0, 128)}' `)
       .join('');
     const beginning = `unknown command '${given.slice(0, 128)}', with args beginning with: ${shown.slice(0, 128)}`;
     throw new CommandError(`ERR ${beginning}`);
   }
-  checkCount(name, info.arity, args.length + 1);
-  return name;
+  checkCount(info.name, info.arity, args.length);
+  return info.name;
 }
 
 /** `arity`: how many words there are; negative: at least so many. */

@@ -12,16 +12,9 @@ import {
 } from '../limits.ts';
 import { receive } from '../net/sockets.ts';
 import { prepare } from './commands.ts';
+import type { Increments } from './increments.ts';
 import { type Consumer, type MemoryBudget, OVERHEAD_BYTES } from './memory.ts';
-import {
-  addRepeatedly,
-  type CounterOperation,
-  carryOut,
-  type Prepared,
-  replyTo,
-  slicesOf,
-  type Told,
-} from './operation.ts';
+import { type CounterOperation, carryOut, type Prepared, replyTo, slicesOf, type Told } from './operation.ts';
 import { Output } from './output.ts';
 import { CommandReader, ProtocolError } from './parser.ts';
 import { error } from './reply.ts';
@@ -44,6 +37,7 @@ export interface Eviction {
 }
 
 interface ConnectionOptions extends CommandContext {
+  readonly increments: Increments;
   readonly scheduler: Scheduler;
   readonly memory: MemoryBudget;
   /** Called when the connection begins to wait for a counter, and when it waits for none any more. */
@@ -275,7 +269,7 @@ export class Connection implements Consumer {
     const waiting = this.#expect();
     this.#hold(waiting, INTEGER_REPLY_BYTES * count);
     this.#quota.spend(count >> 4);
-    addRepeatedly(this.#service(), operation, count, (replies) => {
+    this.#options.increments.add(this.#service(), operation, count, (replies) => {
       waiting.reply = replies;
       this.#reply();
     });
@@ -283,6 +277,8 @@ export class Connection implements Consumer {
 
   *#execute(prepared: Prepared, waiting: Waiting): Job {
     const { operations, work } = prepared;
+    // This connection's earlier increments must reach their counters first.
+    if (this.#kind === 'step') this.#options.increments.flush();
     const all = new Array<Told>(operations.length);
     let missing = operations.length;
     for (const places of operations.length === 1 ? [[0]] : slicesOf(operations)) {

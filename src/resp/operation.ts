@@ -7,7 +7,7 @@ import { NOTHING, valueAt } from '../counter/steps.ts';
 import { OPERATIONS_PER_SLICE } from '../limits.ts';
 import { HIGHEST, LOWEST } from './arguments.ts';
 import type { Keyspace } from './keyspace.ts';
-import { error, integer } from './reply.ts';
+import { error } from './reply.ts';
 import type { Work } from './scheduler.ts';
 
 export type CounterOperation = {
@@ -171,39 +171,6 @@ function readConsistently(service: CounterService, counter: string, done: (outco
   else service.consistentValue(counter, { all: false }, done);
 }
 
-/** The same increment, `count` times, as one operation. Those that would overflow are rejected one by one. */
-export function addRepeatedly(
-  service: CounterService,
-  operation: CounterOperation & { readonly type: 'add' },
-  count: number,
-  done: (replies: string) => void,
-): void {
-  const { counter, amount } = operation;
-  const step = count === 1 ? bounded(amount) : { ...bounded(amount), times: count };
-  service.step(counter, step, null, (outcome) => {
-    if (outcome.type !== 'stepped' || outcome.result.type !== 'counted')
-      done(toldOf(operation, outcome, service.now).reply.repeat(count));
-    else if (count === 1) done(integer(outcome.result.value.total));
-    else {
-      const { value, applied } = outcome.result;
-      const added = amount === 0n ? count : Number(applied / amount);
-      done(totals(value.total, amount, added) + OVERFLOW.repeat(count - added));
-    }
-  });
-}
-
-/** The total after each increment, up to `last`. */
-function totals(last: bigint, amount: bigint, count: number): string {
-  const first = last - amount * BigInt(count - 1);
-  const exact = [first, last, last - first].every((one) => Number.isSafeInteger(Number(one)));
-  const [end, by] = exact ? [Number(last), Number(amount)] : [last, amount];
-  let replies = '';
-  for (let left = count - 1; left >= 0; left -= 1) {
-    replies += integer(typeof end === 'number' ? end - left * Number(by) : end - BigInt(left) * BigInt(by));
-  }
-  return replies;
-}
-
 const KEY_PROBLEMS: Readonly<Record<Exclude<KeyVerdict['type'], 'answered'>, string>> = {
   'other content': 'this number of the key was used for another command; nothing was changed',
   superseded: 'a later number of this key was used; whether this command counted is not known',
@@ -211,7 +178,7 @@ const KEY_PROBLEMS: Readonly<Record<Exclude<KeyVerdict['type'], 'answered'>, str
   'no room': 'this counter has no room for another key now: send the command again as it is',
 };
 
-function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Told {
+export function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Told {
   switch (outcome.type) {
     case 'stepped':
       return {

@@ -15,8 +15,7 @@ export class ProtocolError extends Error {
   }
 }
 
-/** The longest line that announces a length: the type, a sign, ten digits and CRLF. */
-const MAX_HEADER_BYTES = 14;
+const MAX_LENGTH_DIGITS = 10;
 /** Estimated bytes that V8 needs for a string in an array, not counting its characters. */
 const STRING_BYTES = 32;
 
@@ -74,7 +73,7 @@ export class CommandReader {
       this.#needed = 1;
       this.#needsNewline = false;
       if (this.#missing === 0) this.#start = this.#at;
-      const isArray = this.#missing > 0 || this.#text.startsWith('*', this.#at);
+      const isArray = this.#missing > 0 || this.#text.charCodeAt(this.#at) === ASTERISK;
       const args = isArray ? this.#readArray(isAuthenticated) : this.#readLine(isAuthenticated);
       if (args !== null) {
         this.consumed += this.#at - this.#start;
@@ -91,8 +90,9 @@ export class CommandReader {
     const text = this.#text;
     const end = this.#at;
     const length = end - this.#start;
+    if (this.#start < 0 || end + length > text.length) return 0;
     // Most other keys differ in their last character.
-    if (this.#start < 0 || text[end - 3] !== text[end + length - 3]) return 0;
+    if (text.charCodeAt(end - 3) !== text.charCodeAt(end + length - 3)) return 0;
     const command = text.slice(this.#start, end);
     while (text.startsWith(command, this.#at)) this.#at += length;
     this.#start = this.#at - length;
@@ -131,28 +131,26 @@ export class CommandReader {
   #readArray(isAuthenticated: boolean): string[] | null {
     const text = this.#text;
     if (this.#missing === 0) {
-      const end = this.#endOfHeader('invalid multibulk length');
-      if (end < 0) return null;
-      const count = lengthIn(text, this.#at, end);
-      if (count === null || count > MAX_ARGUMENTS) throw new ProtocolError('invalid multibulk length');
+      const count = this.#readLength('invalid multibulk length');
+      if (count === null) return null;
+      if (count > MAX_ARGUMENTS) throw new ProtocolError('invalid multibulk length');
       if (!isAuthenticated && count > MAX_UNAUTHENTICATED_ARGUMENTS)
         throw new ProtocolError('unauthenticated multibulk length');
       this.#missing = Math.max(0, count);
-      this.#at = end + 2;
     }
     const args = this.#args;
     for (; this.#missing > 0; this.#missing -= 1) {
       const at = this.#at;
       if (at === text.length) return null;
-      if (!text.startsWith('$', at)) throw new ProtocolError(`expected '$', got '${text[at]}'`);
-      const begin = this.#endOfHeader('invalid bulk length') + 2;
-      if (begin === 1) return null;
-      const length = lengthIn(text, at, begin - 2);
-      if (length === null || length < 0 || length > MAX_COMMAND_BYTES)
-        throw new ProtocolError('invalid bulk length');
+      if (text.charCodeAt(at) !== DOLLAR) throw new ProtocolError(`expected '$', got '${text[at]}'`);
+      const length = this.#readLength('invalid bulk length');
+      if (length === null) return null;
+      if (length < 0 || length > MAX_COMMAND_BYTES) throw new ProtocolError('invalid bulk length');
+      const begin = this.#at;
       const end = begin + length + 2;
       checkSize(end - this.#start, isAuthenticated, 'bulk');
       if (end > text.length) {
+        this.#at = at;
         this.#needed = end - at;
         return null;
       }
@@ -165,14 +163,24 @@ export class CommandReader {
     return args;
   }
 
-  /** The position of the CRLF after a length, or -1 if it has not arrived. */
-  #endOfHeader(problem: string): number {
-    const end = this.#text.indexOf('\r\n', this.#at);
-    if (end >= 0) return end;
-    const length = this.#text.length - this.#at;
-    if (length >= MAX_HEADER_BYTES) throw new ProtocolError(problem);
-    this.#needed = length + 1;
-    return -1;
+  /** Consumes a line like `$12` and returns its number, or null if the line is incomplete. */
+  #readLength(problem: string): number | null {
+    const text = this.#text;
+    const isNegative = this.#at + 1 < text.length && text.charCodeAt(this.#at + 1) === MINUS;
+    const first = this.#at + (isNegative ? 2 : 1);
+    let value = 0;
+    for (let at = first; at + 1 < text.length; at += 1) {
+      const code = text.charCodeAt(at);
+      if (code === CR && at > first && text.charCodeAt(at + 1) === LF) {
+        this.#at = at + 2;
+        return isNegative ? -value : value;
+      }
+      if (code < ZERO || code > ZERO + 9 || at - first === MAX_LENGTH_DIGITS)
+        throw new ProtocolError(problem);
+      value = 10 * value + (code - ZERO);
+    }
+    this.#needed = text.length - this.#at + 1;
+    return null;
   }
 
   /** An inline command, as a person types it: words or quoted strings. */
@@ -199,15 +207,10 @@ function checkSize(bytes: number, isAuthenticated: boolean, kind: 'bulk' | 'inli
   if (bytes > MAX_COMMAND_BYTES) throw new ProtocolError(`a command has at most ${MAX_COMMAND_BYTES} bytes`);
 }
 
-/** The number between the type at `at` and `end`; null if there is none. */
-function lengthIn(text: string, at: number, end: number): number | null {
-  const digit = text.charCodeAt(at + 1) - ZERO;
-  if (end === at + 2 && digit >= 0 && digit <= 9) return digit;
-  const digits = text.slice(at + 1, end);
-  return /^-?[0-9]{1,10}$/.test(digits) ? Number(digits) : null;
-}
-
 const HTTP = /^(?:[A-Z]+ .* HTTP\/1\.[01]|Host:.*)$/i;
+const DOLLAR = 0x24;
+const ASTERISK = 0x2a;
+const MINUS = 0x2d;
 const ZERO = 0x30;
 const CR = 0x0d;
 const LF = 0x0a;

@@ -2,8 +2,8 @@
  * Shares the event loop among Redis connections, and between them and the rest of the node.
  *
  * Work is counted in units of roughly one operation on a counter. A connection that has used up its quota, or finds
- * the shared quota used up, joins a round-robin queue and continues in a later turn. Quotas are refilled only then,
- * so a lightly loaded node schedules almost nothing.
+ * the shared quota used up, joins a round-robin queue and continues in a later turn. Quotas are refilled at the end
+ * of a turn, but only once some work has added up, so a lightly loaded node schedules almost nothing.
  */
 import { WORK_PER_CONNECTION, WORK_PER_TURN } from '../limits.ts';
 
@@ -20,6 +20,12 @@ export class Scheduler {
   spent = 0;
   readonly #queue = new Set<() => void>();
   #isScheduled = false;
+
+  spend(units: number): void {
+    this.spent += units;
+    // Refill early: running out in the middle of an ordinary turn would split its commands into two consensus rounds.
+    if (this.spent >= WORK_PER_CONNECTION / 2) this.#schedule();
+  }
 
   enqueue(resume: () => void): void {
     this.#queue.add(resume);
@@ -91,7 +97,7 @@ export class Quota {
 
   spend(units: number): void {
     this.#spent += units;
-    this.#scheduler.spent += units;
+    this.#scheduler.spend(units);
   }
 
   /** Leaves the queue. */

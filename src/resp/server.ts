@@ -9,6 +9,7 @@ import type { Security } from '../net/security.ts';
 import { CommandError } from './arguments.ts';
 import { Connection, type Eviction } from './connection.ts';
 import { Cursors } from './cursors.ts';
+import { Increments } from './increments.ts';
 import { MemoryBudget } from './memory.ts';
 import { error } from './reply.ts';
 import { Scheduler } from './scheduler.ts';
@@ -59,6 +60,7 @@ export function createRespServer({
     onEviction,
     onError,
     cursors: new Cursors(),
+    increments: new Increments(onError),
     scheduler: new Scheduler(),
     memory: new MemoryBudget(memoryLimit),
     get port() {

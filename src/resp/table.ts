@@ -1,6 +1,8 @@
 /** All commands, as COMMAND tells of them. */
 
 export interface CommandInfo {
+  /** In capitals. Unlike a name from the network, V8 has interned it, which makes lookups by name much faster. */
+  readonly name: string;
   /** Elements of the command with its name; negative: at least so many. */
   readonly arity: number;
   readonly flags: readonly string[];
@@ -34,7 +36,7 @@ const ARITIES = [
 
 export const COMMANDS: ReadonlyMap<string, CommandInfo> = new Map(
   ARITIES.flatMap(([flags, keys, arities]) =>
-    Object.entries(arities).map(([name, arity]) => [name, { arity, flags, keys }] as const),
+    Object.entries(arities).map(([name, arity]) => [name, { name, arity, flags, keys }] as const),
   ),
 );
 

@@ -1,0 +1,49 @@
+import test from 'ava';
+import type { CounterService } from '../../src/api/service.ts';
+import { HIGHEST } from '../../src/resp/arguments.ts';
+import { Increments } from '../../src/resp/increments.ts';
+import { OVERFLOW } from '../../src/resp/operation.ts';
+import { stubService } from '../http/harness.ts';
+import { command, incrCall, replies, serveResp } from './harness.ts';
+
+test('equal increments of a counter are merged across other counters, but not across other changes of it', async (t) => {
+  const { client, service } = await serveResp(t);
+  const lines = ['INCR a', 'INCR b', 'INCR a', 'INCRBY a 5', 'INCR a', 'INCR b', 'SET a 0', 'INCR a', 'PING'];
+  client.write(lines.map(command).join(''));
+  t.is(replies(await client.received('+PONG')), ':1 :1 :2 :7 :8 :2 +OK :1 +PONG');
+  t.deepEqual(service.calls.slice(0, 4), [
+    incrCall('a', 1n, 2),
+    incrCall('b', 1n, 2),
+    incrCall('a', 5n),
+    incrCall('a'),
+  ]);
+});
+
+/** Merges `count` times INCRBY a 2 from each caller, and returns each caller's replies. */
+function merged(callers: readonly (readonly [service: CounterService, count: number])[]): string[] {
+  const increments = new Increments((error) => {
+    throw error;
+  });
+  const operation = { type: 'add', counter: 'a', amount: 2n, reply: () => OVERFLOW } as const;
+  const all: string[] = [];
+  for (const [service, count] of callers) increments.add(service, operation, count, (text) => all.push(text));
+  increments.flush();
+  return all;
+}
+
+test('each client gets its own totals from a merged increment, and only the excess overflows', (t) => {
+  const service = stubService();
+  service.increment('a', HIGHEST - 7n, () => {});
+  t.deepEqual(merged([1, 3, 1].map((count) => [service, count])), [
+    `:${HIGHEST - 5n}\r\n`,
+    `:${HIGHEST - 3n}\r\n:${HIGHEST - 1n}\r\n${OVERFLOW}`,
+    OVERFLOW,
+  ]);
+  t.deepEqual(service.calls.slice(1), [incrCall('a', 2n, 5)]);
+});
+
+test('increments of different tokens are not merged, because each token has its own limits', (t) => {
+  const services = [stubService(), stubService()];
+  merged(services.map((service) => [service, 1]));
+  for (const { calls } of services) t.deepEqual(calls, [incrCall('a', 2n)]);
+});
