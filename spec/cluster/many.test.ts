@@ -25,6 +25,7 @@ test('many counters at once: added to, listed, summed, deleted and watched', asy
   await node.ask('POST', '/counter/shop%2F7', '4');
   t.regex(String((await events?.read())?.value), /^id: 4\ndata: 5\n\n$/);
   t.is(await node.end('SIGTERM'), 0);
+  t.regex(String((await events?.read())?.value), /^event: error\ndata: .*this node is stopping/);
   t.true((await events?.read())?.done, 'a node that stops ends the stream');
 });
 

@@ -48,19 +48,16 @@ test('after a partition heals, a node is ready only once it has every counter th
   t.is(cluster.testNode('b').loop.registers(null, 2 * MANY).length, MANY);
 });
 
-test('a node catches up even if clients write faster than it reads pages', (t) => {
+test('changes made after a node reconnects do not delay its readiness', (t) => {
   const cluster = afterCut();
+  stallPages(cluster);
   cluster.connectAll();
-  // At most one page is completed per tick. Lost notices make every page contain news.
-  cluster.isLost = (_from, to, message) =>
-    to === 'b' && message.type === 'counter' && message.counter.startsWith('load-');
-  let ticks = 0;
-  for (; ticks < 6 && !stateOf(cluster, 'b').ready; ticks += 1) {
-    write(cluster, `load-${ticks}-`, CHANGES_A_PAGE);
-    cluster.quiet();
-    for (const node of ['a', 'c']) cluster.testNode(node).loop.settle(() => {});
-    cluster.tick(1);
-  }
+  write(cluster, 'later-');
+  cluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  t.false(stateOf(cluster, 'b').ready);
+  // Pages of the later changes never arrive, as if there were always more of them.
+  cluster.isLost = (_from, _to, message) => message.type === 'changed' && message.since >= MANY;
+  cluster.tick(2 * CATCH_UP_TIMEOUT);
   t.true(stateOf(cluster, 'b').ready);
 });
 

@@ -1,6 +1,7 @@
 /** Changes of the nodes that an operator gets wrong, or that meet a node in a rare state. */
 import test from 'ava';
 import { NO_TOKENS } from '../../src/api/access.ts';
+import { eventually } from '../cluster/processes.ts';
 import { cut, heal, type Machine, machines } from './machines.ts';
 
 const VALUE = '/counter/a/consistent_value';
@@ -179,3 +180,19 @@ test.serial(
     t.is(await c.ask('/counter/a', '1'), '200 2');
   },
 );
+
+test.serial('a machine that was removed and reused is not claimed by its old cluster', async (t) => {
+  const [a, b, c] = await machines(t, 3);
+  cut(c, a, b);
+  await c.startOn();
+  await c.configure([c]);
+  await c.ask('/counter/a', '1');
+  t.regex(await a.configure([a, b]), /^200/);
+  await b.says('/config', /"epoch": 2/);
+  heal(a, b, c);
+  await eventually(
+    'the old cluster calls',
+    async () => /counters of another cluster/.test(a.log + b.log) || null,
+  );
+  t.notRegex(await c.ask('/readyz'), /warning/);
+});

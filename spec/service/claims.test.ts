@@ -6,7 +6,18 @@ import { instanceOn } from '../runtime/test-node.ts';
 
 const known = { ...instanceOn('lost'), id: 'lost', since: 0 };
 const helloFrom = (self: string, voters: readonly string[]) =>
-  hello({ ...instanceOn('a'), id: 'a', self, place: self, cluster: [self], voters }, '10.0.0.3', known);
+  hello(
+    {
+      ...instanceOn('a'),
+      id: 'a',
+      self,
+      place: self,
+      cluster: [self],
+      isVoter: (peer) => voters.includes(peer),
+    },
+    '10.0.0.3',
+    known,
+  );
 
 test('a claim expires after the calls stop', (t) => {
   const claims = new Claims(() => {});

@@ -6,7 +6,7 @@ import { networkInterfaces } from 'node:os';
 import { nodeEndpoint, normaliseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance } from '../cluster/instance.ts';
-import { addressesOf, type Membership, membersOf } from '../cluster/membership.ts';
+import { addressesOf, type Membership } from '../cluster/membership.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
 import type { LinkSettings } from '../transport/hello.ts';
 
@@ -104,8 +104,7 @@ export function linkSettingsOf(
   { redis }: Pick<Settings, 'redis'>,
 ): LinkSettings {
   const { self: id, address: self, place, cluster } = membership;
-  const voters = membersOf(membership).voters.map(({ address }) => address);
-  const own = { self, id, place, nodes: addressesOf(membership), voters, cluster, ...instance };
+  const own = { self, id, place, nodes: addressesOf(membership), cluster, ...instance };
   if (redis === undefined || redis.port === 0) return own;
   const { host } = ['::', '0.0.0.0'].includes(redis.host) ? nodeEndpoint(self) : redis;
   return { ...own, redis: normaliseNode({ host, port: redis.port }) };
