@@ -215,3 +215,35 @@ test('a wrong clock is reported once per departure from cluster time', (t) => {
   }
   t.deepEqual(clocks.log, ['1 is off by 3600 s', '1 is off by -7 s']);
 });
+
+test('a starting node with a wrong clock neither confirms nor adopts the time of a node that was suspended', (t) => {
+  const clocks = new Clocks([0, 0, 0], { down: [2] });
+  clocks.run(1_000);
+  clocks.stop(1);
+  clocks.at(0).missed = 5_000;
+  clocks.at(1).error = -HOUR;
+  clocks.start(1);
+  t.is(clocks.run(3_000), 0);
+  clocks.start(2);
+  t.is(clocks.run(2_000), 0);
+  t.deepEqual(clocks.errors, [0, 0, 0]);
+});
+
+test('two of five clocks can step at once while two other nodes are down', (t) => {
+  const clocks = new Clocks([0, 0, 0, 0, 0], { down: [3, 4] });
+  clocks.run(1_000);
+  for (const node of [0, 1]) clocks.at(node).error = HOUR;
+  t.is(clocks.run(100), 0);
+  t.deepEqual(clocks.errors, [0, 0, 0, null, null]);
+});
+
+test('a node whose clock stepped while it was alone is confirmed by a starting node with a correct clock', (t) => {
+  const clocks = new Clocks([0, 0, 0], { down: [2] });
+  clocks.run(1_000);
+  clocks.stop(1);
+  clocks.at(0).error = HOUR;
+  clocks.run(1_000);
+  clocks.start(1);
+  t.is(clocks.run(1_000), 0);
+  t.deepEqual(clocks.errors, [0, 0, null]);
+});

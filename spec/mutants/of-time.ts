@@ -31,7 +31,7 @@ export const OF_TIME: readonly Mutant[] = [
     from: 'low: lows[quorum - 1] ?? -Infinity,',
     to: 'low: lows[quorum - 2] ?? -Infinity,',
     isOfTime,
-    seed: 1,
+    seed: 2,
     caughtBy: 'cluster time',
   },
   {
@@ -48,10 +48,10 @@ export const OF_TIME: readonly Mutant[] = [
     name: 'a suspend goes unnoticed',
     breaks: 'Time, 5',
     file: 'cluster/clocks.ts',
-    from: '> CLOCK_STEP_MS)',
-    to: '> Infinity)',
+    from: '<= CLOCK_STEP_MS) return;',
+    to: '<= Infinity) return;',
     isOfTime,
-    seed: 2,
+    seed: 10,
     caughtBy: 'cluster time',
   },
   {
@@ -61,7 +61,7 @@ export const OF_TIME: readonly Mutant[] = [
     from: 'if (!isSynchronized && needsTime(state, command)) return false;',
     to: '',
     isOfTime,
-    seed: 1,
+    seed: 10,
     caughtBy: 'never early',
   },
   {
@@ -71,7 +71,7 @@ export const OF_TIME: readonly Mutant[] = [
     from: 'if (reply.isSynchronized && reply.time < ends)',
     to: 'if (reply.isSynchronized)',
     isOfTime,
-    seed: 17,
+    seed: 37,
     caughtBy: 'expiry is final',
   },
 ];

@@ -53,6 +53,9 @@ function drawTimePlan(random: SeededRandom): TimePlan {
 /** One sequence of faults for each clock that may be wrong at a time, on disjoint sets of nodes. */
 function* clockFaults(random: SeededRandom, nodes: readonly NodeName[], isSubtle: boolean): Generator<Step> {
   const minority = Math.floor((nodes.length - 1) / 2);
+  const suspends = random.chance(0.4);
+  // A clock that is behind by just the length of a suspend would confirm the suspended node's time: two wrong clocks.
+  const errors = suspends ? [60_000, HOUR] : [1_500, 7_000, HOUR];
   for (let lane = 0; lane < minority; lane += 1) {
     const own = nodes.filter((_, at) => at % minority === lane);
     for (let at = isSubtle ? 1_000 : random.pick([0, 1_000]); at < FAULTS_FOR; ) {
@@ -60,9 +63,9 @@ function* clockFaults(random: SeededRandom, nodes: readonly NodeName[], isSubtle
       const sign = random.pick([-1, 1]);
       if (isSubtle && random.chance(0.5)) yield { ...fault, kind: 'drift', rate: sign * 0.08 };
       else if (isSubtle) yield { ...fault, kind: 'wall clock', by: sign * random.between(50, 900) };
-      else if (random.chance(0.25)) yield { ...fault, kind: 'suspend' };
+      else if (suspends && random.chance(0.5)) yield { ...fault, kind: 'suspend' };
       else {
-        yield { ...fault, kind: 'wall clock', by: sign * random.pick([1_500, 7_000, HOUR]) };
+        yield { ...fault, kind: 'wall clock', by: sign * random.pick(errors) };
         // A node that starts has nothing but its wrong clock to go by.
         if (random.chance(0.5))
           yield { kind: 'crash', at: at + random.between(0, 500), for: 100, nodes: [fault.node] };

@@ -1,13 +1,15 @@
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import fc from 'fast-check';
+import type { ClockMessage } from '../../src/cluster/clocks.ts';
 import { MalformedError } from '../../src/codec/malformed.ts';
+import { byName } from '../../src/codec/node-list.ts';
 import { Origins } from '../../src/counter/state.ts';
 import { MAX_FRAME_BYTES, MAX_NAME_BYTES, NUMBERS } from '../../src/limits.ts';
 import type { PeerMessage } from '../../src/runtime/ports.ts';
 import * as codec from '../../src/transport/codec.ts';
-import { FrameDecoder } from '../../src/transport/frame.ts';
-import { SentNames } from '../../src/transport/name-table.ts';
+import { FrameDecoder, HEADER_BYTES } from '../../src/transport/frame.ts';
+import { ReceivedNames, SentNames } from '../../src/transport/name-table.ts';
 import { fields } from '../codec/written.ts';
 import { isFull } from '../extent.ts';
 import { memberMessage } from './member-messages.ts';
@@ -246,4 +248,24 @@ test('a message that waits keeps nothing alive but itself', (t) => {
       t.is(encoded.buffer.byteLength, encoded.length);
     }),
   );
+});
+
+test('clock probes and readings survive the codec, and a wall clock before 1970 is sent as 0', (t) => {
+  const reading = {
+    type: 'reading',
+    round: 7,
+    wall: 1_700_000_000_000,
+    time: null,
+    isSuspect: false,
+  } as const;
+  const sent = [{ type: 'probe', round: 7 }, reading, { ...reading, time: 5, isSuspect: true }] as const;
+  const received: ClockMessage[] = [];
+  for (const message of [...sent, { ...reading, wall: -1 }]) {
+    const hear = { clock: () => {}, time: (one: ClockMessage) => received.push(one) };
+    t.deepEqual(
+      codec.decodeFrame(codec.clockFrame(message).subarray(HEADER_BYTES), byName, new ReceivedNames(), hear),
+      [],
+    );
+  }
+  t.deepEqual(received, [...sent, { ...reading, wall: 0 }]);
 });

@@ -15,8 +15,15 @@ import { majority } from '../paxos/environment.ts';
 /** Times are whole milliseconds since 1970. */
 export type ClockMessage =
   | { readonly type: 'probe'; readonly round: number }
-  /** `time` is the sender's cluster time, or null if it has never been synchronized. */
-  | { readonly type: 'reading'; readonly round: number; readonly wall: number; readonly time: number | null };
+  | {
+      readonly type: 'reading';
+      readonly round: number;
+      readonly wall: number;
+      /** The sender's cluster time, or null if it has never been synchronized. */
+      readonly time: number | null;
+      /** The sender may have been suspended since `time` was last confirmed, so nobody may adopt it. */
+      readonly isSuspect: boolean;
+    };
 
 export interface ClusterClockOptions {
   /** This machine's wall clock, in whole milliseconds since 1970. */
@@ -46,6 +53,7 @@ interface Interval {
 interface Sample {
   readonly wall: Interval;
   readonly time: Interval | null;
+  readonly isSuspect: boolean;
 }
 
 /** One probe of all voters. Only samples of the same round are compared, so they describe nearly the same moment. */
@@ -75,7 +83,11 @@ export class ClusterClock {
   /** Cluster time minus the monotonic clock. Null until the first synchronization. */
   #offset: number | null = null;
   #isSynchronized = false;
+  /** The wall clock has jumped against the monotonic clock since the last confirmation. */
+  #isSuspect = false;
   #round: Round | null = null;
+  /** The wall clock minus the monotonic clock, at the start of the last round or after the last jump. */
+  #lastWall: number;
   #rounds = 0;
   /** The majority's bounds in the previous round. */
   #previous = UNBOUNDED;
@@ -85,6 +97,7 @@ export class ClusterClock {
 
   constructor(options: ClusterClockOptions) {
     this.#options = options;
+    this.#lastWall = options.wall() - options.monotonic();
   }
 
   /** Cluster time in whole milliseconds since 1970. Until `isSet`, the local wall clock. */
@@ -116,10 +129,11 @@ export class ClusterClock {
 
   /** Call this when a link opens or closes, and when the voters change. */
   peersChanged(): void {
+    this.#detectStep();
     const round = this.#round;
     if (this.#reachable().length < majority(this.#options.voters().length)) {
       // The links also close if this machine was paused with all of its clocks.
-      this.#suspend();
+      this.#desynchronize();
       this.#failures = 0;
     } else if (!this.#isSynchronized && !(round !== null && this.#mayStillSucceed(round))) this.#startRound();
   }
@@ -138,30 +152,34 @@ export class ClusterClock {
 
   receive(from: NodeName, message: ClockMessage): void {
     const { wall, monotonic, send } = this.#options;
+    this.#detectStep();
     if (message.type === 'probe') {
-      send(from, { type: 'reading', round: message.round, wall: wall(), time: this.isSet ? this.now : null });
+      const time = this.isSet ? this.now : null;
+      send(from, { type: 'reading', round: message.round, wall: wall(), time, isSuspect: this.#isSuspect });
       return;
     }
-    this.#detectStep();
     const round = this.#round;
     if (round?.number !== message.round || round.samples.has(from)) return;
     const receivedAt = monotonic();
     if (receivedAt - round.startedAt > round.timeout) return;
     const measured = (reading: number) => intervalOf(reading, round.startedAt, receivedAt);
     const time = message.time === null ? null : measured(message.time);
-    round.samples.set(from, { wall: measured(message.wall), time });
+    round.samples.set(from, { wall: measured(message.wall), time, isSuspect: message.isSuspect });
     this.#evaluate(round);
   }
 
   /** A step of the wall clock looks exactly like a suspend, which stops the monotonic clock. Only the peers can tell. */
   #detectStep(): void {
     const { wall, monotonic } = this.#options;
-    if (this.#round !== null && distance(wall() - monotonic(), this.#round.ownWall) > CLOCK_STEP_MS)
-      this.#suspend();
+    const offset = wall() - monotonic();
+    if (Math.abs(offset - this.#lastWall) <= CLOCK_STEP_MS) return;
+    this.#lastWall = offset;
+    this.#isSuspect = this.isSet;
+    this.#desynchronize();
   }
 
   /** Distrusts the time until a new round, which the next tick starts, confirms it. */
-  #suspend(): void {
+  #desynchronize(): void {
     this.#isSynchronized = false;
     this.#round = null;
     this.#previous = UNBOUNDED;
@@ -186,6 +204,7 @@ export class ClusterClock {
     const startedAt = monotonic();
     const ownWall = intervalOf(wall(), startedAt, monotonic());
     this.#previous = this.#round === null ? UNBOUNDED : this.#boundsOf(this.#round);
+    this.#lastWall = middle(ownWall);
     this.#rounds += 1;
     const round: Round = {
       number: this.#rounds,
@@ -206,7 +225,7 @@ export class ClusterClock {
   #samplesOf({ samples, ownWall }: Round): Sample[] {
     const { voters, self } = this.#options;
     const peers = [...samples.values()];
-    return voters().includes(self()) ? [...peers, { wall: ownWall, time: null }] : peers;
+    return voters().includes(self()) ? [...peers, { wall: ownWall, time: null, isSuspect: false }] : peers;
   }
 
   /** A majority of the wall clocks is at or above `low`, and a majority is at or below `high`. */
@@ -237,8 +256,8 @@ export class ClusterClock {
   #firstOffset(round: Round, bounds: Interval): number | null {
     const samples = this.#samplesOf(round);
     const own = middle(round.ownWall);
-    const candidates = samples.flatMap(({ time }) => {
-      return time === null ? [] : [distance(own, time) === 0 ? own : middle(time)];
+    const candidates = samples.flatMap(({ time, isSuspect }) => {
+      return time === null || isSuspect ? [] : [distance(own, time) === 0 ? own : middle(time)];
     });
     // With the ends swapped, the bounds span only the disagreement that round trips can't explain.
     const swapped = samples.map(({ wall }) => ({ low: wall.high, high: wall.low }));
@@ -248,11 +267,17 @@ export class ClusterClock {
     return offsets.find((offset) => this.#isConfirmed(round, offset)) ?? null;
   }
 
-  /** A peer without a time has no objection: it is about to adopt this node's. */
+  /** Whether `offset` agrees with the wall clocks of a majority, or with the cluster times of a majority. */
   #isConfirmed(round: Round, offset: number): boolean {
     const isClose = (interval: Interval) => distance(offset, interval) <= MAX_CLOCK_SKEW_MS;
-    const agrees = ({ wall, time }: Sample) => time === null || isClose(time) || isClose(wall);
-    return this.#samplesOf(round).filter(agrees).length >= round.quorum;
+    const isMajority = (agrees: (sample: Sample) => boolean) =>
+      this.#samplesOf(round).filter(agrees).length >= round.quorum;
+    const sharesTime = ({ wall, time }: Sample) => {
+      if (time !== null) return isClose(time);
+      // A starting peer has no objection, since it is about to adopt this node's time. But it can't rule out a suspend.
+      return wall === round.ownWall || !this.#isSuspect || isClose(wall);
+    };
+    return isMajority(({ wall }) => isClose(wall)) || isMajority(sharesTime);
   }
 
   #confirm(): void {
@@ -262,6 +287,7 @@ export class ClusterClock {
     this.#isWrong = Math.abs(wallOffset) > MAX_CLOCK_SKEW_MS / (wasWrong ? 2 : 1);
     if (this.#isWrong && !wasWrong) this.#options.wrong(wallOffset);
     this.#failures = 0;
+    this.#isSuspect = false;
     if (this.#isSynchronized) return;
     this.#isSynchronized = true;
     this.#options.synchronized();
