@@ -12,7 +12,15 @@ import type {
   StepBatch,
   StepRecords,
 } from '../../src/counter/state.ts';
-import { CONDITIONS, type Period, type Spent, type Step, type Value } from '../../src/counter/steps.ts';
+import {
+  CONDITIONS,
+  HIGHEST,
+  LOWEST,
+  type Period,
+  type Spent,
+  type Step,
+  type Value,
+} from '../../src/counter/steps.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import { keysOf } from '../counter/kept.ts';
 import { originsOf } from '../counter/origins.ts';
@@ -117,8 +125,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
       ...always,
       type: fc.constant('add' as const),
       amount: signed,
-      min: fc.option(signed, { nil: null }),
-      max: fc.option(signed, { nil: null }),
+      min: fc.oneof(fc.constant(LOWEST), fc.option(signed, { nil: null })),
+      max: fc.oneof(fc.constant(HIGHEST), fc.option(signed, { nil: null })),
       saturates: fc.boolean(),
       limits: fc.array(fc.record({ max: integer, window: time }), { maxLength: 4 }),
       times: fc.integer({ min: 2, max: 100_000 }),

@@ -168,7 +168,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     name: 'a refusal is told before it is chosen',
     breaks: 'Steps',
     file: 'paxos/proposer.ts',
-    from: 'if (nothingNew && latest !== null)',
+    from: 'if (nothingNew)',
     to: 'if (latest !== null && state.total === base.total)',
     seed: 11,
     caughtBy: 'linearizable',

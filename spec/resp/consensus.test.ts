@@ -2,9 +2,8 @@
 import test, { type ExecutionContext } from 'ava';
 import { outcomeOf } from '../../src/api/reasons.ts';
 import type { Outcome } from '../../src/api/service.ts';
-import { RESET } from '../../src/counter/steps.ts';
+import { HIGHEST, LOWEST, RESET } from '../../src/counter/steps.ts';
 import { MAX_WAITING, STEPS_A_BATCH } from '../../src/limits.ts';
-import { HIGHEST, LOWEST } from '../../src/resp/arguments.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import type { LoopReply } from '../../src/runtime/requests.ts';
 import { uuidBorn } from '../counter/born.ts';

@@ -2,10 +2,9 @@
 import type { ExecutionContext } from 'ava';
 import { type Access, NO_TOKENS } from '../../src/api/access.ts';
 import type { CounterService } from '../../src/api/service.ts';
-import { NOTHING, take } from '../../src/counter/steps.ts';
+import { HIGHEST, NOTHING, take } from '../../src/counter/steps.ts';
 import { Clients, type ClientsOptions, UNLIMITED } from '../../src/net/clients.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
-import { HIGHEST } from '../../src/resp/arguments.ts';
 import type { Eviction } from '../../src/resp/connection.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';

@@ -100,6 +100,9 @@ export type StepRefusal =
   /** The total has more digits than a step may have. The state would keep it once for each node. */
   | 'too large';
 
+/** The range of a signed 64-bit integer, which bounds the values of Redis commands. */
+export const [LOWEST, HIGHEST] = [-(2n ** 63n), 2n ** 63n - 1n];
+
 /** A total of this size can be set, but not added to. */
 export const TOO_LARGE = 10n ** BigInt(MAX_STEP_DIGITS);
 const TOO_SMALL = -TOO_LARGE;

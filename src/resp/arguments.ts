@@ -1,4 +1,5 @@
 /** The arguments of commands, with the errors that Redis gives for bad ones. */
+import { HIGHEST, LOWEST } from '../counter/steps.ts';
 
 /** The command was not carried out. The message begins with a code in capitals, and is for the client. */
 export class CommandError extends Error {
@@ -11,7 +12,6 @@ export class CommandError extends Error {
 export const SYNTAX = 'ERR syntax error';
 
 const INTEGER = /^(?:0|-?[1-9][0-9]{0,18})$/;
-export const [LOWEST, HIGHEST] = [-(2n ** 63n), 2n ** 63n - 1n];
 
 /** An integer of 64 bits. Throws a CommandError. */
 export function integerIn(

@@ -3,8 +3,8 @@
 import { keyId } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
 import type { Key, Step, StepResult } from '../api/service.ts';
-import { RESET } from '../counter/steps.ts';
-import { CommandError, integerIn, LOWEST, Options, SYNTAX } from './arguments.ts';
+import { LOWEST, RESET } from '../counter/steps.ts';
+import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { expiryOf, isExpiry, NEVER } from './expiry.ts';
 import {
   ADD,
