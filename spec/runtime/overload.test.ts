@@ -7,6 +7,7 @@ import {
   MAX_INBOX,
   MAX_UNFLUSHED,
   MAX_WAITING,
+  MIN_INPUTS_PER_TURN,
   SLOW_DISK_AFTER,
 } from '../../src/limits.ts';
 import { bounded } from '../../src/resp/operation.ts';
@@ -47,11 +48,12 @@ function tally(node: TestNode): Record<string, number> {
 }
 
 /** How many inputs all counters handle during `run`. */
-function inputsDuring(run: () => void): number {
+function inputsDuring(run: () => void, each = () => {}): number {
   const { step } = Counter.prototype;
   let count = 0;
   Counter.prototype.step = function (input) {
     count += 1;
+    each();
     return step.call(this, input);
   };
   try {
@@ -161,4 +163,14 @@ test('a partitioned node accepts increments for any number of counters in bounde
   }
   t.deepEqual(tally(node), { recorded: 6_000 });
   t.true(node.loop.counters.size <= 2_000, `${node.loop.counters.size} counters in memory`);
+});
+
+test('turns get shorter while the node is short of CPU', (t) => {
+  const node = new TestNode().connect();
+  for (const name of names(3 * INPUTS_PER_TURN)) node.read(name);
+  const oneMillisecondEach = () => {
+    node.time += 1;
+  };
+  const turns = Array.from({ length: 8 }, () => inputsDuring(() => node.turn(), oneMillisecondEach));
+  t.is((turns[0] ?? 0) / (turns[7] ?? 0), INPUTS_PER_TURN / MIN_INPUTS_PER_TURN);
 });

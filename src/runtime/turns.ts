@@ -1,6 +1,6 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { CounterInput } from '../counter/counter.ts';
-import { INPUTS_PER_TURN } from '../limits.ts';
+import { INPUTS_PER_TURN, MIN_INPUTS_PER_TURN, SLOW_TURN_MS } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { Alarms } from './alarms.ts';
 import type { Counters, Entry } from './counters.ts';
@@ -42,11 +42,14 @@ export class Turns {
   #inbox: Queued[] = [];
   /** The counters that take part in the current turn. */
   #touched: Entry[] = [];
+  /** How many inputs the next turn takes. */
+  #budget: number;
   #isScheduled = false;
   #failure: Error | null = null;
 
   constructor(options: TurnsOptions) {
     this.#options = options;
+    this.#budget = options.inputsPerTurn ?? INPUTS_PER_TURN;
     this.#outgoing = new Outgoing(options.transport);
     this.flushes = new Flushes({
       ...options,
@@ -140,6 +143,7 @@ export class Turns {
     if (this.#failure !== null) return;
     const { environment, counters, requests, tracing } = this.#options;
     environment.inFlight = counters.inFlight;
+    const began = this.#inbox.length > MIN_INPUTS_PER_TURN ? environment.time : null;
     const postponed = this.#takeExcess();
     this.#drain();
     if (postponed !== null && this.#failure === null) {
@@ -148,9 +152,16 @@ export class Turns {
     }
     tracing?.turn();
     this.#outgoing.send('urgent');
+    if (began !== null) this.#adaptBudget(environment.time - began);
     counters.evict(this.#alarms, this.flushes);
     this.flushes.start();
     requests.deliver();
+  }
+
+  #adaptBudget(milliseconds: number): void {
+    const most = this.#options.inputsPerTurn ?? INPUTS_PER_TURN;
+    const next = milliseconds > SLOW_TURN_MS ? this.#budget >> 1 : this.#budget + MIN_INPUTS_PER_TURN;
+    this.#budget = Math.min(most, Math.max(MIN_INPUTS_PER_TURN, next));
   }
 
   /**
@@ -159,7 +170,7 @@ export class Turns {
    */
   #takeExcess(): Queued[] | null {
     const inbox = this.#inbox;
-    let end = this.#options.inputsPerTurn ?? INPUTS_PER_TURN;
+    let end = this.#budget;
     while (end < inbox.length && inbox[end]?.entry === inbox[end - 1]?.entry) end += 1;
     return end < inbox.length ? inbox.splice(end) : null;
   }
