@@ -17,7 +17,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     file: 'counter/origin.ts',
     from: 'batch.amount -= takenBack;',
     to: '',
-    seed: 11,
+    seed: 1,
     caughtBy: 'kept',
   },
   {
@@ -35,7 +35,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     file: 'counter/origin.ts',
     from: 'this.#underWay = pending?.sealed ?',
     to: 'this.#underWay = false ?',
-    seed: 10,
+    seed: 11,
     caughtBy: 'covered',
   },
   {
@@ -44,8 +44,8 @@ export const OF_COUNTERS: readonly Mutant[] = [
     file: 'counter/origin.ts',
     from: "return this.#underWay.isRecorded ? [persist('records', 'now'), ...effects] : effects;",
     to: 'return effects;',
-    seed: 671,
-    caughtBy: 'converges',
+    seed: 322,
+    caughtBy: 'covered',
   },
   {
     name: 'recorded batch settled by the word of the proposer',
@@ -116,7 +116,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     file: 'runtime/flushes.ts',
     from: 'if (this.#ripening === null || oldest <= this.#ripening.at) return;',
     to: 'if (this.#ripening === null) return;',
-    seed: 129,
+    seed: 65,
     caughtBy: 'caught up',
   },
   {
@@ -134,7 +134,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     file: 'runtime/catch-up.ts',
     from: 'if (since > known) return;',
     to: '',
-    seed: 1_698,
+    seed: 1945,
     caughtBy: 'caught up',
   },
   {
@@ -170,7 +170,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     file: 'paxos/proposer.ts',
     from: 'if (nothingNew)',
     to: 'if (latest !== null && state.total === base.total)',
-    seed: 11,
+    seed: 12,
     caughtBy: 'linearizable',
   },
 ];

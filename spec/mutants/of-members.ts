@@ -35,7 +35,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'runtime/counters.ts',
     from: '[...stored.flat(), ...this.#entries.keys()]',
     to: '[...this.#entries.keys()]',
-    seed: 2,
+    seed: 16,
     caughtBy: 'no node stops',
   },
   {
@@ -101,8 +101,8 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     to: `if (message.epoch === epoch && !(isCarriedOver || before.includes(self))) return [];
         const told = { vote, chosen: this.chosen, isCarriedOver: isCarriedOver && message.epoch === epoch };
         return [send(from, { type: 'carryOverReply', epoch: message.epoch, ...told })];`,
-    seed: 1964,
-    caughtBy: 'converges',
+    seed: 1590,
+    caughtBy: 'chain',
   },
   {
     name: 'a configuration is in force before it is durable',
@@ -121,7 +121,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'runtime/succession.ts',
     from: 'if (isVote && !this.#options.isWhole()) return;',
     to: '',
-    seed: 1_896,
+    seed: 1960,
     caughtBy: 'no node stops',
   },
   {
@@ -130,7 +130,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'cluster/succession.ts',
     from: 'state ?? configuration',
     to: 'configuration',
-    seed: 3_886,
+    seed: 485,
     caughtBy: 'one configuration',
   },
   {
@@ -148,7 +148,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'paxos/proposer.ts',
     from: 'return nodes.includes(origin) || leavers.includes(origin);',
     to: 'return true;',
-    seed: 507,
+    seed: 120,
     caughtBy: 'gone',
   },
   {
@@ -175,7 +175,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'runtime/members.ts',
     from: 'if (isLeaver ? hasPending() : !gone.includes(self)) return;',
     to: 'if (!isLeaver && !gone.includes(self)) return;',
-    seed: 10,
+    seed: 4,
     caughtBy: 'recorded',
   },
   {
@@ -221,7 +221,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     from: 'if (!round.floor.has(from)) round.floor.set(from, answer);',
     to: `const isVoter = this.#environment.nodes.includes(from);
     if (!round.floor.has(from)) round.floor.set(from, isVoter ? answer : { ...answer, chosen: null });`,
-    seed: 1,
+    seed: 79,
     caughtBy: 'recorded',
   },
   {
