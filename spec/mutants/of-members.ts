@@ -89,7 +89,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'paxos/replica.ts',
     from: 'return epochOf(message.vote.ballot) === epoch ? this.#accept(from, message.vote) : [];',
     to: 'return this.#accept(from, message.vote);',
-    seed: 3_363,
+    seed: 4561,
     caughtBy: 'chain',
   },
   {
