@@ -168,3 +168,23 @@ test("a local read doesn't judge a TTL by the wall clock of a node that has just
   cluster.quiet();
   t.deepEqual(replies.sort(), ['k: no time', 'other: read']);
 });
+
+test('without cluster time, an export still succeeds, and has the stored expiry of each counter', (t) => {
+  const { cluster, delay } = expiring();
+  // Node `c` misses this counter, so it has to read it separately.
+  delay((to) => to === 'c');
+  cluster
+    .testNode('a')
+    .loop.step('missed', { type: 'set', total: 1n, expiry: TTL, only: [] }, null, () => {});
+  cluster.quiet();
+  cluster.isLost = () => false;
+  const node = cluster.testNode('c');
+  node.time = 3_600_000;
+  Object.assign(node.clock, { isSet: false, isSynchronized: false, hasFailed: true });
+  const replies: unknown[] = [];
+  node.loop.readPage(null, 10, (reply) =>
+    replies.push(reply.type === 'page' ? reply.values.map(([, { period }]) => period?.ends) : reply.type),
+  );
+  cluster.quiet();
+  t.deepEqual(replies, [[1_000, 1_000]]);
+});

@@ -143,6 +143,8 @@ export class Loop {
     this.#pages = new PageReader({
       ...options,
       ...shared,
+      readState: (counter, done) =>
+        this.#readRound(counter, false, this.#environment.now + options.readTimeout, done),
       load: (counter) => this.#counters.peek(counter)?.durable ?? store.load(counter),
       later: (run) => {
         this.#turns.schedule();
@@ -231,8 +233,7 @@ export class Loop {
   read(counter: string, all: boolean, done: Done): void {
     const environment = this.#environment;
     const deadline = environment.now + this.#options.readTimeout;
-    const round = (next: Done) =>
-      this.#request(counter, this.#refusal(), next, (request) => ({ type: 'read', request, all, deadline }));
+    const round = (next: Done) => this.#readRound(counter, all, deadline, next);
     const step = (check: Step, next: Done) => this.step(counter, check, null, next);
     readExpiring({ environment, deadline, round, step }, done);
   }
@@ -329,6 +330,10 @@ export class Loop {
     flushes.hurryAll();
     this.#turns.finish();
     flushes.whenIdle(done);
+  }
+
+  #readRound(counter: string, all: boolean, deadline: number, done: Done): void {
+    this.#request(counter, this.#refusal(), done, (request) => ({ type: 'read', request, all, deadline }));
   }
 
   #request(

@@ -1,3 +1,4 @@
+import type { ClusterTime } from '../cluster/clocks.ts';
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { type BatchNumber, type CounterState, counts, dependsOnTime, valueIn } from '../counter/state.ts';
@@ -49,6 +50,7 @@ export type PageReply =
 interface PageReaderOptions {
   readonly store: Store;
   readonly environment: NodeEnvironment;
+  readonly clock: Pick<ClusterTime, 'hasFailed'>;
   /** Whether this node has carried over all counters. Before that it does not answer as a voter. */
   readonly isWhole: () => boolean;
   /** Reads the durable part of a counter with pending increments. */
@@ -58,6 +60,8 @@ interface PageReaderOptions {
   readonly later: Schedule;
   /** Reads one counter by itself. */
   readonly read: (counter: string, done: Done) => void;
+  /** Like `read`, but leaves the expiry to the caller, so it needs no cluster time. */
+  readonly readState: (counter: string, done: Done) => void;
   /** Ticks. */
   readonly readTimeout: number;
 }
@@ -220,18 +224,20 @@ export class PageReader {
         else others.push({ node, answer });
       }
     }
+    // A backup must not depend on the clocks. It then has the stored expiry times, and the restore applies them.
+    const keepsExpired = this.#options.clock.hasFailed;
     const values = new Map<string, Value>();
     const open: string[] = [];
     for (const name of [...heard.keys()].sort(compareNames)) {
       if (until !== null && compareNames(name, until) > 0) break;
       const found = this.#stateOf(heard.get(name) ?? [], own.counters.get(name));
-      const state = found !== null && isExpiryUncertain(found, round) ? null : found;
-      values.set(name, state === null ? NOTHING : valueAt(valueIn(state), time));
+      const state = found !== null && !keepsExpired && isExpiryUncertain(found, round) ? null : found;
+      values.set(name, exported(state, keepsExpired ? null : time));
       if (state === null) open.push(name);
     }
     // The nodes may have changed when the other reads have ended.
     const unheard = this.#unheard(round);
-    this.#readEach(open, values, (failure, more) => {
+    this.#readEach(open, values, keepsExpired, (failure, more) => {
       const told = [...values].filter(([, value]) => value.exists);
       done(failure ?? { type: 'page', values: told, until, unheard: [...new Set([...unheard, ...more])] });
     });
@@ -256,18 +262,18 @@ export class PageReader {
   #readEach(
     names: readonly string[],
     values: Map<string, Value>,
+    keepsExpired: boolean,
     done: (failure: PageReply | null, unheard: readonly NodeName[]) => void,
   ): void {
     const unheard: NodeName[] = [];
     let failure: PageReply | null = null;
     let waiting = names.length;
     if (waiting === 0) done(null, unheard);
+    const read = keepsExpired ? this.#options.readState : this.#options.read;
     for (const name of names) {
-      this.#options.read(name, (reply) => {
+      read(name, (reply) => {
         if (reply.type === 'read') {
-          const { time } = reply;
-          const state = reply.vote?.state ?? null;
-          values.set(name, state === null ? NOTHING : valueAt(valueIn(state), time));
+          values.set(name, exported(reply.vote?.state ?? null, keepsExpired ? null : reply.time));
           unheard.push(...reply.unheard);
         } else failure = reply;
         waiting -= 1;
@@ -275,6 +281,12 @@ export class PageReader {
       });
     }
   }
+}
+
+/** The value at `time`, or as it is stored if `time` is null. */
+function exported(state: CounterState | null, time: number | null): Value {
+  if (state === null) return NOTHING;
+  return time === null ? valueIn(state) : valueAt(valueIn(state), time);
 }
 
 /** Whether the counter must be read by itself: the time is unknown, or a renewal may still be in flight. */

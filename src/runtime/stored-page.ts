@@ -1,6 +1,7 @@
+import type { ClusterTime } from '../cluster/clocks.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { counts, valueIn, zero } from '../counter/state.ts';
-import { type Value, valueAt } from '../counter/steps.ts';
+import { NOTHING, type Value, valueAt } from '../counter/steps.ts';
 import { compareVotes, type NodeName } from '../paxos/ballot.ts';
 import type { Store, StoredCounter } from './ports.ts';
 
@@ -37,7 +38,10 @@ export function storedPage(
 
 /**
  * The values that the node `self` can export alone: its latest states plus its own pending increments. Counters that do
- * not exist are left out. `time`: milliseconds since 1970.
+ * not exist are left out.
+ *
+ * Without cluster time, TTLs and windows are exported as stored, and the restore drops those that have ended. Otherwise a
+ * wrong wall clock on the one surviving machine would silently drop them from the backup.
  *
  * A vote that is not known to be chosen counts too. It includes all lower chosen votes, and it may have been acknowledged:
  * a node learns of the choice later than the client does, or never if the leader is lost.
@@ -45,7 +49,7 @@ export function storedPage(
 export function valuesAlone(
   counters: ReadonlyMap<string, Stored>,
   self: NodeName,
-  time: number,
+  { now, isSet }: Pick<ClusterTime, 'now' | 'isSet'>,
 ): (readonly [counter: string, value: Value])[] {
   return [...counters].flatMap(
     ([
@@ -56,10 +60,12 @@ export function valuesAlone(
       },
     ]) => {
       const state = (compareVotes(vote, chosen) > 0 ? vote : chosen)?.state ?? zero;
-      let value = valueAt(valueIn(state), time);
+      let value = isSet ? valueAt(valueIn(state), now) : valueIn(state);
       for (const batch of [pending?.sealed, pending?.open]) {
-        if (batch != null && !counts(state, self, batch.number))
-          value = { ...value, total: value.total + batch.amount, exists: true };
+        if (batch == null || counts(state, self, batch.number)) continue;
+        // An increment of an expired counter starts a new one. Only the local clock can decide that here.
+        if (!valueAt(value, now).exists) value = NOTHING;
+        value = { ...value, total: value.total + batch.amount, exists: true };
       }
       return value.exists ? [[name, value]] : [];
     },

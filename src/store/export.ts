@@ -18,7 +18,7 @@ export async function* storedValues(directory: string, damaged: Damaged) {
     const self = database.meta.read(NODE)?.membership?.self ?? manifest.identification.identity;
     let page = new Map<string, Stored>();
     const flush = () => {
-      const values = valuesAlone(page, self, Date.now());
+      const values = valuesAlone(page, self, { now: Date.now(), isSet: false });
       page = new Map();
       return { values, size: database.registers.size() };
     };
