@@ -198,6 +198,17 @@ test('a node whose monotonic clock stopped distrusts its time at once, and catch
   t.deepEqual(clocks.errors, [0, 0, 0]);
 });
 
+test('a node whose clocks jump together distrusts its time at once, and catches up', (t) => {
+  for (const jump of [HOUR, 3_000, -HOUR]) {
+    const clocks = new Clocks([0, 0, 0]);
+    clocks.run(1_000);
+    Object.assign(clocks.at(0), { missed: -jump, error: jump });
+    t.deepEqual(clocks.errors, [null, 0, 0], `a jump of ${jump} ms`);
+    t.is(clocks.run(1_000), 0);
+    t.deepEqual(clocks.errors, [0, 0, 0]);
+  }
+});
+
 test('a node that was paused with both of its clocks distrusts its time once its links close', (t) => {
   const clocks = new Clocks([0, 0, 0]);
   clocks.run(1_000);

@@ -77,6 +77,8 @@ export type ClusterTime = Pick<ClusterClock, 'now' | 'isSet' | 'isSynchronized' 
 const UNBOUNDED: Interval = { low: -Infinity, high: Infinity };
 /** A majority's step takes two rounds to follow, so only a longer outage is reported. */
 const FAILS_AFTER_ROUNDS = 2;
+/** A round is replaced after two timeouts at most, so one that is twice as old has missed many ticks. */
+const STALE_AFTER_TIMEOUTS = 4;
 
 export class ClusterClock {
   readonly #options: ClusterClockOptions;
@@ -168,10 +170,20 @@ export class ClusterClock {
     this.#evaluate(round);
   }
 
-  /** A step of the wall clock looks exactly like a suspend, which stops the monotonic clock. Only the peers can tell. */
+  /**
+   * A step of the wall clock looks exactly like a suspend, which stops the monotonic clock. A jump of both clocks, as a
+   * hypervisor or libfaketime can cause, looks exactly like a stall of this process. Only the peers can tell.
+   */
   #detectStep(): void {
     const { wall, monotonic } = this.#options;
-    const offset = wall() - monotonic();
+    const round = this.#round;
+    const now = monotonic();
+    if (
+      round !== null &&
+      (now < round.startedAt || now > round.startedAt + STALE_AFTER_TIMEOUTS * round.timeout)
+    )
+      this.#desynchronize();
+    const offset = wall() - now;
     if (Math.abs(offset - this.#lastWall) <= CLOCK_STEP_MS) return;
     this.#lastWall = offset;
     this.#isSuspect = this.isSet;
