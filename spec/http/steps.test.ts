@@ -193,6 +193,18 @@ test('PUT rejects a malformed value, TTL or parameter, and changes nothing', asy
   t.deepEqual(service.calls, []);
 });
 
+test('a write with a precondition is rejected instead of being applied unconditionally', async (t) => {
+  const { port, service } = await serve(t);
+  for (const method of ['PUT', 'POST', 'DELETE']) {
+    for (const header of ['If-Match', 'If-None-Match', 'If-Unmodified-Since']) {
+      const options = { ...(method === 'DELETE' ? {} : { body: '1' }), headers: { [header]: '*' } };
+      const { status, headers } = await ask(port, method, '/counter/c', options);
+      t.deepEqual([status, headers['counter-outcome']], [400, 'not-counted'], `${method} ${header}`);
+    }
+  }
+  t.deepEqual(service.calls, []);
+});
+
 test('writes and reads report the remaining TTL in milliseconds', async (t) => {
   const clock = { now: 1_000_000 };
   const { port } = await serve(t, { clock });

@@ -121,6 +121,15 @@ function demandsAll(query: string): boolean {
   return demands.length > 0;
 }
 
+const PRECONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since'];
+
+/** Ignoring a precondition would overwrite the very value that the client wants to protect (RFC 9110, section 13.1). */
+function rejectPreconditions(headers: IncomingHttpHeaders): void {
+  const header = PRECONDITIONS.find((name) => name in headers);
+  if (header !== undefined)
+    throw new HttpProblem(400, `the ${header} header is not supported; nothing was changed`);
+}
+
 export function mountCounters(
   router: Router,
   service: CounterService,
@@ -135,6 +144,7 @@ export function mountCounters(
       const { query } = targetOf(ctx.url);
       const { headers } = ctx.req;
       decodeName(segment);
+      rejectPreconditions(headers);
       const body = (await readBody(ctx.req, ctx.res, limits)).toString('latin1');
       const client = gate.clientFrom(ctx.req);
       respond(ctx, await answered((done) => write(service, client, { segment, query, headers, body }, done)));
@@ -143,6 +153,7 @@ export function mountCounters(
   router.put(INCREMENT_PATH, writing(set));
   router.delete(INCREMENT_PATH, async (ctx) => {
     refuseParameters(targetOf(ctx.url).query);
+    rejectPreconditions(ctx.req.headers);
     const segment = segmentOf(ctx.captures);
     const client = gate.clientFrom(ctx.req);
     respond(ctx, await answered((done) => remove(service, client, segment, ctx.req.headers, done)));

@@ -35,7 +35,7 @@ const BEGINNINGS = ['POST /counter/', 'GET /counter/', 'PUT /counter/'];
 
 /** A request with one of these is left to node:http. */
 const FOREIGN =
-  /^(?:transfer-encoding|content-encoding|expect|proxy-connection):|^accept:[^\r]*text\/event-stream/im;
+  /^(?:transfer-encoding|content-encoding|expect|proxy-connection|if-[a-z-]+):|^accept:[^\r]*text\/event-stream/im;
 /** The fields that change how a request is answered. node:http and the routes ignore all others, too. */
 const MEANINGFUL =
   /^(host|content-length|connection|accept|authorization|(?:x-)?idempotency-key):[\t ]*([^\r]*)/gim;
