@@ -217,3 +217,15 @@ test('at the memory limit of all connections, the token that holds the most lose
   client.write(command('DISCARD'));
   t.regex(await Promise.race([client.received('+QUEUED\r\n+OK'), client.closed()]), /\+OK\r\n$/);
 });
+
+test('the names that scans in progress have collected count toward the memory limit', async (t) => {
+  const records = names(LISTED_A_TURN, 'a'.repeat(500));
+  const values = records.map((name) => [name, 1n] as const);
+  const list: CounterService['list'] = () => ({ type: 'list', values, records, next: 'a' });
+  const { client, evictions } = await serveResp(t, { list }, UNLIMITED, OPEN, undefined, 100_000);
+  client.write(command('SCAN 0 COUNT 896'));
+  t.is(await Promise.race([client.closed(), client.received('\r\n')]), '');
+  t.like(evictions, [{ limit: 'total' }]);
+  // The whole reply would take 450 kB.
+  t.true((evictions[0]?.bytes ?? Infinity) < 400_000);
+});

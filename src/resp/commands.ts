@@ -3,7 +3,7 @@ import { InvalidName, ownString } from '../api/names.ts';
 import { MAX_TRANSACTION, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, STEPS_A_BATCH } from '../limits.ts';
 import { CommandError } from './arguments.ts';
 import { COUNTER_COMMANDS } from './counter-commands.ts';
-import { OVERHEAD_BYTES } from './memory.ts';
+import { OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
 import { asStep, type Prepared, replyTo, safeToReport, type Told } from './operation.ts';
 import { array, error, OK, QUEUED, simple } from './reply.ts';
 import type { Work } from './scheduler.ts';
@@ -44,8 +44,6 @@ function planned(args: readonly string[], session: Session, host: CommandContext
 
 /** The least that the protocol adds to an argument: `$0`, and CRLF twice. */
 const FRAMING_BYTES = 6;
-/** Estimated bytes that V8 needs for an argument, not counting its characters. */
-const ARGUMENT_BYTES = 32;
 
 function enqueue(transaction: Transaction, command: Prepared, args: readonly string[]): void {
   const { operations } = command;
@@ -63,7 +61,7 @@ function enqueue(transaction: Transaction, command: Prepared, args: readonly str
   transaction.keys += operations.length;
   transaction.size += size;
   // Names are stored twice: as an argument, and decoded.
-  transaction.bytes += 2 * size + ARGUMENT_BYTES * args.length + OVERHEAD_BYTES * (1 + operations.length);
+  transaction.bytes += 2 * size + STRING_BYTES * args.length + OVERHEAD_BYTES * (1 + operations.length);
 }
 
 /** Libraries send these commands when they connect, and load balancers as a health check. */

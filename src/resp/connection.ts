@@ -13,12 +13,12 @@ import {
 import { receive } from '../net/sockets.ts';
 import { prepare } from './commands.ts';
 import type { Increments } from './increments.ts';
-import { type Consumer, type MemoryBudget, OVERHEAD_BYTES } from './memory.ts';
+import { type Consumer, type MemoryBudget, OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
 import { type CounterOperation, carryOut, type Prepared, replyTo, slicesOf, type Told } from './operation.ts';
 import { Output } from './output.ts';
 import { CommandReader, ProtocolError } from './parser.ts';
 import { error } from './reply.ts';
-import { BYTES_PER_UNIT, Quota, type Scheduler } from './scheduler.ts';
+import { BYTES_PER_UNIT, type Progress, Quota, type Scheduler } from './scheduler.ts';
 import { type CommandContext, isAuthenticated } from './server-commands.ts';
 import { createSession, type Session } from './session.ts';
 
@@ -57,7 +57,7 @@ interface Waiting {
 }
 
 /** A command in progress. It yields what `Work` does, or null to wait until no operation is in flight. */
-type Job = Generator<number | string | null, void, void>;
+type Job = Generator<Progress | null, void, void>;
 
 /**
  * One client. Replies leave in the order of the commands. Increments are under way together, and so are reads. A
@@ -79,6 +79,8 @@ export class Connection implements Consumer {
   /** No later command starts until this one has submitted its operations and done its work. */
   #job: Job | null = null;
   #isJobWaiting = false;
+  /** The memory that the job's work last reported. */
+  #workBytes = 0;
   #waiting: Waiting[] = [];
   /** How many of `#waiting` have left. */
   #left = 0;
@@ -205,9 +207,12 @@ export class Connection implements Consumer {
 
   get #bytes(): number {
     const queued = this.#session.transaction?.bytes ?? 0;
-    const blocked = this.#blocked === null ? 0 : this.#reader.consumed - this.#position;
+    const blocked =
+      this.#blocked === null
+        ? 0
+        : this.#reader.consumed - this.#position + STRING_BYTES * this.#blocked.length;
     const replies = this.#replies.length + this.#output.bytes;
-    return this.#reader.bytes + blocked + queued + this.#inFlightBytes + replies;
+    return this.#reader.bytes + blocked + queued + this.#inFlightBytes + this.#workBytes + replies;
   }
 
   #checkMemory(): void {
@@ -251,7 +256,7 @@ export class Connection implements Consumer {
     const waiting = this.#expect(key);
     // EXEC takes over the memory of its transaction.
     const queued = this.#session.transaction === null ? transaction?.bytes : undefined;
-    this.#hold(waiting, queued ?? OVERHEAD_BYTES * prepared.operations.length);
+    this.#hold(waiting, queued ?? OVERHEAD_BYTES * prepared.operations.length + STRING_BYTES * args.length);
     if (first === undefined && prepared.work === undefined) this.#replyAtOnce(waiting, replyTo(prepared, []));
     else this.#job = this.#execute(prepared, waiting);
     if (this.#session.isOver) this.#stopReading();
@@ -308,9 +313,12 @@ export class Connection implements Consumer {
 
   #resume(job: Job): void {
     const { done, value } = job.next();
-    if (done) this.#job = null;
-    else if (value === null) this.#isJobWaiting = true;
+    if (done) {
+      this.#job = null;
+      this.#workBytes = 0;
+    } else if (value === null) this.#isJobWaiting = true;
     else if (typeof value === 'number') this.#quota.spend(value);
+    else if (typeof value === 'object') this.#workBytes = value.holds;
     else {
       // A command with work runs alone, so no earlier reply is outstanding.
       this.#replies += value;

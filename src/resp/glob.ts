@@ -22,6 +22,11 @@ export class Glob {
     return 1 + (this.#length >> 2);
   }
 
+  /** Estimated memory, in bytes. Each part is a closure. */
+  get bytes(): number {
+    return 128 * this.#length;
+  }
+
   /** Units of work that `matches` does at most. */
   matchCost(text: string): number {
     return Math.floor((this.#length * text.length) / COMPARISONS_PER_UNIT);

@@ -6,6 +6,7 @@ import { COUNTERS_A_LIST, LISTED_A_TURN } from '../limits.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import type { Cursors } from './cursors.ts';
 import { Glob } from './glob.ts';
+import { STRING_BYTES } from './memory.ts';
 import { array, bulk, integer } from './reply.ts';
 import type { Work } from './scheduler.ts';
 
@@ -47,26 +48,30 @@ const costOf = ({ records }: Page) => SEEK_COST + records.length;
 
 /** https://redis.io/docs/latest/commands/scan/ */
 export function* scan(args: readonly string[], keyspace: Keyspace): Work {
-  const { cursors, client } = keyspace;
+  const { cursors } = keyspace;
   const { glob, limit, wantsStrings } = scanOptions(args);
+  let holds = glob.bytes;
+  yield { holds };
   yield glob.compileCost;
   const after = yield* positionOf(args[1] ?? '', keyspace);
-  const names = new Set<string>();
-  const records: string[] = [];
-  for (const page of pagesOf(keyspace, after, limit)) {
-    for (const [name] of page.values) names.add(name);
-    records.push(...page.records);
-    yield costOf(page);
-  }
   const rewound = keyspace.rewind();
   const found: string[] = [];
-  for (const name of wantsStrings ? records : []) {
-    if (!(rewound.get(name) ?? names.has(name)) || !client?.may('read', name)) continue;
-    if (glob.matches(name)) found.push(bulk(name));
-    yield glob.matchCost(name);
+  let [read, last] = [0, ''];
+  for (const page of pagesOf(keyspace, after, limit)) {
+    const existing = new Set(page.values.map(([name]) => name));
+    read += page.records.length;
+    last = page.records.at(-1) ?? last;
+    // An upper bound: it includes names that turn out not to match.
+    for (const name of page.records) holds += name.length + 2 * STRING_BYTES;
+    yield { holds };
+    yield costOf(page);
+    for (const name of wantsStrings ? page.records : []) {
+      if (!(rewound.get(name) ?? existing.has(name))) continue;
+      if (glob.matches(name)) found.push(bulk(name));
+      yield glob.matchCost(name);
+    }
   }
-  const last = records[limit - 1];
-  yield array([bulk(last === undefined ? '0' : cursors.issue(last)), array(found)]);
+  yield array([bulk(read < limit ? '0' : cursors.issue(last)), array(found)]);
 }
 
 function scanOptions(args: readonly string[]) {

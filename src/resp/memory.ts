@@ -3,6 +3,8 @@ import type { Client } from '../api/access.ts';
 
 /** Estimated bytes of a queued or in-flight command, and of each of its operations, not counting its arguments. */
 export const OVERHEAD_BYTES = 256;
+/** Estimated bytes that V8 needs for a string in an array, not counting its characters. */
+export const STRING_BYTES = 32;
 
 export interface Consumer {
   /** Null before authentication. */

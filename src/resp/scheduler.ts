@@ -7,8 +7,11 @@
  */
 import { WORK_PER_CONNECTION, WORK_PER_TURN } from '../limits.ts';
 
-/** A reply that takes several turns to compute. It yields the units of work it has just done, or the reply's next part. */
-export type Work = Generator<number | string, void, void>;
+/** The units of work just done, the next part of the reply, or the estimated bytes of memory that the work now holds. */
+export type Progress = number | string | { readonly holds: number };
+
+/** A reply that takes several turns to compute. */
+export type Work = Generator<Progress, void, void>;
 
 /** Parsing, hashing or formatting this many bytes costs about one unit. */
 export const BYTES_PER_UNIT = 128;
