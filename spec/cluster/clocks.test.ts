@@ -33,3 +33,17 @@ test("a window ends at the same time at all nodes, although its leader's clock i
     wrong.signal('SIGUSR1');
   }
 });
+
+test('a node that restarts without a majority still serves a stale list of counters that have a TTL', async (t) => {
+  const cluster = await ProcessCluster.spawn(2);
+  t.teardown(() => cluster.dispose());
+  const [survivor, lost] = cluster.nodes as [NodeProcess, NodeProcess];
+  t.is((await survivor.ask('POST', '/config', cluster.config)).status, 200);
+  await eventually('a definite response', async () =>
+    (await survivor.ask('POST', '/counter/calls?max=5&window=1h', '5')).status < 500 ? true : null,
+  );
+  await survivor.end('SIGTERM');
+  await lost.end('SIGKILL');
+  await survivor.start();
+  t.like(await survivor.ask('GET', '/counters?stale'), { status: 200, body: 'calls 5\n' });
+});
