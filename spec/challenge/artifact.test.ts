@@ -35,6 +35,7 @@ built('it is small, one folder, and everybody can read and run it', async (t) =>
   for (const name of ['libc.so.6', 'libatomic.so.1', 'lmdb.node', 'quorate.cjs']) {
     t.true(names.has(`challenge/lib/${name}`), name);
   }
+  t.true(names.has('challenge/challenge.md'));
 });
 
 let template: Site | undefined;
