@@ -1,5 +1,5 @@
-import { program } from './commands/program.ts';
-import { runProgram } from './commands/run.ts';
+import { program } from './cli/program.ts';
+import { runProgram } from './cli/run.ts';
 
 // `quorate` alone.
 if (process.argv.length === 2) process.argv.push('welcome');

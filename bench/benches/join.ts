@@ -1,5 +1,5 @@
+import { quorate } from '../../spec/cli/quorate.ts';
 import { configOf, eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
-import { quorate } from '../../spec/commands/quorate.ts';
 import { closedLoop } from '../load/closed-loop.ts';
 import { Increments } from '../load/increments.ts';
 import { type Measured, merge, perSecond } from '../load/measured.ts';

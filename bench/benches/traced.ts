@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { readTrace } from '../../spec/trace/read.ts';
-import { monotonicMs } from '../../src/observe/trace.ts';
+import { monotonicMs } from '../../src/trace/file.ts';
 import { type Breakdown, breakdowns, type Exchange, type TimedEvent, typical } from '../load/breakdown.ts';
 import type { Durability, RunningQuorate } from '../load/quorate.ts';
 import { Sums } from '../load/sums.ts';

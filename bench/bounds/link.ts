@@ -1,5 +1,5 @@
 import { Origins } from '../../src/counter/state.ts';
-import type { PeerMessage } from '../../src/runtime/ports.ts';
+import type { PeerMessage } from '../../src/engine/ports.ts';
 import { during } from '../during.ts';
 import type { Worker } from '../load/measured.ts';
 import { endChild, startChild } from './child.ts';

@@ -8,8 +8,8 @@ import Router from '@koa/router';
 import Koa from 'koa';
 import { normaliseNode } from '../../src/cluster/addresses.ts';
 import { firstConfiguration } from '../../src/cluster/configuration.ts';
+import type { PeerMessage } from '../../src/engine/ports.ts';
 import { TICK_MS } from '../../src/limits.ts';
-import type { PeerMessage } from '../../src/runtime/ports.ts';
 import { createLinks } from '../../src/transport/links.ts';
 
 const HOST = '127.0.0.1';

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { quorate } from '../../spec/commands/quorate.ts';
+import { quorate } from '../../spec/cli/quorate.ts';
 import { during } from '../during.ts';
 
 export interface Tokens {

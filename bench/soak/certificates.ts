@@ -5,8 +5,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, setDefaultCACertificates } from 'node:tls';
+import { quorate } from '../../spec/cli/quorate.ts';
 import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
-import { quorate } from '../../spec/commands/quorate.ts';
 import { during } from '../during.ts';
 
 const HOST = '127.0.0.1';

@@ -1,8 +1,8 @@
 import test from 'ava';
 import { Nodes } from '../../client/src/nodes.ts';
 import { NotCounted, Quorate, QuorateError, Unknown } from '../../client/src/quorate.ts';
-import { Gate } from '../../src/http/access.ts';
-import { tokensOf } from '../api/access.ts';
+import { Gate } from '../../src/http/authenticator.ts';
+import { tokensOf } from '../auth/access.ts';
 import { StandIn } from './stand-in.ts';
 
 const RIGHTS = { shop: { read: ['shop/'], add: ['shop/'] } };

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { setDefaultCACertificates } from 'node:tls';
 import test from 'ava';
-import { quorate } from '../commands/quorate.ts';
+import { quorate } from '../cli/quorate.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const PACE_MS = 20;

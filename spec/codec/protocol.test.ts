@@ -2,11 +2,11 @@ import test from 'ava';
 import fc from 'fast-check';
 import { ByteReader, type ByteWriter } from '../../src/codec/bytes.ts';
 import { MalformedError } from '../../src/codec/malformed.ts';
-import { byName } from '../../src/codec/node-list.ts';
+import { byName } from '../../src/codec/node-names.ts';
 import { decodeNumber, encodeNumber } from '../../src/codec/number.ts';
 import * as codec from '../../src/codec/protocol.ts';
 import * as steps from '../../src/codec/steps.ts';
-import { digest } from '../../src/runtime/trace.ts';
+import { digest } from '../../src/trace/events.ts';
 import * as arbitrary from './arbitraries.ts';
 import { fields, written } from './written.ts';
 

@@ -1,8 +1,8 @@
 import test from 'ava';
 import { Counter } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
-import type { Pending } from '../../src/counter/origin.ts';
 import { apply, type Batch, zero } from '../../src/counter/state.ts';
+import type { Pending } from '../../src/counter/sum-batcher.ts';
 import type { Register } from '../../src/paxos/message.ts';
 import { ballot, worldOf } from '../paxos/notes.ts';
 import { number, recorded } from './originating.ts';

@@ -1,6 +1,12 @@
 /** An origin by itself, with its effects as lines of text. It is `a` of a, b and c. */
-import { Origin, type OriginEffect, type Pending, type RecordedBatch } from '../../src/counter/origin.ts';
+
 import { apply, type Batch, type BatchNumber, zero } from '../../src/counter/state.ts';
+import {
+  Origin,
+  type OriginEffect,
+  type Pending,
+  type RecordedBatch,
+} from '../../src/counter/sum-batcher.ts';
 import type { Ballot } from '../../src/paxos/ballot.ts';
 import { type World, worldOf } from '../paxos/notes.ts';
 import { lines, pendingWords } from './words.ts';

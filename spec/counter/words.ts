@@ -1,8 +1,8 @@
 import type { CounterEffect, CounterReply } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
-import type { Pending, RecordedBatch } from '../../src/counter/origin.ts';
 import type { BatchNumber } from '../../src/counter/state.ts';
-import { keyText } from '../../src/runtime/trace.ts';
+import type { Pending, RecordedBatch } from '../../src/counter/sum-batcher.ts';
+import { keyText } from '../../src/trace/events.ts';
 import { effectWords, readWords, type Words } from '../paxos/words.ts';
 
 /** `1.4` is the fourth number of the first incarnation. */

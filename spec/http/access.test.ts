@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import { zero as EMPTY } from '../../src/counter/state.ts';
-import { Gate } from '../../src/http/access.ts';
-import { ALL, listOf, tokensOf } from '../api/access.ts';
+import { Gate } from '../../src/http/authenticator.ts';
+import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
 import { ask, connectRaw, get, post, serve, TO_NODE_HTTP } from './harness.ts';
 

@@ -1,6 +1,6 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import test from 'ava';
-import { Gate } from '../../src/http/access.ts';
+import { Gate } from '../../src/http/authenticator.ts';
 import { parseHosts } from '../../src/settings.ts';
 import { ask, connectRaw, echo, get, post, serve } from './harness.ts';
 

@@ -1,7 +1,7 @@
 import { mock } from 'node:test';
 import test from 'ava';
 import { IDLE_AFTER_MS, maxClients, SPARE_CONNECTIONS } from '../../src/limits.ts';
-import { Clients } from '../../src/net/clients.ts';
+import { Clients } from '../../src/net/connection-limits.ts';
 import { ask, connectRaw, echo, heldIncrements, post, serve } from './harness.ts';
 
 /** Passes when a test says so. */

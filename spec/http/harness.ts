@@ -11,8 +11,8 @@ import { take, type Value } from '../../src/counter/steps.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/handler.ts';
 import { createHttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
-import { stepsText } from '../../src/runtime/trace.ts';
 import { expectName } from '../../src/store/name.ts';
+import { stepsText } from '../../src/trace/events.ts';
 
 /** A counter that does not exist is in slot 0. */
 export function readOutcome(value: bigint, slot: number, unheard: readonly string[] = []): Outcome {

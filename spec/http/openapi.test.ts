@@ -2,14 +2,14 @@
 import { registerSchema, validate } from '@hyperjump/json-schema/openapi-3-1';
 import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
-import { NO_TOKENS } from '../../src/api/access.ts';
 import type { CounterService, Outcome } from '../../src/api/service.ts';
-import { Gate } from '../../src/http/access.ts';
+import { NO_TOKENS } from '../../src/auth/access.ts';
 import { createApp } from '../../src/http/app.ts';
+import { Gate } from '../../src/http/authenticator.ts';
 import { DOCUMENT } from '../../src/http/openapi/document.ts';
 import { PROBLEMS } from '../../src/http/problems.ts';
 import { MAX_HEADER_BYTES, MAX_IMPORT_BODY, MAX_URL_BYTES } from '../../src/limits.ts';
-import { ALL, tokensOf } from '../api/access.ts';
+import { ALL, tokensOf } from '../auth/access.ts';
 import { type Ask, ask, connectRaw, plain, type Reply, serve, stubService } from './harness.ts';
 
 type Json = ReturnType<typeof JSON.parse>;

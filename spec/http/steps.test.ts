@@ -1,6 +1,6 @@
 import test from 'ava';
 import { RESET } from '../../src/counter/steps.ts';
-import { stepsText } from '../../src/runtime/trace.ts';
+import { stepsText } from '../../src/trace/events.ts';
 import { ask, serve } from './harness.ts';
 
 test('an increment within bounds is 200 with the value, one beyond them 409 with the value that is left as it was', async (t) => {

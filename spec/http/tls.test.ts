@@ -4,7 +4,7 @@ import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
-import { Clients } from '../../src/net/clients.ts';
+import { Clients } from '../../src/net/connection-limits.ts';
 import { authority, identity, securityOf } from '../net/credentials.ts';
 import { connectRaw, get, heldIncrements, post, rawClient, serve, TO_NODE_HTTP } from './harness.ts';
 

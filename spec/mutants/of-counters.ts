@@ -1,11 +1,11 @@
 import type { Mutant } from './mutant.ts';
 
-/** The mutants of src/counter and src/runtime. */
+/** The mutants of src/counter and src/engine. */
 export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: '202 before it is recorded',
     breaks: 'What an increment is answered',
-    file: 'counter/origin.ts',
+    file: 'counter/sum-batcher.ts',
     from: "return [persist('records', 'now'), ...replies];",
     to: 'return replies;',
     seed: 5,
@@ -14,7 +14,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'a refused increment stays in its batch',
     breaks: 'What an increment is answered',
-    file: 'counter/origin.ts',
+    file: 'counter/sum-batcher.ts',
     from: 'batch.amount -= takenBack;',
     to: '',
     seed: 1,
@@ -23,7 +23,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'an increment that has left is refused',
     breaks: 'What an increment is answered',
-    file: 'counter/origin.ts',
+    file: 'counter/sum-batcher.ts',
     from: 'const hasLeft = batch === this.#underWay;',
     to: 'const hasLeft = false;',
     seed: 1,
@@ -32,7 +32,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'pending increment dropped at a restart',
     breaks: 'What an increment is answered',
-    file: 'counter/origin.ts',
+    file: 'counter/sum-batcher.ts',
     from: 'this.#underWay = pending?.sealed ?',
     to: 'this.#underWay = false ?',
     seed: 11,
@@ -41,7 +41,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'recorded batch leaves before its final amount is recorded',
     breaks: 'What an increment is answered: a number is never used for other content',
-    file: 'counter/origin.ts',
+    file: 'counter/sum-batcher.ts',
     from: "return this.#underWay.isRecorded ? [persist('records', 'now'), ...effects] : effects;",
     to: 'return effects;',
     seed: 322,
@@ -50,7 +50,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'recorded batch settled by the word of the proposer',
     breaks: 'Where the code is more precise: pending increments',
-    file: 'counter/origin.ts',
+    file: 'counter/sum-batcher.ts',
     from: 'if (batch.isRecorded && !isLearned) return replies;',
     to: '',
     seed: 5,
@@ -59,7 +59,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'records not sent again at a restart',
     breaks: 'What an increment is answered',
-    file: 'runtime/resubmission.ts',
+    file: 'engine/resubmission.ts',
     from: '    this.#after = null;',
     to: '',
     seed: 20,
@@ -68,7 +68,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'batch numbers reused after a restart',
     breaks: 'Words: batch',
-    file: 'runtime/loop.ts',
+    file: 'node/core.ts',
     from: 'incarnation: store.incarnation,',
     to: 'incarnation: 1,',
     seed: 3,
@@ -95,7 +95,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'value of a chosen vote that is not durable',
     breaks: 'value',
-    file: 'runtime/values.ts',
+    file: 'engine/values.ts',
     from: 'const isDurable = turns.failure !== null || entry.counter.chosen === entry.durable.register.chosen;',
     to: 'const isDurable = true; entry.durable = { ...entry.durable, register: { ...entry.durable.register, chosen: entry.counter.chosen } };',
     seed: 313,
@@ -113,7 +113,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'how far it has caught up durable before the chosen votes',
     breaks: 'Learning and catching up',
-    file: 'runtime/flushes.ts',
+    file: 'engine/group-commit.ts',
     from: 'if (this.#ripening === null || oldest <= this.#ripening.at) return;',
     to: 'if (this.#ripening === null) return;',
     seed: 65,
@@ -122,7 +122,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'change keeps the number of the one before',
     breaks: 'Learning and catching up',
-    file: 'runtime/flushes.ts',
+    file: 'engine/group-commit.ts',
     from: 'if (register.chosen !== written.register.chosen) entry.change',
     to: 'if (entry.change === 0) entry.change',
     seed: 1,
@@ -131,7 +131,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: 'page that answers an earlier life taken',
     breaks: 'Learning and catching up',
-    file: 'runtime/catch-up.ts',
+    file: 'sync/catch-up.ts',
     from: 'if (since > known) return;',
     to: '',
     seed: 1945,

@@ -23,7 +23,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a page is carried over from one former voter, not from a majority',
     breaks: 'Changing the nodes: carrying over',
-    file: 'runtime/sweep.ts',
+    file: 'sync/state-transfer.ts',
     from: 'if (done === undefined && !isMajority(before, [...this.#pages.keys()])) return;',
     to: 'if (this.#pages.size === 0) return;',
     seed: 40,
@@ -32,7 +32,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a new node takes a page without a look at its store',
     breaks: 'Changing the nodes: carrying over',
-    file: 'runtime/counters.ts',
+    file: 'engine/cache.ts',
     from: '[...stored.flat(), ...this.#entries.keys()]',
     to: '[...this.#entries.keys()]',
     seed: 16,
@@ -41,7 +41,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a new node overlooks the counters in its memory',
     breaks: 'Changing the nodes: carrying over',
-    file: 'runtime/counters.ts',
+    file: 'engine/cache.ts',
     from: '[...stored.flat(), ...this.#entries.keys()]',
     to: 'stored.flat()',
     seed: 2,
@@ -50,7 +50,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a page is done when its new counters are durable',
     breaks: 'Changing the nodes: carrying over',
-    file: 'runtime/flushes.ts',
+    file: 'engine/group-commit.ts',
     from: 'known.length === 0 && this.#bulk !== null',
     to: 'this.#bulk !== null',
     seed: 1_414,
@@ -59,7 +59,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'the first page is taken for the last',
     breaks: 'Changing the nodes: carrying over',
-    file: 'runtime/sweep.ts',
+    file: 'sync/state-transfer.ts',
     from: 'if (earliest === null || name === null) return earliest ?? name;',
     to: 'if (earliest === null || name === null) return null;',
     seed: 5,
@@ -68,7 +68,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'the pages of the last epoch count for this one',
     breaks: 'Changing the nodes: carrying over',
-    file: 'runtime/members.ts',
+    file: 'membership/members.ts',
     from: "next: NOTHING_DECIDED, cursor: '' }",
     to: 'next: NOTHING_DECIDED }',
     seed: 10,
@@ -77,7 +77,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a newcomer shows 0 for a counter whose chosen vote it has not heard',
     breaks: 'Changing the nodes: carrying over',
-    file: 'runtime/values.ts',
+    file: 'engine/values.ts',
     from: 'return !counters.isCarriedOver(counter) || counters.register(counter).vote !== null;',
     to: 'return false;',
     seed: 40,
@@ -107,7 +107,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a configuration is in force before it is durable',
     breaks: 'Changing the nodes: closing',
-    file: 'runtime/members.ts',
+    file: 'membership/members.ts',
     from: `this.#options.whenDurable(() => {
       if (this.#membership.configuration !== configuration) return;`,
     to: `((run: () => void) => run())(() => {
@@ -118,7 +118,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'the next change does not wait until a majority has carried all over',
     breaks: 'Changing the nodes: the next configuration',
-    file: 'runtime/succession.ts',
+    file: 'membership/next-configuration.ts',
     from: 'if (isVote && !this.#options.isWhole()) return;',
     to: '',
     seed: 1960,
@@ -127,7 +127,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a driver proposes its own change though it finds another one',
     breaks: 'Changing the nodes: the next configuration',
-    file: 'cluster/succession.ts',
+    file: 'cluster/configuration-register.ts',
     from: 'state ?? configuration',
     to: 'configuration',
     seed: 485,
@@ -136,7 +136,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a proposal that was left behind stays undecided',
     breaks: 'Changing the nodes: the next configuration',
-    file: 'runtime/succession.ts',
+    file: 'membership/next-configuration.ts',
     from: 'const isLeftBehind = !this.#isDecided && compareVotes(vote, chosen) > 0;',
     to: 'const isLeftBehind = false;',
     seed: 7,
@@ -172,7 +172,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a removed node ends with pending increments',
     breaks: 'Changing the nodes: leavers',
-    file: 'runtime/members.ts',
+    file: 'membership/members.ts',
     from: 'if (isLeaver ? hasPending() : !gone.includes(self)) return;',
     to: 'if (!isLeaver && !gone.includes(self)) return;',
     seed: 4,
@@ -181,7 +181,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a removed node ends before a majority knows that it has drained',
     breaks: 'Changing the nodes: leavers',
-    file: 'runtime/members.ts',
+    file: 'membership/members.ts',
     from: 'const unaware = isLeaver ? nodes.filter((node) => !this.#confirmed.has(node)) : [];',
     to: 'const unaware: NodeName[] = [];',
     seed: 20,
@@ -190,7 +190,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a removed node ends before a majority has carried all over',
     breaks: 'Changing the nodes: leavers',
-    file: 'runtime/members.ts',
+    file: 'membership/members.ts',
     from: 'this.carriedOver(node) === 1 && !unaware.includes(node)',
     to: '!unaware.includes(node)',
     seed: 61,

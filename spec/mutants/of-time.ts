@@ -67,7 +67,7 @@ export const OF_TIME: readonly Mutant[] = [
   {
     name: 'a read reports an expiry without committing it',
     breaks: 'Time, 7',
-    file: 'runtime/expiring-read.ts',
+    file: 'engine/expiring-read.ts',
     from: 'if (reply.isSynchronized && reply.time < ends)',
     to: 'if (reply.isSynchronized)',
     isOfTime,

@@ -1,7 +1,7 @@
 /** Credentials for tests, and the Security objects that are made of them. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { BasicConstraints, Certificate, Extension, ExtKeyUsage } from 'pkijs';
-import { certify, type Identity, newAuthority, newKey } from '../../src/commands/certificates.ts';
+import { certify, type Identity, newAuthority, newKey } from '../../src/cli/certificates.ts';
 import { type Contents, checkCredentials } from '../../src/net/credentials.ts';
 import { Security, type SecurityOptions } from '../../src/net/security.ts';
 

@@ -2,11 +2,11 @@
 import type { Socket } from 'node:net';
 import { mock } from 'node:test';
 import test from 'ava';
-import { Gate } from '../../src/http/access.ts';
+import { Gate } from '../../src/http/authenticator.ts';
 import { IDLE_AFTER_MS, LISTS_AT_ONCE, SPARE_CONNECTIONS } from '../../src/limits.ts';
-import { Clients } from '../../src/net/clients.ts';
+import { Clients } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
-import { ALL, tokensOf } from '../api/access.ts';
+import { ALL, tokensOf } from '../auth/access.ts';
 import { ask, connectRaw, post, serve, TO_NODE_HTTP } from '../http/harness.ts';
 import { serveResp } from '../resp/harness.ts';
 

@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
-import { UNLIMITED } from '../../src/net/clients.ts';
+import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
-import { ALL, listOf, tokensOf } from '../api/access.ts';
+import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
 async function guarded(t: ExecutionContext) {

@@ -3,11 +3,11 @@ import test, { type ExecutionContext } from 'ava';
 import { outcomeOf } from '../../src/api/reasons.ts';
 import type { Outcome } from '../../src/api/service.ts';
 import { HIGHEST, LOWEST, RESET } from '../../src/counter/steps.ts';
+import type { LoopReply } from '../../src/engine/requests.ts';
 import { MAX_WAITING, STEPS_A_BATCH } from '../../src/limits.ts';
 import { bounded } from '../../src/resp/operation.ts';
-import type { LoopReply } from '../../src/runtime/requests.ts';
 import { uuidBorn } from '../counter/born.ts';
-import { TestCluster } from '../runtime/test-cluster.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const OVERFLOW = '-ERR increment or decrement would overflow';

@@ -1,14 +1,14 @@
 /** A server of the Redis protocol on a free port of the loopback, and a service in memory behind it. */
 import type { ExecutionContext } from 'ava';
-import { type Access, NO_TOKENS } from '../../src/api/access.ts';
 import type { CounterService } from '../../src/api/service.ts';
+import { type Access, NO_TOKENS } from '../../src/auth/access.ts';
 import { HIGHEST, NOTHING, take } from '../../src/counter/steps.ts';
-import { Clients, type ClientsOptions, UNLIMITED } from '../../src/net/clients.ts';
+import { Clients, type ClientsOptions, UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
 import type { Eviction } from '../../src/resp/connection.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';
-import { stepsText } from '../../src/runtime/trace.ts';
+import { stepsText } from '../../src/trace/events.ts';
 import { connectRaw, type RawClient, type StubService, stubService } from '../http/harness.ts';
 
 export interface ServedResp {

@@ -2,9 +2,9 @@
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { CACHED_CURSORS } from '../../src/limits.ts';
-import { UNLIMITED } from '../../src/net/clients.ts';
+import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
-import { tokensOf } from '../api/access.ts';
+import { tokensOf } from '../auth/access.ts';
 import { type RawClient, stubService } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
 

@@ -13,9 +13,9 @@ import {
   WORK_PER_CONNECTION,
   WORK_PER_TURN,
 } from '../../src/limits.ts';
-import { UNLIMITED } from '../../src/net/clients.ts';
+import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
-import { ALL, tokensOf } from '../api/access.ts';
+import { ALL, tokensOf } from '../auth/access.ts';
 import { rawClient, readOutcome, stubService } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
 

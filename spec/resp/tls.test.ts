@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:tls';
 import test from 'ava';
-import { UNLIMITED } from '../../src/net/clients.ts';
+import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { rawClient } from '../http/harness.ts';
 import { authority, identity, securityOf } from '../net/credentials.ts';
 import { command, replies, serveResp } from './harness.ts';

@@ -1,5 +1,5 @@
+import type { CounterMessage } from '../../src/engine/ports.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import type { CounterMessage } from '../../src/runtime/ports.ts';
 import type { Setting } from './node.ts';
 
 /** An operation of a client. With `after`, it begins only when that other operation is over. */

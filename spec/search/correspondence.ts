@@ -4,13 +4,13 @@
  */
 import type { CounterEffect, CounterInput, CounterReply } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
-import type { Origin } from '../../src/counter/origin.ts';
+import type { Origin } from '../../src/counter/sum-batcher.ts';
+import type { CounterMessage } from '../../src/engine/ports.ts';
 import type { AcceptorInput } from '../../src/paxos/acceptor.ts';
 import type { Learner } from '../../src/paxos/learner.ts';
 import type { ProposerInput } from '../../src/paxos/proposer.ts';
 import type { ReaderInput } from '../../src/paxos/reader.ts';
-import type { CounterMessage } from '../../src/runtime/ports.ts';
-import type { TraceEvent } from '../../src/runtime/trace.ts';
+import type { TraceEvent } from '../../src/trace/events.ts';
 
 type MethodOf<R> = { [K in keyof R]: R[K] extends (...given: never[]) => unknown ? K : never }[keyof R] &
   string;

@@ -1,6 +1,7 @@
 /** A state of the search as a state of spec/tla/Quorate.tla: where both take the same steps, they have as many. */
+
+import type { CounterMessage } from '../../src/engine/ports.ts';
 import { compareBallots, compareVotes, type NodeName } from '../../src/paxos/ballot.ts';
-import type { CounterMessage } from '../../src/runtime/ports.ts';
 import { type Configuration, configuration } from './configuration.ts';
 import { textOf } from './graph.ts';
 import { increment } from './scenes.ts';

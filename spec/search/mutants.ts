@@ -94,7 +94,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a recorded batch is settled by the proposer's word",
     change: {
-      file: 'counter/origin.ts',
+      file: 'counter/sum-batcher.ts',
       from: '    if (batch.isRecorded && !isLearned) return replies;\n',
       to: '',
     },

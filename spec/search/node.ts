@@ -1,13 +1,13 @@
 /**
  * One node of a search: the shipped roles of one counter, their durable state, and the effects that wait for the flush.
- * It stands in for src/runtime/turns.ts and flushes.ts. Each input is a turn of its own.
+ * It stands in for src/engine/engine.ts and flushes.ts. Each input is a turn of its own.
  */
 
 import type { CounterEffect, CounterInput, CounterReply } from '../../src/counter/counter.ts';
-import type { Pending } from '../../src/counter/origin.ts';
+import type { Pending } from '../../src/counter/sum-batcher.ts';
+import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
 import { compareBallots, compareVotes, type NodeName } from '../../src/paxos/ballot.ts';
 import { majority } from '../../src/paxos/environment.ts';
-import type { CounterMessage, CounterRegister } from '../../src/runtime/ports.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import { FIRST_EPOCH } from '../membership.ts';
 import type { Roles } from './shipped.ts';

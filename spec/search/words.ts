@@ -1,8 +1,8 @@
 /** Describes the steps of a search in words, for the lines of a counterexample. */
 
 import type { CounterState } from '../../src/counter/state.ts';
+import type { CounterMessage } from '../../src/engine/ports.ts';
 import type { NodeName, Vote } from '../../src/paxos/ballot.ts';
-import type { CounterMessage } from '../../src/runtime/ports.ts';
 import { counting } from '../counter/words.ts';
 import type { NodeInput } from './node.ts';
 import { ballotName, nameOf } from './witness.ts';

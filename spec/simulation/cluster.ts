@@ -3,11 +3,11 @@ import { type Configuration, formerNode, type Member, nameOf } from '../../src/c
 import { type Key, resultKept } from '../../src/counter/keys.ts';
 import { Origins } from '../../src/counter/state.ts';
 import type { Expiry, Step, StepResult } from '../../src/counter/steps.ts';
+import type { PeerMessage } from '../../src/engine/ports.ts';
+import type { LoopReply } from '../../src/engine/requests.ts';
 import { MAX_WINDOW_MS } from '../../src/limits.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import type { PageReply } from '../../src/runtime/page-reader.ts';
-import type { PeerMessage } from '../../src/runtime/ports.ts';
-import type { LoopReply } from '../../src/runtime/requests.ts';
+import type { PageReply } from '../../src/sync/page-reader.ts';
 import { keyBorn } from '../counter/born.ts';
 import { describe, type Operation } from '../history/operation.ts';
 import type { MemoryDisk } from '../store/memory-store.ts';

@@ -1,7 +1,7 @@
 import type { Configuration } from '../../src/cluster/configuration.ts';
 import type { CounterState } from '../../src/counter/state.ts';
+import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
 import { compareVotes, epochOf, type NodeName, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
-import type { CounterMessage, CounterRegister } from '../../src/runtime/ports.ts';
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
 import { Violation } from './violation.ts';
 

@@ -1,10 +1,10 @@
 import { type ClockMessage, ClusterClock } from '../../src/cluster/clocks.ts';
 import type { Address, Configuration } from '../../src/cluster/configuration.ts';
 import { firstMembership, invited, type News } from '../../src/cluster/membership.ts';
+import type { StoreWrite, Transport } from '../../src/engine/ports.ts';
 import { FLUSH_GROUP_MS, INPUTS_PER_TURN, TICK_MS, ticks } from '../../src/limits.ts';
+import { Loop, type LoopOptions } from '../../src/node/core.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import { Loop, type LoopOptions } from '../../src/runtime/loop.ts';
-import type { StoreWrite, Transport } from '../../src/runtime/ports.ts';
 import { synchronizedClock } from '../clock.ts';
 import type { Operation } from '../history/operation.ts';
 import type { SeededRandom } from '../history/random.ts';

@@ -1,6 +1,6 @@
 import type { CounterState } from '../../src/counter/state.ts';
+import type { CounterMessage, PeerMessage } from '../../src/engine/ports.ts';
 import type { Ballot, NodeName, VoteId } from '../../src/paxos/ballot.ts';
-import type { CounterMessage, PeerMessage } from '../../src/runtime/ports.ts';
 import { counting } from '../counter/words.ts';
 import type { Agenda } from './agenda.ts';
 

@@ -1,7 +1,7 @@
 import type { ClockMessage } from '../../src/cluster/clocks.ts';
 import { type Instance, objection } from '../../src/cluster/instance.ts';
+import type { PeerMessage } from '../../src/engine/ports.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import type { PeerMessage } from '../../src/runtime/ports.ts';
 import type { SeededRandom } from '../history/random.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
@@ -122,7 +122,7 @@ export class Network {
     });
   }
 
-  /** Brings the link up at both ends, if each admits the other's store (see src/service/admission.ts). */
+  /** Brings the link up at both ends, if each admits the other's store (see src/membership/admission.ts). */
   #up(way: Way): void {
     if (!this.#admit(way)) {
       this.#world.history.strike('link refused');

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { zero } from '../../src/counter/state.ts';
-import type { CounterMessage, CounterRegister } from '../../src/runtime/ports.ts';
+import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
 import { told } from '../history/notes.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import { ballot } from '../paxos/notes.ts';

@@ -1,5 +1,5 @@
+import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import type { CounterMessage, CounterRegister } from '../../src/runtime/ports.ts';
 import type { History } from './history.ts';
 
 /** A message about one counter at the moment in which it leaves, with the sender's state. */

@@ -1,9 +1,9 @@
 /** Runs in which a minority of the wall clocks is wrong, while clients use a limit, a window and a lock with a TTL. */
 import { valueIn } from '../../src/counter/state.ts';
 import { NOTHING, type Step as Operation, type Value, valueAt } from '../../src/counter/steps.ts';
+import type { LoopReply } from '../../src/engine/requests.ts';
 import { CLOCK_PROBE_MS, MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import type { LoopReply } from '../../src/runtime/requests.ts';
 import { PLAIN } from '../counter/operations.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { Agenda } from './agenda.ts';

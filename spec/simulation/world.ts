@@ -1,6 +1,6 @@
+import type { Store } from '../../src/engine/ports.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import type { Store } from '../../src/runtime/ports.ts';
-import type { Tracing } from '../../src/runtime/tracing.ts';
+import type { Tracing } from '../../src/trace/recorder.ts';
 import { SeededRandom } from '../history/random.ts';
 import type { Agenda } from './agenda.ts';
 import type { History } from './history.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { firstMembership } from '../../src/cluster/membership.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
-import { quorate } from '../commands/quorate.ts';
+import { quorate } from '../cli/quorate.ts';
 import { allPendingOf, chosen, counterWrite, pending, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 

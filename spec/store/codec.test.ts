@@ -2,8 +2,8 @@ import { crc32 } from 'node:zlib';
 import test from 'ava';
 import fc from 'fast-check';
 import type { Membership } from '../../src/cluster/membership.ts';
-import { byName } from '../../src/codec/node-list.ts';
-import type { CounterRegister } from '../../src/runtime/ports.ts';
+import { byName } from '../../src/codec/node-names.ts';
+import type { CounterRegister } from '../../src/engine/ports.ts';
 import {
   bytesOf,
   changeRecords,

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile, rm, stat } from 'node:fs/promises';
 import test from 'ava';
 import fc from 'fast-check';
-import type { StoreWrite } from '../../src/runtime/ports.ts';
+import type { StoreWrite } from '../../src/engine/ports.ts';
 import { JOURNAL_BYTES } from '../../src/store/journal.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { isFull } from '../extent.ts';

@@ -9,7 +9,7 @@ import type {
   Store,
   StoredCounter,
   StoreWrite,
-} from '../../src/runtime/ports.ts';
+} from '../../src/engine/ports.ts';
 import type { CounterRecord } from '../../src/store/codec.ts';
 import { StoreError } from '../../src/store/errors.ts';
 import { expectName } from '../../src/store/name.ts';

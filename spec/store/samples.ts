@@ -1,6 +1,5 @@
 /** Registers and writes for the tests of the stores. */
 import { type CounterState, Origins } from '../../src/counter/state.ts';
-import type { Vote } from '../../src/paxos/ballot.ts';
 import type {
   CounterRegister,
   CounterWrite,
@@ -8,7 +7,8 @@ import type {
   PendingWrite,
   Store,
   StoreWrite,
-} from '../../src/runtime/ports.ts';
+} from '../../src/engine/ports.ts';
+import type { Vote } from '../../src/paxos/ballot.ts';
 
 export const nothing: StoreWrite = { counters: [], allPending: [], membership: null };
 

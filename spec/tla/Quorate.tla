@@ -84,7 +84,7 @@ IsRecorded(a, batch) ==
   batch # NoBatch /\ batch.number \in {disk[a].sealed.number, disk[a].open.number}
 
 ----------------------------------------------------------------------------------------------
-(* Durability: src/runtime/flushes.ts      *)
+(* Durability: src/engine/group-commit.ts      *)
 
 \* A flush also writes the lazy changes: the chosen vote, and the records that it has settled.
 Flushed(a) ==
@@ -223,7 +223,7 @@ LearnerLearn(a, v) ==
   /\ UNCHANGED <<sent, reads>>
 
 ----------------------------------------------------------------------------------------------
-(* Origin: src/counter/origin.ts *)
+(* Origin: src/counter/sum-batcher.ts *)
 
 OriginIncrement(a) ==
   LET i == Len(increments) + 1

@@ -1,5 +1,5 @@
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import { ballotText, type CounterEvent } from '../../src/runtime/trace.ts';
+import { ballotText, type CounterEvent } from '../../src/trace/events.ts';
 import type { Accounts } from './accounts/account.ts';
 import { originAccounts } from './accounts/origin.ts';
 import { readerAccounts, tellsAll } from './accounts/reader.ts';

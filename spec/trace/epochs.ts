@@ -1,6 +1,6 @@
 import { epochOf, type NodeName, type VoteId } from '../../src/paxos/ballot.ts';
 import { majority } from '../../src/paxos/environment.ts';
-import type { EpochText } from '../../src/runtime/trace.ts';
+import type { EpochText } from '../../src/trace/events.ts';
 import { demand } from './refusal.ts';
 
 /** Which nodes there are in which epoch, and in which epoch each node is, at one moment of the merged traces. */

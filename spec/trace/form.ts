@@ -1,6 +1,6 @@
-/** The form of the lines of a trace: fields of the right kind, and names as `src/runtime/trace.ts` writes them. */
+/** The form of the lines of a trace: fields of the right kind, and names as `src/trace/events.ts` writes them. */
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import type { TraceEvent } from '../../src/runtime/trace.ts';
+import type { TraceEvent } from '../../src/trace/events.ts';
 import type { Line } from './line.ts';
 import { demand } from './refusal.ts';
 

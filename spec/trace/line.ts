@@ -1,5 +1,5 @@
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import type { CounterEvent, TraceEvent } from '../../src/runtime/trace.ts';
+import type { CounterEvent, TraceEvent } from '../../src/trace/events.ts';
 import type { Refusal } from './refusal.ts';
 
 /** The node of an event, its life, the event's number in that life, and its Lamport clock. */

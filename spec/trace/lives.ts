@@ -1,6 +1,6 @@
 /** Checks that a node's trace is complete: numbers without gaps, lives that begin and end. */
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import type { EpochText } from '../../src/runtime/trace.ts';
+import type { EpochText } from '../../src/trace/events.ts';
 import { isWellFormed } from './form.ts';
 import type { Line, Placed } from './line.ts';
 import { demand, Refusal } from './refusal.ts';

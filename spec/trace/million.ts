@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { apply, type Batch, type CounterState, zero } from '../../src/counter/state.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import { batchText, type TraceEvent, voteText } from '../../src/runtime/trace.ts';
+import { batchText, type TraceEvent, voteText } from '../../src/trace/events.ts';
 import { check, describe } from './check.ts';
 import { readTrace } from './read.ts';
 

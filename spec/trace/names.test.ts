@@ -1,6 +1,6 @@
 import test from 'ava';
 import { nextRound } from '../../src/paxos/ballot.ts';
-import { ballotText } from '../../src/runtime/trace.ts';
+import { ballotText } from '../../src/trace/events.ts';
 import { ballotOf } from './names.ts';
 
 test('a ballot of the first epoch is as it ever was, and a later one names its epoch', (t) => {

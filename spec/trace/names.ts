@@ -1,4 +1,4 @@
-/** The texts of `src/runtime/trace.ts`, read back. */
+/** The texts of `src/trace/events.ts`, read back. */
 
 import type { KeyUse } from '../../src/counter/keys.ts';
 import type { BatchNumber } from '../../src/counter/state.ts';

@@ -1,8 +1,8 @@
 /** What others can see is in the trace before they can see it. */
 import test from 'ava';
-import type { Store, Transport } from '../../src/runtime/ports.ts';
-import type { TraceEvent } from '../../src/runtime/trace.ts';
-import { Tracing } from '../../src/runtime/tracing.ts';
+import type { Store, Transport } from '../../src/engine/ports.ts';
+import type { TraceEvent } from '../../src/trace/events.ts';
+import { Tracing } from '../../src/trace/recorder.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 
 function traced() {

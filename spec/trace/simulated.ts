@@ -1,10 +1,10 @@
 /** Traces of simulated clusters: the loop and the roles of production, in a world that a seed decides. */
 import { nameOf } from '../../src/cluster/configuration.ts';
 import { firstMembership } from '../../src/cluster/membership.ts';
+import type { Store } from '../../src/engine/ports.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import type { Store } from '../../src/runtime/ports.ts';
-import type { TraceEvent } from '../../src/runtime/trace.ts';
-import { Tracing } from '../../src/runtime/tracing.ts';
+import type { TraceEvent } from '../../src/trace/events.ts';
+import { Tracing } from '../../src/trace/recorder.ts';
 import { drawPlan, type Plan } from '../simulation/plan.ts';
 import { run } from '../simulation/run.ts';
 import { traceOf } from './read.ts';

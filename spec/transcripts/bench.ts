@@ -1,7 +1,7 @@
 /** Some nodes with one counter. The test moves time, network and disks, and every event is written down. */
 import { Counter, type CounterEffect, type CounterInput } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
-import type { Pending } from '../../src/counter/origin.ts';
+import type { Pending } from '../../src/counter/sum-batcher.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
 import type { Message, Register } from '../../src/paxos/message.ts';
 import { answerWords, counting, pendingWords } from '../counter/words.ts';

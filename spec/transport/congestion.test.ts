@@ -1,7 +1,7 @@
 import test from 'ava';
+import { beat } from '../../src/codec/frame.ts';
+import type { PeerMessage } from '../../src/engine/ports.ts';
 import { CONGESTED_BYTES, MAX_OUTBOX_BYTES, MAX_OUTBOX_MESSAGES } from '../../src/limits.ts';
-import type { PeerMessage } from '../../src/runtime/ports.ts';
-import { beat } from '../../src/transport/frame.ts';
 import { reader } from './messages.ts';
 import { link, numbered, received, startNode, type TestNode, tick, turn, until } from './nodes.ts';
 import { call, collect, helloOf, serve, welcome } from './raw.ts';

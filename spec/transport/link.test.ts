@@ -1,12 +1,12 @@
 import { Duplex } from 'node:stream';
 import test from 'ava';
+import { FrameDecoder } from '../../src/codec/frame.ts';
+import { NodeTable } from '../../src/codec/name-table.ts';
 import { Origins } from '../../src/counter/state.ts';
+import type { PeerMessage } from '../../src/engine/ports.ts';
 import { MAX_FRAME_BYTES } from '../../src/limits.ts';
-import type { PeerMessage } from '../../src/runtime/ports.ts';
 import { Channel } from '../../src/transport/channel.ts';
-import { FrameDecoder } from '../../src/transport/frame.ts';
 import { Link } from '../../src/transport/link.ts';
-import { NodeTable } from '../../src/transport/name-table.ts';
 import { paceOf } from '../../src/transport/pace.ts';
 import { reader } from './messages.ts';
 import { numbered } from './nodes.ts';

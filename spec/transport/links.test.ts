@@ -2,12 +2,12 @@ import { type ChannelListener, subscribe, unsubscribe } from 'node:diagnostics_c
 import { connect, type Socket } from 'node:net';
 import test from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
-import { byName } from '../../src/codec/node-list.ts';
+import { beat } from '../../src/codec/frame.ts';
+import { encodeFrame } from '../../src/codec/messages.ts';
+import { SentNames } from '../../src/codec/name-table.ts';
+import { byName } from '../../src/codec/node-names.ts';
 import { MAX_DIAL_PAUSE_MS, SUSPECT_MS, ticks, UNSCALED_NODES } from '../../src/limits.ts';
-import { encodeFrame } from '../../src/transport/codec.ts';
-import { beat } from '../../src/transport/frame.ts';
 import { HELLO_FIELD, LINK_PROTOCOL } from '../../src/transport/hello.ts';
-import { SentNames } from '../../src/transport/name-table.ts';
 import {
   downs,
   link,

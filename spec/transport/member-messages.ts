@@ -1,9 +1,9 @@
 /** Any message about the nodes of a cluster, for properties. */
 import fc from 'fast-check';
 import type { Configuration, Member } from '../../src/cluster/configuration.ts';
+import type { MemberMessage } from '../../src/engine/ports.ts';
+import type { SuccessionMessage } from '../../src/membership/next-configuration.ts';
 import type { NodeName, Vote, VoteId } from '../../src/paxos/ballot.ts';
-import type { MemberMessage } from '../../src/runtime/ports.ts';
-import type { SuccessionMessage } from '../../src/runtime/succession.ts';
 import { state, voteId } from '../codec/arbitraries.ts';
 
 /** Complete: a type of message that is missing in such a table does not compile. */

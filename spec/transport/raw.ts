@@ -4,9 +4,9 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 import { connect, createServer as createNetServer, type Server as NetServer, type Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
 import { nodeEndpoint, normaliseNode } from '../../src/cluster/addresses.ts';
+import { FrameDecoder, fillHeader, HEADER_BYTES } from '../../src/codec/frame.ts';
 import { MAX_FRAME_BYTES } from '../../src/limits.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
-import { FrameDecoder, fillHeader, HEADER_BYTES } from '../../src/transport/frame.ts';
 import {
   decodeHello,
   encodeHello,

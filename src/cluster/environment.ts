@@ -1,4 +1,4 @@
-import type { Minority } from '../counter/origin.ts';
+import type { Minority } from '../counter/sum-batcher.ts';
 import {
   ADAPTIVE_TIMEOUT_FACTOR,
   HEDGE_FACTOR,

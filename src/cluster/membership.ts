@@ -8,9 +8,9 @@ import {
   type Member,
   nameOf,
 } from './configuration.ts';
-import { type Facts, NO_FACTS } from './facts.ts';
+import type { SuccessionShape } from './configuration-register.ts';
+import { type Facts, NO_FACTS } from './gossip-state.ts';
 import type { Instance } from './instance.ts';
-import type { SuccessionShape } from './succession.ts';
 
 /** What this node remembers of a peer. */
 export interface PeerMemory extends Instance {

@@ -4,7 +4,7 @@ import { MAX_NAME_BYTES, MAX_NODES } from '../limits.ts';
 import type { Ballot, NodeName, Vote, VoteId } from '../paxos/ballot.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 import { MalformedError } from './malformed.ts';
-import type { NodeNames } from './node-list.ts';
+import type { NodeNames } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
 import { decodeStepRecords, encodeStepRecords } from './steps.ts';
 

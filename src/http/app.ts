@@ -2,14 +2,14 @@
 import type { Agent } from 'node:http';
 import Router from '@koa/router';
 import Koa, { type Middleware } from 'koa';
-import { NO_TOKENS } from '../api/access.ts';
 import { quote } from '../api/quote.ts';
 import type { CounterService } from '../api/service.ts';
 import { Usage } from '../api/usage.ts';
+import { NO_TOKENS } from '../auth/access.ts';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { OPEN } from '../net/security.ts';
-import { admit, Gate } from './access.ts';
 import { respond } from './answer.ts';
+import { admit, Gate } from './authenticator.ts';
 import { mountBatches } from './batch-routes.ts';
 import { guardAgainstPages } from './browsers.ts';
 import { mountConfig } from './config-routes.ts';

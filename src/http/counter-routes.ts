@@ -5,13 +5,13 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type Router from '@koa/router';
 import type { RouterMiddleware } from '@koa/router';
-import type { Client } from '../api/access.ts';
 import { quote } from '../api/quote.ts';
 import type { CounterService, Outcome } from '../api/service.ts';
+import type { Client } from '../auth/access.ts';
 import { RESET } from '../counter/steps.ts';
 import { MAX_DIGITS, MAX_INCREMENT_BODY } from '../limits.ts';
-import { demand, type Gate } from './access.ts';
 import { type Answer, outcomeAnswer, type Respond, respond, toChange } from './answer.ts';
+import { demand, type Gate } from './authenticator.ts';
 import { readBody } from './body.ts';
 import { HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';

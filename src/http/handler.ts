@@ -1,12 +1,12 @@
 /** The two ways to an answer: the fast path, and Koa. Both call the functions of `counter-routes.ts`. */
 import type { RequestListener } from 'node:http';
-import { NO_TOKENS } from '../api/access.ts';
-import { Gate } from './access.ts';
+import { NO_TOKENS } from '../auth/access.ts';
 import { type Respond, toChange } from './answer.ts';
 import { type AppOptions, createApp } from './app.ts';
+import { Gate } from './authenticator.ts';
 import { add, consistentValue, set, value } from './counter-routes.ts';
 import { answerTo, hasKey } from './errors.ts';
-import type { PlainRequest } from './plain-request.ts';
+import type { PlainRequest } from './fast-parser.ts';
 
 export interface Handler {
   readonly serve: RequestListener;

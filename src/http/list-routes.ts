@@ -1,11 +1,11 @@
 /** Lists and sums of many counters, from the values that this node knows. */
 import type Router from '@koa/router';
-import { type Client, NO_TOKENS } from '../api/access.ts';
 import { quote } from '../api/quote.ts';
 import type { CounterService, ListOutcome } from '../api/service.ts';
+import { type Client, NO_TOKENS } from '../auth/access.ts';
 import { COUNTERS_A_LIST, LISTED_A_TURN, LISTS_AT_ONCE, MAX_NAME_BYTES } from '../limits.ts';
-import { demand, type Gate } from './access.ts';
 import { type Answer, refusal, respond } from './answer.ts';
+import { demand, type Gate } from './authenticator.ts';
 import { HttpProblem } from './errors.ts';
 import { RoundRobin } from './round-robin.ts';
 import { targetOf } from './target.ts';

@@ -5,7 +5,7 @@ import manifest from '../../package.json' with { type: 'json' };
 import type { CounterService } from '../api/service.ts';
 import type { Tally, Usage } from '../api/usage.ts';
 import type { Metric } from '../observe/exposition.ts';
-import { maxDescriptors } from '../user-limits.ts';
+import { maxDescriptors } from '../observe/ulimit.ts';
 
 export function metricsOf(service: CounterService, usage: Usage): readonly Metric[] {
   return [...requestMetrics(usage), ...nodeMetrics(service, usage), ...processMetrics()];

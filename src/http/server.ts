@@ -10,16 +10,16 @@ import {
   MAX_HEADER_BYTES,
   REQUEST_TIMEOUT_MS,
 } from '../limits.ts';
-import { Clients, UNLIMITED } from '../net/clients.ts';
-import { Door } from '../net/door.ts';
+import { Clients, UNLIMITED } from '../net/connection-limits.ts';
+import { Door } from '../net/listener.ts';
 import { OPEN, type Security } from '../net/security.ts';
 import { type Answer, hasBody, problem, sendAnswer } from './answer.ts';
 import { isFromBrowser } from './browsers.ts';
 import { type OnError, withOutcome } from './errors.ts';
 import { interceptInput } from './exchange.ts';
+import { PlainConnections } from './fast-path.ts';
 import type { Handler } from './handler.ts';
 import { headProblem, refuseConnection } from './malformed.ts';
-import { PlainConnections } from './plain-connections.ts';
 
 export interface HttpServer {
   /** Settles when connections are accepted; port 0 leaves the choice to the operating system. */

@@ -1,7 +1,7 @@
 /** The changes of a counter as server-sent events (WHATWG HTML, "Server-sent events"). */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Client } from '../api/access.ts';
 import type { CounterService } from '../api/service.ts';
+import type { Client } from '../auth/access.ts';
 import { totalAt } from '../counter/state.ts';
 import { STREAM_BEAT_MS } from '../limits.ts';
 import { outcomeAnswer, sendAnswer } from './answer.ts';

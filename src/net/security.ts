@@ -5,8 +5,8 @@ import { Socket, type TcpNetConnectOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls, TLSSocket } from 'node:tls';
 import { OPEN_WITHIN_MS, SAY_AGAIN_AFTER_MS } from '../limits.ts';
+import { prove, StrangerError } from './challenge-response.ts';
 import { type Credentials, NO_CREDENTIALS } from './credentials.ts';
-import { prove, StrangerError } from './proof.ts';
 import { Seldom } from './seldom.ts';
 import { connect } from './sockets.ts';
 

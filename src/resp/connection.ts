@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import type { Client } from '../api/access.ts';
 import type { CounterService } from '../api/service.ts';
+import type { Client } from '../auth/access.ts';
 import {
   MAX_IN_FLIGHT_BYTES,
   MAX_OPERATIONS_IN_FLIGHT,

@@ -1,6 +1,7 @@
 /** SCAN and DBSIZE. They read only the ranges of names that the client may read, one page at a time. */
-import type { Client } from '../api/access.ts';
+
 import type { CounterService, ListOutcome } from '../api/service.ts';
+import type { Client } from '../auth/access.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { COUNTERS_A_LIST, LISTED_A_TURN } from '../limits.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';

@@ -1,5 +1,5 @@
 /** Limits the memory of all Redis connections together, like `maxmemory-clients` in Redis. */
-import type { Client } from '../api/access.ts';
+import type { Client } from '../auth/access.ts';
 
 /** Estimated bytes of a queued or in-flight command, and of each of its operations, not counting its arguments. */
 export const OVERHEAD_BYTES = 256;

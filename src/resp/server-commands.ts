@@ -1,7 +1,8 @@
 /** The commands that ask the node or change the connection. */
-import type { Access } from '../api/access.ts';
+
 import { ownString } from '../api/names.ts';
 import type { CounterService } from '../api/service.ts';
+import type { Access } from '../auth/access.ts';
 import { MAX_CLIENT_NAME } from '../limits.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { CLUSTER_COMMANDS } from './cluster-commands.ts';

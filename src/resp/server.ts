@@ -1,10 +1,10 @@
 /** Listens for clients of the Redis protocol (https://redis.io/docs/latest/develop/reference/protocol-spec/). */
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import type { Access } from '../api/access.ts';
 import type { CounterService } from '../api/service.ts';
+import type { Access } from '../auth/access.ts';
 import { MAX_REDIS_CLIENTS_BYTES } from '../limits.ts';
-import type { Clients } from '../net/clients.ts';
-import { Door } from '../net/door.ts';
+import type { Clients } from '../net/connection-limits.ts';
+import { Door } from '../net/listener.ts';
 import type { Security } from '../net/security.ts';
 import { CommandError } from './arguments.ts';
 import { Connection, type Eviction } from './connection.ts';

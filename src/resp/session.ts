@@ -1,4 +1,4 @@
-import type { Client } from '../api/access.ts';
+import type { Client } from '../auth/access.ts';
 import type { Prepared } from './operation.ts';
 import type { Version } from './reply.ts';
 

@@ -1,7 +1,7 @@
 /** The LMDB database of a store: its tables, and durable transactions. */
 import { setImmediate } from 'node:timers/promises';
 import { type Key, open, type RootDatabase } from 'lmdb';
-import { isAddressSpaceLimited } from '../user-limits.ts';
+import { isAddressSpaceLimited } from '../observe/ulimit.ts';
 import { ChangeIndex } from './change-index.ts';
 import {
   changeRecords,

@@ -1,5 +1,5 @@
 import { compareNames } from '../counter/name-order.ts';
-import { type Stored, valuesAlone } from '../runtime/stored-page.ts';
+import { type Stored, valuesAlone } from '../engine/stored-page.ts';
 import { type Database, NODE } from './database.ts';
 import type { Damaged } from './reading.ts';
 import { openToRead } from './reading.ts';

@@ -1,6 +1,6 @@
 import type { ByteReader, ByteWriter } from '../codec/bytes.ts';
 import { MalformedError } from '../codec/malformed.ts';
-import type { NodeNames } from '../codec/node-list.ts';
+import type { NodeNames } from '../codec/node-names.ts';
 import { interned, type NodeName } from '../paxos/ballot.ts';
 
 /**

@@ -1,8 +1,8 @@
 /** Sends and receives frames over one connection, and counts the ticks of silence. */
 import type { Duplex } from 'node:stream';
+import { FrameDecoder, FrameError } from '../codec/frame.ts';
 import { MAX_FRAME_BYTES } from '../limits.ts';
 import { receive } from '../net/sockets.ts';
-import { FrameDecoder, FrameError } from './frame.ts';
 
 export interface ChannelHandler {
   frame(payload: Buffer): void;

@@ -5,11 +5,11 @@ import got, { type Request, type Response } from 'got';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { RememberedInstance } from '../cluster/instance.ts';
-import { StrangerError } from '../net/proof.ts';
+import { beat } from '../codec/frame.ts';
+import { StrangerError } from '../net/challenge-response.ts';
 import type { Security } from '../net/security.ts';
 import { Channel } from './channel.ts';
 import type { LinkFailure } from './failures.ts';
-import { beat } from './frame.ts';
 import {
   type Admit,
   decodeHello,

@@ -2,7 +2,7 @@
 import got, { RequestError } from 'got';
 import type { Address } from '../cluster/configuration.ts';
 import { MAX_PEER_ANSWER, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
-import { StrangerError } from '../net/proof.ts';
+import { StrangerError } from '../net/challenge-response.ts';
 import { OPEN, type Security } from '../net/security.ts';
 import { FORBIDDEN, HELLO_FIELD } from './hello.ts';
 import { peerUrl } from './hosts.ts';

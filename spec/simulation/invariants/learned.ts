@@ -1,5 +1,5 @@
+import type { CounterMessage } from '../../../src/engine/ports.ts';
 import type { VoteId } from '../../../src/paxos/ballot.ts';
-import type { CounterMessage } from '../../../src/runtime/ports.ts';
 import { InvariantViolation } from '../../history/operation.ts';
 import { nameOf } from '../history.ts';
 import type { Sending } from '../sending.ts';

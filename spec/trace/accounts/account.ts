@@ -4,7 +4,7 @@
  */
 import { type BatchNumber, compareNumbers } from '../../../src/counter/state.ts';
 import type { Ballot, NodeName } from '../../../src/paxos/ballot.ts';
-import type { CounterEvent } from '../../../src/runtime/trace.ts';
+import type { CounterEvent } from '../../../src/trace/events.ts';
 import type { Part, Voted } from '../names.ts';
 import { Contradiction } from '../refusal.ts';
 import type { Rules } from '../rules/rule.ts';

@@ -1,7 +1,7 @@
 /** Batches at their origin: each increment is answered once, and the records match the answers 202. */
 import { type BatchNumber, compareNumbers, counts, zero } from '../../../src/counter/state.ts';
 import type { NodeName } from '../../../src/paxos/ballot.ts';
-import { numberText } from '../../../src/runtime/trace.ts';
+import { numberText } from '../../../src/trace/events.ts';
 import { isKey, numberOf, type Part, partOf } from '../names.ts';
 import { type CounterSpec, type Disk, isForgotten, type Site } from '../state.ts';
 import { type Account, type Accounts, agree, Recent } from './account.ts';

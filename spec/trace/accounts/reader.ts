@@ -1,7 +1,7 @@
 /** Read rounds: each node that counts as heard has answered, and nodes answer only rounds that were begun. */
 import { compareNumbers } from '../../../src/counter/state.ts';
 import type { NodeName } from '../../../src/paxos/ballot.ts';
-import { numberText } from '../../../src/runtime/trace.ts';
+import { numberText } from '../../../src/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import { numberOf } from '../names.ts';
 import type { CounterSpec } from '../state.ts';

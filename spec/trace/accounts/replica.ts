@@ -1,6 +1,6 @@
 /** Ballots, votes and chosen votes: a node's reports of its own, and the answers to its ballots. */
 import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';
-import { ballotText, numberText } from '../../../src/runtime/trace.ts';
+import { ballotText, numberText } from '../../../src/trace/events.ts';
 import {
   amountOf,
   ballotOf,

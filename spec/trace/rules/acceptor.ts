@@ -6,7 +6,7 @@ import {
   epochOf,
   type NodeName,
 } from '../../../src/paxos/ballot.ts';
-import { ballotText } from '../../../src/runtime/trace.ts';
+import { ballotText } from '../../../src/trace/events.ts';
 import { ballotOf, type Voted, votedOf, votedOrNone } from '../names.ts';
 import { demand } from '../refusal.ts';
 import type { CounterSpec, Site } from '../state.ts';

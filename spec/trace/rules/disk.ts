@@ -1,7 +1,7 @@
 /** Durability: the writes of a node to its store, and the records that it reads back. */
 import { compareNumbers } from '../../../src/counter/state.ts';
 import { type Ballot, compareBallots, compareVotes, epochOf } from '../../../src/paxos/ballot.ts';
-import { ballotText, type CounterEvent, idText, numberText } from '../../../src/runtime/trace.ts';
+import { ballotText, type CounterEvent, idText, numberText } from '../../../src/trace/events.ts';
 import { ballotOrNone, type Part, partOf, type Voted, votedOrNone } from '../names.ts';
 import { demand, Refusal } from '../refusal.ts';
 import type { CounterSpec, Disk, Site } from '../state.ts';

@@ -1,7 +1,7 @@
 /** Steps with idempotency keys: each sender gets the verdict of a chosen state on its key. */
 import { type KeyUse, type KeyVerdict, NO_KEYS, verdictOn } from '../../../src/counter/keys.ts';
 import { digestOf } from '../../../src/counter/steps.ts';
-import type { CounterEvent } from '../../../src/runtime/trace.ts';
+import type { CounterEvent } from '../../../src/trace/events.ts';
 import { amountOf, stepsOf, useOf } from '../names.ts';
 import { demand } from '../refusal.ts';
 import type { CounterSpec } from '../state.ts';

@@ -1,6 +1,6 @@
 /** Batches at their origin, and the answers to clients (protocol.md, "What an increment is answered"). */
 import { compareNumbers } from '../../../src/counter/state.ts';
-import { numberText } from '../../../src/runtime/trace.ts';
+import { numberText } from '../../../src/trace/events.ts';
 import { amountOf, type Part, partOf } from '../names.ts';
 import { demand } from '../refusal.ts';
 import { BATCHES, type CounterSpec, isForgotten, type Seal, type Site } from '../state.ts';

@@ -14,7 +14,7 @@ import {
   highestVote,
   type NodeName,
 } from '../../../src/paxos/ballot.ts';
-import { ballotText, digest, numberText } from '../../../src/runtime/trace.ts';
+import { ballotText, digest, numberText } from '../../../src/trace/events.ts';
 import { amountOf, ballotOf, numberOf, type Part, sentOf, useOf, votedOf, votedOrNone } from '../names.ts';
 import { demand, Refusal } from '../refusal.ts';
 import { type CounterSpec, isForgotten, type Leading, type Site } from '../state.ts';

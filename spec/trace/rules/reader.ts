@@ -2,7 +2,7 @@
 import { compareNumbers, counts, zero } from '../../../src/counter/state.ts';
 import { compareVotes, type NodeName } from '../../../src/paxos/ballot.ts';
 import { majority } from '../../../src/paxos/environment.ts';
-import { numberText } from '../../../src/runtime/trace.ts';
+import { numberText } from '../../../src/trace/events.ts';
 import { amountOf, numberOf, type Voted, votedOrNone } from '../names.ts';
 import { demand } from '../refusal.ts';
 import type { CounterSpec } from '../state.ts';

@@ -1,4 +1,4 @@
-import type { CounterEvent } from '../../../src/runtime/trace.ts';
+import type { CounterEvent } from '../../../src/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import type { CounterSpec, Site } from '../state.ts';
 

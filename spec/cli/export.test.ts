@@ -1,0 +1,131 @@
+import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import test from 'ava';
+import { SEE_RECOVERY } from '../../src/api/reasons.ts';
+import { exportCounters } from '../../src/cli/export.ts';
+import { eventually, ProcessCluster } from '../cluster/processes.ts';
+import { plain, serve } from '../http/harness.ts';
+import { fileWith, recordsIn } from './backups.ts';
+import { quorate } from './quorate.ts';
+
+const record = (name: string, value: string) => ({ name, value });
+
+test('an export goes on page by page, also after a refusal, and names the nodes that were not heard', async (t) => {
+  const refused = new Set<string | null>();
+  const { port, service } = await serve(t, {
+    page({ after }, done) {
+      if (after === 'a' && !refused.has(after)) {
+        refused.add(after);
+        done({ type: 'unavailable', reason: 'no majority' });
+      } else if (after === null)
+        done({ type: 'page', values: [['a', plain(1n)]], next: 'a', size: 2, unheard: [] });
+      else done({ type: 'page', values: [['b', plain(2n)]], next: null, size: 2, unheard: ['10.0.0.3'] });
+    },
+  });
+  const { code, output, errors } = await quorate('export', '--node', `127.0.0.1:${port}`);
+  t.is(code, 0, errors);
+  t.deepEqual(await recordsIn(output), [record('a', '1'), record('b', '2')]);
+  t.is(
+    errors,
+    'Waiting: no majority\n2 counters are exported.\nThe export may lack increments that were answered 202 by 10.0.0.3.\n',
+  );
+  t.is(service.calls.length, 3);
+});
+
+test('an export waits while the nodes carry the counters over after a change', async (t) => {
+  let carriedOver = 0;
+  const { port } = await serve(t, {
+    configuration() {
+      carriedOver += 0.25;
+      return {
+        actors: ['10.0.0.1'],
+        epoch: 2,
+        nodes: [{ address: '10.0.0.1', id: 'a', carriedOver }],
+        leavers: [],
+      };
+    },
+    page(_, done) {
+      if (carriedOver < 1) done({ type: 'unavailable', reason: 'no majority' });
+      else done({ type: 'page', values: [['a', plain(1n)]], next: null, size: 1, unheard: [] });
+    },
+  });
+  const { output, errors } = await quorate('export', '--node', `127.0.0.1:${port}`);
+  t.deepEqual(await recordsIn(output), [record('a', '1')], errors);
+  t.regex(errors, /^Waiting: the nodes were changed/);
+});
+
+test('an export that fails halfway leaves the previous backup in place', async (t) => {
+  const { port } = await serve(t, {
+    page({ after }, done) {
+      if (after !== null) throw new Error('broken');
+      done({ type: 'page', values: [['a', plain(1n)]], next: 'a', size: 2, unheard: [] });
+    },
+  });
+  const output = await fileWith(t, 'previous');
+  await t.throwsAsync(exportCounters({ node: `127.0.0.1:${port}`, output }), { message: /internal error/ });
+  t.is(await readFile(output, 'utf8'), 'previous');
+  t.deepEqual(await readdir(dirname(output)), ['counters.ndjson']);
+});
+
+test.serial(
+  'what is left of a cluster without a majority is exported by one node, running or not',
+  async (t) => {
+    const directory = await mkdtemp(join(tmpdir(), 'quorate-export-'));
+    t.teardown(() => rm(directory, { recursive: true, force: true }));
+    const cluster = await ProcessCluster.start(3, ['--read-timeout', '300ms']);
+    t.teardown(() => cluster.dispose());
+    const [first, second, third] = cluster.nodes;
+    if (first === undefined || second === undefined || third === undefined)
+      throw new RangeError('too few nodes');
+    const large = '9'.repeat(40);
+    t.is((await first.ask('POST', '/counter/a', large)).status, 200);
+    t.is((await first.ask('POST', '/counter/b%2Fc%20%22', '1')).status, 200);
+    t.is((await first.ask('POST', '/counter/c?window=1h&limit=5/1m', '2')).status, 200);
+    const file = join(directory, 'counters.ndjson');
+    const all = await quorate('export', '--node', second.node, '--output', file);
+    t.is(all.code, 0, all.errors);
+    const [, , limited] = await recordsIn(await readFile(file, 'utf8'));
+    t.like(limited, { name: 'c', value: '2', limits: [{ window: 60_000, used: '2' }] });
+    t.is(typeof limited?.expiresAt, 'number');
+    t.deepEqual(await readdir(directory), ['counters.ndjson']);
+
+    await Promise.all([second.end('SIGKILL'), third.end('SIGKILL')]);
+    await eventually('it is alone', async () =>
+      (await first.ask('GET', '/readyz')).status === 503 ? true : null,
+    );
+    t.is((await first.ask('POST', '/counter/b%2Fc%20%22', '4')).status, 202);
+    t.is((await first.ask('POST', '/counter/a2', '6')).status, 202);
+    t.is((await first.ask('POST', '/counter/c', '1')).status, 202);
+    const none = await quorate('export', '--node', first.node);
+    t.is(none.code, 1);
+    t.is(none.output, '');
+    t.regex(none.errors, /^quorate: too few nodes answered in time; no answer from .*\n$/);
+    const errors = await Promise.all([
+      first.ask('GET', '/readyz'),
+      first.ask('POST', '/counter/a?max=1', '1'),
+      first.ask('POST', '/config', JSON.stringify({ actors: [first.node, second.node] })),
+    ]);
+    const read = await quorate('get', 'a', '--timeout', '200ms', '--node', first.node);
+    for (const error of [none.errors, read.errors, ...errors.map(({ body }) => body)])
+      t.true(error.includes(SEE_RECOVERY), error);
+    const alone = async (...source: readonly string[]) => {
+      const { code, output, errors } = await quorate('export', ...source);
+      t.is(code, 0, errors);
+      t.regex(errors, /alone knows, and may be old/);
+      t.regex(output, /^\{.*"consistency":"local"/);
+      // It includes the increments that were answered 202.
+      t.deepEqual(await recordsIn(output), [
+        record('a', large),
+        record('a2', '6'),
+        record('b/c "', '5'),
+        { ...limited, value: '3' },
+      ]);
+    };
+    await alone('--local', '--node', first.node);
+    await first.end('SIGKILL');
+    await alone('--data', cluster.home(first));
+    await first.start();
+    t.is((await first.ask('GET', '/counter/a')).body, large);
+  },
+);

@@ -1,0 +1,50 @@
+/** What commands say when a node fails them. */
+import { once } from 'node:events';
+import { createServer, type RequestListener } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import test, { type ExecutionContext } from 'ava';
+import { bench } from '../../src/cli/bench.ts';
+import { add } from '../../src/cli/counters.ts';
+import { slowTest } from '../extent.ts';
+import { quorate } from './quorate.ts';
+
+async function nodeThat(t: ExecutionContext, answers: RequestListener): Promise<string> {
+  const server = createServer(answers).listen(0, '127.0.0.1');
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+test('a bench whose node ends does not claim that nothing was changed', async (t) => {
+  const node = await nodeThat(t, ({ method, url, headers, socket }, response) => {
+    if (method === 'POST') socket.destroy();
+    else response.end(url === '/config' ? JSON.stringify({ nodes: [{ address: headers.host }] }) : '0');
+  });
+  const failure = await t.throwsAsync(bench({ node, seconds: 1, clients: 1, counters: 1 }));
+  t.like(failure, { kind: 'unknown' });
+});
+
+test('the advice of a node is told as a command or an option', async (t) => {
+  for (const [detail, message] of [
+    [
+      'not configured yet: POST /config {"actors": ["10.0.0.1", …]} first',
+      /quorate members add ADDRESS… first$/,
+    ],
+    ['a negative amount needs min, like ?min=0', /like --min 0$/],
+  ] as const) {
+    const node = await nodeThat(t, (_, response) => response.writeHead(400).end(JSON.stringify({ detail })));
+    await t.throwsAsync(add('a', 1n, { node, timeout: 60_000 }), { message });
+  }
+});
+
+slowTest('a node that hangs does not hang who looks at it', async (t) => {
+  const node = await nodeThat(t, () => {});
+  const began = performance.now();
+  const [status, welcome] = await Promise.all([
+    quorate('status', '--node', node),
+    quorate('welcome', '--node', node),
+  ]);
+  t.regex(status.errors, /does not answer \(ETIMEDOUT\)/);
+  t.regex(welcome.output, /No node answers/);
+  t.true(performance.now() - began < 50_000);
+});

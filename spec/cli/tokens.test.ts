@@ -1,0 +1,120 @@
+import { mkdtemp, readdir, readFile, readlink, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { hashOf, parseTokens } from '../../src/auth/tokens.ts';
+import { freePorts, NodeProcess } from '../cluster/processes.ts';
+import { connectRaw } from '../http/harness.ts';
+import { quorate } from './quorate.ts';
+
+async function fileOf(t: ExecutionContext) {
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-tokens-'));
+  t.teardown(() => rm(directory, { recursive: true }));
+  const file = join(directory, 'tokens.json');
+  return { directory, file, tokens: (...args: string[]) => quorate('tokens', ...args, '--file', file) };
+}
+
+test('a token is made, shown and removed', async (t) => {
+  const { directory, file, tokens } = await fileOf(t);
+  const made = await tokens('add', 'shop', '--read', 'shop/', '--read', 'stock', '--add', 'shop/');
+  t.is(made.code, 0, made.errors);
+  // A script takes the output as it is.
+  t.regex(made.output, /^quorate_[\w-]{43}\n$/);
+  t.deepEqual(parseTokens(await readFile(file, 'utf8')), [
+    {
+      name: 'shop',
+      sha256: hashOf(made.output.trim()),
+      read: ['shop/', 'stock'],
+      add: ['shop/'],
+      admin: false,
+    },
+  ]);
+  const again = await tokens('add', 'shop');
+  t.is(again.code, 1);
+  t.regex(again.errors, /^quorate: two tokens have the name "shop"\n/);
+  t.regex((await tokens('add', 'ops', '--admin', '--json')).output, /^\{"name":"ops","token":"quorate_/);
+  const { output } = await tokens('list');
+  t.regex(
+    output,
+    /^NAME +READS +CHANGES +ADMIN\nshop +shop\/ stock +shop\/ +no\nops +everything +everything +yes\n$/,
+  );
+  t.regex((await tokens('remove', 'shop ')).errors, /has no token shop . There are shop, ops\.\n/);
+  t.is((await tokens('remove', 'shop')).code, 0);
+  t.is(parseTokens(await readFile(file, 'utf8')).length, 1);
+  t.deepEqual(await readdir(directory), ['tokens.json']);
+});
+
+test('a mistake leaves the file as it is', async (t) => {
+  const { directory, file, tokens } = await fileOf(t);
+  // What a variable without a value gives.
+  const { errors, code } = await tokens('add', 'shop', '--add', '');
+  t.is(code, 1);
+  t.regex(errors, /token 1 \("shop"\): add\[0\]: expected the beginning of names, like "shop\/"/);
+  t.deepEqual(await readdir(directory), []);
+  await writeFile(file, '[');
+  t.regex((await tokens('add', 'shop')).errors, /cannot use the tokens in .*: expected JSON/);
+  t.is(await readFile(file, 'utf8'), '[');
+  await writeFile(`${file}.new`, '');
+  t.regex((await tokens('add', 'shop')).errors, /cannot make .*\.new: EEXIST.* remove that file/);
+});
+
+test('a link to the file stays a link', async (t) => {
+  const { directory, file, tokens } = await fileOf(t);
+  await writeFile(join(directory, 'real.json'), '[]');
+  await symlink('real.json', file);
+  t.is((await tokens('add', 'ops', '--admin')).code, 0);
+  t.is(await readlink(file), 'real.json');
+  t.is(parseTokens(await readFile(join(directory, 'real.json'), 'utf8')).length, 1);
+});
+
+test.serial('a node with the file asks for tokens at each of its ports, and one without warns', async (t) => {
+  const { directory, file, tokens } = await fileOf(t);
+  const token = (await tokens('add', 'ops', '--admin')).output.trim();
+  const [port = 0, redis = 0, other = 0] = await freePorts(3);
+  const start = async (...[id, at, ...flags]: readonly [string, number, ...string[]]) => {
+    const node = new NodeProcess(id, at, directory, ['--listen', `0.0.0.0:${at}`, ...flags]);
+    t.teardown(() => node.end('SIGKILL').then(() => {}));
+    await node.start();
+    return node;
+  };
+  const secret = join(directory, 'secret');
+  await writeFile(secret, 's'.repeat(32));
+  const [node, open] = await Promise.all([
+    start('1', port, '--tokens', file, '--secret', secret, '--redis', `127.0.0.1:${redis}`),
+    start('2', other),
+  ]);
+
+  t.is((await node.ask('GET', '/counter/a')).status, 401);
+  t.is((await node.ask('POST', '/peer/configuration', '{}')).status, 403);
+  const client = await connectRaw(t, redis);
+  client.write('GET a\r\n');
+  await client.received('-NOAUTH');
+  client.write(`AUTH ${token}\r\n`);
+  await client.received('+OK');
+  const members = () => quorate('members', '--node', `127.0.0.1:${port}`);
+  t.regex((await members()).errors, /needs a token: set QUORATE_TOKEN/);
+  t.regex((await quorate('welcome', '--node', `127.0.0.1:${port}`)).output, /QUORATE_TOKEN/);
+  process.env.QUORATE_TOKEN = token;
+  t.teardown(() => delete process.env.QUORATE_TOKEN);
+  t.regex((await members()).output, /belongs to no cluster yet/);
+
+  await Promise.all([node.end('SIGTERM'), open.end('SIGTERM')]);
+  t.notRegex(node.log, /open to everybody/);
+  t.is(open.log.match(/open to everybody.*quorate tokens add/g)?.length, 1);
+});
+
+test('a node with tokens does not start while its peer routes would be open', async (t) => {
+  const { directory, file } = await fileOf(t);
+  const tls = ['--tls-cert', 'cert.pem', '--tls-key', 'key.pem'];
+  const combinations = [
+    [[], /--tokens requires --secret or --tls-ca/],
+    [tls, /--tokens requires --secret or --tls-ca/],
+    [[...tls, '--tls-ca', 'ca.pem', '--unsecured', 'accept'], /add --tokens afterward/],
+  ] as const;
+  for (const [flags, reason] of combinations) {
+    const options = ['--data', directory, '--listen', '127.0.0.1:0', '--tokens', file, ...flags];
+    const { code, errors } = await quorate('start', '1', ...options);
+    t.is(code, 1);
+    t.regex(errors, reason);
+  }
+});

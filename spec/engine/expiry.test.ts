@@ -1,0 +1,190 @@
+import test from 'ava';
+import { existsAt } from '../../src/counter/state.ts';
+import type { Step } from '../../src/counter/steps.ts';
+import type { PeerMessage } from '../../src/engine/ports.ts';
+import { RECENT_EXPIRY_MS } from '../../src/limits.ts';
+import type { NodeName } from '../../src/paxos/ballot.ts';
+import { PLAIN } from '../counter/operations.ts';
+import { TestCluster } from './test-cluster.ts';
+
+const TTL = { type: 'in', time: 1_000, keepsFirst: false } as const;
+const RENEW: Step = { ...PLAIN, amount: 0n, expiry: TTL, only: ['existing'] };
+
+/** Three nodes with the counter `k`, which `a` leads and which expires at time 1,000. */
+function expiring() {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  cluster.connectAll();
+  const at = (time: number) => {
+    for (const node of cluster.nodes.values()) node.time = time;
+  };
+  const step = (one: Step) => {
+    cluster.testNode('a').loop.step('k', one, null, () => {});
+    cluster.quiet();
+  };
+  /** Holds back the matching messages until the returned function is called. */
+  const delay = (matches: (to: NodeName, type: string) => boolean) => {
+    const held: [NodeName, NodeName, PeerMessage][] = [];
+    cluster.isLost = (from, to, message) =>
+      matches(to, message.type === 'counter' ? message.message.type : message.type) &&
+      held.push([from, to, message]) > 0;
+    return () => {
+      cluster.isLost = () => false;
+      for (const [from, to, message] of held) cluster.testNode(to).loop.receive(from, [message]);
+      cluster.quiet();
+    };
+  };
+  step({ type: 'set', total: 7n, expiry: TTL, only: [] });
+  // Until all nodes have stored the chosen vote.
+  cluster.tick(300);
+  return { cluster, at, step, delay };
+}
+
+/** Each begins a read of `k` at node `c`, and reports whether the counter exists. */
+const READS: Record<string, (cluster: TestCluster, report: (exists: boolean) => void) => void> = {
+  'a read': (cluster, report) =>
+    cluster.testNode('c').loop.read('k', false, (reply) => {
+      if (reply.type === 'read') report(reply.vote !== null && existsAt(reply.vote.state, reply.time));
+    }),
+  'a list': (cluster, report) =>
+    cluster.testNode('c').loop.readPage(null, 10, (reply) => {
+      if (reply.type === 'page') report(reply.values.length > 0);
+    }),
+};
+
+for (const [kind, begin] of Object.entries(READS)) {
+  const read = (cluster: TestCluster) => {
+    const results: boolean[] = [];
+    begin(cluster, (exists) => results.push(exists));
+    cluster.quiet();
+    return results;
+  };
+
+  test(`${kind} with slow replies doesn't miss a counter that was renewed in time`, (t) => {
+    const { cluster, at, step, delay } = expiring();
+    at(800);
+    const release = delay((to) => to === 'c');
+    const results = read(cluster);
+    at(900);
+    step(RENEW);
+    at(1_100);
+    release();
+    t.deepEqual(results, [true]);
+  });
+
+  test(`${kind} after the expiry waits for a renewal that is in flight`, (t) => {
+    const { cluster, at, delay } = expiring();
+    at(999);
+    const release = delay((_, type) => type === 'accept');
+    const leader = cluster.testNode('a');
+    leader.loop.step('k', RENEW, null, () => {});
+    leader.turn();
+    // The leader's disk is slow too, so no node has a durable vote for the renewal.
+    const { quiet } = leader;
+    Object.defineProperties(leader, {
+      quiet: { value: leader.turn, writable: true },
+      isWriting: { value: false },
+    });
+    at(1_001);
+    const results = read(cluster);
+    leader.quiet = quiet;
+    release();
+    t.deepEqual(results, [true]);
+  });
+
+  test(`${kind} at a node whose clock is ahead and not synchronized doesn't report an expiry`, (t) => {
+    const { cluster } = expiring();
+    const node = cluster.testNode('c');
+    node.time = 3_600_000;
+    node.clock.isSynchronized = false;
+    const results: boolean[] = [];
+    begin(cluster, (exists) => results.push(exists));
+    node.turn();
+    node.time = 500;
+    node.clock.isSynchronized = true;
+    cluster.quiet();
+    t.deepEqual(results, [true]);
+  });
+
+  test(`once ${kind} has reported an expiry, a leader whose clock is behind can't renew the counter`, (t) => {
+    const { cluster, at, step } = expiring();
+    at(1_000);
+    t.deepEqual(read(cluster), [false]);
+    at(999);
+    step(RENEW);
+    t.deepEqual(read(cluster), [false]);
+  });
+}
+
+test('an expiry is committed once, and not by a list long after it', (t) => {
+  const { cluster, at } = expiring();
+  const slotAfter = (kind: string) => {
+    READS[kind]?.(cluster, (exists) => t.false(exists));
+    cluster.quiet();
+    return cluster.testNode('a').loop.counters.chosen('k')?.slot;
+  };
+  at(1_000 + RECENT_EXPIRY_MS);
+  t.deepEqual(['a list', 'a read', 'a read'].map(slotAfter), [1, 2, 2]);
+});
+
+test("a proposer whose clock isn't synchronized leaves windows alone, and still counts everything else", (t) => {
+  const { cluster } = expiring();
+  const leader = cluster.testNode('a');
+  const replies: string[] = [];
+  const send = (counter: string, step: Step) => {
+    leader.loop.step(counter, step, null, (reply) => {
+      replies.push(`${counter}: ${reply.type === 'stepped' ? reply.result.value.total : reply.type}`);
+    });
+    cluster.quiet();
+  };
+  leader.time = 3_600_000;
+  leader.clock.isSynchronized = false;
+  send('k', PLAIN);
+  send('new', { type: 'set', total: 5n, expiry: { ...TTL, type: 'at' }, only: [] });
+  send('bounded', { ...PLAIN, max: 5n });
+  t.deepEqual(replies.splice(0), ['bounded: 1']);
+
+  leader.clock.hasFailed = true;
+  send('k', PLAIN);
+  send('bounded', RENEW);
+  send('bounded', PLAIN);
+  t.deepEqual(replies.splice(0), ['k: no time', 'bounded: no time', 'bounded: 2']);
+
+  leader.time = 500;
+  Object.assign(leader.clock, { isSynchronized: true, hasFailed: false });
+  leader.loop.clockSynchronized();
+  cluster.quiet();
+  t.deepEqual(replies.sort(), ['k: 8', 'new: 5']);
+  t.is(leader.loop.counters.chosen('new')?.state.total, 5n);
+});
+
+test("a local read doesn't judge a TTL by the wall clock of a node that has just started", (t) => {
+  const { cluster } = expiring();
+  const node = cluster.testNode('c');
+  node.time = 3_600_000;
+  Object.assign(node.clock, { isSet: false, isSynchronized: false, hasFailed: true });
+  const replies: string[] = [];
+  for (const counter of ['k', 'other'])
+    node.loop.value(counter, ({ type }) => replies.push(`${counter}: ${type}`));
+  cluster.quiet();
+  t.deepEqual(replies.sort(), ['k: no time', 'other: read']);
+});
+
+test('without cluster time, an export still succeeds, and has the stored expiry of each counter', (t) => {
+  const { cluster, delay } = expiring();
+  // Node `c` misses this counter, so it has to read it separately.
+  delay((to) => to === 'c');
+  cluster
+    .testNode('a')
+    .loop.step('missed', { type: 'set', total: 1n, expiry: TTL, only: [] }, null, () => {});
+  cluster.quiet();
+  cluster.isLost = () => false;
+  const node = cluster.testNode('c');
+  node.time = 3_600_000;
+  Object.assign(node.clock, { isSet: false, isSynchronized: false, hasFailed: true });
+  const replies: unknown[] = [];
+  node.loop.readPage(null, 10, (reply) =>
+    replies.push(reply.type === 'page' ? reply.values.map(([, { period }]) => period?.ends) : reply.type),
+  );
+  cluster.quiet();
+  t.deepEqual(replies, [[1_000, 1_000]]);
+});

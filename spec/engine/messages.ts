@@ -1,0 +1,64 @@
+/** Messages that a loop may get, about counters. */
+import { apply, type CounterState, zero } from '../../src/counter/state.ts';
+import type { CounterMessage, PeerMessage } from '../../src/engine/ports.ts';
+import type { NodeName, Vote } from '../../src/paxos/ballot.ts';
+import { ballot } from '../paxos/notes.ts';
+
+export function about(counter: string, message: CounterMessage): PeerMessage {
+  return { type: 'counter', counter, message };
+}
+
+/** `2.b/3`, with one batch that makes the total. Its origin is in none of the tests, so no node expects that batch. */
+export function voteOf(id: string, total: number, origin: NodeName = 'z'): Vote<CounterState> {
+  const [name = '', slot] = id.split('/');
+  const number = { incarnation: 1, sequence: Number(slot) };
+  return {
+    ballot: ballot(name),
+    slot: Number(slot),
+    state: apply(zero, { origin, number, amount: BigInt(total) }, 0),
+  };
+}
+
+export function prepare(counter: string, name: string): PeerMessage {
+  return about(counter, { type: 'prepare', ballot: ballot(name) });
+}
+
+export function promise(counter: string, name: string): PeerMessage {
+  return about(counter, { type: 'promise', ballot: ballot(name), vote: null, chosen: null });
+}
+
+export function accept(counter: string, id: string, total: number): PeerMessage {
+  return about(counter, { type: 'accept', vote: voteOf(id, total) });
+}
+
+export function accepted(counter: string, id: string): PeerMessage {
+  const { ballot, slot } = voteOf(id, 0);
+  return about(counter, { type: 'accepted', ballot, slot });
+}
+
+export function ask(counter: string, sequence: number): PeerMessage {
+  return about(counter, { type: 'read', epoch: 1, round: { incarnation: 1, sequence } });
+}
+
+/** The answer of a node that has voted for `id`, and does not know it to be chosen. */
+export function answer(
+  counter: string,
+  sequence: number,
+  incarnation: number,
+  id: string,
+  total: number,
+): PeerMessage {
+  const vote = voteOf(id, total);
+  const round = { incarnation, sequence };
+  const rest = { promised: vote.ballot, vote, chosen: null, watermark: null };
+  return about(counter, { type: 'readReply', round, ...rest });
+}
+
+export function chosen(counter: string, id: string): PeerMessage {
+  const { ballot, slot } = voteOf(id, 0);
+  return about(counter, { type: 'chosen', ballot, slot });
+}
+
+export function learn(counter: string, id: string, total: number): PeerMessage {
+  return about(counter, { type: 'learn', chosen: voteOf(id, total) });
+}

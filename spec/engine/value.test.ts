@@ -1,0 +1,300 @@
+import test from 'ava';
+import type { PeerMessage } from '../../src/engine/ports.ts';
+import {
+  CHOSEN_A_TICK,
+  CHOSEN_FLUSH_AFTER,
+  CHOSEN_FLUSH_LATEST,
+  DISK_BUSY_FOR,
+  DOUBT_AFTER,
+  MAX_WAITING,
+  REPAIRS_AT_ONCE,
+  TELL_PAUSE,
+} from '../../src/limits.ts';
+import { accept, answer, chosen, learn, prepare } from './messages.ts';
+import { TestCluster } from './test-cluster.ts';
+import { peerWords, READ_TIMEOUT, TestNode } from './test-node.ts';
+
+/** A loop that has voted for 1.b/1 and knows that it is chosen: 3, or not durable yet. */
+function learned(): TestNode {
+  const testNode = new TestNode().connect();
+  testNode.loop.receive('b', [accept('hits', '1.b/1', 3)]);
+  testNode.quiet();
+  testNode.loop.receive('b', [chosen('hits', '1.b/1')]);
+  testNode.turn();
+  return testNode;
+}
+
+test('a counter that nobody has counted in has no value', (t) => {
+  const testNode = new TestNode();
+  testNode.value('hits');
+  t.deepEqual(testNode.answers, ['1: nothing']);
+});
+
+test('nothing waits for the flush of a chosen: it goes with the next vote of its counter, or after a while', (t) => {
+  const testNode = learned();
+  t.false(testNode.isWriting);
+  t.is(testNode.disk.counters.get('hits')?.register.chosen, null);
+  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.finish();
+  t.is(testNode.disk.counters.get('hits')?.register.chosen?.slot, 1);
+
+  const sharing = learned();
+  sharing.loop.receive('b', [prepare('other', '1.b')]);
+  sharing.turn();
+  sharing.finish();
+  t.is(sharing.disk.counters.get('hits')?.register.chosen, null, 'not with another counter');
+  sharing.loop.receive('b', [accept('hits', '1.b/2', 4)]);
+  sharing.turn();
+  sharing.finish();
+  t.is(sharing.disk.counters.get('hits')?.register.chosen?.slot, 1);
+});
+
+test('value is the last locally chosen value that is durable; it waits for one that is not', (t) => {
+  const testNode = learned();
+  testNode.value('hits');
+  testNode.turn();
+  t.deepEqual(testNode.answers, []);
+  testNode.finish();
+  t.deepEqual(testNode.answers, ['1: 3 {z#1.1}']);
+  testNode.value('hits');
+  t.deepEqual(testNode.answers.slice(1), ['2: 3 {z#1.1}'], 'at once now');
+});
+
+test('while votes keep the disk busy a chosen waits for the next vote of its counter, though not for ever', (t) => {
+  const testNode = learned();
+  let slot = 0;
+  const busyTick = () => {
+    slot += 1;
+    testNode.loop.receive('b', [accept('other', `1.b/${slot}`, slot)]);
+    testNode.quiet();
+    testNode.tick(1);
+  };
+  const durable = () => testNode.disk.counters.get('hits')?.register.chosen?.slot ?? null;
+  for (let tick = 1; tick < CHOSEN_FLUSH_LATEST; tick += 1) busyTick();
+  testNode.quiet();
+  t.is(durable(), null);
+  busyTick();
+  testNode.quiet();
+  t.is(durable(), 1);
+  t.true(CHOSEN_FLUSH_LATEST > 2 * CHOSEN_FLUSH_AFTER);
+});
+
+test('a few ticks in which nobody waits for the disk are not the end of a load', (t) => {
+  const testNode = learned();
+  for (let tick = 0; tick < 2 * CHOSEN_FLUSH_AFTER; tick += DISK_BUSY_FOR) {
+    testNode.loop.receive('b', [prepare(`other-${tick}`, '1.b')]);
+    testNode.quiet();
+    testNode.tick(DISK_BUSY_FOR);
+  }
+  t.false(testNode.isWriting);
+  t.is(testNode.disk.counters.get('hits')?.register.chosen ?? null, null);
+  testNode.tick(1);
+  t.true(testNode.isWriting, 'that was its end');
+});
+
+test('while nobody waits for the disk, the first chosen vote that is due takes the others with it', (t) => {
+  const testNode = new TestNode();
+  testNode.loop.receive('c', [learn('early', '1.c/1', 3)]);
+  testNode.quiet();
+  testNode.tick(CHOSEN_FLUSH_AFTER - 1);
+  testNode.loop.receive('c', [learn('late', '1.c/1', 3)]);
+  testNode.quiet();
+  t.false(testNode.isWriting);
+  testNode.tick(1);
+  testNode.quiet();
+  t.deepEqual(
+    testNode.writes.map(({ counters }) => counters.map(({ counter }) => counter)),
+    [['early', 'late']],
+  );
+});
+
+test('the chosen votes of many counters are not written all at once', (t) => {
+  const testNode = new TestNode({ hotCounters: 2 * CHOSEN_A_TICK });
+  const counters = Array.from({ length: CHOSEN_A_TICK + 1 }, (_, i) => `counter-${i}`);
+  testNode.loop.receive(
+    'c',
+    counters.map((counter) => learn(counter, '1.c/1', 3)),
+  );
+  testNode.quiet();
+  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.quiet();
+  t.is(testNode.disk.changes.size, CHOSEN_A_TICK);
+  testNode.tick(1);
+  testNode.quiet();
+  t.is(testNode.disk.changes.size, counters.length);
+});
+
+test('value waits for a chosen vote that is being written, not for one that comes after it', (t) => {
+  const testNode = learned();
+  testNode.tick(CHOSEN_FLUSH_AFTER);
+  t.true(testNode.isWriting);
+  testNode.value('hits');
+  t.deepEqual(testNode.answers, []);
+  testNode.finish();
+  t.deepEqual(testNode.answers, ['1: 3 {z#1.1}']);
+});
+
+test('a chosen vote that is learned while another is written is waited for as well', (t) => {
+  const testNode = learned();
+  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.loop.receive('b', [learn('hits', '1.b/2', 4)]);
+  testNode.turn();
+  testNode.value('hits');
+  testNode.turn();
+  testNode.finish();
+  t.deepEqual(testNode.answers, []);
+  testNode.finish();
+  t.deepEqual(testNode.answers, ['1: 4 {z#1.2}']);
+});
+
+test('value never goes down, restart or not', (t) => {
+  const testNode = learned();
+  testNode.value('hits');
+  testNode.turn();
+  testNode.finish();
+  testNode.loop.receive('b', [learn('hits', '1.b/2', 4)]);
+  testNode.turn();
+  testNode.store.kill();
+  const next = new TestNode({ disk: testNode.disk });
+  next.value('hits');
+  t.deepEqual(next.answers, ['1: 3 {z#1.1}'], 'what was shown; the other was not');
+  next.loop.receive('b', [chosen('hits', '1.b/1'), learn('hits', '1.a/9', 1)]);
+  next.quiet();
+  next.value('hits');
+  t.deepEqual(next.answers.slice(1), ['2: 3 {z#1.1}']);
+});
+
+/** A counter whose 5 was answered 200, in a cluster that all stopped before anybody knew that durably. */
+function afterPowerCut(): TestCluster {
+  const before = new TestCluster(['a', 'b', 'c']);
+  before.connectAll();
+  before.testNode('a').increment('hits', 5);
+  before.quiet();
+  const disks = Object.fromEntries([...before.nodes].map(([node, { disk }]) => [node, disk]));
+  for (const { store } of before.nodes.values()) store.kill();
+  return new TestCluster(['a', 'b', 'c'], {}, disks);
+}
+
+test('a vote that nobody knows to be chosen any more is found out about for who asks for the value', (t) => {
+  const testCluster = afterPowerCut();
+  const testNode = testCluster.testNode('b');
+  testNode.value('hits');
+  t.deepEqual(testNode.answers, ['1: nothing'], 'at once, without the network');
+  testCluster.connectAll();
+  testNode.value('hits');
+  testCluster.quiet();
+  t.deepEqual(testNode.answers.slice(1), ['2: 5 {a#1.1}']);
+});
+
+test('also where another node has asked about that counter before', (t) => {
+  const testCluster = afterPowerCut();
+  testCluster.connectAll();
+  const [first, second] = [testCluster.testNode('b'), testCluster.testNode('c')];
+  first.value('hits');
+  testCluster.quiet();
+  second.value('hits');
+  testCluster.quiet();
+  second.value('hits');
+  testCluster.quiet();
+  t.deepEqual(second.answers, ['1: nothing', '2: 5 {a#1.1}']);
+});
+
+test('and again if no majority could be reached', (t) => {
+  const testCluster = afterPowerCut();
+  const testNode = testCluster.testNode('b');
+  testNode.value('hits');
+  testCluster.tick(READ_TIMEOUT + 1);
+  testCluster.connectAll();
+  testNode.value('hits');
+  testCluster.quiet();
+  testNode.value('hits');
+  testCluster.quiet();
+  t.deepEqual(testNode.answers, ['1: nothing', '2: nothing', '3: 5 {a#1.1}']);
+});
+
+test('who asks for the value again and again while no majority can be reached keeps nobody from being served', (t) => {
+  const testNode = afterPowerCut().testNode('b');
+  testNode.value('hits');
+  testNode.turn();
+  for (let time = 0; time < MAX_WAITING; time += 1) testNode.value('hits');
+  testNode.quiet();
+  testNode.answers.length = 0;
+  testNode.increment('hits', 1);
+  testNode.quiet();
+  t.notRegex(testNode.answers.join(), /overloaded/);
+});
+
+test('a vote is not in doubt as long as who proposed it may be about to say that it is chosen', (t) => {
+  const testNode = new TestNode().connect();
+  testNode.loop.receive('b', [accept('hits', '1.b/1', 3)]);
+  testNode.quiet();
+  testNode.sent();
+  const asked = () => {
+    testNode.value('hits');
+    testNode.turn();
+    return testNode.sent().length > 0;
+  };
+  t.false(asked());
+  testNode.tick(DOUBT_AFTER - 1);
+  t.false(asked());
+  testNode.tick(1);
+  t.true(asked());
+  t.false(asked(), 'it is being found out');
+});
+
+test('value asks nobody about a counter whose vote is its chosen vote, if it was heard of in this life', (t) => {
+  const testNode = learned().connect();
+  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.finish();
+  testNode.value('hits');
+  testNode.turn();
+  t.deepEqual(testNode.answers, ['1: 3 {z#1.1}']);
+  t.deepEqual(testNode.sent(), []);
+});
+
+test('what a life before knew is shown, and read once for who asks next: what came after it may be known to others', (t) => {
+  const testNode = learned();
+  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.finish();
+  const next = new TestNode({ disk: testNode.disk }).connect();
+  next.value('hits');
+  next.turn();
+  t.deepEqual(next.answers, ['1: 3 {z#1.1}']);
+  t.deepEqual(next.sent(), ['b: hits read round 2.1', 'c: hits read round 2.1']);
+  for (const from of ['b', 'c']) next.loop.receive(from, [answer('hits', 1, 2, '1.b/1', 3)]);
+  next.quiet();
+  next.value('hits');
+  next.quiet();
+  t.deepEqual(next.sent(), []);
+});
+
+test('what is in doubt is read, of so many counters at once', (t) => {
+  const testNode = new TestNode().connect();
+  for (let i = 0; i <= REPAIRS_AT_ONCE; i += 1) testNode.value(`counter-${i}`);
+  testNode.quiet();
+  const asked = testNode.frames.filter(({ to }) => to === 'b').flatMap(({ messages }) => messages);
+  t.is(asked.length, REPAIRS_AT_ONCE);
+});
+
+for (const others of [0, 20]) {
+  test(`who was not asked for votes knows the last value soon, though nobody counts any more: ${others} counters later`, (t) => {
+    const testCluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 2 });
+    testCluster.connectAll();
+    const [first, third] = [testCluster.testNode('a'), testCluster.testNode('c')];
+    for (const amount of [5, 1, 1]) {
+      first.increment('hits', amount);
+      testCluster.quiet();
+    }
+    for (let i = 0; i < others; i += 1) {
+      first.increment(`other-${i}`, 1);
+      testCluster.quiet();
+    }
+    const isAsked = ({ to, message }: { to: string; message: PeerMessage }) =>
+      to === 'c' && peerWords(message).includes('accept ');
+    t.false(testCluster.sent.some(isAsked));
+    testCluster.tick(TELL_PAUSE + 1);
+    third.value('hits');
+    testCluster.quiet();
+    t.deepEqual(third.answers, ['1: 7 {a#1.3}']);
+  });
+}

@@ -1,0 +1,294 @@
+import { createServer } from 'node:http';
+import { duplexPair } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
+import test from 'ava';
+import fc from 'fast-check';
+import { PlainParser } from '../../src/http/fast-parser.ts';
+import { get, post } from './harness.ts';
+
+const plain = (text: string, parser = new PlainParser()) => parser.parse(text, 0);
+const understood = (text: string) => {
+  const request = plain(text);
+  return request === null || request === 'cut' ? request : request.type;
+};
+
+/** What the clients of the field send for an increment or a read. */
+const CLIENTS: Readonly<Record<string, string>> = {
+  curl: post(
+    'c',
+    '42',
+    'User-Agent: curl/8.5.0',
+    'Accept: */*',
+    'Content-Type: application/x-www-form-urlencoded',
+  ),
+  'curl --http2': post(
+    'c',
+    '42',
+    'Connection: Upgrade, HTTP2-Settings',
+    'Upgrade: h2c',
+    'HTTP2-Settings: AAMAAABk',
+  ),
+  "Python's http.client":
+    'POST /counter/c HTTP/1.1\r\nHost: a:1\r\nAccept-Encoding: identity\r\nContent-Length: 2\r\n\r\n42',
+  "Python's requests": post(
+    'c',
+    '42',
+    'User-Agent: python-requests/2.32.3',
+    'Accept-Encoding: gzip, deflate, br, zstd',
+    'Accept: */*',
+    'Connection: keep-alive',
+  ),
+  Go: post('c', '42', 'User-Agent: Go-http-client/1.1', 'Accept-Encoding: gzip'),
+  "Java's HttpClient":
+    'POST /counter/c HTTP/1.1\r\nConnection: Upgrade, HTTP2-Settings\r\nContent-Length: 2\r\nHost: a:1\r\n' +
+    'HTTP2-Settings: AAEAAEAAAAIAAAAAAAMAAAAAAAQBAAAAAAUAAEAAAAYABgAA\r\nUpgrade: h2c\r\nUser-Agent: Java-http-client/21\r\n\r\n42',
+  "Java's HttpURLConnection": post(
+    'c',
+    '42',
+    'User-Agent: Java/1.8.0',
+    'Accept: text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2',
+    'Connection: keep-alive',
+  ),
+  'a program that poses as a browser': post(
+    'c',
+    '42',
+    'Connection: keep-alive',
+    'sec-ch-ua: "Chromium";v="130", "Not?A_Brand";v="99"',
+    'sec-ch-ua-mobile: ?0',
+    'Accept: */*',
+    'User-Agent: Mozilla/5.0',
+    'Referer: http://a/',
+    'Cookie: a=b; c=d',
+  ),
+  axios: post('c', '42', 'Accept: application/json, text/plain, */*', 'User-Agent: axios/1.7.7'),
+  Perl: post('c', '42', 'TE: deflate,gzip;q=0.3', 'Connection: TE, close', 'User-Agent: libwww-perl/6.72'),
+  'nginx as it is':
+    'POST /counter/c HTTP/1.0\r\nHost: quorate\r\nConnection: close\r\nContent-Length: 2\r\n\r\n42',
+  ab: 'POST /counter/c HTTP/1.0\r\nContent-length: 2\r\nHost: a:1\r\nConnection: Keep-Alive\r\n\r\n42',
+  'a client behind two proxies': post(
+    'c',
+    '42',
+    'X-Forwarded-For: 10.0.0.7',
+    'X-Forwarded-For: 10.0.0.8',
+    'X-Forwarded-Proto: https',
+    'Forwarded: for=10.0.0.7',
+    'Via: 1.1 a, 1.1 b',
+    'X-Real-IP: 10.0.0.7',
+  ),
+  'a traced client with a token': post(
+    'c',
+    '42',
+    'Authorization: Bearer eyJhbGciOiJub25lIn0.e30.',
+    'traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01',
+    'tracestate: a=b',
+    'baggage: user=J\xfcrgen',
+    'X-Request-ID: 7',
+  ),
+};
+
+for (const [client, text] of Object.entries(CLIENTS)) {
+  test(`an increment as ${client} sends it is understood, wherever it is cut`, (t) => {
+    t.like(plain(text), { type: 'increment', segment: 'c', body: '42', length: text.length });
+    for (let end = 0; end < text.length; end += 1) t.is(plain(text.slice(0, end)), 'cut', text.slice(0, end));
+  });
+}
+
+test('the paths of a counter are understood', (t) => {
+  t.like(plain(get('/counter/a-b.c')), { type: 'value', segment: 'a-b.c' });
+  t.like(plain(get('/counter/a%20b/value')), { type: 'value', segment: 'a%20b' });
+  t.like(plain(get('/counter/c/consistent_value', 'Content-Length: 0')), { type: 'consistent_value' });
+  t.like(plain(get('/counter/c/consistent_value?nodes=all')), {
+    type: 'consistent_value',
+    query: 'nodes=all',
+  });
+  t.like(plain(post('c?max=10', '1')), { type: 'increment', segment: 'c', query: 'max=10' });
+  t.like(plain('POST /counter/c HTTP/1.1\r\nHost: a\r\n\r\n'), { type: 'increment', body: '' });
+});
+
+test('a connection is kept where node:http keeps it', (t) => {
+  const isLast = (version: string, ...fields: string[]) => {
+    const request = plain(get('/counter/c', ...fields).replace('HTTP/1.1', version));
+    return request === null || request === 'cut' ? request : request.isLast;
+  };
+  for (const [said, version1, version0] of [
+    [[], false, true],
+    [['Connection: keep-alive'], false, false],
+    [['connection: Keep-Alive , TE'], false, false],
+    [['Connection: close'], true, true],
+    [['Connection: TE,\tClose'], true, true],
+    [['Connection: closed, not-keep-alive'], false, true],
+  ] as const) {
+    t.is(isLast('HTTP/1.1', ...said), version1, said.join());
+    t.is(isLast('HTTP/1.0', ...said), version0, said.join());
+  }
+});
+
+test('a request means the same whatever came before it, and behind others', (t) => {
+  const long = 'x'.repeat(2_000);
+  const requests = [
+    post('c', '42'),
+    post('d', '43'),
+    post('d', '4'),
+    post('d', '43').slice(0, -1),
+    post('d', '43', 'X: y'),
+    post('d', '44', 'Authorization: a'),
+    post('d', '44', 'Authorization: b', 'Accept: application/json'),
+    post('d', '44', 'Expect: 100-continue'),
+    get('/counter/c/value'),
+    get('/counter/d/value'),
+    'GET /counter/c/value HTTP/1.1\r\n\r\n',
+    post('c', '42', `User-Agent: ${long}`),
+    post('c', '43', `User-Agent: ${long}y`),
+  ];
+  const parser = new PlainParser();
+  for (const first of requests) {
+    for (const text of requests) {
+      plain(first, parser);
+      t.deepEqual(plain(text, parser), plain(text), `${first}, then ${text}`);
+      t.deepEqual(parser.parse(first + text, first.length), plain(text), `${first}, then at once ${text}`);
+    }
+  }
+});
+
+for (const [what, text] of [
+  ['a length that is none', post('c', '1').replace('h: 1', 'h: +1')],
+  ['a length with another in it', post('c', '1').replace('h: 1', 'h: 1, 1')],
+  ['two lengths', post('c', '1', 'Content-Length: 1')],
+  ['a body that is too long', post('c', '1'.repeat(2_049))],
+  ['a read with a body', `${get('/counter/c/value', 'Content-Length: 1')}1`],
+  ['no Host', post('c', '1').replace('Host: quorate\r\n', '')],
+  ['an empty Host', post('c', '1').replace('Host: quorate', 'Host: ')],
+  ['two Hosts', post('c', '1', 'host: other')],
+  ['two tokens', post('c', '1', 'Authorization: a', 'Authorization: b')],
+  ['HTTP/2.0', post('c', '1').replace('1.1', '2.0')],
+  ['another method', post('c', '1').replace('POST', 'PATCH')],
+  ['a method in small letters', post('c', '1').replace('POST', 'post')],
+  ['a read by POST', post('c/value', '1')],
+  ['a query that is too long', get(`/counter/c?${'q'.repeat(4_096)}`)],
+  ['a fragment', get('/counter/a#b/value')],
+  ['an empty name', get('/counter//value')],
+  ['another path', get('/livez')],
+  ['a path with a host', get('http://a/counter/c')],
+  ['an empty line before it', `\r\n${post('c', '1')}`],
+  ['lines without a carriage return', post('c', '1').replaceAll('\r', '')],
+  ['one line without a carriage return', post('c', '1', 'A: b\nTransfer-Encoding: chunked')],
+  ['a carriage return in a field', post('c', '1', 'A: b\rTransfer-Encoding: chunked')],
+  ['a folded field', post('c', '1', 'User-Agent: a\r\n b')],
+  ['a space before a colon', post('c', '1', 'Transfer-Encoding : chunked')],
+  ['a field without a name', post('c', '1', ': a')],
+  ['a control character', post('c', '1', 'User-Agent: \x01')],
+  ['chunks', post('c', '1', 'transfer-encoding: chunked')],
+  ['a word awaited', post('c', '1', 'Expect: 100-continue')],
+  ['a compressed body', post('c', '1', 'Content-Encoding: gzip')],
+  ['a field that node:http takes for Connection', post('c', '1', 'Proxy-Connection: close')],
+  ['the origin of a web page', post('c', '1', 'Origin: http://a')],
+  ['more than a head may have', post('c', '1', `User-Agent: ${'x'.repeat(16_384)}`)],
+  ['a head that is too long and has no end', `POST /counter/c HTTP/1.1\r\nA: ${'x'.repeat(16_384)}`],
+  ['too many fields', post('c', '1', ...Array.from({ length: 100 }, () => 'A: b'))],
+  ['what is no HTTP', 'hello'],
+] as const) {
+  test(`${what} is left to node:http`, (t) => {
+    t.is(understood(text), null);
+  });
+}
+
+/** What node:http makes of these bytes: method, path, body, and whether the connection is kept. */
+async function byNodeHttp(text: string): Promise<string[]> {
+  const requests: string[] = [];
+  const server = createServer((request, response) => {
+    let body = '';
+    request.on('data', (bytes: Buffer) => (body += bytes.toString('latin1')));
+    request.on('end', () => {
+      requests.push([request.method, request.url, body, response.shouldKeepAlive].join(' '));
+      response.end();
+    });
+  });
+  server.on('clientError', () => {});
+  const [client, accepted] = duplexPair();
+  server.emit('connection', accepted);
+  client.resume().write(Buffer.from(text, 'latin1'));
+  for (let turn = 0; turn < 4; turn += 1) await setImmediate();
+  client.destroy();
+  accepted.destroy();
+  return requests;
+}
+
+test('node:http understands the same, whatever was done to the bytes', async (t) => {
+  const next = get('/next');
+  const fields = [
+    'Transfer-Encoding: chunked',
+    'Content-Length: 5',
+    'Connection: close',
+    'Host: b',
+    'A:',
+    ' b',
+  ];
+  const pieces = [
+    ...'\r\n\t\0\v :,;012/?#%"\x7f\x85\xa0\xff',
+    '\r\n',
+    '\n\n',
+    '\r\n\r\n',
+    'close',
+    ...fields,
+  ];
+  const piece = fc.constantFrom(...pieces, ...fields.map((field) => `\r\n${field}`));
+  const change = fc.record({ at: fc.double({ min: 0, max: 1, noNaN: true }), cut: fc.nat(3), piece });
+  // Behind a call for an upgrade that it declines, node:http forgets what came in the same packet.
+  const clients = Object.values(CLIENTS).filter((text) => !text.includes('Upgrade: '));
+  const requests = [...clients, get('/counter/c/value'), post('c', '12345678')];
+  let understood = 0;
+  await fc.assert(
+    fc.asyncProperty(
+      fc.constantFrom(...requests),
+      fc.array(change, { maxLength: 3 }),
+      async (request, changes) => {
+        let text = request;
+        for (const { at, cut, piece } of changes) {
+          const place = Math.floor(at * text.length);
+          text = text.slice(0, place) + piece + text.slice(place + cut);
+        }
+        const here = plain(text + next);
+        if (here === null || here === 'cut') return;
+        understood += 1;
+        const [method, path] = text.split(' ');
+        const there = await byNodeHttp((text + next).slice(0, here.length) + next);
+        const first = [method, path, here.body, !here.isLast].join(' ');
+        const wanted = here.isLast ? [first] : [first, 'GET /next  true'];
+        if (there.join('\n') !== wanted.join('\n')) throw new Error(`${there} in place of ${wanted}`);
+      },
+    ),
+    { numRuns: 5_000 },
+  );
+  t.true(understood > 200);
+});
+
+test('a connection reads each request as a new one would, whatever stands where the key stood before', (t) => {
+  // Of one length, so that one fits where the other was.
+  const value = fc.oneof(
+    fc.constantFrom('a\r\nConnection: close', `"${'a'.repeat(18)}"`, `"${'b'.repeat(18)}"`, 'é'.repeat(20)),
+    fc.constantFrom('"a/1"', '"a/2"', '', 'a\r\n\r\n', ' x '),
+    fc.string({ maxLength: 5 }),
+  );
+  const more = fc.subarray(['Accept: application/json', 'X-Idempotency-Key: z', 'Authorization: a']);
+  const request = fc
+    .tuple(value, more, fc.boolean())
+    .map(([key, fields, isLast]) =>
+      post(
+        'c',
+        '42',
+        ...(isLast ? [...fields, `Idempotency-Key: ${key}`] : [`Idempotency-Key: ${key}`, ...fields]),
+      ),
+    );
+  fc.assert(
+    fc.property(fc.array(request, { maxLength: 6 }), (requests) => {
+      const parser = new PlainParser();
+      for (const text of requests) t.deepEqual(plain(text, parser), plain(text));
+    }),
+  );
+});
+
+test('a PUT stays on the fast path, even if it arrives in pieces', (t) => {
+  const request = post('c?ttl=60s', '-5').replace('POST', 'PUT');
+  t.like(plain(request), { type: 'set', segment: 'c', query: 'ttl=60s', body: '-5' });
+  for (let length = 1; length < request.length; length += 1) t.is(plain(request.slice(0, length)), 'cut');
+});

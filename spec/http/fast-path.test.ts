@@ -1,0 +1,304 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { duplexPair } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
+import test from 'ava';
+import fc from 'fast-check';
+import { PlainConnections, type PlainConnectionsOptions } from '../../src/http/fast-path.ts';
+import { createHandler } from '../../src/http/handler.ts';
+import { MAX_PIPELINED } from '../../src/limits.ts';
+import { adopt } from '../../src/net/sockets.ts';
+import {
+  ask,
+  connectRaw,
+  get,
+  heldIncrements,
+  post,
+  type RawClient,
+  serve,
+  stubService,
+  TO_NODE_HTTP,
+} from './harness.ts';
+
+const OPTIONS: PlainConnectionsOptions = {
+  answer: (_, done) => done({ status: 200, headers: {}, text: '1', json: {} }),
+  connectHttp: (socket) => ({ parse: () => socket.destroy(), end: () => {} }),
+  busy: () => {},
+  idle: () => {},
+  settled: () => {},
+  requestTimeoutMs: 60_000,
+};
+
+/** An answer with all of its body. */
+function isWhole(answer: string): boolean {
+  const [, length] = /^HTTP.*\r\nContent-Length: (\d+)\r\n/s.exec(answer) ?? [];
+  return Buffer.byteLength(answer.split('\r\n\r\n')[1] ?? '') === Number(length);
+}
+
+const undated = (text: string) => text.replace(/\r\nDate: [A-Z][a-z]{2}, [^\r]* GMT\r\n/, '\r\n');
+
+/** Answers in order, to requests that may come in any pieces; `left to node:http: …` behind the last one. */
+async function answersTo(pieces: readonly string[]): Promise<string> {
+  const [client, accepted] = duplexPair();
+  let [text, left] = ['', ''];
+  client.on('data', (bytes: Buffer) => (text += bytes));
+  const { answer } = createHandler({ service: stubService(), onError: () => {} });
+  const plain = new PlainConnections({
+    ...OPTIONS,
+    // Some at once, some later, so that a later one may be known first.
+    answer(request, done) {
+      if (request.body === '2') answer(request, (known) => void setImmediate().then(() => done(known)));
+      else answer(request, done);
+    },
+    connectHttp() {
+      left = 'left to node:http: ';
+      return { parse: (bytes) => (left += bytes), end: () => {} };
+    },
+  });
+  plain.accept(accepted as unknown as Socket);
+  for (const piece of pieces) {
+    client.write(Buffer.from(piece, 'latin1'));
+    await setImmediate();
+  }
+  for (let turn = 0; turn < 5; turn += 1) await setImmediate();
+  client.destroy();
+  return text.replaceAll(/\r\nDate: [^\r]*/g, '') + left;
+}
+
+const REQUESTS = [
+  post('c', '1'),
+  post('c', '2', 'Authorization: a'),
+  post('c', '2'),
+  post('c', 'x'),
+  post('c', '1', 'Idempotency-Key: k'),
+  post('%zz', '1'),
+  post('c', '3', 'Accept: application/json'),
+  get('/counter/c/value'),
+  get('/counter/c/consistent_value', 'traceparent: 00-1-2-3'),
+  get('/counter/c/consistent_value?nodes=all'),
+  post('c?max=10', '1'),
+  get('/counter/none'),
+];
+/** The last that is served here. */
+const LAST = [
+  post('c', '2', 'Connection: close'),
+  post('c', '1').replace('HTTP/1.1', 'HTTP/1.0'),
+  get('/livez'),
+  post('c', '2', 'Expect: 100-continue'),
+  'rubbish\r\n\r\n',
+];
+
+test('a request is answered the same, wherever it is cut', async (t) => {
+  for (const request of [...REQUESTS, ...LAST]) {
+    const whole = await answersTo([request]);
+    t.regex(whole, /^(HTTP\/1\.1 [245]|left to)/);
+    if (whole.startsWith('left')) continue;
+    for (let at = 1; at < request.length; at += 1) {
+      t.is(await answersTo([request.slice(0, at), request.slice(at)]), whole, request.slice(0, at));
+    }
+  }
+});
+
+test('requests in any pieces are answered as one after the other, in their order', async (t) => {
+  const requests = fc.tuple(
+    fc.array(fc.constantFrom(...REQUESTS), { maxLength: 6 }),
+    fc.constantFrom(...LAST),
+  );
+  const cuts = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 6 });
+  await fc.assert(
+    fc.asyncProperty(requests, cuts, async ([before, last], places) => {
+      const all = [...before, last];
+      const text = all.join('');
+      const ends = places.map((place) => Math.floor(place * text.length)).sort((a, b) => a - b);
+      const pieces = [...ends, text.length].map((end, index) => text.slice(ends[index - 1] ?? 0, end));
+      t.is(await answersTo(pieces.filter((piece) => piece !== '')), await answersTo(all));
+    }),
+    { numRuns: 300 },
+  );
+});
+
+test('the same bytes are answered as by node:http', async (t) => {
+  const [one, other] = [await serve(t), await serve(t)];
+  const client = await connectRaw(t, one.port);
+  const viaHttp = await connectRaw(t, other.port);
+  const requests = [
+    (...fields: string[]) => post('c', '12', ...fields),
+    (...fields: string[]) => post('c', ' 007\n', ...fields),
+    (...fields: string[]) => post('c', '', ...fields),
+    (...fields: string[]) => post('c', 'x\xe9', ...fields),
+    (...fields: string[]) => post('c', '9'.repeat(1_001), ...fields),
+    (...fields: string[]) => get('/counter/c/value', ...fields),
+    (...fields: string[]) => get('/counter/c/consistent_value', ...fields),
+    (...fields: string[]) => get('/counter/none/value', ...fields),
+  ];
+  const exchange = async (raw: RawClient, request: string, seen: number) => {
+    raw.write(request);
+    const text = await raw.received((all) => isWhole(all.slice(seen)));
+    return text.slice(seen);
+  };
+  let [seen, seenViaHttp] = [0, 0];
+  for (const request of requests) {
+    const answer = await exchange(client, request(), seen);
+    const wanted = await exchange(viaHttp, request(TO_NODE_HTTP), seenViaHttp);
+    seen += answer.length;
+    seenViaHttp += wanted.length;
+    t.is(undated(answer), undated(wanted));
+    t.not(undated(answer), answer);
+  }
+  t.deepEqual(one.service.calls, other.service.calls);
+});
+
+test('what comes behind a request under way is answered after it, whatever it is', async (t) => {
+  const { increment, arrived, release } = heldIncrements();
+  const { port, service } = await serve(t, { increment });
+  const client = await connectRaw(t, port);
+  client.write(post('c', '1'));
+  await arrived(1);
+  client.write(get('/counter/c/value'));
+  // Behind this, the next request has been read too.
+  await ask(port, 'GET', '/livez');
+  release({ type: 'counted', value: 1n, slot: 1 });
+  await client.received(/\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n0$/s);
+  client.write(post('c', '2'));
+  await arrived(2);
+  client.write(get('/livez', 'X: y'));
+  await ask(port, 'GET', '/livez');
+  release({ type: 'counted', value: 3n, slot: 2 });
+  await client.received(/\r\n\r\n3HTTP\/1\.1 200 .*\r\n\r\nok$/s);
+  client.write(post('c', '3', 'Connection: close'));
+  await arrived(3);
+  release({ type: 'counted', value: 6n, slot: 3 });
+  t.regex(await client.closed(), /\r\nConnection: close\r\n\r\n6$/);
+  t.is(service.calls.length, 4);
+});
+
+test('of very many requests in one packet some wait until the others are answered', async (t) => {
+  const { increment, arrived, release } = heldIncrements();
+  const { port, service } = await serve(t, { increment });
+  const client = await connectRaw(t, port);
+  client.write(post('c', '1').repeat(MAX_PIPELINED + 1));
+  await arrived(MAX_PIPELINED);
+  // Behind this, the others would have been served, too.
+  await ask(port, 'GET', '/livez');
+  t.is(service.calls.length, MAX_PIPELINED);
+  for (let slot = 1; slot <= MAX_PIPELINED; slot += 1) release({ type: 'counted', value: 1n, slot });
+  await arrived(MAX_PIPELINED + 1);
+  release({ type: 'counted', value: 7n, slot: 0 });
+  const text = await client.received(/\r\n\r\n7$/);
+  const slots = [...text.matchAll(/Counter-Slot: (\d+)/g)].map(([, slot]) => Number(slot));
+  t.deepEqual(slots, [...Array.from({ length: MAX_PIPELINED }, (_, index) => index + 1), 0]);
+});
+
+test('a client that closes its half in the middle of a request is told so', async (t) => {
+  const { port, service } = await serve(t);
+  const client = await connectRaw(t, port);
+  client.write(post('c', '12').slice(0, -1));
+  client.endWriting();
+  t.regex(await client.closed(), /^HTTP\/1\.1 400 .*ended in the middle of the request\n$/s);
+  t.deepEqual(service.calls, []);
+});
+
+test('a client that closes its half behind its last answer is let go', async (t) => {
+  const { port, stop } = await serve(t);
+  const client = await connectRaw(t, port);
+  client.write(post('c', '1'));
+  await client.received(/\r\n\r\n1$/);
+  client.endWriting();
+  t.regex(await client.closed(), /\r\n\r\n1$/);
+  t.false(client.wasReset());
+  t.deepEqual(await stop(60_000), { cut: 0 });
+});
+
+test('a client that does not read its answer yet is waited for', async (t) => {
+  // More than the buffers of the kernel take.
+  const text = 'x'.repeat(30_000_000);
+  const plain = new PlainConnections({
+    ...OPTIONS,
+    answer: ({ segment }, done) =>
+      done({ status: 200, headers: {}, text: segment === 'long' ? text : '1', json: {} }),
+  });
+  const server = createServer({ allowHalfOpen: true }, (socket) => plain.accept(socket));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => server.close());
+  const { port } = server.address() as AddressInfo;
+  const client = await connectRaw(t, port);
+  client.write(get('/counter/long/value'));
+  await client.received((received) => received.length > text.length);
+  client.write(get('/counter/short/value'));
+  const received = await client.received((all) => all.endsWith('\r\n\r\n1'));
+  t.is(received.match(/HTTP\/1\.1 200 OK/g)?.length, 2);
+  t.is(plain.underWay, 0);
+});
+
+test('what is handed over stays as it was, whatever is read from others', async (t) => {
+  const handedOver: Buffer[] = [];
+  const plain = new PlainConnections({
+    ...OPTIONS,
+    connectHttp: (socket) => ({
+      parse(bytes) {
+        handedOver.push(bytes);
+        socket.destroy();
+      },
+      end: () => {},
+    }),
+  });
+  const server = createServer({ allowHalfOpen: true }, (socket) => plain.accept(adopt(socket)));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => server.close());
+  const { port } = server.address() as AddressInfo;
+  for (const text of ['not HTTP', 'nor this']) {
+    const client = await connectRaw(t, port);
+    client.write(text);
+    await client.closed();
+  }
+  t.deepEqual(handedOver.map(String), ['not HTTP', 'nor this']);
+});
+
+test('stop lets an answer leave that its client has not read yet', async (t) => {
+  const text = 'x'.repeat(30_000_000);
+  let settled = () => {};
+  const hasSettled = new Promise<void>((resolve) => {
+    settled = resolve;
+  });
+  const plain = new PlainConnections({
+    ...OPTIONS,
+    answer: (_, done) => done({ status: 200, headers: {}, text, json: {} }),
+    settled: () => settled(),
+  });
+  const sockets: Socket[] = [];
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    sockets.push(socket);
+    plain.accept(socket);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => server.close());
+  const client = await connectRaw(t, (server.address() as AddressInfo).port);
+  client.write(get('/counter/c/value'));
+  await client.received('HTTP/1.1 200 OK');
+  t.is(plain.underWay, 1, 'it is under way until it has left');
+  plain.isStopping = true;
+  await hasSettled;
+  t.is(plain.underWay, 0);
+  for (const socket of sockets) socket.destroy();
+  t.true((await client.closed()).endsWith(text));
+});
+
+test('a client that has gone is not waited for', async (t) => {
+  const { increment, arrived } = heldIncrements();
+  const { port, stop, errors } = await serve(t, { increment });
+  const client = await connectRaw(t, port);
+  client.write(post('c', '1'));
+  await arrived(1);
+  client.reset();
+  t.deepEqual(await stop(60_000), { cut: 0 });
+  t.deepEqual(errors, []);
+});
+
+test('stop closes connections that were answered before, at once', async (t) => {
+  const { port, stop } = await serve(t);
+  const client = await connectRaw(t, port);
+  client.write(post('c', '1'));
+  await client.received(/\r\n\r\n1$/);
+  t.deepEqual(await stop(60_000), { cut: 0 });
+  await client.closed();
+});

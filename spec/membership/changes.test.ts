@@ -1,0 +1,198 @@
+/** Changes of the nodes that an operator gets wrong, or that meet a node in a rare state. */
+import test from 'ava';
+import { NO_TOKENS } from '../../src/auth/access.ts';
+import { eventually } from '../cluster/processes.ts';
+import { cut, heal, type Machine, machines } from './machines.ts';
+
+const VALUE = '/counter/a/consistent_value';
+
+/** `node` is cut off, and answers 202 to an increment of 7. */
+async function recordAlone(node: Machine, ...others: Machine[]): Promise<void> {
+  cut(node, ...others);
+  await node.says('/readyz', /no majority/);
+  const answer = await node.ask('/counter/a', '7');
+  if (!answer.startsWith('202')) throw new Error(answer);
+}
+
+test.serial('a node cannot be listed twice, or by a name that it does not go by', async (t) => {
+  const [a, b] = await machines(t, 1);
+  t.regex(await a.configure([a, b, `localhost:${b.port}`]), /^400 .* are the same node/);
+  t.regex(await a.configure([`localhost:${a.port}`, b]), /^409 .* --advertise localhost/);
+  t.regex(await a.ask('/config'), /"epoch": 1/);
+});
+
+test.serial('a voter comes back when all nodes that it knew have ended', async (t) => {
+  const [a, b, c, d, e] = await machines(t, 3);
+  await recordAlone(c, a, b, d, e);
+  t.regex(await a.configure([c, d, e], { epoch: 1 }), /^200/);
+  await Promise.all([a.leaves(), b.leaves()]);
+  heal(c, d, e);
+  await c.says('/readyz', /^200 ready, 3 of 3 nodes can be reached\n/);
+  t.is(await d.ask(`${VALUE}?nodes=all`), '200 12');
+});
+
+test.serial('a removed node is counted when all nodes that it knew have ended', async (t) => {
+  const [a, b, c, d] = await machines(t, 3);
+  await recordAlone(c, a, b, d);
+  t.regex(await a.configure([d], { epoch: 1 }), /^200 configured: .* is removed/);
+  await Promise.all([a.leaves(), b.leaves()]);
+  heal(c, d);
+  await c.leaves();
+  // Reads do not miss nodes that have drained.
+  for (const path of [VALUE, '/export']) {
+    const answer = await fetch(`http://${d.address}${path}`);
+    t.regex(await answer.text(), /12/);
+    t.is(answer.headers.get('counter-unreachable'), null);
+  }
+});
+
+test.serial('a refused store that holds votes is no newcomer', async (t) => {
+  const [a, b, c, d] = await machines(t, 3);
+  await d.configure([d]);
+  cut(a, b, c);
+  await Promise.all([b.startOn(), c.startOn()]);
+  await b.configure([a, b, c]);
+  await b.says('/readyz', /^200/);
+  t.is(await b.ask('/counter/a', '1000'), '200 1000');
+  heal(a, b);
+  await b.says('/readyz', /has lost its store/);
+  t.regex(await d.configure([d, b]), /^409 .* holds counters .*empty data directory/);
+  t.is(await d.ask(VALUE), '200 0');
+});
+
+test.serial(
+  'a node with a wrong list takes another one, or is added, and keeps its increments',
+  async (t) => {
+    const [a, b, c, d, e] = await machines(t, 1);
+    await Promise.all([d.stop(), e.stop()]);
+    await b.configure([b, c, d, e]);
+    for (const node of [b, c]) {
+      await node.says('/readyz', /2 of 4/);
+      t.regex(await node.ask('/counter/a', '7'), /^202/);
+    }
+    t.regex(await a.configure([a, b]), /^200/);
+    await a.says(VALUE, /^200 12$/);
+    t.regex(await c.configure([c]), /^200/);
+    await c.says(VALUE, /^200 7$/);
+  },
+);
+
+test.serial('a leaver and an emptied node hand a list on, with the token of the operator', async (t) => {
+  const clientWith = (secret: string) => (secret === 'right' ? NO_TOKENS.anybody : null);
+  const access = { ...NO_TOKENS, anybody: null, clientWith };
+  const [a, b, c, d] = await machines(t, 3, { access, headers: { authorization: 'Bearer right' } });
+  await c.startOn();
+  t.regex(await c.configure([a, b, c]), /^200/);
+  t.regex(await c.configure([a, b]), /^200/);
+  t.regex(await c.ask('/counter/a'), /^503 this node was removed/);
+  t.regex(await c.configure([a, b, d]), /^200/);
+  t.is(await d.ask(VALUE), '200 5');
+});
+
+for (const when of ['at once', 'later']) {
+  test.serial(`a node that was forgotten ${when} comes back: it logs its increments, and ends`, async (t) => {
+    const [a, b, c] = await machines(t, 3);
+    await recordAlone(c, a, b);
+    if (when === 'later') await a.configure([a, b]);
+    t.regex(await a.configure([a, b], { forget: [c.address] }), /^200 .*given up/s);
+    t.regex(await a.configure([a, b], { forget: [c.address] }), /^200 .*no removed node/s);
+    heal(a, b, c);
+    await c.leaves();
+    t.regex(c.log, /"increments given up",\{"counter":"a","amount":"7"/);
+    t.is(await a.ask(VALUE), '200 5');
+  });
+}
+
+test.serial('a listed node that never came can be removed and forgotten', async (t) => {
+  const [a, b, c] = await machines(t, 0);
+  await c.stop();
+  await a.configure([a, b, c]);
+  await a.says('/readyz', /^200/);
+  await a.configure([a, b]);
+  await a.configure([a, b], { forget: [c.address] });
+  t.regex(await a.ask('/config'), /"leavers": \[\]/);
+});
+
+test.serial('an old copy cannot be listed, and begins no cluster of its own', async (t) => {
+  const [a, b] = await machines(t, 2);
+  const copy = b.copyOfDisk();
+  await b.startOn(b.disk);
+  await b.says(VALUE, /^200/);
+  await b.startOn(copy);
+  await b.says('/readyz', /old copy/);
+  t.regex(await a.configure([a, b]), /^409 .*old copy/);
+  t.regex(await b.configure([b]), /^409 .*old copy/);
+});
+
+test.serial('a copy is refused by a node that is cut off from the original', async (t) => {
+  const [a, b, c, copy] = await machines(t, 3);
+  cut(c, b, copy);
+  cut(a, copy);
+  await b.says('/readyz', /2 of 3/);
+  await copy.startOn(c.copyOfDisk());
+  await copy.says('/readyz', /^200|runs on a.* copy/);
+  t.regex(await copy.ask('/counter/a', '1'), /^503/);
+  t.is(await c.ask('/counter/a', '1'), '200 6');
+});
+
+test.serial('once a copy has taken over, a node that never met it refuses the original', async (t) => {
+  const [a, b, c, copy] = await machines(t, 3);
+  await recordAlone(c, a, b, copy);
+  cut(a, copy);
+  await copy.startOn(c.copyOfDisk());
+  await copy.says('/readyz', /^200/);
+  for (const [one, other] of [
+    [a, c],
+    [c, a],
+  ] as const)
+    one.cables.cut.delete(other.port);
+  await c.says('/readyz', /another node runs on a copy/);
+  t.regex(c.log, /"increments given up"/);
+  await b.says(VALUE, /^200 12$/);
+});
+
+test.serial('a change that keeps less than a majority of the nodes must name the epoch', async (t) => {
+  const [a, b, c, d, e] = await machines(t, 3);
+  for (const list of [[a], [b], [a, d, e], [d, e]]) t.regex(await a.configure(list), /^428 .*"epoch": 1/);
+  t.regex(await d.ask('/readyz'), /not configured/, 'the rejected changes reserved no node');
+  t.regex(await a.configure([a, b]), /^200/);
+  // A removed node forwards the request.
+  c.headers = { accept: 'application/json' };
+  t.regex(await c.configure([a]), /^428 .*"type":"\/problems\/epoch-required"/);
+  t.regex(await a.configure([a], { epoch: 1 }), /^409 the epoch is 2/);
+  t.regex(await a.configure([a], { epoch: 2 }), /^200/);
+  t.regex(await a.configure([a]), /^200 configured already/);
+});
+
+test.serial(
+  'an emptied node that serves another list reports that its old cluster still calls',
+  async (t) => {
+    const [a, b, c] = await machines(t, 3);
+    cut(c, a, b);
+    await c.startOn();
+    await c.configure([c]);
+    t.is(await c.ask('/counter/a', '1'), '200 1');
+    t.regex(await c.ask('/metrics'), /^quorate_claimed_by_other_cluster 0$/m);
+    heal(a, b, c);
+    await c.says('/readyz', /^200 .*warning: .* another cluster/);
+    t.regex(await c.ask('/metrics'), /^quorate_claimed_by_other_cluster 1$/m);
+    t.is(c.log.match(/"error","claimed by another cluster"/g)?.length, 1);
+    t.is(await c.ask('/counter/a', '1'), '200 2');
+  },
+);
+
+test.serial('a machine that was removed and reused is not claimed by its old cluster', async (t) => {
+  const [a, b, c] = await machines(t, 3);
+  cut(c, a, b);
+  await c.startOn();
+  await c.configure([c]);
+  await c.ask('/counter/a', '1');
+  t.regex(await a.configure([a, b]), /^200/);
+  await b.says('/config', /"epoch": 2/);
+  heal(a, b, c);
+  await eventually(
+    'the old cluster calls',
+    async () => /counters of another cluster/.test(a.log + b.log) || null,
+  );
+  t.notRegex(await c.ask('/readyz'), /warning/);
+});

@@ -1,0 +1,163 @@
+import test from 'ava';
+import { CATCH_UP_AT_EASE, CHOSEN_FLUSH_AFTER, MIN_HEDGE, STATUS_EVERY } from '../../src/limits.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
+
+const COUNTERS = ['apples', 'pears', 'plums'];
+
+/** Three nodes that have counted something, each from its own clients. */
+function counted(): TestCluster {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  cluster.connectAll();
+  for (const node of ['a', 'b', 'c']) ask(cluster, [node]);
+  return cluster;
+}
+
+/** One increment of each counter at each of `nodes`. */
+function ask(cluster: TestCluster, nodes: readonly string[]): void {
+  for (const node of nodes) for (const counter of COUNTERS) cluster.testNode(node).increment(counter, 1);
+  cluster.quiet();
+}
+
+const answered = (cluster: TestCluster, nodes: readonly string[]) =>
+  nodes.map((node) => cluster.testNode(node).answers.length);
+
+for (const nodes of [['a', 'b', 'd'], ['b', 'c', 'd'], ['a', 'b', 'c', 'd', 'e'], ['a'], ['d', 'e', 'f']]) {
+  const stay = nodes.filter((node) => node < 'd');
+
+  test(`a, b, c become ${nodes.join(', ')}: clients wait for no timeout`, (t) => {
+    const cluster = counted();
+    for (const node of ['a', 'b', 'c'])
+      for (const counter of COUNTERS) cluster.testNode(node).increment(counter, 1);
+    cluster.change('a', nodes);
+    cluster.tick(1);
+    t.deepEqual(
+      answered(cluster, stay),
+      stay.map(() => 6),
+    );
+    ask(cluster, nodes);
+    cluster.connectAll();
+    ask(cluster, nodes);
+    t.deepEqual(
+      answered(cluster, nodes),
+      nodes.map((node) => (node < 'd' ? 12 : 6)),
+    );
+  });
+
+  test(`a, b, c become ${nodes.join(', ')}: all know at once that the counters are carried over`, (t) => {
+    const cluster = counted();
+    cluster.change('a', nodes);
+    cluster.tick(1);
+    cluster.connectAll();
+    cluster.tick(4);
+    for (const node of nodes) {
+      const { members } = cluster.testNode(node).loop;
+      t.deepEqual(
+        nodes.filter((one) => members.carriedOver(one) === 1),
+        nodes,
+        node,
+      );
+    }
+  });
+}
+
+test('a node that misses all news of a change hears of it from the next status of another', (t) => {
+  const cluster = counted();
+  cluster.isLost = (_, to) => to === 'c';
+  cluster.change('a', ['a', 'b', 'c', 'd']);
+  cluster.isLost = () => false;
+  cluster.tick(STATUS_EVERY + 1);
+  t.is(cluster.testNode('c').loop.members.membership.configuration.epoch, 2);
+});
+
+test('a node has carried all over only when its disk says so: the former voters leave then', (t) => {
+  const cluster = counted();
+  const node = cluster.testNode('a');
+  const finish = node.finish.bind(node);
+  let writes = 0;
+  node.finish = () => {
+    writes += 1;
+    if (node.loop.members.isWhole) t.is(node.disk.membership?.cursor ?? null, null);
+    finish();
+  };
+  cluster.change('a', ['a', 'b', 'd']);
+  cluster.connectAll();
+  cluster.tick(4);
+  t.true(writes > 1 && node.loop.members.isWhole);
+  t.is(node.disk.membership?.configuration.epoch, 2);
+});
+
+test('the counters that a new node carries over are no news to the others', (t) => {
+  const cluster = counted();
+  cluster.tick(CHOSEN_FLUSH_AFTER + 1);
+  cluster.change('a', ['a', 'b', 'c', 'd']);
+  cluster.sent.length = 0;
+  cluster.connectAll();
+  cluster.tick(CATCH_UP_AT_EASE + 1);
+  t.is(cluster.testNode('d').disk.counters.size, COUNTERS.length);
+  const told = cluster.sent.flatMap(({ from, message }) =>
+    from === 'd' && message.type === 'changed' ? message.changes : [],
+  );
+  t.deepEqual(told, []);
+});
+
+test('a page has the vote that its sender gave itself while it closed the epoch', (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  cluster.connectAll();
+  const node = cluster.testNode('a');
+  node.increment('apples', 1);
+  cluster.quiet();
+  cluster.isLost = (_, to) => to === 'a';
+  cluster.change('b', ['a', 'b']);
+  cluster.tick(2 * MIN_HEDGE);
+  const { configuration, stores, moves, drained } = cluster.testNode('b').loop.members.membership;
+  node.loop.receive('b', [
+    { type: 'configuration', configuration, stores, moves, drained },
+    { type: 'sweep', epoch: 2, after: '', withStates: false },
+  ]);
+  node.turn();
+  node.increment('apples', 1);
+  node.turn();
+  node.quiet();
+  const sent = node.frames.flatMap(({ messages }) => messages);
+  t.is(sent.find((message) => message.type === 'swept')?.counters[0]?.vote.slot, 2);
+});
+
+test('a node that hears of a later epoch while it stores the decision on the next one does not go back', (t) => {
+  const cluster = counted();
+  cluster.isLost = (_, to) => to === 'c';
+  const configurationOf = (nodes: readonly string[]) => {
+    cluster.change('a', nodes);
+    cluster.connectAll();
+    cluster.tick(STATUS_EVERY);
+    return cluster.testNode('a').loop.members.membership;
+  };
+  const second = configurationOf(['a', 'b', 'c', 'd']).configuration;
+  const { configuration, stores, moves, drained } = configurationOf(['a', 'b', 'c']);
+  const chosen = { ballot: { round: 1, node: 'a' }, slot: 1, state: second };
+  const node = cluster.testNode('c');
+  node.loop.receive('a', [
+    { type: 'succession', epoch: 1, message: { type: 'learn', chosen } },
+    { type: 'configuration', configuration, stores, moves, drained },
+  ]);
+  node.quiet();
+  t.is(node.loop.members.membership.configuration.epoch, 3);
+});
+
+test('a voter says that a removed node has drained only when that is durable', (t) => {
+  const cluster = counted();
+  cluster.isLost = (from, _, { type }) => from === 'c' && type === 'configuration';
+  const first = cluster.testNode('c').loop.members.membership.configuration;
+  cluster.change('a', ['a', 'b']);
+  cluster.tick(STATUS_EVERY);
+  const node = cluster.testNode('a');
+  const { stores, moves } = node.loop.members.membership;
+  const isTold = () =>
+    node.frames.some(({ messages }) =>
+      messages.some((message) => message.type === 'configuration' && message.drained.includes('c')),
+    );
+  node.loop.receive('c', [{ type: 'configuration', configuration: first, stores, moves, drained: ['c'] }]);
+  node.turn();
+  t.false(isTold());
+  node.quiet();
+  t.true(isTold());
+});

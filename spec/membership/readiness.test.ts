@@ -1,0 +1,22 @@
+import test from 'ava';
+import { readinessOf } from '../../src/membership/report.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
+
+test('while the nodes change, those that stay serve; a new one is ready when it holds all counters', (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  cluster.connectAll();
+  for (let count = 0; count < 100; count += 1) cluster.testNode('a').increment(`counter-${count}`, 1);
+  cluster.quiet();
+  const readiness = (node: string) => readinessOf(cluster.testNode(node).loop, '');
+  cluster.change('a', ['a', 'b', 'd']);
+  t.false(cluster.testNode('a').loop.members.isWhole);
+  t.deepEqual(readiness('a'), {
+    ready: true,
+    reason: 'ready, 2 of 3 nodes can be reached; the nodes change',
+  });
+  t.false(readiness('d').ready);
+  cluster.connectAll();
+  cluster.tick(100);
+  t.deepEqual(readiness('a'), { ready: true, reason: 'ready, 3 of 3 nodes can be reached' });
+  t.true(readiness('d').ready);
+});

@@ -1,0 +1,90 @@
+import { setImmediate as turn } from 'node:timers/promises';
+import test from 'ava';
+import type { ConfigOutcome } from '../../src/api/service.ts';
+import { configAnswer } from '../../src/http/answer.ts';
+import { Driver } from '../../src/membership/reconfiguration.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
+import { cut, machines } from './machines.ts';
+
+const UNCONFIGURED = { address: null, obstacle: null, isOldCopy: false, epoch: 0 };
+
+/** Has `a` change the nodes to `addresses`. `act` runs once that is decided. */
+async function change(
+  cluster: TestCluster,
+  addresses: readonly string[],
+  act: () => void,
+  greet = async () => {},
+): Promise<ConfigOutcome> {
+  const { loop } = cluster.testNode('a');
+  const driver = new Driver({
+    links: {
+      identify: async (asked) => new Map(asked.map((address) => [address, address])),
+      greetings: new Map(),
+      inquire: async () => ({ status: 200, hello: undefined, body: JSON.stringify(UNCONFIGURED) }),
+    },
+    greet,
+    loop: () => loop,
+  });
+  let outcome: ConfigOutcome | null = null;
+  const asked = driver
+    .change({ addresses, forget: [], epoch: loop.members.membership.configuration.epoch })
+    .then((told) => {
+      outcome = told;
+    });
+  for (let isDecided = false; outcome === null; ) {
+    cluster.tick(1);
+    if (!isDecided && loop.members.membership.configuration.epoch > 1) {
+      isDecided = true;
+      act();
+    }
+    await turn();
+  }
+  await asked;
+  return outcome;
+}
+
+test('a change does not wait for a node that goes down meanwhile', async (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c', 'd']);
+  cluster.connectAll();
+  const outcome = await change(cluster, ['a', 'b', 'c'], () => {
+    for (const node of ['a', 'b', 'd']) cluster.disconnect(node, 'c');
+  });
+  t.is(outcome.type, 'configured');
+});
+
+test('a change that is overtaken while its driver asks the nodes is refused, and is not made later', async (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c', 'd']);
+  cluster.connectAll();
+  const { loop } = cluster.testNode('b');
+  const overtake = async () => {
+    loop.propose({ voters: ['a', 'b', 'c'].map((id) => ({ address: id, id })), drained: [] });
+    cluster.tick(200);
+  };
+  t.is((await change(cluster, ['a', 'b'], () => {}, overtake)).type, 'conflict');
+  cluster.tick(200);
+  t.is(loop.members.membership.configuration.epoch, 2);
+});
+
+test('a change that comes before the last one is carried over is told the progress, and when to ask again', async (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c', 'd']);
+  cluster.connectAll();
+  const { loop } = cluster.testNode('a');
+  loop.propose({ voters: [{ address: 'a', id: 'a' }], drained: [] });
+  cluster.tick(200);
+  Object.defineProperty(loop.members, 'isWhole', { value: false });
+  loop.members.carriedOver = () => 0.5;
+  const { status, headers, text } = configAnswer([], await change(cluster, ['a', 'e'], () => {}));
+  t.like({ status, headers }, { status: 409, headers: { 'Retry-After': '1' } });
+  t.regex(text, /a 50 %/);
+});
+
+test('a node that has missed a change does not confirm the former list', async (t) => {
+  const [a, b, c, d] = await machines(t, 3);
+  cut(c, a, b, d);
+  t.regex(await a.configure([a, b, c, d]), /^200/);
+  // Its requests get through before its links are back.
+  for (const { server } of [a, b, d])
+    server.removeAllListeners('upgrade').on('upgrade', (_, socket) => socket.destroy());
+  c.cables.cut.clear();
+  t.regex(await c.configure([a, b, c]), /^409 this node has missed a change/);
+});

@@ -1,0 +1,173 @@
+/** What a node remembers of the stores of others, and a refusal that comes while a config is being stored. */
+import test, { type ExecutionContext } from 'ava';
+import { firstMembership } from '../../src/cluster/membership.ts';
+import { Service } from '../../src/node/service.ts';
+import type { Settings } from '../../src/settings.ts';
+import { clusterOf } from '../../src/transport/hello.ts';
+import type { Links, LinksListener } from '../../src/transport/links.ts';
+import { instanceOn } from '../engine/test-node.ts';
+import { membershipOf } from '../membership.ts';
+import { MemoryDisk, MemoryStore, type MemoryStoreOptions } from '../store/memory-store.ts';
+
+const [SELF, PEER] = ['127.0.0.1:1', '127.0.0.2:1'];
+
+/** A node without a network, and what its links would ask it. */
+function serviceOn(
+  t: ExecutionContext,
+  disk: MemoryDisk,
+  options: MemoryStoreOptions = {},
+  left: () => void = () => t.fail(),
+) {
+  const listeners: LinksListener[] = [];
+  const logged: string[] = [];
+  const store = Object.assign(new MemoryStore(disk, options), { refusal: null, refuse: async () => {} });
+  const links: Partial<Links> = {
+    alive: () => new Set(),
+    greetings: new Map(),
+    greet: async () => [],
+    inquire: async () => null,
+    configure: () => {},
+    invite: () => {},
+    leave: () => {},
+    send: () => {},
+  };
+  const settings: Partial<Settings> = {
+    advertise: SELF,
+    minority: 'accept',
+    commitTimeout: 1,
+    readTimeout: 1,
+  };
+  const service = new Service({
+    settings: settings as Settings,
+    store,
+    boot: 'c',
+    log: (...line) => logged.push(JSON.stringify(line)),
+    trace: null,
+    failed: () => t.fail(),
+    left,
+    listening: () => ({ host: '127.0.0.1', port: 1 }),
+    createLinks: (listener) => {
+      listeners.push(listener);
+      return links as Links;
+    },
+  });
+  return { service, store, logged, listener: () => listeners[0] };
+}
+
+test('a node that is refused while it stores its config acknowledges nothing', async (t) => {
+  const { service, listener } = serviceOn(t, new MemoryDisk('emptied'), {
+    complete: (finish) =>
+      queueMicrotask(() => {
+        const known = { id: SELF, identity: 'the store before', incarnation: 7, boot: 'a', since: 0 };
+        const speaker = { identity: 'of the peer', incarnation: 1, boot: 'b' };
+        listener()?.admit({ ...speaker, cluster: '', id: PEER, place: PEER, from: PEER, to: SELF, known });
+        finish();
+      }),
+  });
+  const { type } = await service.configure({ addresses: [SELF, PEER], forget: [], epoch: null });
+  t.is(type, 'conflict');
+  service.increment('a', 1n, (outcome) => t.is(outcome.type, 'unavailable'));
+  t.regex(service.readiness().reason, /has lost its store/);
+});
+
+test('a node that the voters took in is not refused by a peer that has missed it', async (t) => {
+  const disk = new MemoryDisk('own');
+  const first = membershipOf(SELF, [SELF, PEER]);
+  const voters = [
+    { address: SELF, id: 'own' },
+    { address: PEER, id: 'peer' },
+  ];
+  disk.membership = { ...first, self: 'own', configuration: { ...first.configuration, epoch: 2, voters } };
+  const { service, listener } = serviceOn(t, disk);
+  await service.resume();
+  const hello = { ...instanceOn('peer'), cluster: '', id: 'peer', place: PEER, from: PEER, to: SELF };
+  const former = { ...instanceOn('the store before'), id: 'the store before', since: 0 };
+  t.is(listener()?.admit({ ...hello, known: former }), null);
+  // It runs on an old copy.
+  const later = { id: 'own', identity: 'own', incarnation: 7, boot: 'later', since: 0 };
+  t.is(listener()?.admit({ ...hello, known: later })?.status, 410);
+});
+
+test('a refusal holds if the disk does not take it, and the log says what to do', async (t) => {
+  const disk = new MemoryDisk('own');
+  disk.membership = firstMembership('own', SELF, [SELF, PEER]);
+  const { service, listener, store, logged } = serviceOn(t, disk);
+  store.refuse = () => Promise.reject(new Error('ENOSPC'));
+  await service.resume();
+  const hello = { ...instanceOn('peer'), cluster: '', id: 'peer', place: PEER, from: PEER, to: SELF };
+  const known = { ...instanceOn('the store before'), id: 'own', since: 0 };
+  t.is(listener()?.admit({ ...hello, known })?.status, 410);
+  await new Promise(setImmediate);
+  t.false(service.readiness().ready);
+  t.regex(logged.join('\n'), /refusal not stored.*ENOSPC.*free space/);
+});
+
+test('a node that is taken in again goes on with the numbers of its batches', async (t) => {
+  const disk = new MemoryDisk('own');
+  const first = firstMembership('own', SELF, [SELF, PEER]);
+  disk.membership = { ...first, peers: { peer: { ...instanceOn('peer'), since: 0 } } };
+  const { service, listener, store } = serviceOn(t, disk);
+  await service.resume();
+  const increment = (counter: string) =>
+    new Promise<string>((resolve) => {
+      service.increment(counter, 1n, ({ type }) => resolve(type));
+    });
+  t.is(await increment('before'), 'recorded');
+  const known = { ...instanceOn('the store before'), id: 'own', since: 0 };
+  listener()?.admit({
+    ...instanceOn('peer'),
+    cluster: clusterOf(first.cluster),
+    id: 'peer',
+    place: PEER,
+    from: PEER,
+    to: SELF,
+    known,
+  });
+  t.is(await increment('between'), 'unavailable');
+  const voters = [{ address: SELF, id: 'own' }];
+  const configuration = { ...first.configuration, epoch: 2, voters, before: voters };
+  await listener()?.invited({ ...first, configuration, address: SELF });
+  t.is(await increment('after'), 'counted');
+  const earlier = store.load('before')?.pending?.sealed?.number.sequence ?? Infinity;
+  const later = store.load('after')?.register.vote?.state.origins.get('own')?.number.sequence ?? 0;
+  t.true(later > earlier, `${later} after ${earlier}`);
+});
+
+test('a removed node whose predecessor lost its disk is not taken for one that lost its own', async (t) => {
+  const disk = new MemoryDisk('own');
+  const membership = membershipOf(SELF, [SELF]);
+  const leavers = ['first', 'second'].map((id) => ({ address: PEER, id }));
+  const peers = {
+    first: { ...instanceOn('first'), since: 0 },
+    second: { ...instanceOn('second'), since: 0 },
+  };
+  disk.membership = {
+    ...membership,
+    peers,
+    configuration: { ...membership.configuration, epoch: 3, leavers },
+  };
+  const { service, listener } = serviceOn(t, disk);
+  await service.resume();
+  // Either may be there.
+  t.is(listener()?.known(PEER, null), null);
+  t.is(listener()?.known(PEER, 'first')?.identity, 'first');
+  t.is(listener()?.known(PEER, 'second')?.identity, 'second');
+  // An emptied one is told that it is.
+  t.is(listener()?.known(PEER, 'third')?.identity, 'second');
+});
+
+for (const hasLeft of [false, true]) {
+  test(`a node that ${hasLeft ? 'has left' : 'still looks for its address'} is not taken for one without a config`, async (t) => {
+    const disk = new MemoryDisk('own');
+    const first = firstMembership('own', PEER, [PEER]);
+    const voters = [{ address: PEER, id: 'own' }];
+    disk.membership = { ...first, hasLeft, configuration: { ...first.configuration, epoch: 2, voters } };
+    const { service } = serviceOn(t, disk, {}, () => {});
+    await service.resume();
+    const { reason } = service.readiness();
+    const { type } = await service.configure({ addresses: [SELF], forget: [], epoch: null });
+    t.is(disk.membership.configuration.epoch, 2);
+    t.is(type, 'unavailable');
+    t.notRegex(reason, /not configured/);
+  });
+}

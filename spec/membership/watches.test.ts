@@ -1,0 +1,21 @@
+import test from 'ava';
+import type { Outcome } from '../../src/api/service.ts';
+import { MAX_WATCHERS, WATCH_EVERY } from '../../src/limits.ts';
+import { Watches } from '../../src/node/watches.ts';
+import { readOutcome } from '../http/harness.ts';
+
+test('a watcher that was told that there is no value is told nothing more, and leaves its place to others', (t) => {
+  let outcome: Outcome = readOutcome(5n, 1);
+  const watches = new Watches((_counter, done) => done(outcome));
+  const told: string[] = [];
+  const watch = () => watches.begin('c', ({ type }) => told.push(type));
+  for (let at = 0; at < MAX_WATCHERS; at += 1) watch();
+  watch();
+  t.is(told.pop(), 'unavailable', 'there are too many');
+  outcome = { type: 'unavailable', reason: 'this node is refused' };
+  for (let tick = 0; tick < 3 * WATCH_EVERY; tick += 1) watches.tick();
+  t.is(told.filter((type) => type === 'unavailable').length, MAX_WATCHERS);
+  outcome = readOutcome(5n, 1);
+  watch();
+  t.is(told.pop(), 'read');
+});

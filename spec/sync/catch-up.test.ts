@@ -1,0 +1,345 @@
+import test from 'ava';
+import type { PeerMessage } from '../../src/engine/ports.ts';
+import {
+  CATCH_UP_AT_EASE,
+  CATCH_UP_EVERY,
+  CATCH_UP_TIMEOUT,
+  CHANGES_A_PAGE,
+  CHOSEN_FLUSH_AFTER,
+  CHOSEN_FLUSH_LATEST,
+} from '../../src/limits.ts';
+import { learn, prepare } from '../engine/messages.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
+import { instanceOn, peerWords, TestNode } from '../engine/test-node.ts';
+
+const MANY = Array.from({ length: 2 * CHANGES_A_PAGE + 10 }, (_, i) => `counter-${i}`);
+
+/** `a` knows a chosen vote of each of so many counters; `b` and `c` know nothing, and only `b` gets to hear of `a`. */
+function behind(counters: readonly string[]): TestCluster {
+  const testCluster = new TestCluster(['a', 'b', 'c']);
+  const testNode = testCluster.testNode('a');
+  for (const counter of counters) testNode.loop.receive('c', [learn(counter, '1.c/1', 3)]);
+  testNode.quiet();
+  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.quiet();
+  return testCluster;
+}
+
+const catchUps = (testCluster: TestCluster) =>
+  testCluster.sent
+    .filter(({ message }) => message.type !== 'counter')
+    .map(({ from, message }) => `${from} ${peerWords(message)}`);
+
+/** About the changes of a, not about those of b. */
+const isOfA = (line: string) => /^a changed|^b changes/.test(line);
+
+/** `b` asks it what changed since the beginning. */
+function ask(testNode: TestNode): void {
+  testNode.loop.receive('b', [{ type: 'changes', identity: 'disk of a', since: 0 }]);
+  testNode.turn();
+}
+
+/** How many counters it durably knows a chosen vote of. */
+const known = ({ disk }: TestNode) => disk.changes.size;
+
+test('on a link, a peer asks what changed since N, page by page, and learns all chosen', (t) => {
+  const testCluster = behind(MANY);
+  testCluster.connect(['a', 'b']);
+  // The last page is turned a few ticks after the first one.
+  testCluster.tick(CHOSEN_FLUSH_AFTER + 5);
+  t.is(known(testCluster.testNode('b')), MANY.length);
+  t.deepEqual(catchUps(testCluster).filter(isOfA), [
+    'b changes since 0',
+    `a changed until ${CHANGES_A_PAGE}: ${CHANGES_A_PAGE} and more`,
+    `b changes since ${CHANGES_A_PAGE}`,
+    `a changed until ${2 * CHANGES_A_PAGE}: ${CHANGES_A_PAGE} and more`,
+    `b changes since ${2 * CHANGES_A_PAGE}`,
+    `a changed until ${MANY.length}: 10`,
+  ]);
+});
+
+test('the cost is that of what changed since the last time', (t) => {
+  const testCluster = behind(MANY);
+  testCluster.connect(['a', 'b']);
+  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  testCluster.disconnect('a', 'b');
+  testCluster.testNode('a').loop.receive('c', [learn('counter-7', '1.c/2', 4), learn('new', '1.c/1', 3)]);
+  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  testCluster.sent.length = 0;
+  testCluster.connect(['a', 'b']);
+  t.deepEqual(catchUps(testCluster).filter(isOfA), [
+    `b changes since ${MANY.length}`,
+    `a changed until ${MANY.length + 2}: 2`,
+  ]);
+  testCluster.testNode('b').value('counter-7');
+  testCluster.quiet();
+  t.deepEqual(testCluster.testNode('b').answers, ['1: 4 {z#1.2}']);
+});
+
+test('how far it has caught up survives a restart, never before the chosen do', (t) => {
+  const testCluster = behind(MANY.slice(0, 3));
+  testCluster.connect(['a', 'b']);
+  const { disk, writes } = testCluster.testNode('b');
+  const withMemory = writes.findIndex(({ membership }) => membership?.peers.a?.since === 3);
+  t.is(withMemory, -1, 'nothing waits for it');
+  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  const written = testCluster.testNode('b').writes;
+  const atLast = written.findIndex(({ membership }) => membership?.peers.a?.since === 3);
+  const chosen = written.findLastIndex(({ counters }) =>
+    counters.some(({ register }) => register.chosen !== null),
+  );
+  t.true(atLast >= chosen && chosen >= 0);
+  const next = new TestNode({ self: 'b', disk });
+  next.loop.linkUp('a', instanceOn('disk of a'), 'a');
+  next.turn();
+  t.deepEqual(next.sent(), ['a: configuration; changes since 3']);
+});
+
+test('nor if it moves on while an earlier memory waits for the flush under way', (t) => {
+  const testNode = new TestNode();
+  testNode.loop.linkUp('b', instanceOn('disk of b'), 'b');
+  testNode.turn();
+  testNode.loop.linkUp('c', instanceOn('disk of c'), 'c');
+  testNode.turn();
+  t.true(testNode.isWriting);
+  const chosen = { ballot: { round: 1, node: 'b' }, slot: 1 };
+  const changes = [{ counter: 'hits', chosen }];
+  testNode.loop.receive('b', [learn('hits', '1.b/1', 3)]);
+  testNode.turn();
+  const page = { since: 0, until: 1, more: false, changes };
+  testNode.loop.receive('b', [{ type: 'changed', identity: 'disk of b', ...page }]);
+  testNode.turn();
+  testNode.quiet();
+  t.is(testNode.disk.membership?.peers.b?.since, 0);
+  testNode.tick(2 * CHOSEN_FLUSH_AFTER);
+  testNode.quiet();
+  t.is(testNode.disk.membership?.peers.b?.since, 1);
+  t.is(testNode.disk.counters.get('hits')?.register.chosen?.slot, 1);
+});
+
+test('nor while chosen wait for the next vote of their counter, since the disk is busy; and they are not hurried for it', (t) => {
+  const testNode = new TestNode().connect();
+  const identity = 'disk of b';
+  // Somebody waits for the disk all the time.
+  let ticks = 0;
+  const busyTick = () => {
+    testNode.loop.receive('b', [prepare(`other-${ticks}`, '1.b')]);
+    testNode.tick(1);
+    testNode.quiet();
+    ticks += 1;
+  };
+  // What is remembered waits from here on; what it is in the end, from later on.
+  testNode.loop.receive('b', [{ type: 'changed', identity, since: 0, until: 1, more: false, changes: [] }]);
+  testNode.turn();
+  while (ticks < CHOSEN_FLUSH_LATEST / 2) busyTick();
+  testNode.loop.receive('b', [learn('hits', '1.b/1', 3)]);
+  testNode.turn();
+  const chosen = { ballot: { round: 1, node: 'b' }, slot: 1 };
+  const page = { since: 1, until: 2, more: false, changes: [{ counter: 'hits', chosen }] };
+  testNode.loop.receive('b', [{ type: 'changed', identity, ...page }]);
+  testNode.turn();
+  const isRemembered = () => testNode.disk.membership?.peers.b?.since === 2;
+  const isLearned = () => (testNode.disk.counters.get('hits')?.register.chosen ?? null) !== null;
+  while (!isLearned()) {
+    busyTick();
+    t.true(!isRemembered() || isLearned());
+  }
+  t.true(ticks >= 1.5 * CHOSEN_FLUSH_LATEST, 'not hurried');
+  testNode.tick(2 * CHOSEN_FLUSH_AFTER);
+  testNode.quiet();
+  t.true(isRemembered());
+});
+
+test('an answer to a question of an earlier life, which knew more, moves nothing', (t) => {
+  const testNode = new TestNode().connect();
+  const page = { since: 3, until: 5, more: false, changes: [] };
+  testNode.loop.receive('b', [{ type: 'changed', identity: 'disk of b', ...page }]);
+  testNode.tick(CHOSEN_FLUSH_AFTER + 1);
+  testNode.quiet();
+  t.is(testNode.disk.membership?.peers.b?.since, 0);
+});
+
+test('a store of another identity has lost its disk: that peer is asked from the start, and told so durably', (t) => {
+  const testNode = new TestNode();
+  testNode.loop.linkUp('b', instanceOn('first disk of b'), 'b');
+  testNode.turn();
+  t.is(testNode.loop.instanceOf('b')?.identity, 'first disk of b');
+  testNode.finish();
+  t.deepEqual(testNode.disk.membership?.peers.b, { ...instanceOn('first disk of b'), since: 0 });
+  const changed: PeerMessage = {
+    type: 'changed',
+    identity: 'first disk of b',
+    since: 0,
+    until: 9,
+    more: false,
+    changes: [],
+  };
+  testNode.loop.receive('b', [changed]);
+  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.quiet();
+  t.is(testNode.disk.membership?.peers.b?.since, 9);
+  testNode.sent();
+  testNode.loop.linkUp('b', instanceOn('second disk of b'), 'b');
+  testNode.turn();
+  t.deepEqual(testNode.sent(), ['b: configuration; changes since 0']);
+  t.true(testNode.isWriting, 'at once');
+});
+
+test('who asks about another store than this one is told from the start', (t) => {
+  const testCluster = behind(['x', 'y']);
+  const testNode = testCluster.testNode('a');
+  testNode.sent();
+  testNode.loop.receive('b', [{ type: 'changes', identity: 'a former disk of a', since: 2 }]);
+  testNode.turn();
+  t.deepEqual(testNode.sent(), ['b: changed until 2: 2']);
+  testNode.loop.receive('b', [{ type: 'changes', identity: 'disk of a', since: 2 }]);
+  testNode.turn();
+  t.deepEqual(testNode.sent(), ['b: changed until 2: 0']);
+});
+
+test('a page whose states do not come is not done: after a while it is asked for again', (t) => {
+  const testCluster = behind(['x', 'y']);
+  let lost = 0;
+  testCluster.isLost = (_from, _to, message) => {
+    const isLearn = message.type === 'counter' && message.message.type === 'learn' && message.counter === 'y';
+    if (isLearn) lost += 1;
+    return isLearn && lost === 1;
+  };
+  testCluster.connect(['a', 'b']);
+  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  t.is(known(testCluster.testNode('b')), 1);
+  t.is(testCluster.testNode('b').disk.membership?.peers.a?.since, 0);
+  testCluster.tick(CATCH_UP_TIMEOUT + CATCH_UP_EVERY);
+  t.is(known(testCluster.testNode('b')), 2);
+  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  t.is(testCluster.testNode('b').disk.membership?.peers.a?.since, 2);
+});
+
+test('what leaves the chosen as it was is no change', (t) => {
+  const testNode = new TestNode();
+  testNode.loop.receive('b', [prepare('x', '1.b')]);
+  testNode.quiet();
+  t.is(testNode.store.lastChange(), 0);
+  testNode.loop.receive('c', [learn('x', '1.c/1', 3), prepare('x', '2.b')]);
+  testNode.quiet();
+  t.is(testNode.store.lastChange(), 1);
+  testNode.loop.receive('b', [prepare('x', '3.b')]);
+  testNode.quiet();
+  t.is(testNode.store.lastChange(), 1);
+});
+
+test('who was cut off is told all chosen votes that are known, when they are durable, and so among the changes', (t) => {
+  const testNode = new TestNode();
+  testNode.connect();
+  testNode.loop.receive('c', [learn('x', '1.c/1', 3)]);
+  testNode.turn();
+  t.false(testNode.isWriting, 'nothing waits for it');
+  ask(testNode);
+  t.true(testNode.isWriting);
+  t.deepEqual(testNode.sent(), []);
+  testNode.finish();
+  t.deepEqual(testNode.sent(), ['b: changed until 1: 1']);
+  ask(testNode);
+  t.deepEqual(testNode.sent(), ['b: changed until 1: 1'], 'at once, when nothing is unwritten');
+});
+
+test('when a node is lost, all chosen are written soon: what it would have told the others is here, perhaps', (t) => {
+  const testNode = new TestNode().connect();
+  const busyTick = (tick: number) => {
+    testNode.loop.receive('b', [prepare(`other-${tick}`, '1.b')]);
+    testNode.quiet();
+    testNode.tick(1);
+  };
+  ask(testNode);
+  testNode.loop.receive('c', [learn('x', '1.c/1', 3)]);
+  busyTick(0);
+  testNode.loop.linkDown('c');
+  for (let tick = 1; tick < CHOSEN_FLUSH_AFTER; tick += 1) busyTick(tick);
+  t.is(known(testNode), 0);
+  busyTick(CHOSEN_FLUSH_AFTER);
+  testNode.quiet();
+  t.is(known(testNode), 1);
+});
+
+test('who asks now and then is told the chosen votes that are durable, and nothing is flushed for it', (t) => {
+  const testNode = new TestNode().connect();
+  ask(testNode);
+  t.deepEqual(testNode.sent(), ['b: changed until 0: 0']);
+  testNode.loop.receive('c', [learn('x', '1.c/1', 3)]);
+  testNode.turn();
+  ask(testNode);
+  t.false(testNode.isWriting);
+  t.deepEqual(testNode.sent(), ['b: changed until 0: 0']);
+  testNode.loop.linkUp('b', instanceOn('disk of b'), 'b');
+  ask(testNode);
+  t.true(testNode.isWriting, 'its link is another one');
+});
+
+/** The ticks until `b` knows what was chosen while its links were up, and nobody told it. */
+function ticksUntilTold(testCluster: TestCluster): number {
+  testCluster.testNode('a').loop.receive('c', [learn('hits', '1.c/1', 3)]);
+  for (let tick = 1; ; tick += 1) {
+    testCluster.tick(1);
+    if (known(testCluster.testNode('b')) > 0) return tick;
+  }
+}
+
+test('a page of changes tells the chosen votes of the moment, durable or not', (t) => {
+  const testNode = new TestNode().connect();
+  ask(testNode);
+  testNode.loop.receive('c', [learn('x', '1.c/1', 3)]);
+  testNode.tick(CHOSEN_FLUSH_AFTER + 1);
+  testNode.quiet();
+  testNode.sent();
+  testNode.loop.receive('c', [learn('x', '1.c/2', 4)]);
+  testNode.tick(CHOSEN_FLUSH_AFTER + 1);
+  t.true(testNode.isWriting);
+  ask(testNode);
+  const told = testNode.frames.flatMap(({ messages }) => messages);
+  t.deepEqual(
+    told.flatMap((message) =>
+      message.type === 'changed' ? [[message.until, message.changes[0]?.chosen.slot]] : [],
+    ),
+    [[1, 2]],
+  );
+  testNode.finish();
+  t.deepEqual(numbers(testNode), [[2, 'x', 2]]);
+});
+
+test('and now and then some peer is asked, though its link was up all the time; less often if all are', (t) => {
+  const [cut, whole] = [new TestCluster(['a', 'b', 'c']), new TestCluster(['a', 'b', 'c'])];
+  cut.connect(['a', 'b']);
+  const ticks = ticksUntilTold(cut);
+  t.true(ticks > CHOSEN_FLUSH_AFTER && ticks <= CATCH_UP_EVERY + 2 * CHOSEN_FLUSH_AFTER, `${ticks}`);
+  whole.connectAll();
+  const atEase = ticksUntilTold(whole);
+  t.true(atEase > CATCH_UP_AT_EASE - 1 && atEase <= 2 * CATCH_UP_AT_EASE + CHOSEN_FLUSH_AFTER, `${atEase}`);
+});
+
+test('a change that is overtaken by another of its counter is told once, under its new number', (t) => {
+  const testCluster = behind(['x', 'y']);
+  const testNode = testCluster.testNode('a');
+  const tell = (since: number) => {
+    testNode.turn();
+    testNode.tick(CHOSEN_FLUSH_AFTER + 1);
+    testNode.quiet();
+    testNode.loop.receive('b', [{ type: 'changes', identity: 'disk of a', since }]);
+    testNode.quiet();
+    return testNode.sent();
+  };
+  testNode.loop.receive('c', [learn('x', '1.c/2', 4)]);
+  t.deepEqual(tell(0), ['b: changed until 3: 2']);
+  t.deepEqual(numbers(testNode), [
+    [2, 'y', 1],
+    [3, 'x', 2],
+  ]);
+  testNode.loop.receive('c', [learn('x', '1.c/3', 5)]);
+  t.deepEqual(tell(3), ['b: changed until 4: 1']);
+});
+
+function numbers({ store }: TestNode): [number, string, number][] {
+  return store.changes(0, 10).map(({ number, counter }) => {
+    const slot = store.load(counter)?.register.chosen?.slot ?? 0;
+    return [number, counter, slot];
+  });
+}

@@ -1,0 +1,189 @@
+import test from 'ava';
+import {
+  CHOSEN_FLUSH_AFTER,
+  COUNTERS_A_NEW_PAGE,
+  COUNTERS_A_PAGE,
+  NEW_NODE_MAKES_UP_MS,
+  NEW_PAGE_EVERY_MS,
+  PAGES_GROW_BY,
+  SWEEP_REPEATS_AFTER,
+  TICK_MS,
+} from '../../src/limits.ts';
+import { SweepPace } from '../../src/sync/transfer-pace.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
+
+/** Three nodes with so many counters. */
+function holding(counters: number, pageSize = 1): TestCluster {
+  const cluster = new TestCluster(['a', 'b', 'c'], { pageSize });
+  cluster.connectAll();
+  for (let at = 0; at < counters; at += 1) cluster.testNode('a').increment(`${at}`, 1);
+  cluster.quiet();
+  return cluster;
+}
+
+test('a node asks no more others for a page than it needs, and all of them if they do not answer', (t) => {
+  const cluster = holding(3, 10);
+  cluster.sent.length = 0;
+  cluster.isLost = (from, to, { type }) => from === 'a' && to === 'c' && type === 'sweep';
+  cluster.change('a', ['a', 'b', 'c', 'd']);
+  cluster.tick(1);
+  const asked = () =>
+    cluster.sent.flatMap(({ from, to, message }) => (from === 'a' && message.type === 'sweep' ? [to] : []));
+  t.deepEqual(asked(), ['c']);
+  t.false(cluster.testNode('a').loop.members.isWhole);
+  cluster.tick(SWEEP_REPEATS_AFTER);
+  t.true(asked().includes('b'));
+  t.true(cluster.testNode('a').loop.members.isWhole);
+});
+
+for (const leader of ['a', 'b', 'c']) {
+  test(`a new node gets the states in pages, also from a node that ${leader} did not ask to vote`, (t) => {
+    const cluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 0 });
+    cluster.connectAll();
+    cluster.testNode(leader).increment('apples', 1);
+    cluster.tick(CHOSEN_FLUSH_AFTER + 2);
+    // The old nodes stay behind, so each tells only what it has itself.
+    cluster.isLost = (_, to, { type }) => type === 'swept' && to !== 'd';
+    cluster.change('a', ['a', 'b', 'c', 'd']);
+    cluster.connectAll();
+    cluster.tick(4);
+    t.true(cluster.testNode('d').loop.members.isWhole);
+    t.is(cluster.testNode('d').disk.counters.get('apples')?.register.vote?.state.total, 1n);
+    t.false(cluster.sent.some(({ from, message }) => from === 'd' && message.type === 'counter'));
+  });
+}
+
+test('a node that stays pauses between pages only while clients count', (t) => {
+  const ticksUntilWhole = (isInUse: boolean) => {
+    const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 1 });
+    cluster.connectAll();
+    for (let at = 0; at < 50; at += 1) cluster.testNode('a').increment(`${at}`, 1);
+    cluster.quiet();
+    cluster.change('a', ['a', 'b']);
+    let ticks = 0;
+    for (; ticks < 1_000 && !cluster.testNode('a').loop.members.isWhole; ticks += 1) {
+      if (isInUse) cluster.testNode('b').increment('0', 1);
+      cluster.tick(1);
+    }
+    return ticks;
+  };
+  t.true(ticksUntilWhole(false) < 100);
+  const underLoad = ticksUntilWhole(true);
+  t.true(underLoad > 300 && underLoad < 1_000, `${underLoad}`);
+});
+
+test('while clients count, the nodes that stay leave the time to a new node', (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 1 });
+  cluster.connectAll();
+  for (let at = 0; at < 100; at += 1) cluster.testNode('a').increment(`${at}`, 1);
+  cluster.quiet();
+  cluster.change('a', ['a', 'b', 'd']);
+  cluster.connectAll();
+  const carriedOver = (node: string) => cluster.testNode(node).loop.members.carriedOver(node);
+  const countUntilWhole = (node: string) => {
+    for (let ticks = 0; ticks < 2_000 && carriedOver(node) < 1; ticks += 1) {
+      cluster.testNode('b').increment('0', 1);
+      cluster.tick(1);
+    }
+  };
+  countUntilWhole('d');
+  t.is(carriedOver('d'), 1);
+  t.true(carriedOver('a') < 0.1, `${carriedOver('a')}`);
+  countUntilWhole('a');
+  t.is(carriedOver('a'), 1);
+});
+
+for (const [nodes, expected] of [
+  [
+    ['a', 'b', 'c', 'd'],
+    ['c with states', 'b'],
+  ],
+  [
+    ['a', 'c', 'd'],
+    ['b with states', 'c'],
+  ],
+] as const) {
+  test(`a, b, c become ${nodes.join(', ')}: the new node asks those for whom clients wait least`, (t) => {
+    const cluster = holding(3);
+    cluster.isLost = (_, to, { type }) => type === 'swept' && to !== 'd';
+    cluster.change('a', nodes);
+    cluster.connectAll();
+    cluster.tick(1);
+    const asked = cluster.sent.flatMap(({ from, to, message }) =>
+      from === 'd' && message.type === 'sweep' && message.after === ''
+        ? [message.withStates ? `${to} with states` : to]
+        : [],
+    );
+    t.deepEqual(asked.toSorted(), expected.toSorted());
+  });
+}
+
+test('a new node does not go on asking a node for states that lacks them', (t) => {
+  const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 10 });
+  cluster.connect(['a', 'b']);
+  for (let at = 0; at < 100; at += 1) cluster.testNode('a').increment(`${at}`, 1);
+  cluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  // `c` stays behind.
+  cluster.isLost = (_, to, { type }) => type === 'changed' || (type === 'swept' && to !== 'd');
+  cluster.change('a', ['a', 'b', 'c', 'd']);
+  cluster.connectAll();
+  cluster.tick(SWEEP_REPEATS_AFTER / 2);
+  t.true(cluster.testNode('d').loop.members.isWhole);
+  const alone = cluster.sent.flatMap(({ from, message }) =>
+    from === 'd' && message.type === 'counter' ? [message.counter] : [],
+  );
+  t.is(new Set(alone).size, 10);
+});
+
+test('while clients count, a new node keeps its rate, and makes up for a short delay', (t) => {
+  let [isInUse, time] = [true, 0];
+  const pace = new SweepPace({ isInUse: () => isInUse, isNewNodeBehind: () => true }, time);
+  /** Each page takes 25 ms. */
+  const expectPages = (end: number, ofMilliseconds: number) => {
+    let pages = 0;
+    for (; time < end; pages += 1) time += pace.ofNewNode(time) * TICK_MS + 25;
+    t.true(Math.abs(pages - ofMilliseconds / NEW_PAGE_EVERY_MS) <= 2, `${pages} pages`);
+  };
+  expectPages(10_000, 10_000);
+  time = 50_000;
+  expectPages(60_000, 10_000 + NEW_NODE_MAKES_UP_MS);
+  // The clock is set back.
+  time = 0;
+  expectPages(10_000, 10_000);
+  isInUse = false;
+  t.is(pace.ofNewNode(time), 0);
+});
+
+test('the first pages after a change are small, and grow up to their limits', (t) => {
+  const cluster = new TestCluster(['a']);
+  for (let at = 0; at < 9 * PAGES_GROW_BY; at += 1) cluster.testNode('a').increment(`${at}`, 1);
+  cluster.quiet();
+  cluster.change('a', ['b']);
+  cluster.connectAll();
+  cluster.tick(SWEEP_REPEATS_AFTER);
+  t.true(cluster.testNode('b').loop.members.isWhole);
+  const sizes = cluster.sent.flatMap(({ message }) =>
+    message.type === 'swept' ? [message.counters.length / PAGES_GROW_BY] : [],
+  );
+  t.deepEqual(sizes, [1, 2, 3, 3]);
+
+  const pace = new SweepPace({ isInUse: () => true, isNewNodeBehind: () => true }, 0);
+  for (let page = 0; page < COUNTERS_A_NEW_PAGE / PAGES_GROW_BY; page += 1) pace.nextPageSize(true);
+  t.deepEqual([pace.nextPageSize(true), pace.nextPageSize(false)], [COUNTERS_A_NEW_PAGE, COUNTERS_A_PAGE]);
+});
+
+test('without clients, a new node takes page after page within one tick, each in a bulk write', (t) => {
+  const cluster = holding(20);
+  cluster.change('a', ['a', 'b', 'd']);
+  cluster.tick(CHOSEN_FLUSH_AFTER);
+  const { loop, store } = cluster.testNode('d');
+  const [write, bulk]: [typeof store.write, string[]] = [store.write.bind(store), []];
+  store.write = (records, done) => {
+    if (records.isBulk) bulk.push(...records.counters.map(({ counter }) => counter));
+    write(records, done);
+  };
+  cluster.connectAll();
+  cluster.tick(1);
+  t.true(loop.members.isWhole);
+  t.is(bulk.length, 20);
+});

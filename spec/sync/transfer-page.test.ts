@@ -1,0 +1,53 @@
+import test from 'ava';
+import { encodeOne } from '../../src/codec/messages.ts';
+import type { KeptAnswer } from '../../src/counter/keys.ts';
+import { type CounterState, zero } from '../../src/counter/state.ts';
+import { NOTHING } from '../../src/counter/steps.ts';
+import { BYTES_A_PAGE, COUNTERS_A_PAGE } from '../../src/limits.ts';
+import { merged, pageOfStates } from '../../src/sync/transfer-page.ts';
+import { keysOf } from '../counter/kept.ts';
+
+const ballot = { round: 1, node: 'a' };
+
+const kept = Array.from({ length: 400 }, (_, at): KeptAnswer => {
+  const id = String(at).padStart(16, '\0');
+  return { id, number: 1, digest: 1, age: 1, type: 'counted', before: 1n, total: 2n, ends: null };
+});
+const keys = keysOf(kept);
+
+const LARGE: Readonly<Record<string, CounterState>> = {
+  'full of keys': { ...zero, steps: { ...NOTHING, batches: [], keys } },
+  'with long totals': { ...zero, total: 10n ** 10_000n },
+};
+
+for (const [title, state] of Object.entries(LARGE)) {
+  test(`a page of states ${title} ends before it is too long to be sent`, (t) => {
+    const register = { promise: ballot, vote: { ballot, slot: 1, state }, chosen: null };
+    const found = Array.from({ length: COUNTERS_A_PAGE }, (_, at) => ({ counter: `${at}`, register }));
+    const page = pageOfStates(found, COUNTERS_A_PAGE, 2);
+    const { length } = encodeOne({
+      type: 'swept',
+      epoch: 2,
+      after: '',
+      isCarriedOver: true,
+      size: 0,
+      ...page,
+    });
+    t.true(length < 2 * BYTES_A_PAGE, `${length} bytes`);
+    t.is(page.until, page.counters.at(-1)?.counter ?? '');
+  });
+}
+
+test('merged pages have each name once, with its highest vote and all that is known of that vote', (t) => {
+  const swept = (counter: string, slot: number, state: CounterState | null = null, isChosen = false) => ({
+    counter,
+    vote: { ballot, slot },
+    state,
+    isChosen,
+  });
+  const some = [swept('a', 1), swept('c', 1, zero, true), swept('d', 1, zero), swept('😀', 1)];
+  const others = [swept('b', 1), swept('c', 2), swept('d', 1, null, true), swept('\uffff', 1)];
+  const all = [some[0], others[0], swept('c', 2), swept('d', 1, zero, true), others[3], some[3]];
+  t.deepEqual(merged(some, others), all);
+  t.deepEqual(merged(others, some), all);
+});

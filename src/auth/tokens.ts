@@ -1,0 +1,119 @@
+/** The file of tokens: its format, and the rights that each token gives. */
+import { createHash, randomBytes } from 'node:crypto';
+import * as z from 'zod';
+import { quote } from '../api/quote.ts';
+import { MAX_NAME_BYTES, MAX_RIGHTS, MAX_TOKENS } from '../limits.ts';
+import { explain } from '../observe/explain.ts';
+import { type Access, Client } from './access.ts';
+
+/** In the file, the prefix that matches all names. An empty prefix is refused: it mostly comes from an unset variable. */
+const ALL = '*';
+
+const beginnings = z
+  .array(
+    z
+      .string()
+      .min(1, `expected the beginning of names, like "shop/", or "${ALL}" for all counters; got ""`)
+      .refine((text) => Buffer.byteLength(text) <= MAX_NAME_BYTES, `longer than ${MAX_NAME_BYTES} bytes`),
+  )
+  .max(MAX_RIGHTS)
+  .default([]);
+
+const Token = z.strictObject({
+  name: z.string().regex(/^[A-Za-z0-9][\w.-]{0,63}$/, 'expected 1 to 64 letters, digits, "-", "_" or "."'),
+  /**
+   * The hash of the secret. Passwords need a slow hash, but the secret has 256 random bits and cannot be guessed. A
+   * fast hash keeps a flood of wrong tokens cheap for the node.
+   */
+  sha256: z
+    .string()
+    .regex(/^[0-9a-f]{64}$/, 'expected 64 hexadecimal digits in lower case')
+    // Clients without a token would have this one.
+    .refine((hash) => hash !== hashOf(''), 'this is the hash of an empty text'),
+  read: beginnings,
+  add: beginnings,
+  admin: z.boolean().default(false),
+  newCounters: z.int().min(0).optional(),
+});
+export type Token = z.infer<typeof Token>;
+
+const File = z.array(Token).max(MAX_TOKENS);
+
+const SECRET_BYTES = 32;
+
+/** The prefix lets people and secret scanners recognise a leaked secret. */
+export function createSecret(): string {
+  return `quorate_${randomBytes(SECRET_BYTES).toString('base64url')}`;
+}
+
+export function hashOf(secret: string): string {
+  return createHash('sha256').update(secret).digest('hex');
+}
+
+/** The error says which token and which field is wrong. */
+export function parseTokens(text: string): Token[] {
+  const json = parseJson(text);
+  const parsed = File.safeParse(json);
+  if (!parsed.success) {
+    const [{ path: [place, ...field] = [], message } = {}] = parsed.error.issues;
+    const where = [
+      ...(place === undefined ? [] : [titleOf(json, Number(place))]),
+      ...(field.length === 0 ? [] : [z.core.toDotPath(field)]),
+    ];
+    throw new Error([...where, message].join(': '));
+  }
+  const tokens = parsed.data;
+  for (const key of ['name', 'sha256'] as const) {
+    const twice = tokens.find((token, place) => tokens.findIndex((one) => one[key] === token[key]) < place);
+    if (twice !== undefined) throw new Error(`two tokens have the ${key} ${quote(twice[key])}`);
+  }
+  return tokens;
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    // The message of `JSON.parse` quotes the text around the error, with its line breaks.
+    throw new Error(`expected JSON, a list of tokens: ${explain(error).replace(/\s+/g, ' ')}`);
+  }
+}
+
+function titleOf(json: unknown, place: number): string {
+  const named = z.array(z.object({ name: z.string() }).catch({ name: '' })).safeParse(json);
+  const name = named.data?.[place]?.name ?? '';
+  return `token ${place + 1}${name === '' ? '' : ` (${quote(name)})`}`;
+}
+
+export function formatTokens(tokens: readonly Token[]): string {
+  return `${JSON.stringify(tokens, null, 2)}\n`;
+}
+
+export class Tokens implements Access {
+  readonly anybody = null;
+  /** By the hashes of their secrets. The time of a lookup reveals no secret, since a client cannot choose a hash. */
+  #clients: ReadonlyMap<string, Client> = new Map();
+
+  clientWith(secret: string, name: string | null): Client | null {
+    const client = this.#clients.get(hashOf(secret));
+    return client === undefined || (name !== null && name !== client.name) ? null : client;
+  }
+
+  /** Clients that are connected have their new rights from now on. */
+  replace(tokens: readonly Token[]): void {
+    const former = this.#clients;
+    const clients = tokens.map(({ sha256, name, ...written }) => {
+      const rights = { ...written, read: written.read.map(beginningOf), add: written.add.map(beginningOf) };
+      const known = former.get(sha256);
+      if (known?.name !== name) return [sha256, new Client(name, rights)] as const;
+      known.rights = rights;
+      return [sha256, known] as const;
+    });
+    this.#clients = new Map(clients);
+    for (const [hash, client] of former) if (this.#clients.get(hash) !== client) client.rights = null;
+  }
+}
+
+function beginningOf(written: string): string {
+  return written === ALL ? '' : written;
+}

@@ -1,0 +1,155 @@
+/** The HTTP requests of the operator's commands to a node. */
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import { Readable } from 'node:stream';
+import { setTimeout as pause } from 'node:timers/promises';
+import got, { RequestError } from 'got';
+import type { Address } from '../cluster/configuration.ts';
+import { StrangerError } from '../net/challenge-response.ts';
+import { checkCredentials, readCredentials } from '../net/credentials.ts';
+import { OPEN, Security } from '../net/security.ts';
+import { peerUrl } from '../transport/hosts.ts';
+
+/** Milliseconds. A change of the nodes may be answered after 15 seconds. */
+const TIMEOUT = { connect: 5_000, request: 60_000 };
+/** A node answers these from its memory. If it takes longer, it hangs. */
+const AT_ONCE = { paths: ['/config', '/readyz', '/dashboard/nodes'], timeout: { request: 5_000 } };
+
+/** An agent of our own: the global agent of Node.js may go through a company's proxy. */
+let agent = { http: OPEN.agent({ keepAlive: true }) };
+
+let isByTls = false;
+
+/** From now on, a node is asked by TLS, and has to have a certificate by the authority in that file. */
+export async function useTls(tlsCa: string): Promise<void> {
+  const security = new Security(checkCredentials(await readCredentials({ tlsCa })));
+  agent = { http: security.agent({ keepAlive: true }) };
+  isByTls = true;
+}
+
+/** The URL of a node for people, browsers and `fetchNode`. */
+export function urlOf(node: Address, path = ''): string {
+  const url = peerUrl(node, path);
+  return isByTls ? url.replace('http:', 'https:') : url;
+}
+
+/**
+ * `fetch` for the npm client, with URLs from `urlOf`. With TLS it goes through the agent, because the global `fetch`
+ * can't use an intermediate CA as a trust anchor.
+ */
+export const fetchNode: typeof fetch = async (url, init = {}) => {
+  if (!isByTls) return fetch(url, init);
+  const { method, signal } = init;
+  const headers = Object.fromEntries(new Headers(init.headers));
+  const options = { method, headers, signal: signal ?? undefined, agent: agent.http };
+  const sent = request(String(url).replace('https:', 'http:'), options).end(init.body ?? undefined);
+  // The body reports errors that come after the head.
+  sent.on('error', () => {});
+  const [response] = (await once(sent, 'response')) as [IncomingMessage];
+  return new Response(Readable.toWeb(response) as ReadableStream, {
+    status: response.statusCode ?? 0,
+    headers: Object.entries(response.headers).map(([name, value]): [string, string] => [name, String(value)]),
+  });
+};
+
+export interface NodeResponse {
+  readonly status: number;
+  readonly body: string;
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+}
+
+/** The node did not answer. A change that it was asked for may have happened. */
+export class NoAnswer extends Error {
+  override readonly name = 'NoAnswer';
+  /** False if no connection was made, so the node cannot have acted on the request. */
+  readonly mayHaveArrived: boolean;
+
+  constructor(node: Address, code: string) {
+    super(`${node} does not answer (${code}); --node ADDRESS asks another node`);
+    this.mayHaveArrived = !['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN'].includes(code);
+  }
+}
+
+/** The token of the operator. It is no option, because every user of this machine can read the list of processes. */
+export const token = process.env.QUORATE_TOKEN?.trim() || undefined;
+const AUTHORIZED = token === undefined ? {} : { Authorization: `Bearer ${token}` };
+
+/** With `json` the request is a POST. Rejects with a NoAnswer, or if the authority has not certified the node. */
+export async function ask(
+  node: Address,
+  path: string,
+  json?: unknown,
+  accept?: string,
+): Promise<NodeResponse> {
+  try {
+    const { statusCode, body, headers } = await got(peerUrl(node, path), {
+      ...(json === undefined ? {} : { method: 'POST', json }),
+      headers: { ...AUTHORIZED, accept },
+      retry: { limit: 0 },
+      timeout: json === undefined && AT_ONCE.paths.includes(path) ? AT_ONCE.timeout : TIMEOUT,
+      throwHttpErrors: false,
+      followRedirect: false,
+      agent,
+    });
+    return { status: statusCode, body, headers };
+  } catch (error) {
+    const cause = error instanceof RequestError ? error.cause : null;
+    if (cause instanceof StrangerError)
+      throw new Error(`${node} cannot prove to be a node: ${cause.message}`);
+    const why = error instanceof RequestError ? error.code : String(error);
+    throw new NoAnswer(node, why);
+  }
+}
+
+/** The node, or a proxy in front of it, cannot serve the request now. */
+export class UnavailableError extends Error {
+  override readonly name = 'Unavailable';
+}
+
+/** Resolves with an answer of status 200. Any other answer becomes an error with the node's message. */
+export async function expect(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
+  return expectOk(node, await ask(node, path, json));
+}
+
+/** A node answers 503, and a proxy in front of it the others. */
+const TRANSIENT = [408, 429, 502, 503, 504, 520];
+
+/** Throws an UnavailableError if a retry may succeed. */
+export function expectOk(node: Address, answer: NodeResponse): NodeResponse {
+  if (answer.status === 200) return answer;
+  if (answer.status === 401) throw new Error(`${node} needs a token: set QUORATE_TOKEN to one that it knows`);
+  const reason = reasonIn(answer) || `${node} answered ${answer.status}`;
+  throw TRANSIENT.includes(answer.status) ? new UnavailableError(reason) : new Error(reason);
+}
+
+/** Empty for the error page of a proxy. */
+function reasonIn({ body, headers }: NodeResponse): string {
+  const type = String(headers['content-type']);
+  if (type.startsWith('text/html')) return '';
+  return type === 'application/problem+json' ? String(JSON.parse(body).detail) : body.trim();
+}
+
+/** Attempts of `insist`, and milliseconds between two. A node takes seconds to restart, or to join. */
+const TRIES = 30;
+const PAUSE_MS = 1_000;
+
+/** Like `expect`, for requests that are safe to repeat. Waits for a node that restarts or has no majority, and says so. */
+export function insist(node: Address, path: string): Promise<NodeResponse> {
+  return retrying(() => expect(node, path));
+}
+
+/** Retries `attempt` while it rejects with a NoAnswer or an UnavailableError, up to TRIES times. */
+export async function retrying<T>(attempt: () => Promise<T>): Promise<T> {
+  let told = '';
+  for (let tries = 1; ; tries += 1) {
+    try {
+      return await attempt();
+    } catch (error) {
+      const isTransient = error instanceof NoAnswer || error instanceof UnavailableError;
+      if (!isTransient || tries === TRIES) throw error;
+      if (error.message !== told) console.error(`Waiting: ${error.message}`);
+      told = error.message;
+    }
+    await pause(PAUSE_MS);
+  }
+}

@@ -1,0 +1,260 @@
+import type { NodeEnvironment } from '../cluster/environment.ts';
+import type { CounterInput } from '../counter/counter.ts';
+import { INPUTS_PER_TURN, MIN_INPUTS_PER_TURN, SLOW_TURN_MS } from '../limits.ts';
+import type { NodeName } from '../paxos/ballot.ts';
+import type { Tracing } from '../trace/recorder.ts';
+import { Alarms } from './alarms.ts';
+import type { Counters, Entry } from './cache.ts';
+import { Flushes, type FlushesOptions, type Leaving } from './group-commit.ts';
+import { Outgoing } from './outgoing.ts';
+import type { PeerMessage, Schedule, Transport } from './ports.ts';
+import type { Requests } from './requests.ts';
+import { UnreadableStore } from './store-errors.ts';
+
+interface TurnsOptions extends Pick<FlushesOptions, 'store' | 'delay' | 'flushGroup'> {
+  readonly environment: NodeEnvironment;
+  readonly counters: Counters;
+  readonly requests: Requests;
+  readonly transport: Transport;
+  readonly schedule: Schedule;
+  readonly tracing?: Tracing | undefined;
+  readonly inputsPerTurn?: number;
+  /** The store has failed, and nothing more is sent or written. */
+  readonly failed: (error: Error) => void;
+}
+
+interface Queued {
+  readonly entry: Entry;
+  readonly input: CounterInput;
+}
+
+/**
+ * Steps the counters: inbox → step → persist → send → reply. Inputs that arrive together are one turn, with one frame
+ * per peer and one write. A long inbox is spread over several turns.
+ */
+export class Turns {
+  readonly flushes: Flushes;
+  /** The last tick in which a counter took a step. */
+  steppedAt = -Infinity;
+  readonly #options: TurnsOptions;
+  readonly #outgoing: Outgoing;
+  readonly #alarms = new Alarms<Entry>();
+  #inbox: Queued[] = [];
+  /** The counters that take part in the current turn. */
+  #touched: Entry[] = [];
+  /** How many inputs the next turn takes. */
+  #budget: number;
+  #isScheduled = false;
+  #failure: Error | null = null;
+
+  constructor(options: TurnsOptions) {
+    this.#options = options;
+    this.#budget = options.inputsPerTurn ?? INPUTS_PER_TURN;
+    this.#outgoing = new Outgoing(options.transport);
+    this.flushes = new Flushes({
+      ...options,
+      release: (held) => {
+        for (const one of held) {
+          if ('effect' in one) this.#carryOut(one.entry, one.effect);
+          else if ('run' in one) one.run();
+          else one.show();
+        }
+        this.run();
+      },
+      failed: (error) => this.#fail(error),
+    });
+  }
+
+  /** Why the store has failed; null if it works. */
+  get failure(): Error | null {
+    return this.#failure;
+  }
+
+  /** How many inputs wait for a turn. */
+  get backlog(): number {
+    return this.#inbox.length;
+  }
+
+  put(entry: Entry, input: CounterInput): void {
+    if (input.type === 'liveness') {
+      // A counter looks at the liveness of the moment, so flapping links need not multiply the inputs.
+      if (entry.isLivenessQueued) return;
+      entry.isLivenessQueued = true;
+    }
+    entry.queued += 1;
+    this.#options.counters.setInFlight(entry, true);
+    this.#inbox.push({ entry, input });
+  }
+
+  /** Another epoch has begun. Its counters hear that before all messages that wait, which are of the former voters. */
+  enterEpoch(): void {
+    const { counters } = this.#options;
+    const waiting = this.#inbox;
+    this.#inbox = [];
+    for (const entry of counters.all()) this.put(entry, { type: 'epoch' });
+    this.#inbox = this.#inbox.concat(waiting);
+  }
+
+  send(to: NodeName, message: PeerMessage): void {
+    this.#outgoing.put(to, message, false);
+  }
+
+  /** The counter, from the store if it is not in memory. */
+  load(counter: string): Entry {
+    const { counters } = this.#options;
+    const hot = counters.hot(counter);
+    if (hot !== null) return hot;
+    const isAdopting = counters.isAdopting(counter);
+    const entry = counters.get(counter);
+    if (isAdopting) this.flushes.persist(entry, 'register', 'now');
+    // The store had pending increments. Send them again.
+    if (entry.counter.isBusy) this.put(entry, { type: 'liveness' });
+    return entry;
+  }
+
+  /** Runs a turn once all input that can be read now has been handed over. */
+  schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#options.schedule(() => {
+      this.#isScheduled = false;
+      this.run();
+    });
+  }
+
+  /** Handles the alarms of a tick. They are often stale: then they are set again if something later is due. */
+  wake(): void {
+    const { now } = this.#options.environment;
+    for (const entry of this.#alarms.due(now)) {
+      const { alarm } = entry.counter;
+      if (alarm === null) continue;
+      if (alarm > now) this.#alarms.set(entry, alarm);
+      else this.put(entry, { type: 'tick' });
+    }
+  }
+
+  /** Runs one turn, and also sends the messages that could have waited for the next frame. */
+  finish(): void {
+    this.run();
+    this.#outgoing.send('all');
+  }
+
+  run(): void {
+    if (this.#failure !== null) return;
+    const { environment, counters, requests, tracing } = this.#options;
+    environment.inFlight = counters.inFlight;
+    const began = this.#inbox.length > MIN_INPUTS_PER_TURN ? environment.time : null;
+    const postponed = this.#takeExcess();
+    this.#drain();
+    if (postponed !== null && this.#failure === null) {
+      this.#inbox = postponed;
+      this.schedule();
+    }
+    tracing?.turn();
+    this.#outgoing.send('urgent');
+    if (began !== null) this.#adaptBudget(environment.time - began);
+    counters.evict(this.#alarms, this.flushes);
+    this.flushes.start();
+    requests.deliver();
+  }
+
+  #adaptBudget(milliseconds: number): void {
+    const most = this.#options.inputsPerTurn ?? INPUTS_PER_TURN;
+    const next = milliseconds > SLOW_TURN_MS ? this.#budget >> 1 : this.#budget + MIN_INPUTS_PER_TURN;
+    this.#budget = Math.min(most, Math.max(MIN_INPUTS_PER_TURN, next));
+  }
+
+  /**
+   * Removes and returns the inputs that this turn has no time for; null if there are none. Adjacent inputs of one counter
+   * stay together: a client must not get its result a turn before this node learns the vote that came with it.
+   */
+  #takeExcess(): Queued[] | null {
+    const inbox = this.#inbox;
+    let end = this.#budget;
+    while (end < inbox.length && inbox[end]?.entry === inbox[end - 1]?.entry) end += 1;
+    return end < inbox.length ? inbox.splice(end) : null;
+  }
+
+  /** Handles the inbox, and the messages that this node sends itself as a result. */
+  #drain(): void {
+    const { environment, counters } = this.#options;
+    while (this.#inbox.length > 0 || this.#touched.length > 0) {
+      this.steppedAt = environment.now;
+      const inbox = this.#inbox;
+      this.#inbox = [];
+      for (const { entry, input } of inbox) {
+        if (!entry.isTouched) this.#touched.push(entry);
+        entry.isTouched = true;
+        entry.queued -= 1;
+        if (input.type === 'liveness') entry.isLivenessQueued = false;
+        this.#step(entry, input);
+      }
+      if (this.#inbox.length > 0) continue;
+      const touched = this.#touched;
+      this.#touched = [];
+      for (const entry of touched) {
+        entry.isTouched = false;
+        if (entry.counter.isBusy) {
+          this.#step(entry, { type: 'turn' });
+          const { alarm } = entry.counter;
+          if (alarm !== null) this.#alarms.set(entry, Math.max(alarm, environment.now + 1));
+        }
+        if (entry.queued === 0 && !entry.counter.isBusy) counters.setInFlight(entry, false);
+      }
+    }
+  }
+
+  #step(entry: Entry, input: CounterInput): void {
+    const { environment, counters, tracing } = this.#options;
+    const effects = entry.counter.step(input);
+    tracing?.stepped(entry);
+    for (const effect of effects) {
+      if (effect.type === 'persist') {
+        if (effect.what === 'register') counters.confirm(entry);
+        this.flushes.persist(entry, effect.what, effect.when);
+      } else if (effect.type === 'observe') environment.observed(effect.observation);
+      else if (effect.leaves !== 'after the flush' || !this.flushes.hold(entry, { entry, effect }))
+        this.#carryOut(entry, effect);
+    }
+  }
+
+  #carryOut(entry: Entry, effect: Leaving): void {
+    if (this.#failure !== null) return;
+    const { environment, requests, tracing } = this.#options;
+    tracing?.left(entry, effect);
+    if (effect.type === 'reply') {
+      requests.answer(effect.request, effect.reply);
+    } else if (effect.to === environment.self) {
+      this.put(entry, { type: 'message', from: effect.to, message: effect.message });
+    } else {
+      const message: PeerMessage = { type: 'counter', counter: entry.name, message: effect.message };
+      this.#outgoing.put(effect.to, message, effect.leaves === 'at leisure');
+    }
+  }
+
+  /** Returns null if the store cannot be read. That stops the node, as a failed write does. */
+  attempt<T>(act: () => T): T | null {
+    try {
+      return act();
+    } catch (error) {
+      if (!(error instanceof UnreadableStore)) throw error;
+      this.#fail(error);
+      return null;
+    }
+  }
+
+  #fail(error: Error): void {
+    if (this.#failure !== null) return;
+    this.abandon(error);
+    this.#options.failed(error);
+  }
+
+  /** Stops at once: nothing is sent or written any more. Requests under way get `error`. */
+  abandon(error: Error): void {
+    this.#failure = error;
+    this.#inbox = [];
+    this.#outgoing.clear();
+    this.#options.requests.interrupt(error);
+    this.flushes.abandon();
+  }
+}

@@ -1,0 +1,44 @@
+import { RESUBMITTED_AT_ONCE } from '../limits.ts';
+import { type Environment, majorityAlive } from '../paxos/environment.ts';
+import type { Entry } from './cache.ts';
+import type { Store } from './ports.ts';
+
+/**
+ * Sends pending increments again, after a restart and when a majority is back. It loads some counters at a
+ * time, since a long partition can leave pending increments in all of them.
+ */
+export class Resubmission {
+  readonly #store: Store;
+  readonly #environment: Environment;
+  readonly #load: (counter: string) => Entry;
+  #hasMajority = false;
+  /** The last counter of the current pass; null at its start, undefined if there is no pass. */
+  #after: string | null | undefined;
+  #underWay: Entry[] = [];
+
+  constructor(store: Store, environment: Environment, load: (counter: string) => Entry) {
+    this.#store = store;
+    this.#environment = environment;
+    this.#load = load;
+  }
+
+  livenessChanged(): void {
+    const had = this.#hasMajority;
+    this.#hasMajority = majorityAlive(this.#environment);
+    if (!this.#hasMajority || had) return;
+    // Counters that were under way when the majority was lost may have been evicted since.
+    this.#underWay = [];
+    this.#after = null;
+  }
+
+  tick(): void {
+    if (this.#environment.now === 1) this.livenessChanged();
+    if (this.#after === undefined || !this.#hasMajority) return;
+    this.#underWay = this.#underWay.filter(({ counter }) => counter.pending !== null);
+    const room = RESUBMITTED_AT_ONCE - this.#underWay.length;
+    if (room <= 0) return;
+    const counters = this.#store.allPending(this.#after, room);
+    this.#after = counters.at(-1);
+    for (const counter of counters) this.#underWay.push(this.#load(counter));
+  }
+}

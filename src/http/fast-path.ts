@@ -1,0 +1,540 @@
+/**
+ * Reads the requests of HTTP connections, and decides when each one starts. The fast path answers requests for
+ * counters directly on the socket, because the objects that node:http creates per request cost more than counting
+ * does. Any request that `PlainParser` does not understand goes to node:http, one at a time (exchange.ts).
+ *
+ * - Order: a request starts when all earlier ones on its connection are answered, unless they are in the same `Lane`.
+ * - Memory: a connection stops reading while its input or output is backed up, and all connections share one budget.
+ * - CPU: a connection spends credit on the bytes it parses, and then waits for a later turn of the event loop.
+ */
+import type { ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { ownString } from '../api/names.ts';
+import {
+  ALL_HTTP_BYTES_PER_TURN,
+  HTTP_BYTES_PER_TURN,
+  HTTP_CONNECTIONS_PER_TURN,
+  HTTP_TURN_MS,
+  KEEP_ALIVE_GRACE_MS,
+  KEEP_ALIVE_MS,
+  MAX_HTTP_BUFFERED_BYTES,
+  MAX_PIPELINED,
+  SEND_TIMEOUT_MS,
+} from '../limits.ts';
+import { receive, receiveNoMore } from '../net/sockets.ts';
+import { type Answer, bodyOf, contentType, type Form, type Respond, reasonPhrase } from './answer.ts';
+import { hasKey } from './errors.ts';
+import { Exchange, type HttpInput } from './exchange.ts';
+import { PlainParser, type PlainRequest } from './fast-parser.ts';
+import { CUT_OFF, LATE, refuseConnection } from './malformed.ts';
+
+export interface PlainConnectionsOptions {
+  /** Never throws. */
+  readonly answer: (request: PlainRequest, done: Respond) => void;
+  /** Called for the first request, and when the token changes. With false, the request is left to node:http. */
+  readonly claim?: (socket: Socket, authorization: string | undefined) => boolean;
+  /** Connects node:http to the socket, when it is first needed. Each request that it parses must go to `track`. */
+  readonly connectHttp: (socket: Socket) => HttpInput;
+  /** Called when a connection has a request under way, and when it has none any more. */
+  readonly busy: (socket: Socket) => void;
+  readonly idle: (socket: Socket) => void;
+  /** An answer has left, or its client has gone. */
+  readonly settled: () => void;
+  /** Called when a connection is closed because all connections together buffer too much. */
+  readonly evicted?: (socket: Socket) => void;
+  /** Milliseconds that a client may take until its first request, and for each whole request. */
+  readonly requestTimeoutMs: number;
+}
+
+/** The most milliseconds between two checks for silent connections. */
+const LOOK_MS = 1_000;
+/** Credit that even the shortest request or piece of input costs. */
+const MIN_COST = 128;
+/** Shared credit that a request to node:http costs on top of its bytes. */
+const EXCHANGE_COST = ALL_HTTP_BYTES_PER_TURN / HTTP_CONNECTIONS_PER_TURN;
+/** Reads that may be joined to one request. Beyond that node:http takes over, whose parser doesn't start again each time. */
+const MAX_PIECES = 8;
+/** Buffers below this size don't count against the shared budget. They are part of the cost of any connection. */
+const SMALL_BYTES = 4_096;
+const LEADING_NEWLINES = /^[\r\n]+/;
+
+export class PlainConnections {
+  readonly options: PlainConnectionsOptions;
+  /** Requests whose answers have not left yet. */
+  underWay = 0;
+  /** Each connection closes with its next answer. */
+  isStopping = false;
+  /** Bytes that all connections together may parse before the rest of the node gets its turn. */
+  credit = ALL_HTTP_BYTES_PER_TURN;
+  readonly #connections = new Map<Socket, PlainConnection>();
+  /** Connections that wait for credit, first come first served. */
+  readonly #queue = new Set<PlainConnection>();
+  #isTurnScheduled = false;
+  /** The bytes that each connection buffers. The connection that has been buffering longest comes first. */
+  readonly #buffering = new Map<PlainConnection, number>();
+  #bufferedBytes = 0;
+
+  constructor(options: PlainConnectionsOptions) {
+    this.options = options;
+    const everyMs = Math.min(LOOK_MS, options.requestTimeoutMs);
+    // One timer serves all connections: a timer for each would have to be reset by each read and each write.
+    setInterval(() => {
+      for (const connection of this.#connections.values()) connection.waited(everyMs);
+    }, everyMs).unref();
+  }
+
+  accept(socket: Socket): void {
+    this.#connections.set(socket, new PlainConnection(socket, this));
+  }
+
+  /** Registers the response to the request that node:http has just parsed. False if the request must not run. */
+  track(response: ServerResponse): boolean {
+    return this.#connections.get(response.req.socket)?.track(response) ?? false;
+  }
+
+  /** The response to the request that node:http is serving on `socket`, if any. */
+  responseOn(socket: Socket): ServerResponse | null {
+    return this.#connections.get(socket)?.response ?? null;
+  }
+
+  /** Stops reading a connection that is upgraded to another protocol. Returns the bytes that were read ahead. */
+  release(socket: Socket): Buffer {
+    return Buffer.from(this.#connections.get(socket)?.release() ?? '', 'latin1');
+  }
+
+  forget(socket: Socket, connection: PlainConnection): void {
+    this.#connections.delete(socket);
+    this.#queue.delete(connection);
+    this.account(connection, 0);
+  }
+
+  /** Notes that `count` answers have left, or cannot leave any more. */
+  settle(count: number): void {
+    this.underWay -= count;
+    this.options.settled();
+  }
+
+  closeIdle(): void {
+    for (const connection of this.#connections.values()) connection.closeIfIdle();
+  }
+
+  /** Records what `connection` buffers now. Over budget, the connections that have been stuck longest are closed. */
+  account(connection: PlainConnection, bytes: number): void {
+    this.#bufferedBytes += bytes - (this.#buffering.get(connection) ?? 0);
+    if (bytes === 0) {
+      this.#buffering.delete(connection);
+      return;
+    }
+    this.#buffering.set(connection, bytes);
+    for (const oldest of this.#buffering.keys()) {
+      if (this.#bufferedBytes <= MAX_HTTP_BUFFERED_BYTES) break;
+      oldest.evict();
+    }
+  }
+
+  /** Gives `connection` new credit in a later turn. */
+  enqueue(connection: PlainConnection): void {
+    this.#queue.add(connection);
+    if (this.#isTurnScheduled) return;
+    this.#isTurnScheduled = true;
+    setImmediate(this.#turn);
+  }
+
+  readonly #turn = (): void => {
+    this.credit = ALL_HTTP_BYTES_PER_TURN;
+    const deadline = performance.now() + HTTP_TURN_MS;
+    // A connection that uses up its credit again joins the end of the queue, and must not run twice.
+    let count = Math.min(this.#queue.size, HTTP_CONNECTIONS_PER_TURN);
+    for (const connection of this.#queue) {
+      this.#queue.delete(connection);
+      connection.grantCredit();
+      count -= 1;
+      if (count === 0 || this.credit <= 0 || performance.now() > deadline) break;
+    }
+    this.#isTurnScheduled = this.#queue.size > 0;
+    if (this.#isTurnScheduled) setImmediate(this.#turn);
+  };
+}
+
+/**
+ * Requests in the same lane can be in flight together, because the node applies those for one counter in the order in
+ * which they arrive. Nothing orders two lanes: each has its own batches. A request in lane `alone` overlaps with no other.
+ */
+type Lane = 'increment' | 'operation' | 'local read' | 'consistent read' | 'alone';
+
+function laneOf({ type, query, fields }: PlainRequest): Lane {
+  if (type === 'value') return 'local read';
+  if (type === 'consistent_value') return query === '' ? 'consistent read' : 'alone';
+  // Operations with idempotency keys travel separately, so a resend can overtake.
+  if (hasKey(fields.headers)) return 'alone';
+  return type === 'increment' && query === '' ? 'increment' : 'operation';
+}
+
+interface Waiting {
+  readonly form: Form;
+  answer: Answer | null;
+}
+
+class PlainConnection {
+  readonly #socket: Socket;
+  readonly #all: PlainConnections;
+  readonly #parser = new PlainParser();
+  /** The fast path's requests that are not answered yet, in order. */
+  readonly #waiting: Waiting[] = [];
+  #lane: Lane = 'alone';
+  #http: HttpInput | null = null;
+  /** The request that node:http serves. `#waiting` is empty meanwhile. */
+  #exchange: Exchange | null = null;
+  /** Received bytes that are not served yet, one character per byte. */
+  #input = '';
+  /** Reads since the last time that any input was consumed. */
+  #pieces = 0;
+  /** `#input` is the beginning of a request whose end has not arrived. */
+  #isCut = false;
+  /** Bytes that may be parsed before other connections get their turn. */
+  #credit = HTTP_BYTES_PER_TURN;
+  #isAdvanceScheduled = false;
+  #bufferedBytes = 0;
+  /** No further requests of this connection are served. */
+  #isOver = false;
+  /** The socket is closed, or no longer speaks HTTP. */
+  #isGone = false;
+  /** The client sends nothing more. */
+  #hasEnded = false;
+  #hasAnswered = false;
+  /** The header fields of the last request. */
+  #fields: PlainRequest['fields'] | null = null;
+  /** Milliseconds since it was accepted, last answered, or began a request. */
+  #silence = 0;
+  /** Milliseconds for which output has been waiting without any write completing, and the bytes sent until then. */
+  #stall = 0;
+  #sentBytes = 0;
+  readonly #left = () => this.#all.settle(1);
+
+  constructor(socket: Socket, all: PlainConnections) {
+    this.#socket = socket;
+    this.#all = all;
+    receive(socket, this.#receive);
+    socket.on('end', this.#end).on('close', this.#close).on('drain', this.#advance).on('error', ignore);
+  }
+
+  get response(): ServerResponse | null {
+    return this.#exchange?.response ?? null;
+  }
+
+  /** A connection is not idle before its last answer has left, nor in the middle of a request. */
+  closeIfIdle(): void {
+    const { response } = this;
+    if (response !== null) response.shouldKeepAlive = false;
+    const isBusy = this.#waiting.length > 0 || this.#exchange !== null || this.#input !== '';
+    if (!isBusy && this.#socket.writableLength === 0) this.#socket.destroy();
+  }
+
+  evict(): void {
+    this.#all.options.evicted?.(this.#socket);
+    this.#destroy();
+  }
+
+  /** Enforces the timeouts. A client that waits for an answer is not silent. */
+  waited(milliseconds: number): void {
+    const socket = this.#socket;
+    const sentBytes = socket.writableLength === 0 ? -1 : socket.bytesWritten - socket.writableLength;
+    this.#stall = sentBytes >= 0 && sentBytes === this.#sentBytes ? this.#stall + milliseconds : 0;
+    this.#sentBytes = sentBytes;
+    if (this.#stall > SEND_TIMEOUT_MS) this.#destroy();
+    this.#account();
+    if (this.#isGone || this.#waiting.length > 0 || this.#exchange?.hasArrived === true) return;
+    this.#silence += milliseconds;
+    // Routes that read a body have a timeout of their own.
+    const isInHead = this.#exchange === null ? this.#isCut || !this.#hasAnswered : this.response === null;
+    const isDue = isInHead && socket.writable;
+    const limit = isDue ? this.#all.options.requestTimeoutMs : KEEP_ALIVE_MS + KEEP_ALIVE_GRACE_MS;
+    if (this.#silence <= limit) return;
+    if (isDue) this.#refuse(LATE);
+    else socket.destroy();
+  }
+
+  grantCredit(): void {
+    this.#credit = HTTP_BYTES_PER_TURN;
+    this.#advance();
+  }
+
+  readonly #receive = (bytes: Buffer): void => {
+    if (this.#isOver) return;
+    if (this.#input === '' && this.#exchange === null) this.#silence = 0;
+    this.#input += bytes.toString('latin1');
+    this.#pieces += 1;
+    this.#advance();
+  };
+
+  /** Starts as many requests as order, backpressure and credit allow. Called whenever one of these changes. */
+  readonly #advance = (): void => {
+    this.#isAdvanceScheduled = false;
+    this.#isCut = false;
+    while (this.#isOpen() && this.#input !== '') {
+      if (this.#credit <= 0 || this.#all.credit <= 0) {
+        this.#all.enqueue(this);
+        break;
+      }
+      if (!(this.#exchange === null ? this.#startNext() : this.#feed(this.#exchange))) break;
+    }
+    if (this.#isGone) return;
+    // Only reads that start together share a round. An earlier round can finish later, and with a newer value.
+    if (this.#lane === 'consistent read') this.#lane = 'alone';
+    if (this.#isOver) this.#input = '';
+    // A short slice would keep the whole read alive.
+    else if (this.#input !== '' && this.#input.length < SMALL_BYTES) this.#input = ownString(this.#input);
+    if (this.#hasEnded && !this.#isOver) this.#finishInput();
+    this.#throttle();
+    this.#account();
+  };
+
+  #isOpen(): boolean {
+    // node:http ends the socket after a malformed request, and after a response that closes the connection.
+    if (this.#http !== null && !this.#socket.writable) this.#isOver = true;
+    return !this.#isOver;
+  }
+
+  /** Stops reading while the input is backed up. Until then it reads ahead, to notice a client that goes away. */
+  readonly #throttle = (): void => {
+    const socket = this.#socket;
+    const { length } = this.#input;
+    if (length >= HTTP_BYTES_PER_TURN || (length > 0 && this.#pieces > MAX_PIECES)) socket.pause();
+    else if (socket.isPaused()) socket.resume();
+  };
+
+  readonly #account = (): void => {
+    if (this.#isGone) return;
+    const { readableLength, writableLength } = this.#socket;
+    const total = this.#input.length + readableLength + writableLength + (this.#exchange?.bufferedBytes ?? 0);
+    const bytes = total < SMALL_BYTES ? 0 : total;
+    if (bytes === this.#bufferedBytes) return;
+    this.#bufferedBytes = bytes;
+    this.#all.account(this, bytes);
+  };
+
+  #consume(length: number): void {
+    const cost = Math.max(length, MIN_COST);
+    this.#input = this.#input.slice(length);
+    this.#pieces = 0;
+    this.#credit -= cost;
+    this.#all.credit -= cost;
+  }
+
+  /** Starts the next request. False if it has to wait. */
+  #startNext(): boolean {
+    const inFlight = this.#waiting.length;
+    if (inFlight >= MAX_PIPELINED || this.#socket.writableNeedDrain) return false;
+    if (inFlight > 0 && (this.#lane === 'alone' || this.#all.isStopping)) return false;
+    const request = this.#parser.parse(this.#input, 0);
+    if (request === 'cut' && this.#pieces <= MAX_PIECES) {
+      this.#isCut = true;
+      return false;
+    }
+    if (request === 'cut' || request === null || !this.#claim(request))
+      return inFlight === 0 && this.#handOver();
+    const lane = laneOf(request);
+    if (inFlight > 0 && lane !== this.#lane) return false;
+    this.#lane = lane;
+    this.#consume(request.length);
+    this.#serve(request);
+    return true;
+  }
+
+  #claim({ fields }: PlainRequest): boolean {
+    const { authorization } = fields.headers;
+    const isSame = this.#fields !== null && authorization === this.#fields.headers.authorization;
+    if (!isSame && this.#all.options.claim?.(this.#socket, authorization) === false) return false;
+    this.#fields = fields;
+    return true;
+  }
+
+  #serve(request: PlainRequest): void {
+    const waiting: Waiting = { form: request.fields.form, answer: null };
+    const { options } = this.#all;
+    this.#all.underWay += 1;
+    this.#isOver = request.isLast || this.#all.isStopping;
+    if (this.#waiting.push(waiting) === 1) options.busy(this.#socket);
+    options.answer(request, (answer) => {
+      waiting.answer = answer;
+      this.#answer();
+    });
+  }
+
+  /** Writes the answers that are known, up to the first one that is not. */
+  #answer(): void {
+    for (let next = this.#waiting[0]; next !== undefined && next.answer !== null; next = this.#waiting[0]) {
+      this.#waiting.shift();
+      this.#write(next.answer, next.form);
+    }
+  }
+
+  #write(answer: Answer, form: Form): void {
+    const socket = this.#socket;
+    const isIdle = this.#waiting.length === 0;
+    const hasMore = this.#input !== '';
+    const isDone = (this.#hasEnded || answer.closes === true) && !hasMore;
+    const isLast = isIdle && (this.#isOver || isDone || this.#all.isStopping);
+    this.#silence = 0;
+    this.#hasAnswered = true;
+    socket.write(responseOf(answer, form, isLast), this.#left);
+    if (!isIdle) return;
+    this.#all.options.idle(socket);
+    if (isLast) {
+      this.#discardInput();
+      socket.end();
+    } else if (hasMore && !this.#isAdvanceScheduled) {
+      // Not at once: the node may be in the middle of delivering answers.
+      this.#isAdvanceScheduled = true;
+      queueMicrotask(this.#advance);
+    }
+  }
+
+  /** Leaves the next request to node:http. */
+  #handOver(): true {
+    // Some clients send an extra empty line after a body (RFC 9112, section 2.2).
+    const [newlines] = LEADING_NEWLINES.exec(this.#input) ?? [];
+    if (newlines === undefined) {
+      this.#exchange = new Exchange();
+      this.#all.credit -= EXCHANGE_COST;
+    } else this.#consume(newlines.length);
+    return true;
+  }
+
+  /** Passes the next part of its request to node:http. False if it has the whole request. */
+  #feed(exchange: Exchange): boolean {
+    if (exchange.hasArrived) return false;
+    if (this.#http === null) {
+      this.#http = this.#all.options.connectHttp(this.#socket);
+      // node:http resumes the socket after each request.
+      this.#socket.on('resume', this.#throttle);
+    }
+    const part = exchange.take(this.#input.slice(0, this.#credit));
+    this.#consume(part.length);
+    this.#http.parse(Buffer.from(part, 'latin1'));
+    this.#completeExchange();
+    return true;
+  }
+
+  track(response: ServerResponse): boolean {
+    const exchange = this.#exchange;
+    if (exchange === null || exchange.response !== null) {
+      // The two parsers disagree about where a request ends, so nothing that follows can be trusted.
+      this.#destroy();
+      return false;
+    }
+    exchange.response = response;
+    // node:http may give the connection to another token.
+    this.#fields = null;
+    this.#all.underWay += 1;
+    this.#all.options.busy(this.#socket);
+    if (this.#all.isStopping) response.shouldKeepAlive = false;
+    response.once('prefinish', this.#account).once('close', () => {
+      exchange.isAnswered = true;
+      this.#all.options.idle(this.#socket);
+      this.#completeExchange();
+      this.#all.settle(1);
+      this.#advance();
+    });
+    return true;
+  }
+
+  /** Returns the connection to the fast path, once node:http has both read its request and sent the response. */
+  #completeExchange(): void {
+    if (this.#exchange?.isAnswered !== true || !this.#exchange.hasArrived) return;
+    this.#exchange = null;
+    // Such requests can be expensive, so a connection gets one per turn.
+    this.#credit = 0;
+    this.#silence = 0;
+    this.#hasAnswered = true;
+    // The keep-alive timer of node:http doesn't know about requests on the fast path.
+    this.#socket.setTimeout(0);
+  }
+
+  /** Returns the input that is not served yet. */
+  release(): string {
+    const socket = this.#socket;
+    const input = this.#input;
+    receiveNoMore(socket, this.#receive);
+    socket.off('end', this.#end).off('close', this.#close).off('drain', this.#advance);
+    socket.off('resume', this.#throttle).off('error', ignore);
+    this.#close();
+    return input;
+  }
+
+  readonly #end = (): void => {
+    this.#hasEnded = true;
+    this.#advance();
+  };
+
+  /** Closes a connection whose client sends nothing more, once its complete requests are answered. */
+  #finishInput(): void {
+    if (this.#waiting.length > 0 || this.#exchange?.hasArrived === true) return;
+    if (this.#isCut) this.#refuse(CUT_OFF);
+    else if (this.#input === '') {
+      this.#isOver = true;
+      if (this.#exchange === null) this.#socket.end();
+      else this.#http?.end();
+    }
+  }
+
+  #refuse(answer: Answer): void {
+    this.#discardInput();
+    refuseConnection(this.#socket, answer);
+  }
+
+  /** Keeps reading, because closing with unread bytes resets the connection, and the client could lose the answer. */
+  #discardInput(): void {
+    this.#isOver = true;
+    this.#input = '';
+    this.#socket.resume();
+  }
+
+  #destroy(): void {
+    this.#socket.destroy();
+    this.#close();
+  }
+
+  readonly #close = (): void => {
+    this.#isOver = true;
+    this.#isGone = true;
+    this.#input = '';
+    this.#all.forget(this.#socket, this);
+    const lost = this.#waiting.splice(0).length;
+    if (lost > 0) this.#all.settle(lost);
+  };
+}
+
+/** Errors need no handling: a cut connection also emits `close`. */
+function ignore(): void {}
+
+const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${KEEP_ALIVE_MS / 1_000}\r\n\r\n`;
+const CLOSE = 'Connection: close\r\n\r\n';
+
+function startOf(status: number, form: Form): string {
+  return `HTTP/1.1 ${status} ${reasonPhrase(status)}\r\nContent-Type: ${contentType(status, form)}\r\nContent-Length: `;
+}
+
+const USUAL_START = ownString(startOf(200, 'text'));
+
+/** Formats a response as node:http does. */
+function responseOf(answer: Answer, form: Form, isLast: boolean): string {
+  const { status, headers } = answer;
+  const body = bodyOf(answer, form);
+  let response = `${status === 200 && form === 'text' ? USUAL_START : startOf(status, form)}${Buffer.byteLength(body)}\r\nCache-Control: no-store\r\n`;
+  for (const name in headers) response += `${name}: ${headers[name]}\r\n`;
+  return `${response}Date: ${httpDate()}\r\n${isLast ? CLOSE : KEEP_ALIVE}${body}`;
+}
+
+let date: string | null = null;
+
+/** The Date field. Like node:http, it reads the clock once a second. */
+function httpDate(): string {
+  if (date !== null) return date;
+  const now = new Date();
+  setTimeout(() => {
+    date = null;
+  }, 1_000 - now.getMilliseconds()).unref();
+  date = now.toUTCString();
+  return date;
+}

@@ -1,0 +1,184 @@
+/** Decides whether this node may take part in the cluster, and which peers may connect to it. */
+
+import type { Address } from '../cluster/configuration.ts';
+import { type Instance, objection, staleness } from '../cluster/instance.ts';
+import { addressesOf, type Membership, memberNamed, membersOf } from '../cluster/membership.ts';
+import { REMOVED, stranger } from '../cluster/membership-check.ts';
+import type { NodeStore, StoreRefusal } from '../engine/ports.ts';
+import { explain } from '../observe/explain.ts';
+import type { Log } from '../observe/log.ts';
+import type { Settings } from '../settings.ts';
+import type { GreetingResult } from '../transport/greeting.ts';
+import { clusterOf, FOREIGN, GONE, type Hello, type Refusal, TOO_EARLY } from '../transport/hello.ts';
+import { Claims } from './claims.ts';
+import type { Twins } from './clone-detection.ts';
+import { holdsVotes, logGivenUp } from './store-contents.ts';
+
+const DISK_ADVICE =
+  'Check that the disk works and has free space. Follow the log line "refused" before you start this node again.';
+const PROCESS_ADVICE =
+  'After a power cut, a node with --durability process lacks its latest changes. It gets them from the others.';
+
+interface AdmissionOptions {
+  readonly store: NodeStore;
+  readonly instance: Instance;
+  readonly durability: Settings['durability'];
+  readonly log: Log;
+  /** Null before this node has a config. */
+  readonly membership: () => Membership | null;
+  readonly twins: Pick<Twins, 'known' | 'isAlone'>;
+  /** Called at the hello of a removed node that does not know of its removal. */
+  readonly removed: (hello: Hello) => void;
+  /** A node of the cluster says hello from another address than before. */
+  readonly moved: (hello: Hello) => void;
+  /** The cluster has refused this node, which must stop taking part. */
+  readonly refused: (reason: string) => void;
+}
+
+export class Admission {
+  /** Whether a refusal was lifted. The config from before it counts no more. */
+  isForgiven = false;
+  readonly claims: Claims;
+  readonly #options: AdmissionOptions;
+  #refusal: StoreRefusal | null;
+  #isLossLogged = false;
+  /** The list that is being taken: nodes there, or with that first list, can refuse this one. Null: any can. */
+  #addresses: readonly Address[] | null = null;
+
+  constructor(options: AdmissionOptions) {
+    this.#options = options;
+    this.claims = new Claims(options.log);
+    this.#refusal = options.store.refusal;
+    if (this.#refusal !== null) options.log('error', 'refused', { reason: this.#refusal.reason });
+  }
+
+  /** The node that keeps this one out of the cluster, and why; null if it may take part. */
+  get refusal(): StoreRefusal | null {
+    return this.#refusal;
+  }
+
+  /**
+   * Prepares for a config with `addresses`. A refusal by any other node no longer counts: it may come from
+   * another cluster, which knew a different node at this address. A store that has voted stays refused.
+   */
+  async begin(addresses: readonly Address[]): Promise<void> {
+    this.#addresses = addresses;
+    const refusal = this.#refusal;
+    if (refusal === null || addresses.includes(refusal.by)) return;
+    if (!refusal.isOldCopy && !holdsVotes(this.#options.store)) await this.forgive();
+  }
+
+  /** Stops voting under the present list, since `by` is about to add this node to its cluster. */
+  async reserve(by: Address): Promise<void> {
+    const reason = `${by} adds this node to its cluster. If that has failed, POST the list to ${by} again`;
+    this.#refusal = { by, reason };
+    this.#options.refused(reason);
+    await this.#options.store.refuse(this.#refusal);
+  }
+
+  /** The cluster takes this node in after all, as a new one. */
+  async forgive(): Promise<void> {
+    if (this.#refusal === null) return;
+    await this.#options.store.refuse(null);
+    this.#refusal = null;
+    this.isForgiven = true;
+  }
+
+  /**
+   * Checks the peer against this node's knowledge of the cluster, and this node against the peer's memory. A node that
+   * has lost its store or runs on an old copy has forgotten promises. If it voted, counted increments could vanish.
+   */
+  judge(hello: Hello): Refusal | null {
+    if (this.#refusal !== null) return { status: GONE, reason: this.#refusal.reason };
+    const { twins, instance, membership, moved, removed, store } = this.#options;
+    const { from, id } = hello;
+    const present = membership();
+    const isOther = present !== null && hello.cluster !== clusterOf(present.cluster);
+    if (isOther) this.claims.note(hello);
+    if (isOther && holdsVotes(store)) {
+      const nodes = membersOf(present).voters.map(({ address }) => address);
+      const reason = `${present.address} holds counters of another cluster, of ${nodes.join(', ')}`;
+      return { status: FOREIGN, reason };
+    }
+    const isStranger = present === null ? null : stranger(present, hello);
+    const peer = present === null ? null : memberNamed(present, id);
+    const listed = present === null ? this.#addresses : addressesOf(present);
+    // The cluster may have grown since its first list. A start script still posts that one.
+    const isSameList = hello.cluster === clusterOf(this.#addresses ?? present?.cluster ?? []);
+    if (isStranger === null && peer === null && listed?.includes(from) === false && !isSameList) return null;
+    if (isStranger === REMOVED) removed(hello);
+    const theirs = isStranger ?? objection(twins.known(id), hello);
+    if (theirs !== null) return { status: GONE, reason: `${from} ${theirs}` };
+    const ours = this.#isAboutAnother(hello)
+      ? null
+      : (objection(hello.known, instance) ?? this.#staleness(hello));
+    if (ours !== null) return { status: GONE, reason: this.#refuse(hello, ours) };
+    if (!twins.isAlone(hello))
+      return {
+        status: TOO_EARLY,
+        reason: `another process with the store of ${from} may still be connected`,
+      };
+    if (peer !== null && peer.address !== from && id !== present?.self) moved(hello);
+    return null;
+  }
+
+  /**
+   * Whether the peer speaks of another node. It was at this address before this one moved here or back, or the voters
+   * have replaced it by this one since the peer last heard of them.
+   */
+  #isAboutAnother({ id: peer, known, to }: Hello): boolean {
+    const present = this.#options.membership();
+    if (present === null || known === null || known.id === present.self) return false;
+    const { epoch, voters, leavers } = present.configuration;
+    const isListed = [...voters, ...leavers].some(({ id }) => id === present.self);
+    const haveMet = this.#options.twins.known(peer) !== null;
+    return present.place !== to || haveMet || (epoch > 1 && isListed);
+  }
+
+  #staleness({ from, known }: Hello): string | null {
+    const { store, durability, log } = this.#options;
+    const reason = known === null ? null : staleness(known, store.lastChange());
+    if (reason === null || durability === 'disk') return reason;
+    // A power cut can take back writes that were not flushed. That is the risk of this setting.
+    // Every hello of every peer reveals the loss, so it is logged only once.
+    if (!this.#isLossLogged)
+      log('warn', 'data lost', { peer: from, reason: `this node ${reason}`, advice: PROCESS_ADVICE });
+    this.#isLossLogged = true;
+    return null;
+  }
+
+  #refuse({ from: by, to, known }: Hello, cause: string): string {
+    const { store, log, refused, membership } = this.#options;
+    const isOldCopy = known?.identity === store.identity;
+    const empty = isOldCopy ? 'start it without data, and ' : '';
+    // Both nodes log it.
+    const reason =
+      `${to} ${cause}. So ${by} refuses it, and it takes no part in the cluster. ` +
+      `If its latest data still exist, start it on them. If they are lost, ${empty}` +
+      `run: quorate members replace ${to} ${to} --node ${by}`;
+    this.#refusal = { by, reason, isOldCopy };
+    log('error', 'refused', { reason });
+    store.refuse(this.#refusal).catch((error: unknown) => {
+      log('error', 'refusal not stored', { reason: explain(error), advice: DISK_ADVICE });
+    });
+    refused(reason);
+    if (isOldCopy) logGivenUp(store, membership()?.self ?? store.identity, log);
+    return reason;
+  }
+}
+
+/**
+ * Why the cluster may never count the increments that this node records alone. It continues a sentence, and is empty if
+ * there is no doubt. Only the peers can know that a node's data directory was emptied.
+ */
+export function doubts(
+  { configuration, peers }: Membership,
+  greetings: ReadonlyMap<Address, GreetingResult>,
+): string {
+  const refusals = [...greetings].flatMap(([peer, greeting]) =>
+    typeof greeting === 'object' ? [`; the link to ${peer} is refused: ${greeting.reason}`] : [],
+  );
+  if (refusals.length > 0) return refusals.join('');
+  const isHeard = greetings.size > 0 || Object.keys(peers).length > 0 || configuration.voters.length === 1;
+  return isHeard ? '' : '; no peer has answered since this node was created';
+}

@@ -1,0 +1,301 @@
+import {
+  type Address,
+  type Configuration,
+  formerNode,
+  isAwaited,
+  type NodeChange,
+  nextConfiguration,
+  type View,
+  viewOf,
+} from '../cluster/configuration.ts';
+import type { NodeEnvironment } from '../cluster/environment.ts';
+import { type Facts, NO_FACTS, withFacts } from '../cluster/gossip-state.ts';
+import { type Membership, NOTHING_DECIDED } from '../cluster/membership.ts';
+import type { MemberMessage } from '../engine/ports.ts';
+import { STATUS_EVERY } from '../limits.ts';
+import type { NodeName } from '../paxos/ballot.ts';
+import { majority } from '../paxos/environment.ts';
+import { Sweep, type SweepMessage, type SweepOptions } from '../sync/state-transfer.ts';
+import { Succession } from './next-configuration.ts';
+
+interface MembersOptions
+  extends Omit<SweepOptions, 'environment' | 'cursor' | 'send' | 'advanced' | 'isNewNodeBehind'> {
+  readonly membership: Membership;
+  readonly environment: NodeEnvironment;
+  readonly send: (to: NodeName, message: MemberMessage) => void;
+  /** Makes `membership` durable, not before the chosen votes that were learned earlier. */
+  readonly remember: (membership: Membership, when: 'now' | 'later') => void;
+  /** Calls `run` when every membership that was remembered with `now` is durable. */
+  readonly whenDurable: (run: () => void) => void;
+  /** This node is in a new epoch, or knows more names. */
+  readonly entered: (isNewEpoch: boolean) => void;
+  /** Whether this node has increments that are not known to be counted. */
+  readonly hasPending: () => boolean;
+  /** This node was removed, and nothing of it is left to count. */
+  readonly left: () => void;
+}
+
+/** How far a node has come in its epoch: from 0 to 1. */
+interface Status {
+  readonly epoch: number;
+  readonly carriedOver: number;
+}
+
+/**
+ * The nodes of the cluster as this one knows them. It closes an epoch when it hears of the next configuration,
+ * carries the counters over, and tells the other nodes (docs/protocol.md, "Changing the nodes").
+ */
+export class Members {
+  readonly #options: MembersOptions;
+  #membership: Membership;
+  #succession: Succession;
+  #sweep: Sweep;
+  readonly #statuses = new Map<NodeName, Status>();
+  /** The nodes that know that this one has drained. */
+  readonly #confirmed = new Set<NodeName>();
+  /** The drained leavers that this node has stored. It names only those to others: a leaver that is named may end. */
+  #drained: readonly NodeName[];
+  #isClosing = false;
+  #isWhole: boolean;
+  #tellAt = 0;
+
+  constructor(options: MembersOptions) {
+    this.#options = options;
+    this.#membership = options.membership;
+    this.#drained = options.membership.drained;
+    this.#isWhole = options.membership.cursor === null;
+    this.#succession = this.#newSuccession();
+    this.#sweep = this.#newSweep();
+  }
+
+  get membership(): Membership {
+    return this.#membership;
+  }
+
+  /** A later configuration is being stored. Until that is done, this node handles no message. */
+  get isClosing(): boolean {
+    return this.#isClosing;
+  }
+
+  /** Whether this node durably holds every vote that was chosen in earlier epochs, or a higher one. */
+  get isWhole(): boolean {
+    return this.#isWhole;
+  }
+
+  /** Whether the sweep of this epoch has passed the counter. */
+  isSwept(counter: string): boolean {
+    return this.#sweep.includes(counter);
+  }
+
+  /** How far each node is known to have come in this epoch. */
+  carriedOver(node: NodeName): number {
+    if (this.#isClosing) return 0;
+    const { self, epoch } = this.#options.environment;
+    if (epoch === 1) return 1;
+    if (node === self) return this.#isWhole ? 1 : this.#sweep.progress;
+    const status = this.#statuses.get(node);
+    return status?.epoch === epoch ? status.carriedOver : 0;
+  }
+
+  rememberPeers(peers: Membership['peers'], when: 'now' | 'later'): void {
+    this.#update({ peers }, when);
+  }
+
+  /** Proposes to change the nodes. The voters may decide on another proposal. */
+  propose(change: NodeChange): void {
+    const { configuration, stores, drained } = this.#membership;
+    if (formerNode(configuration, change) !== null) throw new RangeError('a removed node cannot come back');
+    const all = { ...change, drained: [...new Set([...drained, ...change.drained])] };
+    this.#succession.propose(nextConfiguration(configuration, stores, all));
+  }
+
+  giveUp(): void {
+    this.#succession.giveUp();
+  }
+
+  /** `place`: the address at which `node` was listed first. */
+  linkUp(node: NodeName, place: Address): void {
+    const { configuration, stores } = this.#membership;
+    if (isAwaited(configuration, stores, place)) this.#know({ ...NO_FACTS, stores: { [place]: [node] } });
+    this.#options.send(node, this.#news);
+    this.#tellAt = 0;
+    this.#sweep.linkUp();
+    this.#succession.livenessChanged();
+  }
+
+  /** `node` is reached at another address since its start with that `incarnation`. */
+  moved(node: NodeName, address: Address, incarnation: number): void {
+    this.#know({ ...NO_FACTS, moves: { [node]: { address, incarnation } } });
+  }
+
+  linkDown(): void {
+    this.#succession.livenessChanged();
+  }
+
+  receive(from: NodeName, message: MemberMessage): void {
+    switch (message.type) {
+      case 'configuration':
+        this.#hear(message);
+        if (message.drained.includes(this.#membership.self)) this.#confirmed.add(from);
+        if (message.configuration.epoch < this.#options.environment.epoch)
+          this.#options.send(from, this.#news);
+        else if (message.drained.includes(from) && this.#options.environment.isVoter)
+          this.#options.whenDurable(() => this.#options.send(from, this.#news));
+        break;
+      case 'status':
+        this.#statuses.set(from, message);
+        // A node of a later epoch answers with its configuration.
+        if (message.epoch !== this.#options.environment.epoch) this.#options.send(from, this.#news);
+        break;
+      case 'succession':
+        if (message.epoch === this.#options.environment.epoch)
+          this.#succession.receive(from, message.message);
+        break;
+      default:
+        this.#sweep.receive(from, message);
+    }
+  }
+
+  tick(): void {
+    const { environment } = this.#options;
+    if (this.#isClosing) return;
+    this.#succession.tick();
+    this.#sweep.tick();
+    if (environment.epoch === 1 || environment.now < this.#tellAt) return;
+    this.#tellAt = environment.now + STATUS_EVERY;
+    const { self, epoch } = environment;
+    this.#toAll({ type: 'status', epoch, carriedOver: this.carriedOver(self) });
+    this.#drain();
+  }
+
+  get #news(): MemberMessage {
+    const { configuration, stores, moves } = this.#membership;
+    return { type: 'configuration', configuration, stores, moves, drained: this.#drained };
+  }
+
+  /**
+   * A removed node says when nothing of it is left to count. It ends when a majority of the voters knows that, and has
+   * carried all counters over: until then they may need it, even if the operator has given it up.
+   */
+  #drain(): void {
+    const { environment, hasPending } = this.#options;
+    const { self, nodes, leavers, gone, before } = environment;
+    const isLeaver = leavers.includes(self);
+    if (isLeaver ? hasPending() : !gone.includes(self)) return;
+    if (isLeaver && !this.#membership.drained.includes(self)) this.#know({ ...NO_FACTS, drained: [self] });
+    const unaware = isLeaver ? nodes.filter((node) => !this.#confirmed.has(node)) : [];
+    for (const node of unaware) this.#options.send(node, this.#news);
+    const isNeeded = isLeaver || before.includes(self);
+    const whole = nodes.filter((node) => this.carriedOver(node) === 1 && !unaware.includes(node));
+    if (!isNeeded || whole.length >= majority(nodes.length)) this.#end();
+  }
+
+  #end(): void {
+    if (this.#membership.hasLeft) return;
+    this.#update({ hasLeft: true }, 'now');
+    this.#options.whenDurable(() => this.#options.left());
+  }
+
+  #hear({ configuration, ...facts }: MemberMessage & { readonly type: 'configuration' }): void {
+    if (configuration.epoch > this.#membership.configuration.epoch) this.#enter(configuration, facts);
+    else this.#know(facts);
+  }
+
+  /** Stores the facts that another node has sent, and passes new ones on. */
+  #know(told: Facts): void {
+    const news = withFacts(this.#membership, told);
+    if (news === null) return;
+    this.#update(news, 'now');
+    if (!this.#isClosing) {
+      this.#options.environment.enter(this.#view);
+      this.#options.entered(false);
+    }
+    this.#options.whenDurable(() => {
+      this.#drained = news.drained;
+      this.#toAll(this.#news);
+    });
+  }
+
+  /** Closes the present epoch: no ballot of it is accepted any more once `configuration` is durable. */
+  #enter(configuration: Configuration, facts: Facts): void {
+    this.#isClosing = true;
+    this.#know(facts);
+    this.#update({ configuration, next: NOTHING_DECIDED, cursor: '' }, 'now');
+    this.#options.whenDurable(() => {
+      if (this.#membership.configuration !== configuration) return;
+      this.#isClosing = false;
+      // The other nodes may have been faster.
+      for (const [node, { epoch }] of this.#statuses)
+        if (epoch < configuration.epoch) this.#statuses.delete(node);
+      this.#tellAt = 0;
+      this.#isWhole = false;
+      this.#options.environment.enter(this.#view);
+      this.#succession = this.#newSuccession();
+      this.#sweep = this.#newSweep();
+      this.#toAll(this.#news);
+      this.#options.entered(true);
+    });
+  }
+
+  get #view(): View {
+    const { self, configuration, stores, drained } = this.#membership;
+    return viewOf(self, configuration, stores, drained);
+  }
+
+  #toAll(message: MemberMessage): void {
+    const { self, nodes, leavers, before } = this.#options.environment;
+    for (const node of new Set([...nodes, ...leavers, ...before]))
+      if (node !== self) this.#options.send(node, message);
+  }
+
+  #update(changed: Partial<Membership>, when: 'now' | 'later'): void {
+    this.#membership = { ...this.#membership, ...changed };
+    this.#options.remember(this.#membership, when);
+  }
+
+  #newSuccession(): Succession {
+    const { environment, send, whenDurable } = this.#options;
+    const { epoch } = environment;
+    return new Succession(
+      {
+        environment,
+        isWhole: () => this.isWhole,
+        send: (to, message) => send(to, { type: 'succession', epoch, message }),
+        persist: (next, run) => {
+          // Its epoch is over.
+          if (this.#isClosing) return;
+          this.#update({ next }, 'now');
+          whenDurable(() => {
+            if (environment.epoch === epoch) run();
+          });
+        },
+        decided: (configuration) => {
+          // This node may have heard of it, or of a later one, while the decision was being stored.
+          if (configuration.epoch > this.#membership.configuration.epoch)
+            this.#enter(configuration, NO_FACTS);
+        },
+      },
+      this.#membership.next,
+    );
+  }
+
+  #newSweep(): Sweep {
+    const { environment, ...options } = this.#options;
+    const { cursor } = this.#membership;
+    const { epoch } = environment;
+    const advanced = (to: string | null) => {
+      if (this.#isClosing || environment.epoch !== epoch) return;
+      this.#update({ cursor: to }, to === null ? 'now' : 'later');
+      if (to !== null) return;
+      this.#options.whenDurable(() => {
+        if (environment.epoch !== epoch) return;
+        this.#isWhole = true;
+        this.#tellAt = 0;
+      });
+    };
+    const send = (to: NodeName, message: SweepMessage) => options.send(to, message);
+    const isBehind = (node: NodeName) => !environment.before.includes(node) && this.carriedOver(node) < 1;
+    const isNewNodeBehind = () => [...environment.alive].some(isBehind);
+    return new Sweep({ ...options, environment, cursor, send, advanced, isNewNodeBehind });
+  }
+}

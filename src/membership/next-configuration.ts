@@ -1,0 +1,123 @@
+import type { Configuration } from '../cluster/configuration.ts';
+import { type SuccessionShape, successionMachine } from '../cluster/configuration-register.ts';
+import { NOTHING_DECIDED } from '../cluster/membership.ts';
+import { SUCCESSION_DOUBT_AFTER, SUCCESSION_REPEATS_AFTER } from '../limits.ts';
+import { compareVotes, type NodeName } from '../paxos/ballot.ts';
+import type { Effect } from '../paxos/effects.ts';
+import type { Environment } from '../paxos/environment.ts';
+import type { Message, Register } from '../paxos/message.ts';
+import type { ReadReply } from '../paxos/reader.ts';
+import { Replica } from '../paxos/replica.ts';
+
+export type SuccessionMessage = Message<SuccessionShape>;
+
+interface SuccessionOptions {
+  readonly environment: Environment;
+  /** Whether this node has carried over all counters. Only then it promises and votes here. */
+  readonly isWhole: () => boolean;
+  readonly send: (to: NodeName, message: SuccessionMessage) => void;
+  /** Makes `register` durable, then calls `run`. */
+  readonly persist: (register: Register<SuccessionShape>, run: () => void) => void;
+  readonly decided: (configuration: Configuration) => void;
+}
+
+/** The voters of one epoch decide on the next configuration (docs/protocol.md, "Changing the nodes"). */
+export class Succession {
+  readonly #options: SuccessionOptions;
+  readonly #replica: Replica<SuccessionShape>;
+  #durable: Register<SuccessionShape>;
+  #proposed: Configuration | null = null;
+  /** The tick at which this node proposes again, or takes up a proposal that another node has left behind. */
+  #wakeAt = Infinity;
+  #isDecided = false;
+
+  constructor(options: SuccessionOptions, register: Register<SuccessionShape> = NOTHING_DECIDED) {
+    this.#options = options;
+    this.#durable = register;
+    this.#replica = new Replica<SuccessionShape>(
+      successionMachine,
+      options.environment,
+      register,
+      () => null,
+      () => this.#durable,
+    );
+  }
+
+  /** Proposes until a configuration is decided. It may be another one. */
+  propose(configuration: Configuration): void {
+    this.#proposed = configuration;
+    this.#submit();
+  }
+
+  /** Stops proposing. The proposal may be decided all the same. */
+  giveUp(): void {
+    this.#proposed = null;
+  }
+
+  receive(from: NodeName, message: SuccessionMessage): void {
+    const isVote = message.type === 'prepare' || message.type === 'accept';
+    if (isVote && !this.#options.isWhole()) return;
+    if (message.type !== 'counted' && message.type !== 'flushPending')
+      this.#carryOut(this.#replica.receive(from, message));
+  }
+
+  livenessChanged(): void {
+    this.#carryOut(this.#replica.liveness());
+  }
+
+  tick(): void {
+    const { now, random } = this.#options.environment;
+    const { alarm } = this.#replica;
+    if (alarm !== null && alarm <= now) this.#carryOut(this.#replica.tick());
+    const { vote, chosen } = this.#replica.register;
+    const isLeftBehind = !this.#isDecided && compareVotes(vote, chosen) > 0;
+    if (this.#wakeAt === Infinity && isLeftBehind)
+      this.#wakeAt = now + Math.ceil(SUCCESSION_DOUBT_AFTER * (1 + random() / 2));
+    if (now < this.#wakeAt) return;
+    this.#wakeAt = Infinity;
+    if (this.#proposed !== null) this.#submit();
+    else if (isLeftBehind) {
+      // A read carries the proposal on if it is not known to be chosen.
+      const deadline = now + SUCCESSION_DOUBT_AFTER;
+      this.#replica.step({ type: 'read', request: 0, all: false, deadline });
+      this.#carryOut(this.#replica.step({ type: 'turn' }));
+    }
+  }
+
+  #submit(): void {
+    const { environment, isWhole } = this.#options;
+    if (this.#proposed === null || this.#isDecided) return;
+    this.#wakeAt = environment.now + SUCCESSION_REPEATS_AFTER;
+    if (!isWhole()) return;
+    const command = { origin: environment.self, configuration: this.#proposed };
+    this.receive(environment.self, { type: 'submit', leader: null, command });
+  }
+
+  /** All effects of a step wait until the register is durable. A change is rare, and need not be fast. */
+  #carryOut(effects: readonly Effect<SuccessionShape, ReadReply<SuccessionShape>>[]): void {
+    const leave = () => {
+      for (const effect of effects) {
+        if (effect.type !== 'send') continue;
+        if (effect.to === this.#options.environment.self) this.receive(effect.to, effect.message);
+        else this.#options.send(effect.to, effect.message);
+      }
+      this.#review();
+    };
+    if (!effects.some(({ type }) => type === 'persist')) {
+      leave();
+      return;
+    }
+    const { register } = this.#replica;
+    this.#options.persist(register, () => {
+      this.#durable = register;
+      leave();
+    });
+  }
+
+  #review(): void {
+    const decided = this.#replica.chosen?.state ?? null;
+    if (decided === null || this.#isDecided) return;
+    this.#isDecided = true;
+    this.#options.decided(decided);
+  }
+}

@@ -1,0 +1,158 @@
+/** The first step of a change: which node is at each listed address, and may it be listed? */
+import { unavailable } from '../api/reasons.ts';
+import type { ConfigOutcome } from '../api/service.ts';
+import type { Address, Member } from '../cluster/configuration.ts';
+import { type Membership, membersOf } from '../cluster/membership.ts';
+import { MAX_WITNESSES, WITNESS_WITHIN_MS } from '../limits.ts';
+import type { Loop } from '../node/core.ts';
+import type { NodeName } from '../paxos/ballot.ts';
+import type { GreetingResult } from '../transport/greeting.ts';
+import { FORBIDDEN } from '../transport/hello.ts';
+import type { Links } from '../transport/links.ts';
+import { askPeer, type Standing, standingSchema } from '../transport/questions.ts';
+
+export interface RollCallOptions {
+  readonly links: Pick<Links, 'identify' | 'greetings' | 'inquire'>;
+  /** Says hello to `addresses`. The answers are in `links.greetings`. */
+  readonly greet: (addresses: readonly Address[]) => Promise<unknown>;
+}
+
+/** Which nodes are at the listed addresses. */
+export interface Attendance {
+  readonly members: readonly Member[];
+  /** How many of the nodes answered. */
+  readonly heard: number;
+  /** The listed addresses where a node answered that had no link yet. */
+  readonly awaited: readonly Address[];
+  /** The addresses of the nodes that are not in the cluster yet. */
+  readonly newcomers: readonly Address[];
+  /** Whether these are the present voters. */
+  readonly isPresent: boolean;
+  /** Whether some of the present voters are listed at new addresses. */
+  readonly hasMoved: boolean;
+}
+
+/** Finds the node at each address. Nodes with a link are not asked. */
+export async function callRoll(
+  { links, greet }: RollCallOptions,
+  loop: Loop,
+  addresses: readonly Address[],
+): Promise<Attendance | ConfigOutcome> {
+  const { membership } = loop.members;
+  const { self, address: own } = membership;
+  const { voters } = membersOf(membership);
+  const present = new Map(voters.map((voter) => [voter.address, voter]));
+  const isKnown = (address: Address) => address === own || loop.alive.has(present.get(address)?.name ?? '');
+  const others = addresses.filter((address) => !isKnown(address));
+  const [ids] = await Promise.all([links.identify(others), greet(others)]);
+  const isSameList = isSame([...present.keys()], addresses);
+  const members: Member[] = [];
+  const newcomers: Address[] = [];
+  for (const address of addresses) {
+    const voter = present.get(address);
+    const id = address === own ? self : (ids.get(address) ?? voter?.id ?? null);
+    const said = links.greetings.get(address);
+    if (id === null && !isSameList) return unavailable(`${silence(address, said)}; nothing was changed`);
+    const same = members.find((member) => id !== null && member.id === id);
+    if (same !== undefined) {
+      const reason = `${same.address} and ${address} are the same node; list only one of them`;
+      return { type: 'unidentified', reason };
+    }
+    members.push({ address, id });
+    if (id === null || !ids.has(address)) continue;
+    if (isRemoved(membership, id)) return unfit(address, 'was removed from this cluster before');
+    const isVoter = voters.some(({ name }) => name === id);
+    // In the first epoch nodes may be listed that were never heard of.
+    if (said === 'admitted' && (isVoter || voter?.id === null)) continue;
+    if (!isVoter) newcomers.push(address);
+    if (said === 'unconfigured' || (isSameList && voter?.id === null)) continue;
+    const standing = await askPeer(
+      links.inquire,
+      address,
+      { type: 'standing', reservedBy: null },
+      standingSchema,
+    );
+    const refusal = isVoter ? againstVoter(address, standing) : againstNewcomer(address, standing);
+    if (refusal !== null) return refusal;
+  }
+  const awaited = others.filter((address) => ids.has(address));
+  const heard = addresses.length - others.length + awaited.length;
+  const isPresent =
+    members.length === voters.length &&
+    voters.every(({ id, address }) =>
+      members.some((member) => (id === null ? member.address === address : member.id === id)),
+    );
+  return { members, heard, awaited, newcomers, isPresent, hasMoved: !isSameList };
+}
+
+/** The latest epoch among this node and some of the listed ones. A node that was away hears of a change only on a link. */
+export async function latestEpoch(
+  { links }: RollCallOptions,
+  { members, alive }: Loop,
+  { awaited }: Attendance,
+): Promise<number> {
+  const { self } = members.membership;
+  const linked = membersOf(members.membership).voters.filter(({ name }) => name !== self && alive.has(name));
+  const asked = [...new Set([...linked.map(({ address }) => address), ...awaited])].slice(0, MAX_WITNESSES);
+  const question = { type: 'standing', reservedBy: null } as const;
+  const standings = await Promise.all(
+    asked.map((address) => askPeer(links.inquire, address, question, standingSchema, WITNESS_WITHIN_MS)),
+  );
+  return Math.max(members.membership.configuration.epoch, ...standings.map((one) => one?.epoch ?? 0));
+}
+
+/** Keeps the newcomers from voting under another list (spec/tla/membership, Newcomer.tla). Null if all can join. */
+export async function reserve(
+  { links }: RollCallOptions,
+  newcomers: readonly Address[],
+  reservedBy: Address,
+): Promise<ConfigOutcome | null> {
+  const refusals = await Promise.all(
+    newcomers.map(async (address) => {
+      const standing = await askPeer(
+        links.inquire,
+        address,
+        { type: 'standing', reservedBy },
+        standingSchema,
+      );
+      return againstNewcomer(address, standing);
+    }),
+  );
+  return refusals.find((refusal) => refusal !== null) ?? null;
+}
+
+function isRemoved(membership: Membership, id: NodeName): boolean {
+  return (
+    membership.configuration.gone.includes(id) || membersOf(membership).leavers.some((one) => one.id === id)
+  );
+}
+
+function silence(address: Address, said: GreetingResult | undefined): string {
+  if (typeof said === 'object' && said.status === FORBIDDEN) return said.reason;
+  return `${address} does not answer: start a node there first`;
+}
+
+function againstVoter(address: Address, standing: Standing | null): ConfigOutcome | null {
+  if (standing?.isOldCopy) return unfit(address, 'runs on an old copy of its data');
+  const own = standing?.address ?? address;
+  if (own === address) return null;
+  const advice = `list it so, or restart it with --advertise ${address}`;
+  return conflict(`${address} is the node that goes by ${own}: ${advice}; nothing was changed`);
+}
+
+function againstNewcomer(address: Address, standing: Standing | null): ConfigOutcome | null {
+  if (standing !== null) return standing.obstacle === null ? null : unfit(address, standing.obstacle);
+  return unavailable(`${address} did not respond; nothing was changed`);
+}
+
+function unfit(address: Address, reason: string): ConfigOutcome {
+  return conflict(`${address} ${reason}: start it with an empty data directory; nothing was changed`);
+}
+
+export function conflict(reason: string): ConfigOutcome {
+  return { type: 'conflict', reason };
+}
+
+export function isSame(some: readonly string[], others: readonly string[]): boolean {
+  return some.length === others.length && some.every((one) => others.includes(one));
+}

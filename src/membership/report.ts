@@ -1,0 +1,89 @@
+/** A node's report on its cluster: the members, which of them are reachable, and the progress of a change. */
+import { SEE_RECOVERY } from '../api/reasons.ts';
+import type { ConfigReport, Readiness } from '../api/service.ts';
+import type { Address } from '../cluster/configuration.ts';
+import { type Membership, membersOf } from '../cluster/membership.ts';
+import type { Loop } from '../node/core.ts';
+import type { NodeName } from '../paxos/ballot.ts';
+import { majority } from '../paxos/environment.ts';
+
+/** Tracks since when each node has been reachable or unreachable. */
+export class Reachability {
+  readonly #startedAt = new Date();
+  readonly #since = new Map<NodeName, Date>();
+  readonly #redis = new Map<NodeName, Address | undefined>();
+
+  up(node: NodeName): void {
+    this.#since.set(node, new Date());
+  }
+
+  /** Where the node serves clients of Redis, if it does. */
+  servesRedis(node: NodeName, address: Address | undefined): void {
+    this.#redis.set(node, address);
+  }
+
+  down(node: NodeName): void {
+    this.#since.set(node, new Date());
+  }
+
+  since(node: NodeName): Date {
+    return this.#since.get(node) ?? this.#startedAt;
+  }
+
+  redis(node: NodeName): Address | undefined {
+    return this.#redis.get(node);
+  }
+}
+
+export function reportOf(
+  membership: Membership | null,
+  loop: Loop | null,
+  reachability: Reachability,
+): ConfigReport {
+  if (membership === null) return { actors: [], epoch: 0, nodes: [], leavers: [] };
+  const { voters, leavers } = membersOf(membership);
+  const { configuration, drained } = membership;
+  return {
+    actors: voters.map(({ address }) => address),
+    epoch: configuration.epoch,
+    nodes: voters.map(({ address, name: id }) => {
+      const node = { address, id, carriedOver: loop?.members.carriedOver(id) ?? 0 };
+      const since = reachability.since(id).toISOString();
+      const isReached = loop?.alive.has(id) ?? false;
+      const redis = reachability.redis(id);
+      if (isReached && redis !== undefined) return { ...node, reachableSince: since, redis };
+      return isReached ? { ...node, reachableSince: since } : { ...node, unreachableSince: since };
+    }),
+    leavers: leavers.map(({ address, name: id }) => ({ address, id, drained: drained.includes(id) })),
+  };
+}
+
+const CATCHING_UP = 'this node is catching up on changes that it may have missed';
+
+export function readinessOf({ members, alive, freshness }: Loop, doubts: string): Readiness {
+  const { self } = members.membership;
+  const { voters, before } = membersOf(members.membership);
+  if (!voters.some(({ name }) => name === self)) {
+    const nodes = voters.map(({ address }) => address).join(', ');
+    return { ready: false, reason: `this node was removed from the cluster; its nodes are ${nodes}` };
+  }
+  const reached = `${alive.size} of ${voters.length} nodes can be reached`;
+  if (alive.size < majority(voters.length))
+    return { ready: false, reason: `no majority, ${reached}${doubts}; ${SEE_RECOVERY}` };
+  // A `recovering` node is ready: if a whole cluster restarts, clients must be sent somewhere.
+  if (freshness === 'behind') return { ready: false, reason: CATCHING_UP };
+  if (members.isWhole) return { ready: true, reason: `ready, ${reached}` };
+  // All nodes carry counters over then. If each said that it is not ready, clients would be sent to none.
+  if (before.some(({ name }) => name === self))
+    return { ready: true, reason: `ready, ${reached}; the nodes change` };
+  const share = Math.floor(100 * members.carriedOver(self));
+  return { ready: false, reason: `this node has taken over ${share} % of the counters; ${reached}` };
+}
+
+/** Why a list of this node's counters could lack some of them, or have old values. Null if there is no such reason. */
+export function stalenessOf(loop: Loop): string | null {
+  if (loop.hasMajority && loop.freshness === 'current' && loop.members.isWhole) return null;
+  const { ready, reason } = readinessOf(loop, '');
+  if (!ready) return reason;
+  return loop.freshness === 'current' ? null : CATCHING_UP;
+}

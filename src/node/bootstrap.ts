@@ -1,0 +1,226 @@
+/** Gives this node its config: from an operator, or from a node that has one. */
+
+import { storeFailed, unavailable } from '../api/reasons.ts';
+import type { ConfigOutcome, ConfigRequest } from '../api/service.ts';
+import type { Address } from '../cluster/configuration.ts';
+import {
+  firstMembership,
+  invited,
+  isOwnCluster,
+  isUnmet,
+  type Membership,
+  membersOf,
+  type News,
+} from '../cluster/membership.ts';
+import { REMOVED } from '../cluster/membership-check.ts';
+import type { NodeStore } from '../engine/ports.ts';
+import { DECIDED_WITHIN_MS } from '../limits.ts';
+import { isSame } from '../membership/probe.ts';
+import { Driver } from '../membership/reconfiguration.ts';
+import { relay } from '../membership/relay.ts';
+import { identify } from '../membership/self-discovery.ts';
+import { holdsVotes } from '../membership/store-contents.ts';
+import type { Invitation } from '../transport/gossip.ts';
+import { FOREIGN, type Refusal } from '../transport/hello.ts';
+import type { Standing } from '../transport/questions.ts';
+import type { ClusterNode, ClusterNodeOptions } from './cluster-node.ts';
+
+const HAS_CONFIG: Refusal = { status: 200, reason: 'this node has a config' };
+
+export class Setup {
+  readonly #node: () => ClusterNode;
+  readonly #store: NodeStore;
+  readonly #options: Pick<ClusterNodeOptions, 'settings' | 'listening'>;
+  /** The last request. The next one waits for it. */
+  #last: Promise<unknown> = Promise.resolve();
+  /** The node that is about to add this one to its cluster. For so long this node takes no first list. */
+  #reserved: { readonly by: Address; readonly until: number } | null = null;
+
+  constructor(
+    node: () => ClusterNode,
+    options: Pick<ClusterNodeOptions, 'settings' | 'listening' | 'store'>,
+  ) {
+    this.#node = node;
+    this.#store = options.store;
+    this.#options = options;
+  }
+
+  /** Takes the list as the first one, or changes the nodes of the cluster to it. */
+  async configure(request: ConfigRequest): Promise<ConfigOutcome> {
+    const asked = { ...request, addresses: [...request.addresses].sort() };
+    let outcome = await this.#inTurn(() => this.#configure(asked));
+    const node = this.#node();
+    const { refusal } = node.admission;
+    // The relay runs outside the queue: the other node is going to invite this one, and the invitation needs the queue.
+    if (refusal !== null && outcome.type === 'conflict')
+      outcome = await relay(node.links.inquire, refusal.by, asked, outcome);
+    return outcome.type === 'configured'
+      ? { ...outcome, self: node.membership?.address ?? outcome.self }
+      : outcome;
+  }
+
+  /** Finds out where this node is reached. Lists and invitations wait for that. */
+  locate(): Promise<void> {
+    return this.#inTurn(() => this.#node().locate());
+  }
+
+  /** Why this node has a config but takes no part, though no peer refuses it. Null if that is not so. */
+  get dormancy(): string | null {
+    const { loop, membership, admission } = this.#node();
+    if (loop !== null || membership === null || admission.refusal !== null) return null;
+    if (membership.hasLeft) return `this node ${REMOVED}`;
+    return admission.isForgiven ? null : 'this node is starting, and finds out its address';
+  }
+
+  /** Resolves when the requests so far have their outcomes. */
+  get idle(): Promise<unknown> {
+    return this.#last;
+  }
+
+  /** Another node tells this one its configuration. This node may be new to it, or have missed a change. */
+  async invited(invitation: Invitation): Promise<Refusal> {
+    const { loop, id } = this.#node();
+    if (loop === null || !isOwnCluster(loop.members.membership, invitation))
+      return this.#inTurn(() => this.#invited(invitation));
+    const { configuration, stores, moves, drained } = invitation;
+    if (configuration.epoch > loop.members.membership.configuration.epoch)
+      loop.receive(id, [{ type: 'configuration', configuration, stores, moves, drained }]);
+    return HAS_CONFIG;
+  }
+
+  /** Tells the driver of a change whether this store can join its cluster. */
+  async standing(reservedBy: Address | null): Promise<Standing> {
+    const { loop, admission } = this.#node();
+    const obstacle = this.#obstacle();
+    if (reservedBy !== null && obstacle === null) {
+      this.#reserved = { by: reservedBy, until: performance.now() + DECIDED_WITHIN_MS };
+      if (loop !== null) await admission.reserve(reservedBy);
+    }
+    const address = loop?.members.membership.address ?? null;
+    const epoch = loop?.members.membership.configuration.epoch ?? 0;
+    return { address, obstacle, isOldCopy: admission.refusal?.isOldCopy === true, epoch };
+  }
+
+  /** Why this store cannot be a newcomer. Its votes would be taken for those of the cluster. */
+  #obstacle(): string | null {
+    const { loop, admission } = this.#node();
+    if (admission.refusal?.isOldCopy) return 'runs on an old copy of its data';
+    if (loop !== null && !isUnmet(loop.members.membership)) {
+      const nodes = membersOf(loop.members.membership).voters.map(({ address }) => address);
+      return `belongs to another cluster, of ${nodes.join(', ')}`;
+    }
+    return holdsVotes(this.#store) ? 'holds counters that were counted outside this cluster' : null;
+  }
+
+  #inTurn<T>(act: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(act);
+    this.#last = result.catch(() => {});
+    return result;
+  }
+
+  async #configure(request: ConfigRequest): Promise<ConfigOutcome> {
+    const node = this.#node();
+    const { addresses } = request;
+    if (node.failure !== null) return unavailable(storeFailed(node.failure));
+    if (this.dormancy !== null) return unavailable(this.dormancy);
+    if (!this.#isFree(addresses)) return this.#change(request);
+    const refusers = node.admission.refusal === null ? [] : [node.admission.refusal.by];
+    await node.admission.begin(addresses);
+    if (node.admission.refusal !== null) return refused(node);
+    const { settings, listening } = this.#options;
+    const identified = await identify(addresses, {
+      advertise: settings.advertise ?? null,
+      listen: listening(),
+      ask: (asked) => node.links.whoAmI(asked),
+    });
+    if (identified.type === 'unidentified') return identified;
+    const { self: address } = identified;
+    const membership = firstMembership(node.id, address, addresses);
+    // If the peers know this address with another store, this node was emptied and must not start anew.
+    const others = addresses.filter((other) => other !== address);
+    await node.greet(membership, [...new Set([...others, ...refusers])]);
+    if (node.admission.refusal !== null) return refused(node);
+    const foreign = foreignNode(node, others);
+    if (foreign !== null) return { type: 'conflict', reason: foreign };
+    if (this.#reserved !== null && performance.now() < this.#reserved.until) {
+      const reason = `${this.#reserved.by} is adding this node to its cluster; nothing was changed`;
+      return { type: 'conflict', reason, isPassing: true };
+    }
+    // Counters may have arrived during the questions to other nodes.
+    return this.#isFree(addresses) ? this.#take(membership) : this.#change(request);
+  }
+
+  /**
+   * Whether this node may take that list as its first one: it has none yet, or nothing was ever counted with its help.
+   * Then it holds no vote, and never had a majority of its list.
+   */
+  #isFree(addresses: readonly Address[]): boolean {
+    const { loop } = this.#node();
+    if (loop === null) return true;
+    const { membership } = loop.members;
+    return !isSame(membership.cluster, addresses) && isUnmet(membership) && !holdsVotes(this.#store);
+  }
+
+  #change(request: ConfigRequest): Promise<ConfigOutcome> {
+    const node = this.#node();
+    const driver = new Driver({
+      links: node.links,
+      greet: async (addresses) => {
+        if (node.membership !== null) await node.greet(node.membership, addresses);
+      },
+      loop: () => node.loop,
+    });
+    return driver.change(request);
+  }
+
+  async #invited({ address, ...news }: Invitation): Promise<Refusal> {
+    const node = this.#node();
+    const { epoch, voters } = news.configuration;
+    if (this.dormancy !== null) return HAS_CONFIG;
+    if (node.loop !== null && (epoch === 1 || !isUnmet(node.loop.members.membership))) return HAS_CONFIG;
+    if (epoch > 1 && !voters.some(({ id }) => id === this.#store.identity))
+      return { status: 409, reason: `${address} is another node in that config` };
+    const { refusal } = node.admission;
+    if (refusal?.isOldCopy) return { status: 409, reason: refusal.reason };
+    const obstacle = epoch === 1 || wasMember(node.membership, news) ? null : this.#obstacle();
+    if (obstacle !== null) return { status: 409, reason: `${address} ${obstacle}` };
+    if (epoch > 1) await node.admission.forgive();
+    const outcome =
+      epoch === 1
+        ? await this.#configure({ addresses: news.cluster, forget: [], epoch: null })
+        : await this.#take(invited(this.#store.identity, address, news));
+    if (outcome.type === 'configured') return { status: 200, reason: 'configured' };
+    return { status: outcome.type === 'unavailable' ? 503 : 409, reason: outcome.reason };
+  }
+
+  async #take(membership: Membership): Promise<ConfigOutcome> {
+    const node = this.#node();
+    const error = await node.replace(membership);
+    if (error !== null) return unavailable(storeFailed(error));
+    if (node.admission.refusal !== null) return refused(node);
+    return { type: 'configured', self: membership.address, changed: true };
+  }
+}
+
+/** Whether the votes of this store were given in the cluster that `news` is of. */
+function wasMember(membership: Membership | null, news: News): boolean {
+  if (membership === null || !isOwnCluster(membership, news)) return false;
+  return (
+    membership.configuration.epoch > 1 || news.stores[membership.place]?.includes(membership.self) === true
+  );
+}
+
+function refused({ admission }: ClusterNode): ConfigOutcome {
+  return { type: 'conflict', reason: admission.refusal?.reason ?? 'the cluster refuses this node' };
+}
+
+/** Why this node may not start with a list: it would begin a second database beside one that has counters. */
+function foreignNode({ links }: ClusterNode, addresses: readonly Address[]): string | null {
+  for (const address of addresses) {
+    const answer = links.greetings.get(address);
+    if (typeof answer !== 'object' || answer.status !== FOREIGN) continue;
+    const advice = `to add this node to that cluster, POST its new list to ${address}; else stop that node`;
+    return `${answer.reason}; ${advice}; nothing was changed`;
+  }
+  return null;
+}

@@ -1,0 +1,338 @@
+/** This node as a part of its cluster: its store, its links and, once it has a config, its loop. */
+
+import { LIST_CHANGED } from '../api/reasons.ts';
+import type { Readiness } from '../api/service.ts';
+import { ClusterClock } from '../cluster/clocks.ts';
+import type { Address } from '../cluster/configuration.ts';
+import type { Instance } from '../cluster/instance.ts';
+import {
+  addressesOf,
+  type Membership,
+  memberNamed,
+  membersOf,
+  nameAt,
+  relocated,
+} from '../cluster/membership.ts';
+import type { NodeStore } from '../engine/ports.ts';
+import { FLUSH_GROUP, FLUSH_GROUP_MS, ticks } from '../limits.ts';
+import { Admission, doubts } from '../membership/admission.ts';
+import { Twins } from '../membership/clone-detection.ts';
+import { Reachability, readinessOf } from '../membership/report.ts';
+import { isHere, linkSettingsOf, locate } from '../membership/self-discovery.ts';
+import { explain } from '../observe/explain.ts';
+import type { Log } from '../observe/log.ts';
+import type { NodeName } from '../paxos/ballot.ts';
+import type { ListenAddress, Settings } from '../settings.ts';
+import type { TraceFile } from '../trace/file.ts';
+import { Tracing } from '../trace/recorder.ts';
+import { INVITATION_PATH } from '../transport/gossip.ts';
+import type { Hello, LinkSettings } from '../transport/hello.ts';
+import type { Links, LinksListener } from '../transport/links.ts';
+import type { Asked } from '../transport/questions.ts';
+import { Loop } from './core.ts';
+
+const WRONG_CLOCK =
+  'Windows and TTLs follow cluster time and are not affected. Correct this clock, for example with NTP; a step is safe.';
+const NO_CLUSTER_TIME =
+  'Operations on windows and TTLs fail; plain counters work. Synchronize the clocks with NTP, or start the nodes that are down.';
+
+export interface ClusterNodeOptions {
+  readonly settings: Settings;
+  readonly store: NodeStore;
+  /** Random, drawn at the start of this process. */
+  readonly boot: string;
+  readonly log: Log;
+  readonly trace: TraceFile | null;
+  /** The store has failed. Only a new process can use it again. */
+  readonly failed: (error: Error) => void;
+  /** This node was removed from the cluster, and all its increments are counted. */
+  readonly left: () => void;
+  /** The address that the server is bound to, with its real port. */
+  readonly listening: () => ListenAddress;
+  readonly createLinks: (listener: LinksListener) => Links;
+  readonly invited: LinksListener['invited'];
+  readonly asked: Asked;
+}
+
+export class ClusterNode {
+  readonly links: Links;
+  readonly admission: Admission;
+  readonly twins: Twins;
+  readonly reachability = new Reachability();
+  readonly clock: ClusterClock;
+  readonly #options: ClusterNodeOptions;
+  readonly #instance: Instance;
+  #membership: Membership | null = null;
+  #loop: Loop | null = null;
+  #failure: Error | null = null;
+  /** The last sequence number of the earlier loops of this process. */
+  #lastSequence = 0;
+  #endTrace = () => {};
+  #isStopping = false;
+  /** Everything is durable and the store is about to close. Its errors no longer matter. */
+  #hasSettled = false;
+  /** Addresses that nodes say they have moved to. */
+  readonly #verifying = new Set<Address>();
+
+  constructor(options: ClusterNodeOptions) {
+    this.#options = options;
+    const { identity, incarnation } = options.store;
+    this.#instance = { identity, incarnation, boot: options.boot };
+    const news = () => {
+      if (this.#membership === null) throw new Error('there is no config to tell');
+      const { cluster, configuration, stores, moves, drained } = this.#membership;
+      return { cluster, configuration, stores, moves, drained };
+    };
+    this.twins = new Twins({
+      links: () => this.links,
+      remembered: (peer) => this.#loop?.instanceOf(peer) ?? this.#membership?.peers[peer] ?? null,
+      addressOf: (peer) => this.addressOf(peer),
+      cleared: (hello) => this.#isStopping || this.admission.judge(hello),
+    });
+    this.admission = new Admission({
+      ...options,
+      instance: this.#instance,
+      durability: options.settings.durability,
+      membership: () => this.#membership,
+      twins: this.twins,
+      removed: ({ from }) =>
+        void this.links.inquire(from, INVITATION_PATH, { json: { ...news(), address: from } }),
+      moved: (hello) => void this.#moved(hello),
+      refused: (reason) => this.#leave(reason),
+    });
+    this.clock = this.#createClock();
+    this.links = options.createLinks({
+      up: (peer, hello) => {
+        this.reachability.up(peer);
+        this.reachability.servesRedis(peer, hello.redis);
+        this.clock.peersChanged();
+        this.#loop?.linkUp(peer, hello, hello.place);
+        this.twins.linkUp(hello);
+      },
+      down: (peer) => {
+        this.reachability.down(peer);
+        this.clock.peersChanged();
+        this.#loop?.linkDown(peer);
+      },
+      receive: (from, messages) => this.#loop?.receive(from, messages),
+      receiveClock: (from, message) => this.clock.receive(from, message),
+      admit: (hello) => this.admission.judge(hello),
+      known: (address, id) => {
+        const name = this.#membership === null ? null : nameAt(this.#membership, address, id);
+        return name === null ? null : this.twins.known(name);
+      },
+      news,
+      asked: options.asked,
+      invited: options.invited,
+    });
+  }
+
+  /** Null while this node has no config, or is refused. */
+  get loop(): Loop | null {
+    return this.#loop;
+  }
+
+  get membership(): Membership | null {
+    return this.#membership;
+  }
+
+  get failure(): Error | null {
+    return this.#failure;
+  }
+
+  /** The id of this node, which is the identity of its store. */
+  get id(): NodeName {
+    return this.#options.store.identity;
+  }
+
+  /** Why the cluster may never count the increments that this node records alone. Empty if there is no doubt. */
+  get doubts(): string {
+    return this.#membership === null ? '' : doubts(this.#membership, this.links.greetings);
+  }
+
+  /** Null if this node has no loop. */
+  get readiness(): Readiness | null {
+    if (this.#isStopping) return { ready: false, reason: 'this node is stopping' };
+    return this.#loop === null ? null : readinessOf(this.#loop, this.doubts);
+  }
+
+  /** Takes part again if the store has a config. Rejects if another process serves as this node. */
+  async resume(): Promise<void> {
+    const { membership } = this.#options.store;
+    this.#membership = membership;
+    if (membership === null || this.admission.refusal !== null) return;
+    if (membership.hasLeft) {
+      this.#options.left();
+      return;
+    }
+    const { self, address } = membership;
+    const answered = await this.greet(membership, addressesOf(membership));
+    // This node does not listen yet. Another node may have its address now.
+    const there = answered.includes(address) ? await this.links.identify([address]) : null;
+    if (there !== null && (there.get(address) ?? self) === self) {
+      throw new Error(
+        `another process serves as ${address}, the node of these data: stop one, and keep the original data`,
+      );
+    }
+    const { advertise = address } = this.#options.settings;
+    const hasStayed = advertise === address && isHere(address, this.#options.listening());
+    if (hasStayed && this.admission.refusal === null) this.#join(membership);
+  }
+
+  /** Finds this node's address and takes part again, if the address was not known before the node listened. */
+  async locate(): Promise<void> {
+    const membership = this.#membership;
+    if (membership === null || this.#loop !== null || membership.hasLeft) return;
+    const { log, settings, listening } = this.#options;
+    const { advertise = null } = settings;
+    const address = await locate(membership, { advertise, listen: listening(), ask: this.links.whoAmI });
+    if (this.admission.refusal !== null || this.#isStopping) return;
+    if (address !== membership.address) log('info', 'moved', { from: membership.address, to: address });
+    this.#join(relocated(membership, address, this.#instance.incarnation));
+  }
+
+  /** Says hello to `addresses` as a node with that membership. Resolves with those that admit this node. */
+  greet(membership: Membership, addresses: readonly Address[]): Promise<readonly Address[]> {
+    return this.links.greet(this.#settingsOf(membership), addresses);
+  }
+
+  /** Takes part with another membership. Resolves with an error if the store fails. */
+  async replace(membership: Membership): Promise<Error | null> {
+    const former = this.#loop;
+    this.#loop = null;
+    if (former !== null) await new Promise<void>((resolve) => former.settle(resolve));
+    former?.abandon(LIST_CHANGED);
+    this.#lastSequence = former?.lastSequence ?? this.#lastSequence;
+    const write = { counters: [], allPending: [], membership };
+    const error = await new Promise<Error | null>((resolve) => this.#options.store.write(write, resolve));
+    if (error !== null) this.#fail(error);
+    // A peer may have refused this node during the write.
+    else if (this.admission.refusal === null) this.#join(membership);
+    return error;
+  }
+
+  /** Makes the readiness check fail, so that load balancers send no more clients. */
+  announceStop(): void {
+    this.#isStopping = true;
+  }
+
+  /** Closes the links, so that no new work arrives, and makes everything durable. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    await this.links.close();
+    const loop = this.#loop;
+    if (loop !== null) await new Promise<void>((resolve) => loop.settle(resolve));
+    this.#hasSettled = true;
+    this.#endTrace();
+  }
+
+  /** People name nodes by their addresses. */
+  addressOf(node: NodeName): Address {
+    return this.#membership === null ? node : (memberNamed(this.#membership, node)?.address ?? node);
+  }
+
+  #createClock(): ClusterClock {
+    const { log } = this.#options;
+    return new ClusterClock({
+      wall: () => Math.floor(Date.now()),
+      monotonic: () => performance.now(),
+      self: () => this.id,
+      voters: () =>
+        this.#membership === null ? [] : membersOf(this.#membership).voters.map(({ name }) => name),
+      linked: () => this.links.alive(),
+      send: (to, message) => this.links.sendClock(to, message),
+      synchronized: () => this.#loop?.clockSynchronized(),
+      failed: (reason) => log('warn', 'no cluster time', { reason, advice: NO_CLUSTER_TIME }),
+      wrong: (offset) => {
+        const reason = `it is ${(Math.abs(offset) / 1_000).toFixed(1)} s ${offset > 0 ? 'ahead of' : 'behind'} cluster time`;
+        log('warn', 'clock is wrong', { reason, advice: WRONG_CLOCK });
+      },
+    });
+  }
+
+  #join(membership: Membership): void {
+    const { settings, store, trace, left } = this.#options;
+    const { self } = membership;
+    const nodes = membersOf(membership).voters.map(({ name }) => name);
+    const tracer = trace?.begin(self, membership.address, nodes, this.#instance.identity) ?? null;
+    const tracing = tracer === null ? undefined : new Tracing(tracer, self);
+    this.#endTrace = () => tracer?.end();
+    this.#loop = new Loop({
+      membership,
+      store: tracing?.store(store) ?? store,
+      transport: tracing?.transport(this.links) ?? this.links,
+      tracing,
+      lastSequence: this.#lastSequence,
+      random: Math.random,
+      clock: this.clock,
+      schedule: setImmediate,
+      delay: (run) => setTimeout(run, FLUSH_GROUP_MS),
+      // Without flushes there is nothing to share.
+      flushGroup: settings.durability === 'disk' ? FLUSH_GROUP : Infinity,
+      minority: settings.minority,
+      isAdmitted: () => this.doubts === '',
+      commitTimeout: ticks(settings.commitTimeout),
+      readTimeout: ticks(settings.readTimeout),
+      entered: (changed) => this.#entered(changed, false),
+      left,
+      failed: (error) => {
+        tracing?.failed(error);
+        this.#fail(error);
+      },
+    });
+    this.#entered(membership, true);
+  }
+
+  /** The nodes of the cluster have changed, or more is known of them. */
+  #entered(membership: Membership, isFirst: boolean): void {
+    const { epoch } = membership.configuration;
+    const { voters } = membersOf(membership);
+    const isNews = isFirst || epoch !== this.#membership?.configuration.epoch;
+    this.#membership = membership;
+    const linkSettings = this.#settingsOf(membership);
+    this.links.configure(linkSettings);
+    this.clock.peersChanged();
+    this.reachability.servesRedis(membership.self, linkSettings.redis);
+    if (!isNews) return;
+    this.links.invite();
+    const nodes = voters.map(({ address }) => address).join(' ');
+    const { self: id, address: self } = membership;
+    this.#options.log('info', 'configured', { self, store: id, epoch, nodes });
+  }
+
+  #settingsOf(membership: Membership): LinkSettings {
+    const isVoter = (peer: Address) =>
+      membersOf(this.#membership ?? membership).voters.some(({ address }) => address === peer);
+    return { ...linkSettingsOf(membership, this.#instance, this.#options.settings), isVoter };
+  }
+
+  /** Verifies that the sender of a hello is at its new address. If so, it is reached there from now on. */
+  async #moved({ id, from, incarnation }: Hello): Promise<void> {
+    if (this.#verifying.has(from)) return;
+    this.#verifying.add(from);
+    const found = await this.links.identify([from]);
+    this.#verifying.delete(from);
+    if (found.get(from) !== id) return;
+    this.#options.log('info', 'node moved', { peer: from, store: id });
+    this.#loop?.members.moved(id, from, incarnation);
+  }
+
+  /** Stops taking part in the cluster. */
+  #leave(reason: string): void {
+    const loop = this.#loop;
+    this.#loop = null;
+    this.#lastSequence = loop?.lastSequence ?? this.#lastSequence;
+    loop?.abandon(new Error(reason));
+    this.links.leave('this node is refused');
+    this.#endTrace();
+  }
+
+  /** Stops for good, because the memory of this node is ahead of its disk. */
+  #fail(error: Error): void {
+    this.#failure = error;
+    if (this.#hasSettled) return;
+    this.#options.log('error', 'store failed', { reason: explain(error) });
+    void this.links.close();
+    this.#options.failed(error);
+  }
+}

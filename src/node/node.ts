@@ -1,0 +1,240 @@
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { metered, Usage } from '../api/usage.ts';
+import { NO_TOKENS } from '../auth/access.ts';
+import { followTokens } from '../auth/token-file.ts';
+import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
+import { Gate } from '../http/authenticator.ts';
+import { createHandler } from '../http/handler.ts';
+import { createHttpServer } from '../http/server.ts';
+import {
+  DISMISS_EVERY_MS,
+  maxClients,
+  ROOM_EVERY_MS,
+  SLOW_FLUSH_MS,
+  STOP_WITHIN_MS,
+  SUCCEED_PAUSE_MS,
+  SUCCEED_WITHIN_MS,
+  TICK_MS,
+} from '../limits.ts';
+import { Clients } from '../net/connection-limits.ts';
+import { type Peers, Renewal } from '../net/credential-reload.ts';
+import { explain } from '../observe/explain.ts';
+import type { Log } from '../observe/log.ts';
+import { seldom } from '../observe/seldom.ts';
+import { maxDescriptors } from '../observe/ulimit.ts';
+import { createRespServer } from '../resp/server.ts';
+import { checkPeerAuthentication, type ListenAddress, type Settings } from '../settings.ts';
+import { archiveDirectory, freeBytes } from '../store/directory.ts';
+import { StoreInUseError } from '../store/errors.ts';
+import { openLmdbStore } from '../store/lmdb-store.ts';
+import { TraceFile } from '../trace/file.ts';
+import { createInquiries } from '../transport/inquiry.ts';
+import { createLinks } from '../transport/links.ts';
+import { ID_PATH } from '../transport/peer-routes.ts';
+import { roomLog } from './disk-monitor.ts';
+import { Service } from './service.ts';
+
+const BUG_ADVICE = 'The node goes on. This is a bug: please report this line.';
+const EVICTED_ADVICE =
+  'HTTP connections buffer too much data. Look for clients that send slowly or do not read their responses.';
+const OUTPUT_ADVICE = 'The client must read replies while it sends, or use shorter pipelines.';
+const TRACE_ADVICE = 'The node goes on, and traces nothing more.';
+const SLOW_DISK_ADVICE =
+  'Increments wait for this disk. Find out what else writes to it, or whether it fails. After 10 s the node ends.';
+
+export interface RunningNode {
+  /** The fields of the log line `started`. */
+  readonly started: Readonly<Record<string, string | number>>;
+  /** The actual port, also if the operating system chose it. */
+  readonly port: number;
+  /** Resolves with the reason if the store fails. The node must then be stopped and started again. */
+  readonly failed: Promise<Error>;
+  /** Resolves when the node was removed from its cluster, and nothing of it is left to count. It must be stopped. */
+  readonly left: Promise<void>;
+  /** Refuses new requests, answers those under way, and closes the store. Rejects if the disk hangs. */
+  stop(): Promise<void>;
+}
+
+/** Builds one node from its parts and starts it. Rejects with an error for the operator. */
+export async function startNode(settings: Settings, log: Log): Promise<RunningNode> {
+  checkPeerAuthentication(settings);
+  const directory = join(settings.data, settings.id);
+  const renewal = await Renewal.begin({
+    files: settings,
+    acceptsUnsecured: settings.unsecured === 'accept',
+    requiresProof: settings.tokens !== undefined,
+    log,
+  });
+  const { security } = renewal;
+  const usage = new Usage();
+  const tokenFile = settings.tokens === undefined ? null : await followTokens(settings.tokens, log);
+  const access = tokenFile?.tokens ?? NO_TOKENS;
+  const store = await openStore(directory, settings.durability, log, usage);
+  const trace = openTrace(settings, store.incarnation, log);
+  const failed = Promise.withResolvers<Error>();
+  const left = Promise.withResolvers<void>();
+  let hasLeft = false;
+  let { listen } = settings;
+  const boot = randomUUID();
+  const rarely = seldom(log);
+  const service = new Service({
+    settings,
+    store,
+    boot,
+    log,
+    listening: () => listen,
+    trace,
+    failed: failed.resolve,
+    left: () => {
+      hasLeft = true;
+      left.resolve();
+    },
+    createLinks: (listener) =>
+      createLinks({
+        log,
+        rarely,
+        clock: trace ?? undefined,
+        random: Math.random,
+        nonce: boot,
+        id: store.identity,
+        listener,
+        security,
+      }),
+  });
+  renewal.peers = peersOf(service);
+  const onError = (error: unknown) => {
+    const stack = error instanceof Error ? error.stack : undefined;
+    rarely('error', 'unexpected error', { reason: explain(error), stack, advice: BUG_ADVICE });
+  };
+  const { addRoutes, isCall, accept } = service.links;
+  const handler = createHandler({
+    service: metered(service, usage.http),
+    gate: new Gate(access),
+    origins: settings.allowOrigins,
+    hosts: settings.allowHosts,
+    usage,
+    certificateExpiry: () => security.credentials.tls?.expiresAt ?? null,
+    peerRoutes: addRoutes,
+    agent: security.agent({ keepAlive: true }),
+    onError,
+  });
+  const descriptors = maxDescriptors();
+  const limit = maxClients(descriptors);
+  const advice = 'Idle connections are closed. Find the client that leaks them, or raise `ulimit -n`.';
+  const clients = new Clients({
+    limit,
+    full: () => rarely('warn', 'too many connections', { limit, descriptors, advice }),
+  });
+  const redis =
+    settings.redis === undefined
+      ? null
+      : createRespServer({
+          service: metered(service, usage.redis),
+          access,
+          clients,
+          security,
+          onEviction: ({ limit, ...client }) =>
+            limit === 'output'
+              ? rarely('warn', 'redis output limit exceeded', { ...client, advice: OUTPUT_ADVICE })
+              : rarely('warn', 'redis memory limit exceeded', client),
+          onError,
+        });
+  const server = createHttpServer(handler, {
+    onError,
+    evicted: ({ remoteAddress: from }) => rarely('warn', 'client evicted', { from, advice: EVICTED_ADVICE }),
+    upgrades: { wants: isCall, accept },
+    clients,
+    security,
+  });
+  try {
+    await service.resume();
+    const bound = await server.listen(listen.port, hostOf(listen));
+    listen = { host: bound.address, port: bound.port };
+    await service.listens();
+    if (settings.redis !== undefined) await redis?.listen(settings.redis.port, hostOf(settings.redis));
+  } catch (error) {
+    await service.stop();
+    await store.close();
+    throw error;
+  }
+  const clock = setInterval(() => service.tick(), TICK_MS);
+  const dismissals = setInterval(() => redis?.dismiss(), DISMISS_EVERY_MS);
+  const room = roomLog(log, directory, () => freeBytes(directory));
+  void room();
+  const looks = setInterval(room, ROOM_EVERY_MS);
+  const { identity, incarnation } = store;
+  return {
+    started: { listen: hostAndPort(listen), directory, incarnation, store: identity },
+    port: listen.port,
+    failed: failed.promise,
+    left: left.promise,
+    async stop() {
+      log('info', 'stopping');
+      tokenFile?.close();
+      service.announceStop();
+      const [{ cut: requests }, connections = 0] = await Promise.all([
+        server.stop(STOP_WITHIN_MS),
+        redis?.stop(STOP_WITHIN_MS),
+      ]);
+      await service.stop();
+      clearInterval(clock);
+      clearInterval(looks);
+      clearInterval(dismissals);
+      await store.close();
+      if (hasLeft && settings.removedData === 'archive') await archiveDirectory(directory);
+      trace?.close();
+      log('info', 'stopped', { cut: requests + connections });
+    },
+  };
+}
+
+/** The other members, for testing reloaded TLS files against them. */
+function peersOf(service: Service): Peers {
+  const others = () => service.configuration().actors.filter((address) => address !== service.self);
+  return {
+    host: () => (service.self === null || others().length === 0 ? null : nodeEndpoint(service.self).host),
+    async accepting(security) {
+      const { inquire } = createInquiries(security);
+      const peers = others();
+      const answers = await Promise.all(peers.map((peer) => inquire(peer, ID_PATH)));
+      return peers.filter((_, index) => answers[index]?.status === 200);
+    },
+  };
+}
+
+/** Without a host, Node.js listens on `::`, or on 0.0.0.0 if there is no IPv6. */
+function hostOf({ host }: ListenAddress): string | undefined {
+  return host === '::' ? undefined : host;
+}
+
+function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: number, log: Log) {
+  if (file === undefined) return null;
+  const failed = (error: unknown) =>
+    log('error', 'trace failed', { file, reason: explain(error), advice: TRACE_ADVICE });
+  return new TraceFile({ file, incarnation, sample, failed });
+}
+
+/** Waits for the former process of this node, which may still be answering its last requests. */
+async function openStore(directory: string, durability: Settings['durability'], log: Log, usage: Usage) {
+  const deadline = performance.now() + SUCCEED_WITHIN_MS;
+  const rarely = seldom(log);
+  const wrote = (milliseconds: number, bytes: number) => {
+    if (milliseconds > SLOW_FLUSH_MS) {
+      const took = Math.round(milliseconds);
+      rarely('warn', 'disk is slow', { directory, milliseconds: took, advice: SLOW_DISK_ADVICE });
+    }
+    usage.flushTimes.add(milliseconds / 1_000);
+    usage.journalBytes += bytes;
+  };
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await openLmdbStore({ directory, durability, wrote });
+    } catch (error) {
+      if (!(error instanceof StoreInUseError) || performance.now() > deadline) throw error;
+      if (attempt === 1) log('warn', 'waiting for another process to end', { reason: explain(error) });
+      await pause(SUCCEED_PAUSE_MS);
+    }
+  }
+}

@@ -1,0 +1,257 @@
+/** One node as its clients see it. */
+
+import {
+  isolated,
+  NO_TIME,
+  outcomeOf,
+  pageOutcomeOf,
+  type Reasons,
+  storeFailed,
+  unavailable,
+} from '../api/reasons.ts';
+import type {
+  ClockStatus,
+  ConfigOutcome,
+  ConfigReport,
+  ConfigRequest,
+  CounterService,
+  Holdings,
+  Isolation,
+  Key,
+  ListOutcome,
+  Outcome,
+  PageOutcome,
+  PageRequest,
+  Readiness,
+  Step,
+  Watcher,
+} from '../api/service.ts';
+import type { Address } from '../cluster/configuration.ts';
+import { existsAt, hasTtl, totalAt } from '../counter/state.ts';
+import type { NodeStore } from '../engine/ports.ts';
+import type { LoopReply } from '../engine/requests.ts';
+import { storedPage, valuesAlone } from '../engine/stored-page.ts';
+import { HOLDINGS_EVERY_MS, ISOLATION_GRACE, PENDING_LOOKED_AT } from '../limits.ts';
+import { reportOf, stalenessOf } from '../membership/report.ts';
+import { logGivenUp } from '../membership/store-contents.ts';
+import { explain } from '../observe/explain.ts';
+import type { PageReply } from '../sync/page-reader.ts';
+import type { Links } from '../transport/links.ts';
+import { Setup } from './bootstrap.ts';
+import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
+import type { Loop } from './core.ts';
+import { ServingLog } from './health.ts';
+import { Watches } from './watches.ts';
+
+type Done = (outcome: Outcome) => void;
+
+const UNCONFIGURED = 'this node is not configured yet: POST /config {"actors": ["10.0.0.1", …]} first';
+
+export class Service implements CounterService {
+  readonly #node: ClusterNode;
+  readonly #setup: Setup;
+  readonly #store: NodeStore;
+  readonly #reasons: Reasons;
+  readonly #watches = new Watches((counter, done) => {
+    // A node without a majority learns of no changes, so its watchers would wait forever.
+    const isolation = this.isolation();
+    if (isolation?.isLasting) done(isolated(isolation.reason));
+    else this.value(counter, done);
+  });
+  /** Consecutive ticks in which this node was not part of a majority. */
+  #isolatedFor = 0;
+
+  #holdings: Holdings = { counters: 0, led: 0, pending: 0 };
+  #heldAt = -Infinity;
+  /** Null while this node stops. */
+  #serving: ServingLog | null;
+
+  constructor(options: Omit<ClusterNodeOptions, 'invited' | 'asked'>) {
+    this.#store = options.store;
+    this.#setup = new Setup(() => this.#node, options);
+    this.#node = new ClusterNode({
+      ...options,
+      invited: (invitation) => this.#setup.invited(invitation),
+      asked: (question) =>
+        question.type === 'witness'
+          ? this.#node.twins.testify(question)
+          : this.#setup.standing(question.reservedBy),
+      left: () => {
+        logGivenUp(options.store, this.#node.id, options.log);
+        // The operator may still wait for this node's answer to the change that removed it.
+        void this.#setup.idle.then(options.left);
+      },
+    });
+    this.#serving = new ServingLog(options.log, () => this.readiness());
+    this.#reasons = {
+      addressOf: (node) => this.#node.addressOf(node),
+      doubts: () => this.#node.doubts,
+      refusal: () => this.#node.admission.refusal?.reason ?? null,
+    };
+  }
+
+  get links(): Links {
+    return this.#node.links;
+  }
+
+  get self(): Address | null {
+    return this.#node.membership?.address ?? null;
+  }
+
+  /** Takes part again if the store has a config. Rejects if another process serves as this node. */
+  resume(): Promise<void> {
+    return this.#node.resume();
+  }
+
+  /** To be called when the server listens. */
+  listens(): Promise<void> {
+    return this.#setup.locate();
+  }
+
+  /** Call this every TICK_MS. */
+  tick(): void {
+    this.#node.loop?.tick();
+    this.#isolatedFor = this.#node.loop?.hasMajority ? 0 : this.#isolatedFor + 1;
+    this.#watches.tick();
+    this.links.tick();
+    this.#node.clock.tick();
+    this.#node.admission.claims.tick();
+    this.#serving?.tick();
+  }
+
+  get now(): number {
+    return this.#node.clock.now;
+  }
+
+  increment(counter: string, amount: bigint, done: Done): void {
+    this.#ask(done, (loop, told) => loop.increment(counter, amount, told));
+  }
+
+  step(counter: string, step: Step, key: Key | null, done: Done): void {
+    this.#ask(done, (loop, told) => loop.step(counter, step, key, told));
+  }
+
+  transact(counter: string, steps: readonly Step[], done: (outcomes: readonly Outcome[]) => void): void {
+    const { loop } = this.#node;
+    if (loop === null) done(steps.map(() => isolated(this.#absence)));
+    else
+      loop.transact(counter, steps, (replies) => done(replies.map((one) => outcomeOf(one, this.#reasons))));
+  }
+
+  value(counter: string, done: Done): void {
+    this.#ask(done, (loop, told) => loop.value(counter, told));
+  }
+
+  consistentValue(counter: string, { all }: { readonly all: boolean }, done: Done): void {
+    this.#ask(done, (loop, told) => loop.read(counter, all, told));
+  }
+
+  watch(counter: string, watcher: Watcher): () => void {
+    return this.#watches.begin(counter, watcher);
+  }
+
+  list(after: string | null, limit: number, prefix = '', allowsStale = false): ListOutcome {
+    const { loop } = this.#node;
+    if (loop === null) return isolated(this.#absence);
+    const staleness = allowsStale ? null : stalenessOf(loop);
+    if (staleness !== null) return loop.hasMajority ? unavailable(staleness) : isolated(staleness);
+    try {
+      const registers = loop.registers(after, limit, prefix);
+      const { now, isSet } = this.#node.clock;
+      if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(register.chosen?.state)))
+        return unavailable(NO_TIME);
+      const values = registers.flatMap(({ counter, register: { chosen } }) => {
+        const exists = chosen !== null && existsAt(chosen.state, now);
+        return exists ? [[counter, totalAt(chosen.state, now)] as const] : [];
+      });
+      const next = registers.length < limit ? null : (registers.at(-1)?.counter ?? null);
+      return { type: 'list', values, records: registers.map(({ counter }) => counter), next };
+    } catch (error) {
+      return unavailable(storeFailed(error instanceof Error ? error : new Error(String(error))));
+    }
+  }
+
+  page({ after, limit, isLocal }: PageRequest, done: (outcome: PageOutcome) => void): void {
+    const { loop } = this.#node;
+    if (isLocal) done(this.#localPage(after, limit));
+    else if (loop === null) done(isolated(this.#absence));
+    else {
+      const told = (reply: PageReply) => done(pageOutcomeOf(reply, this.#store.size(), this.#reasons));
+      loop.readPage(after, limit, told);
+    }
+  }
+
+  #localPage(after: string | null, limit: number): PageOutcome {
+    try {
+      const { until, counters } = storedPage(this.#store, after, limit);
+      const values = valuesAlone(counters, this.#node.id, this.#node.clock);
+      return { type: 'page', values, next: until, size: this.#store.size(), unheard: [] };
+    } catch (error) {
+      return unavailable(`the store of this node cannot be read: ${explain(error)}`);
+    }
+  }
+
+  #ask(done: Done, ask: (loop: Loop, told: (reply: LoopReply) => void) => void): void {
+    const { loop } = this.#node;
+    if (loop === null) done(isolated(this.#absence));
+    else ask(loop, (reply) => done(outcomeOf(reply, this.#reasons)));
+  }
+
+  configure(request: ConfigRequest): Promise<ConfigOutcome> {
+    return this.#setup.configure(request);
+  }
+
+  configuration(): ConfigReport {
+    const { membership, loop, reachability } = this.#node;
+    return reportOf(membership, loop, reachability);
+  }
+
+  readiness(): Readiness {
+    const { failure, readiness } = this.#node;
+    if (failure !== null) return { ready: false, reason: storeFailed(failure) };
+    if (readiness === null) return { ready: false, reason: this.#absence };
+    const claimedBy = this.#node.admission.claims.claimant;
+    if (claimedBy === null) return readiness;
+    const warning = `${claimedBy} belongs to another cluster that lists this node as a member`;
+    return { ...readiness, reason: `${readiness.reason}; warning: ${warning}`, claimedBy };
+  }
+
+  clockStatus(): ClockStatus {
+    const { isSynchronized, wallOffset } = this.#node.clock;
+    return { isSynchronized, wallOffset };
+  }
+
+  isolation(): Isolation | null {
+    if (this.#node.loop?.hasMajority) return null;
+    return { reason: this.readiness().reason, isLasting: this.#isolatedFor >= ISOLATION_GRACE };
+  }
+
+  holdings(): Holdings {
+    const now = performance.now();
+    if (now - this.#heldAt < HOLDINGS_EVERY_MS) return this.#holdings;
+    this.#heldAt = now;
+    this.#holdings = {
+      counters: this.#store.size(),
+      led: this.#node.loop?.counters.led ?? 0,
+      pending: this.#store.allPending(null, PENDING_LOOKED_AT).length,
+    };
+    return this.#holdings;
+  }
+
+  /** Why this node has no loop. */
+  get #absence(): string {
+    return this.#node.admission.refusal?.reason ?? this.#setup.dormancy ?? UNCONFIGURED;
+  }
+
+  /** Makes the readiness check fail, so that load balancers send no more clients. */
+  announceStop(): void {
+    this.#serving = null;
+    this.#watches.end();
+    this.#node.announceStop();
+  }
+
+  /** Closes the links, so that no new work arrives, and makes everything durable. */
+  stop(): Promise<void> {
+    return this.#node.stop();
+  }
+}

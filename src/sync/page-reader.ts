@@ -1,0 +1,316 @@
+import type { ClusterTime } from '../cluster/clocks.ts';
+import type { NodeEnvironment } from '../cluster/environment.ts';
+import { compareNames } from '../counter/name-order.ts';
+import { type BatchNumber, type CounterState, counts, dependsOnTime, valueIn } from '../counter/state.ts';
+import { NOTHING, type Value, valueAt } from '../counter/steps.ts';
+import type { Schedule, Store } from '../engine/ports.ts';
+import type { Done, LoopReply } from '../engine/requests.ts';
+import { type Page, type Stored, storedPage } from '../engine/stored-page.ts';
+import { COUNTERS_A_READ, PAGES_AT_ONCE, RECENT_EXPIRY_MS } from '../limits.ts';
+import { compareVotes, type NodeName, type VoteId } from '../paxos/ballot.ts';
+import { majority } from '../paxos/environment.ts';
+import type { RoundId } from '../paxos/message.ts';
+import { judge } from '../paxos/reader.ts';
+
+/** A node's answer to a read of one counter, without the state of its vote. */
+export interface CounterAnswer {
+  readonly counter: string;
+  readonly vote: VoteId | null;
+  readonly chosen: VoteId | null;
+  readonly watermark: BatchNumber | null;
+}
+
+/** Counters in byte order, up to the name `until`; null if no counter follows. */
+interface Answers {
+  readonly until: string | null;
+  readonly counters: readonly CounterAnswer[];
+}
+
+export type PageMessage =
+  /** Asks for the durable votes and watermarks of the counters after the name `after`. */
+  | {
+      readonly type: 'readPage';
+      readonly epoch: number;
+      readonly round: RoundId;
+      readonly after: string;
+      readonly limit: number;
+    }
+  | ({ readonly type: 'readPageReply'; readonly round: RoundId } & Answers);
+
+export type PageReply =
+  | {
+      readonly type: 'page';
+      /** In byte order. Counters that were never incremented are left out. */
+      readonly values: readonly (readonly [counter: string, value: Value])[];
+      readonly until: string | null;
+      readonly unheard: readonly NodeName[];
+    }
+  | Exclude<LoopReply, { readonly type: 'read' }>;
+
+interface PageReaderOptions {
+  readonly store: Store;
+  readonly environment: NodeEnvironment;
+  readonly clock: Pick<ClusterTime, 'hasFailed'>;
+  /** Whether this node has carried over all counters. Before that it does not answer as a voter. */
+  readonly isWhole: () => boolean;
+  /** Reads the durable part of a counter with pending increments. */
+  readonly load: (counter: string) => Stored | null;
+  readonly send: (to: NodeName, message: PageMessage) => void;
+  /** Calls `run` after the messages have left. */
+  readonly later: Schedule;
+  /** Reads one counter by itself. */
+  readonly read: (counter: string, done: Done) => void;
+  /** Like `read`, but leaves the expiry to the caller, so it needs no cluster time. */
+  readonly readState: (counter: string, done: Done) => void;
+  /** Ticks. */
+  readonly readTimeout: number;
+}
+
+interface Heard {
+  readonly node: NodeName;
+  readonly answer: CounterAnswer;
+}
+
+interface Round {
+  readonly after: string;
+  readonly limit: number;
+  readonly deadline: number;
+  readonly done: (reply: PageReply) => void;
+  readonly epoch: number;
+  /** When the round began, in milliseconds since 1970. Expiry is judged at this time. */
+  readonly time: number;
+  readonly isSynchronized: boolean;
+  /** The leavers that had drained when the round began. */
+  readonly drained: readonly NodeName[];
+  /** Until then the round waits for all nodes that can be reached, then for a majority. */
+  wakeAt: number;
+  own: Page<Stored> | null;
+  readonly answers: Map<NodeName, Answers>;
+}
+
+/**
+ * Reads many counters with one question to each node. The rules are those of a read round (docs/protocol.md,
+ * "consistent_value"), for each counter. A counter that this does not settle is read by itself.
+ */
+export class PageReader {
+  readonly #options: PageReaderOptions;
+  readonly #rounds = new Map<number, Round>();
+  #last = 0;
+
+  constructor(options: PageReaderOptions) {
+    this.#options = options;
+  }
+
+  read(after: string | null, limit: number, done: (reply: PageReply) => void): void {
+    const { environment, readTimeout } = this.#options;
+    if (this.#rounds.size >= PAGES_AT_ONCE) done({ type: 'overloaded' });
+    else this.#begin({ after: after ?? '', limit, done, deadline: environment.now + readTimeout });
+  }
+
+  receive(from: NodeName, message: PageMessage): void {
+    const { environment, send } = this.#options;
+    if (message.type === 'readPage') {
+      const { epoch, after, limit, round } = message;
+      const page = epoch === environment.epoch ? this.#page(after, limit) : null;
+      if (page !== null) send(from, { type: 'readPageReply', round, ...answersOf(page) });
+      return;
+    }
+    const { incarnation, sequence } = message.round;
+    const round = this.#rounds.get(sequence);
+    if (round === undefined || incarnation !== environment.incarnation || round.answers.has(from)) return;
+    round.answers.set(from, message);
+    this.#evaluate(sequence, round);
+  }
+
+  tick(): void {
+    const { now, epoch, adaptiveTimeout } = this.#options.environment;
+    for (const [sequence, round] of this.#rounds) {
+      if (now >= round.deadline) {
+        this.#rounds.delete(sequence);
+        round.done({ type: 'no majority', unheard: this.#unheard(round), began: null });
+      } else if (round.epoch !== epoch) {
+        this.#rounds.delete(sequence);
+        this.#begin(round);
+      } else if (now >= round.wakeAt) {
+        this.#evaluate(sequence, round);
+        if (!this.#rounds.has(sequence)) continue;
+        round.wakeAt = now + adaptiveTimeout;
+        this.#ask(sequence, round);
+      }
+    }
+  }
+
+  /** Ends all rounds. */
+  interrupt(error: Error): void {
+    const rounds = [...this.#rounds.values()];
+    this.#rounds.clear();
+    for (const { done } of rounds) done({ type: 'failed', error });
+  }
+
+  #begin({ after, limit, done, deadline }: Pick<Round, 'after' | 'limit' | 'done' | 'deadline'>): void {
+    const { epoch, drained, now, time, isSynchronized, adaptiveTimeout } = this.#options.environment;
+    const wakeAt = now + adaptiveTimeout;
+    const round: Round = {
+      after,
+      limit,
+      done,
+      deadline,
+      epoch,
+      time,
+      isSynchronized,
+      drained,
+      wakeAt,
+      own: null,
+      answers: new Map(),
+    };
+    this.#last += 1;
+    this.#rounds.set(this.#last, round);
+    this.#ask(this.#last, round);
+  }
+
+  #ask(sequence: number, round: Round): void {
+    const { environment, send, later } = this.#options;
+    const { incarnation, self, epoch } = environment;
+    const { after, limit } = round;
+    for (const node of this.#unheard(round)) {
+      if (node !== self)
+        send(node, { type: 'readPage', epoch, round: { incarnation, sequence }, after, limit });
+    }
+    // This node reads its page while the others read theirs.
+    later(() => this.#readOwn(sequence, round));
+  }
+
+  #readOwn(sequence: number, round: Round): void {
+    const { self, epoch } = this.#options.environment;
+    if (this.#rounds.get(sequence) !== round || round.own !== null || round.epoch !== epoch) return;
+    round.own = this.#page(round.after, round.limit);
+    if (round.own === null) return;
+    round.answers.set(self, answersOf(round.own));
+    this.#evaluate(sequence, round);
+  }
+
+  /** Null if this node must not answer, because it has not carried all counters over yet. */
+  #page(after: string, limit: number): Page<Stored> | null {
+    const { store, environment, isWhole, load } = this.#options;
+    if (environment.isVoter && !isWhole()) return null;
+    return storedPage(store, after === '' ? null : after, Math.min(limit, COUNTERS_A_READ), load);
+  }
+
+  #evaluate(sequence: number, round: Round): void {
+    const { environment } = this.#options;
+    const { nodes, now, epoch } = environment;
+    const { own, answers } = round;
+    const isAwaited = now < round.wakeAt && this.#unheard(round).some((node) => environment.isLinked(node));
+    const isEnough = nodes.filter((node) => answers.has(node)).length >= majority(nodes.length);
+    if (own === null || isAwaited || !isEnough || round.epoch !== epoch) return;
+    this.#rounds.delete(sequence);
+    this.#settle(round, own);
+  }
+
+  /** The nodes that did not answer: voters, and removed nodes that may have pending increments. */
+  #unheard({ answers, drained }: Round): NodeName[] {
+    const { nodes, leavers } = this.#options.environment;
+    return [...nodes, ...leavers].filter((node) => !answers.has(node) && !drained.includes(node));
+  }
+
+  #settle(round: Round, own: Page<Stored>): void {
+    const { answers, done, time } = round;
+    const until = earliest([...answers.values()].map((page) => page.until));
+    const heard = new Map<string, Heard[]>();
+    for (const [node, { counters }] of answers) {
+      for (const answer of counters) {
+        const others = heard.get(answer.counter);
+        if (others === undefined) heard.set(answer.counter, [{ node, answer }]);
+        else others.push({ node, answer });
+      }
+    }
+    // A backup must not depend on the clocks. It then has the stored expiry times, and the restore applies them.
+    const keepsExpired = this.#options.clock.hasFailed;
+    const values = new Map<string, Value>();
+    const open: string[] = [];
+    for (const name of [...heard.keys()].sort(compareNames)) {
+      if (until !== null && compareNames(name, until) > 0) break;
+      const found = this.#stateOf(heard.get(name) ?? [], own.counters.get(name));
+      const state = found !== null && !keepsExpired && isExpiryUncertain(found, round) ? null : found;
+      values.set(name, exported(state, keepsExpired ? null : time));
+      if (state === null) open.push(name);
+    }
+    // The nodes may have changed when the other reads have ended.
+    const unheard = this.#unheard(round);
+    this.#readEach(open, values, keepsExpired, (failure, more) => {
+      const told = [...values].filter(([, value]) => value.exists);
+      done(failure ?? { type: 'page', values: told, until, unheard: [...new Set([...unheard, ...more])] });
+    });
+  }
+
+  /** The state that a read of this counter alone would answer. Null if only such a read can tell. */
+  #stateOf(heard: readonly Heard[], own: Stored | undefined): CounterState | null {
+    const { nodes, epoch } = this.#options.environment;
+    const votes = heard.filter(({ node }) => nodes.includes(node)).map(({ answer }) => answer);
+    const verdict = judge(votes, nodes.length, epoch);
+    if (verdict.type === 'open' || verdict.vote === null || own === undefined) return null;
+    const { vote, chosen } = own.register;
+    const known = compareVotes(vote, verdict.vote) === 0 ? vote : chosen;
+    if (known === null || compareVotes(known, verdict.vote) !== 0) return null;
+    const includesAll = heard.every(
+      ({ node, answer: { chosen, watermark } }) =>
+        compareVotes(known, chosen) >= 0 && (watermark === null || counts(known.state, node, watermark)),
+    );
+    return includesAll ? known.state : null;
+  }
+
+  #readEach(
+    names: readonly string[],
+    values: Map<string, Value>,
+    keepsExpired: boolean,
+    done: (failure: PageReply | null, unheard: readonly NodeName[]) => void,
+  ): void {
+    const unheard: NodeName[] = [];
+    let failure: PageReply | null = null;
+    let waiting = names.length;
+    if (waiting === 0) done(null, unheard);
+    const read = keepsExpired ? this.#options.readState : this.#options.read;
+    for (const name of names) {
+      read(name, (reply) => {
+        if (reply.type === 'read') {
+          values.set(name, exported(reply.vote?.state ?? null, keepsExpired ? null : reply.time));
+          unheard.push(...reply.unheard);
+        } else failure = reply;
+        waiting -= 1;
+        if (waiting === 0) done(failure, unheard);
+      });
+    }
+  }
+}
+
+/** The value at `time`, or as it is stored if `time` is null. */
+function exported(state: CounterState | null, time: number | null): Value {
+  if (state === null) return NOTHING;
+  return time === null ? valueIn(state) : valueAt(valueIn(state), time);
+}
+
+/** Whether the counter must be read by itself: the time is unknown, or a renewal may still be in flight. */
+function isExpiryUncertain(state: CounterState, { time, isSynchronized }: Round): boolean {
+  if (!isSynchronized) return dependsOnTime(state);
+  const ends = state.steps?.period?.ends ?? Infinity;
+  return ends <= time && time < ends + RECENT_EXPIRY_MS;
+}
+
+function answersOf({ until, counters }: Page<Stored>): Answers {
+  const answers = [...counters].map(
+    ([counter, { register, pending }]): CounterAnswer => ({
+      counter,
+      vote: register.vote,
+      chosen: register.chosen,
+      watermark: (pending?.open ?? pending?.sealed)?.number ?? null,
+    }),
+  );
+  return { until, counters: answers };
+}
+
+function earliest(names: readonly (string | null)[]): string | null {
+  return names.reduce((first, name) => {
+    if (first === null || name === null) return first ?? name;
+    return compareNames(name, first) < 0 ? name : first;
+  }, null);
+}

@@ -1,0 +1,302 @@
+import type { Command, CounterState } from '../counter/state.ts';
+import type { Entry } from '../engine/cache.ts';
+import type { Leaving } from '../engine/group-commit.ts';
+import type { Store, StoreWrite, Transport } from '../engine/ports.ts';
+import type { NodeName, Vote } from '../paxos/ballot.ts';
+import type { RoundId } from '../paxos/message.ts';
+import {
+  amountText,
+  ballotText,
+  batchText,
+  type CounterEvent,
+  type EpochText,
+  idText,
+  nullable,
+  numberText,
+  type RecordsText,
+  type RegisterText,
+  recordsText,
+  registerText,
+  stepsText,
+  type Tracer,
+  voteText,
+} from './events.ts';
+import { stepsAnswered, stepsName } from './operations.ts';
+
+type Sent = Extract<Leaving, { type: 'send' }>;
+type Replied = Extract<Leaving, { type: 'reply' }>;
+
+/**
+ * Notes the effects that a loop carries out as events of a trace. The roles do not know of it. A frame, a
+ * write or an answer leaves only after the events before it have been flushed.
+ */
+export class Tracing {
+  readonly #tracer: Tracer;
+  readonly #self: NodeName;
+  /** An answer leaves at the end of this turn. */
+  #hasAnswered = false;
+  /** The nodes that were noted last. */
+  #view: string | null = null;
+  #isVoter = true;
+  /** The last read round of a node that is no voter, and so does not ask itself. */
+  #asked = '';
+  /** The last noted chosen vote of each counter in memory. */
+  readonly #chosen = new WeakMap<Entry, Vote<CounterState> | null>();
+
+  constructor(tracer: Tracer, self: NodeName) {
+    this.#tracer = tracer;
+    this.#self = self;
+  }
+
+  /** Wraps `store`: notes what it reads and writes. */
+  store(store: Store): Store {
+    return {
+      identity: store.identity,
+      incarnation: store.incarnation,
+      membership: store.membership,
+      lastChange: () => store.lastChange(),
+      holdsCounters: () => store.holdsCounters(),
+      names: (after, limit) => store.names(after, limit),
+      registers: (after, limit, prefix) => store.registers(after, limit, prefix),
+      votes: (after, limit) => store.votes(after, limit),
+      size: () => store.size(),
+      chosen: (counter) => store.chosen(counter),
+      changes: (since, limit) => store.changes(since, limit),
+      allPending: (after, limit) => store.allPending(after, limit),
+      close: () => store.close(),
+      load: (counter) => {
+        const stored = store.load(counter);
+        this.#tracer.note(counter, {
+          event: 'loaded',
+          ...registerText(stored?.register ?? { promise: null, vote: null, chosen: null }),
+          ...recordsText(stored?.pending ?? null),
+        });
+        return stored;
+      },
+      write: (write, done) => {
+        const counters = this.#writing(write);
+        this.#tracer.flush();
+        store.write(write, (error) => {
+          if (error === null)
+            for (const counter of counters) this.#tracer.note(counter, { event: 'flushed' });
+          done(error);
+        });
+      },
+    };
+  }
+
+  /** Wraps `transport`: flushes the trace before each frame. */
+  transport(transport: Transport): Transport {
+    return {
+      send: (to, messages) => {
+        this.#tracer.flush();
+        transport.send(to, messages);
+      },
+    };
+  }
+
+  /** Notes a change of the nodes. It omits the first view of the first epoch, which `started` has named already. */
+  entered({ epoch, nodes, leavers, drained, before, gone }: EpochText): void {
+    const view = { epoch, nodes, leavers, drained, before, gone };
+    const text = JSON.stringify(view);
+    const isNews = this.#view === null ? epoch > 1 : text !== this.#view;
+    this.#view = text;
+    this.#isVoter = nodes.includes(this.#self);
+    if (isNews) this.#tracer.note(null, { event: 'entered', ...view });
+  }
+
+  link(event: 'link up' | 'link down', peer: NodeName): void {
+    this.#tracer.note(null, { event, peer });
+  }
+
+  failed(error: Error): void {
+    this.#tracer.note(null, { event: 'failed', reason: error.message });
+    this.#tracer.flush();
+  }
+
+  /** A counter has taken a step. None of its effects has left yet. */
+  stepped(entry: Entry): void {
+    const { chosen } = entry.counter;
+    const known = this.#chosen.get(entry) ?? null;
+    if (chosen === known) return;
+    this.#chosen.set(entry, chosen);
+    // A counter that was just loaded has its chosen vote from the store. That is not news.
+    if (chosen !== null && (known !== null || chosen !== entry.durable.register.chosen)) {
+      this.#tracer.note(entry.name, { event: 'learned', vote: voteText(chosen) });
+    }
+  }
+
+  left(entry: Entry, effect: Leaving): void {
+    if (effect.type === 'send') this.#sent(entry, effect);
+    else this.#replied(entry.name, effect);
+  }
+
+  shown(counter: string, vote: Vote<CounterState> | null): void {
+    const total = amountText(vote?.state.total ?? 0n);
+    this.#tracer.note(counter, { event: 'shown', vote: nullable(vote, voteText), total });
+    this.#tracer.flush();
+  }
+
+  /** The turn ends, and its answers leave. Frames and writes flush the trace themselves. */
+  turn(): void {
+    if (this.#hasAnswered) this.#tracer.flush();
+    this.#hasAnswered = false;
+  }
+
+  #sent(entry: Entry, effect: Sent): void {
+    const { to, message, grounds } = effect;
+    const note = (event: CounterEvent) => this.#tracer.note(entry.name, event);
+    switch (message.type) {
+      case 'promise': {
+        const { ballot, vote, chosen } = message;
+        const votes = { vote: nullable(vote, voteText), chosen: nullable(chosen, voteText) };
+        note({ event: 'promise', to, ballot: ballotText(ballot), ...votes });
+        break;
+      }
+      case 'accepted': {
+        const { vote } = entry.counter.register;
+        const id = idText(message);
+        note({ event: 'accepted', to, vote: vote !== null && idText(vote) === id ? voteText(vote) : id });
+        break;
+      }
+      case 'nack': {
+        const [ballot, promised] = [ballotText(message.ballot), ballotText(message.promised)];
+        note({ event: 'nack', to, ballot, promised });
+        break;
+      }
+      case 'counted': {
+        if (!('total' in message.outcome)) {
+          if (!('verdict' in message.outcome) || message.outcome.verdict.type !== 'no room')
+            note({ event: 'steps counted', to, batch: stepsName(message.outcome), slot: message.slot });
+          break;
+        }
+        const { number, total } = message.outcome;
+        const outcome = { batch: numberText(number), total: amountText(total), slot: message.slot };
+        note({ event: 'counted', to, ...outcome });
+        break;
+      }
+      case 'piggybackedReply': {
+        const [round, vote] = [numberText(message.round), voteText(message.vote)];
+        note({ event: 'piggybackedReply', to, round, vote });
+        break;
+      }
+      case 'readReply': {
+        const { round, promised, vote, chosen, watermark } = message;
+        note({
+          event: 'read answered',
+          to,
+          round: numberText(round),
+          promised: nullable(promised, ballotText),
+          vote: nullable(vote, voteText),
+          chosen: nullable(chosen, idText),
+          watermark: nullable(watermark, numberText),
+        });
+        break;
+      }
+      case 'carryOverReply': {
+        if (to === this.#self) break;
+        const [vote, chosen] = [nullable(message.vote, voteText), nullable(message.chosen, voteText)];
+        note({ event: 'told', to, vote, chosen, isCarriedOver: message.isCarriedOver });
+        break;
+      }
+      default:
+        if (message.type === 'submit') {
+          this.#submitted(to, message.command, grounds?.type === 'submit', note);
+        } else if (to === this.#self || (message.type === 'read' && this.#isNews(message.round)))
+          this.#sentToSelf(effect, note);
+        else if (message.type === 'learn') note({ event: 'learn', to, vote: voteText(message.chosen) });
+    }
+  }
+
+  #submitted(to: NodeName, command: Command, isSealed: boolean, note: (event: CounterEvent) => void): void {
+    const { origin } = command;
+    if ('amount' in command) {
+      const batch = batchText(command);
+      if (isSealed) note({ event: 'sealed', batch });
+      if (to !== this.#self) note({ event: 'submit', to, origin, batch });
+    } else {
+      const batch = stepsName(command);
+      const steps = 'steps' in command ? command.steps : [command.step];
+      if (isSealed) note({ event: 'steps sealed', batch, steps: stepsText(steps) });
+      if (to !== this.#self) note({ event: 'steps submitted', to, origin, batch });
+    }
+  }
+
+  #isNews(round: RoundId): boolean {
+    const asked = numberText(round);
+    if (this.#isVoter || asked === this.#asked) return false;
+    this.#asked = asked;
+    return true;
+  }
+
+  /** A role sends to its own node, too. That message stands for all, and has the grounds. */
+  #sentToSelf({ message, grounds }: Sent, note: (event: CounterEvent) => void): void {
+    if (message.type === 'prepare') {
+      note({ event: 'prepare', ballot: ballotText(message.ballot) });
+    } else if (message.type === 'accept' && grounds?.type === 'accept') {
+      const { vote } = message;
+      const { promised, commands } = grounds;
+      const base = nullable(grounds.base, idText);
+      if (promised !== null) note({ event: 'elected', ballot: ballotText(vote.ballot), promised, base });
+      const batches = commands.map((one) => {
+        return `${one.origin} ${'amount' in one ? batchText(one) : stepsName(one)}`;
+      });
+      const total = amountText(vote.state.total);
+      const at = vote.state.steps === undefined ? {} : { at: grounds.time };
+      note({ event: 'accept', vote: voteText(vote), base, batches, total, ...at });
+    } else if (message.type === 'learn' && grounds?.type === 'chosen') {
+      note({ event: 'chosen', vote: voteText(message.chosen), accepted: grounds.accepted });
+    } else if (message.type === 'read' && grounds?.type === 'read') {
+      const [round, asked] = [numberText(grounds.began), numberText(message.round)];
+      note({ event: 'read begun', round, asked, reads: grounds.reads });
+    }
+  }
+
+  #replied(counter: string, { reply }: Replied): void {
+    this.#hasAnswered = true;
+    const note = (event: CounterEvent) => this.#tracer.note(counter, event);
+    switch (reply.type) {
+      case 'counted': {
+        const { value, slot } = reply;
+        note({ event: 'answered', status: 200, batch: batchText(reply), value: amountText(value), slot });
+        break;
+      }
+      case 'recorded':
+      case 'unknown':
+        note({ event: 'answered', status: reply.type === 'recorded' ? 202 : 520, batch: batchText(reply) });
+        break;
+      case 'refused':
+        note({ event: 'answered', status: 503, batch: null });
+        break;
+      case 'stepped':
+      case 'keyed':
+      case 'key unknown':
+      case 'step unknown':
+      case 'step refused':
+        note(stepsAnswered(reply));
+        break;
+      case 'read':
+      case 'no majority': {
+        const vote = reply.type === 'read' ? reply.vote : null;
+        note({
+          event: 'read finished',
+          status: reply.type === 'read' ? 200 : 503,
+          round: nullable(reply.began, numberText),
+          vote: nullable(vote, voteText),
+          total: amountText(vote?.state.total ?? 0n),
+          unheard: reply.unheard,
+        });
+      }
+    }
+  }
+
+  #writing({ counters, allPending }: StoreWrite): Iterable<string> {
+    const written = new Map<string, Partial<RegisterText> & Partial<RecordsText>>();
+    for (const { counter, register } of counters) written.set(counter, registerText(register));
+    for (const { counter, pending } of allPending) {
+      written.set(counter, { ...written.get(counter), ...recordsText(pending) });
+    }
+    for (const [counter, fields] of written) this.#tracer.note(counter, { event: 'writing', ...fields });
+    return written.keys();
+  }
+}
