@@ -121,7 +121,7 @@ export function mountBatches(
     const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };
     const key = keyOf(ctx.req.headers, service);
     const body = await readBody(ctx.req, ctx.res, limits);
-    await turns.next();
+    await turns.next(ctx.req.socket);
     const asked = additionsOf(textOf(body, `${EXPECTED}; nothing was changed`));
     const client = gate.clientFrom(ctx.req);
     for (const { name } of asked) demand(client, 'add', name);

@@ -61,6 +61,8 @@ function collect(request: IncomingMessage, maxBytes: number, timeoutMs: number):
       clearTimeout(timer);
       const [only] = chunks;
       resolve(only !== undefined && chunks.length === 1 ? only : Buffer.concat(chunks));
+      // The listeners live as long as the request, and would keep a second copy of the body.
+      chunks.length = 0;
     });
     // Also when the client goes away before the end.
     request.once('error', (cause) => fail(new HttpProblem(400, 'the body was cut off', { cause })));

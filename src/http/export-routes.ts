@@ -46,7 +46,7 @@ export function mountExport(router: Router, service: CounterService, gate: Gate)
     const client = gate.clientFrom(ctx.req);
     demand(client, 'read', '');
     // The node reads pages of other exports in the background.
-    if (request.isLocal) await turns.next();
+    if (request.isLocal) await turns.next(ctx.req.socket);
     const outcome = await new Promise<PageOutcome>((resolve) => client.use(service).page(request, resolve));
     respond(ctx, pageAnswer(outcome, request.isLocal));
   });

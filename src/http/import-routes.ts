@@ -106,7 +106,7 @@ export function mountImport(
   router.post('/import', async (ctx) => {
     const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };
     const body = await readBody(ctx.req, ctx.res, limits);
-    await turns.next();
+    await turns.next(ctx.req.socket);
     const { records, overwrite } = parseImport(body);
     const own = gate.clientFrom(ctx.req).use(service);
     respond(ctx, importAnswer(await Promise.all(records.map((record) => restore(own, record, overwrite)))));

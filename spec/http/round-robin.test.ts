@@ -1,0 +1,58 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { type AddressInfo, Socket } from 'node:net';
+import test from 'ava';
+import { createHandler } from '../../src/http/handler.ts';
+import { RoundRobin } from '../../src/http/round-robin.ts';
+import { ask, stubService } from './harness.ts';
+
+test('a request leaves the queue as soon as its connection closes, and the others keep their order', async (t) => {
+  const turns = new RoundRobin();
+  const events: string[] = [];
+  const sockets = [new Socket(), new Socket(), new Socket(), new Socket()];
+  const waits = sockets.map((socket, at) =>
+    turns.next(socket).then(
+      () => events.push(`ran ${at}`),
+      () => events.push(`left ${at}`),
+    ),
+  );
+  sockets[2]?.destroy();
+  await Promise.all(waits);
+  t.deepEqual(events, ['left 2', 'ran 0', 'ran 1', 'ran 3']);
+  t.is(sockets[0]?.listenerCount('close'), 0);
+});
+
+for (const [method, path, body] of [
+  ['POST', '/counters', 'a 1'],
+  ['POST', '/import', '{"counters": [{"name": "a", "value": "1"}]}'],
+  ['GET', '/export?consistency=local', ''],
+] as const) {
+  test(`${method} ${path} does no work for a connection that closed while it waited`, async (t) => {
+    let calls = 0;
+    const stub = stubService();
+    const counted =
+      <A extends unknown[]>(call: (...args: A) => void) =>
+      (...args: A) => {
+        calls += 1;
+        call(...args);
+      };
+    const service = stubService({
+      increment: counted(stub.increment),
+      step: counted(stub.step),
+      page: counted(stub.page),
+    });
+    const handler = createHandler({ service, onError: (error) => t.fail(`${error}`) });
+    const server = createServer((request, response) => {
+      handler.serve(request, response);
+      if (request.headers.evict === undefined) return;
+      if (method === 'GET') request.socket.destroy();
+      else request.once('end', () => request.socket.destroy());
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    t.teardown(() => server.close().closeAllConnections());
+    const { port } = server.address() as AddressInfo;
+    await t.throwsAsync(ask(port, method, path, { body, headers: { evict: '1' } }));
+    t.is((await ask(port, method, path, { body })).status, 200);
+    t.is(calls, 1);
+  });
+}
