@@ -6,7 +6,7 @@ import test from 'ava';
 import { isAddressSpaceLimited } from '../../src/observe/ulimit.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 
-const OPEN = fileURLToPath(new URL('store/programs/open.ts', import.meta.url));
+const OPEN = fileURLToPath(new URL('../store/programs/open.ts', import.meta.url));
 
 (process.platform === 'linux' ? test : test.skip)(
   'where address space is limited a store is opened all the same',
