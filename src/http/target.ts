@@ -39,7 +39,6 @@ export function refuseParameters(query: string): void {
   throw new HttpProblem(400, `unknown query parameter ${quote(unknown)}; nothing was changed`);
 }
 
-const PERCENT_BYTE = /%([0-9a-f]{2})/gi;
 const STRAY_PERCENT = /%(?![0-9a-f]{2})/i;
 
 /** The counter's name that one segment of a path stands for. */
@@ -56,8 +55,8 @@ export function decodeName(segment: string): string {
 
 /** A character for each byte. */
 function unescaped(segment: string): string {
-  if (!STRAY_PERCENT.test(segment))
-    return segment.replace(PERCENT_BYTE, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+  // A replacer function is so slow that one batch of escaped names stalls the node. `%uXXXX` counts as a stray percent.
+  if (!STRAY_PERCENT.test(segment)) return unescape(segment);
   throw new HttpProblem(
     400,
     `in a counter's name % must be followed by two hex digits; got ${quote(segment)}`,
