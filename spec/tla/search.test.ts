@@ -2,8 +2,32 @@
 import test from 'ava';
 import type { Configuration } from '../search/configuration.ts';
 import { EQUAL } from '../search/model.ts';
+import { readConfig } from './check.ts';
 import { type ModelName, models } from './models.ts';
-import { constantsOf, USUAL } from './tables.ts';
+
+/** The values that most models use. */
+const DEFAULTS: Readonly<Record<string, string>> = {
+  Nodes: '{1, 2, 3}',
+  Proposers: '{1}',
+  Origins: '{1}',
+  Readers: '{}',
+  Answering: '{}',
+  Learners: '{}',
+  Crashing: '{}',
+  Connected: '{1, 2, 3}',
+  MaxRound: '1',
+  MaxSlot: '1',
+  MaxIncrements: '1',
+  MaxCrashes: '0',
+  ReadsAfter: '0',
+  MayRecord: 'FALSE',
+  IsLazy: 'FALSE',
+};
+
+function constantsOf(model: string): Record<string, string> {
+  const pairs = readConfig(model).matchAll(/^ {2}(\w+) = (.*)$/gm);
+  return Object.fromEntries([...pairs].map(([, name, value]) => [name, value]));
+}
 
 /** The models of those worlds, in their order. */
 const NAMES: readonly ModelName[] = ['alone', 'alone-with-learners', 'alone-of-five', 'alone-with-a-crash'];
@@ -25,7 +49,7 @@ function expected({ nodes, operations, crashes, lost }: Configuration): Record<s
   const set = (some: readonly string[]) => `{${some.map((one) => nodes.indexOf(one) + 1).join(', ')}}`;
   const origins = set([...new Set(operations.map(({ node }) => node))]);
   return {
-    ...USUAL,
+    ...DEFAULTS,
     Nodes: set(nodes),
     Proposers: origins,
     Origins: origins,
