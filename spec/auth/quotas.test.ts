@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { CounterService, Outcome } from '../../src/api/service.ts';
-import { RESET } from '../../src/counter/steps.ts';
+import { RESET } from '../../src/counter/operation.ts';
 import { MAX_WAITING_A_TOKEN, MAX_WATCHERS_A_TOKEN } from '../../src/limits.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { stubService } from '../http/harness.ts';

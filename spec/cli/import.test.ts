@@ -14,7 +14,7 @@ import { compareNames } from '../../src/counter/name-order.ts';
 import {
   MAX_IMPORT_DIGITS,
   MAX_NAME_BYTES,
-  MAX_STEP_DIGITS,
+  MAX_OPERATION_DIGITS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
   MAX_WINDOWS,
@@ -88,7 +88,7 @@ function anyRecord(now: number): fc.Arbitrary<CounterRecord> {
   const limit = fc
     .record({
       window: fc.integer({ min: HOUR, max: MAX_WINDOW_MS }),
-      used: fc.bigInt(0n, largest(MAX_STEP_DIGITS)),
+      used: fc.bigInt(0n, largest(MAX_OPERATION_DIGITS)),
     })
     .map(({ window, used }) => ({ window, used: `${used}`, resetsAt: now + window - 60_000 }));
   const total = largest(MAX_IMPORT_DIGITS);

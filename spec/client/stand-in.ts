@@ -1,10 +1,10 @@
 /** Nodes of one cluster in this process: the real HTTP, the real rules of steps and keys, and one state for all. */
 import type { ExecutionContext } from 'ava';
-import type { Outcome, Step } from '../../src/api/service.ts';
+import type { Operation, Outcome } from '../../src/api/service.ts';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import { type Key, type Keys, NO_KEYS, takeKeyed, verdictOn } from '../../src/counter/keys.ts';
+import { digestOf, NOTHING, type Value } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/state.ts';
-import { digestOf, NOTHING, type Value } from '../../src/counter/steps.ts';
 import { Gate } from '../../src/http/authenticator.ts';
 import { serve } from '../http/harness.ts';
 
@@ -12,7 +12,7 @@ export interface Asked {
   /** Which node. */
   readonly node: number;
   readonly name: string;
-  readonly step: Step;
+  readonly step: Operation;
   readonly key: Key;
 }
 

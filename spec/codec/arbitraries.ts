@@ -1,26 +1,26 @@
 /** Generators for all values of the protocol's types, and some beyond. */
 
 import fc from 'fast-check';
-import type { KeptAnswer, KeyedStep, Keys, KeyVerdict } from '../../src/counter/keys.ts';
+import type { KeptAnswer, KeyedOperation, Keys, KeyVerdict } from '../../src/counter/keys.ts';
 import type { KeyOutcome } from '../../src/counter/machine.ts';
-import type {
-  Batch,
-  BatchNumber,
-  Counted,
-  CountedSteps,
-  CounterState,
-  StepBatch,
-  StepRecords,
-} from '../../src/counter/state.ts';
 import {
   CONDITIONS,
   HIGHEST,
   LOWEST,
+  type Operation,
   type Period,
   type Spent,
-  type Step,
   type Value,
-} from '../../src/counter/steps.ts';
+} from '../../src/counter/operation.ts';
+import type {
+  AppliedBatch,
+  Batch,
+  BatchNumber,
+  Counted,
+  CounterState,
+  OperationBatch,
+  OperationRecords,
+} from '../../src/counter/state.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import { keysOf } from '../counter/kept.ts';
 import { originsOf } from '../counter/origins.ts';
@@ -63,7 +63,7 @@ const windows = {
   spent: fc.array(spent, { maxLength: 4 }),
 };
 const value: fc.Arbitrary<Value> = fc.record({ total: signed, ...windows });
-export const countedSteps: fc.Arbitrary<CountedSteps> = fc.record({
+export const appliedBatch: fc.Arbitrary<AppliedBatch> = fc.record({
   number: batchNumber,
   before: value,
   time,
@@ -93,11 +93,11 @@ export const keyOutcome: fc.Arbitrary<KeyOutcome> = fc.record({
 const keys: fc.Arbitrary<Keys> = fc
   .record({ kept: fc.array(answer, { maxLength: 5 }), horizon: natural })
   .map(({ kept, horizon }) => keysOf(kept, horizon));
-const stepRecords: fc.Arbitrary<StepRecords> = fc.record({
+const operationRecords: fc.Arbitrary<OperationRecords> = fc.record({
   keys,
   ...windows,
   batches: fc.array(
-    fc.tuple(node, countedSteps).map(([origin, batch]) => ({ origin, ...batch })),
+    fc.tuple(node, appliedBatch).map(([origin, batch]) => ({ origin, ...batch })),
     { maxLength: 5 },
   ),
 });
@@ -112,7 +112,7 @@ const always = {
   ),
   only: fc.array(fc.constantFrom(...CONDITIONS), { maxLength: 4 }),
 };
-const step: fc.Arbitrary<Step> = fc.oneof(
+const step: fc.Arbitrary<Operation> = fc.oneof(
   fc.record({ ...always, type: fc.constant('set' as const), total: fc.option(signed, { nil: null }) }),
   fc.record({
     ...always,
@@ -134,8 +134,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     { requiredKeys: ['expiry', 'only', 'type', 'amount', 'min', 'max', 'saturates', 'limits'] },
   ),
 );
-export const keyedStep: fc.Arbitrary<KeyedStep> = fc.record({ ...use, origin: node, step });
-export const stepBatch: fc.Arbitrary<StepBatch> = fc.record({
+export const keyedStep: fc.Arbitrary<KeyedOperation> = fc.record({ ...use, origin: node, step });
+export const operationBatch: fc.Arbitrary<OperationBatch> = fc.record({
   origin: node,
   number: batchNumber,
   steps: fc.array(step, { maxLength: 5 }),
@@ -143,6 +143,6 @@ export const stepBatch: fc.Arbitrary<StepBatch> = fc.record({
 const plainState = { origins: fc.array(fc.tuple(node, counted), { maxLength: 20 }).map(originsOf) };
 export const state: fc.Arbitrary<CounterState> = fc.oneof(
   fc.record({ total: integer, ...plainState }),
-  fc.record({ total: signed, ...plainState, steps: stepRecords }),
+  fc.record({ total: signed, ...plainState, steps: operationRecords }),
 );
 export const vote: fc.Arbitrary<Vote<CounterState>> = fc.record({ ballot, slot: natural, state });

@@ -4,8 +4,8 @@ import { ByteReader, type ByteWriter } from '../../src/codec/bytes.ts';
 import { MalformedError } from '../../src/codec/malformed.ts';
 import { byName } from '../../src/codec/node-names.ts';
 import { decodeNumber, encodeNumber } from '../../src/codec/number.ts';
+import * as steps from '../../src/codec/operations.ts';
 import * as codec from '../../src/codec/protocol.ts';
-import * as steps from '../../src/codec/steps.ts';
 import { digest } from '../../src/trace/events.ts';
 import * as arbitrary from './arbitraries.ts';
 import { fields, written } from './written.ts';
@@ -45,8 +45,8 @@ roundTrip('ballot and slot', arbitrary.voteId, codec.encodeVoteId, codec.decodeV
 roundTrip('vote', arbitrary.vote, codec.encodeVote, codec.decodeVote);
 roundTrip('state', arbitrary.state, codec.encodeState, codec.decodeState);
 roundTrip('number of a batch', arbitrary.batchNumber, encodeNumber, decodeNumber);
-roundTrip('steps', arbitrary.stepBatch, steps.encodeStepBatch, steps.decodeStepBatch);
-roundTrip('steps counted', arbitrary.countedSteps, steps.encodeCountedSteps, steps.decodeCountedSteps);
+roundTrip('steps', arbitrary.operationBatch, steps.encodeOperationBatch, steps.decodeOperationBatch);
+roundTrip('operations applied', arbitrary.appliedBatch, steps.encodeAppliedBatch, steps.decodeAppliedBatch);
 roundTrip('step with a key', arbitrary.keyedStep, steps.encodeKeyedStep, steps.decodeKeyedStep);
 roundTrip('verdict on a key', arbitrary.keyOutcome, steps.encodeKeyOutcome, steps.decodeKeyOutcome);
 roundTrip('batch counted', arbitrary.counted, codec.encodeCounted, codec.decodeCounted);
@@ -82,19 +82,19 @@ for (const [what, decode, encoded, message] of [
   ],
   [
     'a condition of a later version',
-    steps.decodeStepBatch,
+    steps.decodeOperationBatch,
     fields(0, 'a', 1, 1, 1, 0, 0, 1, 6),
     /^condition of a step: expected a whole number below 6, found 6$/,
   ],
   [
     'an expiry after the last time',
-    steps.decodeStepBatch,
+    steps.decodeOperationBatch,
     fields(0, 'a', 1, 1, 1, 0, 1, 2, 2 ** 52),
     /^time of an expiry: expected a whole number below 4503599627370496, found 4503599627370496$/,
   ],
   [
     'a window after the last time',
-    steps.decodeCountedSteps,
+    steps.decodeAppliedBatch,
     fields(1, 1, 0, 1, 1, 5, 2 ** 52),
     /^length of a window: expected a whole number below 4503599627370496/,
   ],

@@ -2,8 +2,8 @@ import test from 'ava';
 import { encodeState } from '../../src/codec/protocol.ts';
 import { birthOf, NO_KEYS } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
+import { digestOf, NOTHING, type Operation, RESET } from '../../src/counter/operation.ts';
 import { apply, type Command, type CounterState, zero } from '../../src/counter/state.ts';
-import { digestOf, NOTHING, RESET, type Step } from '../../src/counter/steps.ts';
 import { KEY_LIVES_MS, KEYS_BYTES, MAX_IMPORT_DIGITS, MAX_WINDOW_MS } from '../../src/limits.ts';
 import { numbered } from '../codec/numbered.ts';
 import { written } from '../codec/written.ts';
@@ -153,7 +153,7 @@ function largestState(sign: bigint, isRestored = false): number {
     ends: now + window,
     amount: max,
   }));
-  const restore: Step = { type: 'set', total, spent, expiry: window(MAX_WINDOW_MS), only: [] };
+  const restore: Operation = { type: 'set', total, spent, expiry: window(MAX_WINDOW_MS), only: [] };
   const addLongest = (origin: string) =>
     take(isRestored ? { ...next(origin), steps: [restore] } : { ...next(origin), amount: total });
   for (let at = 0; at < 500; at += 1) {
@@ -227,7 +227,7 @@ test('keys give way to a long total that is restored, as they do to one that is 
       { origin: 'a', id: keyBorn(now + at, at), number: 1, digest: digestOf(step), step },
       now,
     );
-  const restore: Step = { type: 'set', total: 10n ** 999n, expiry: null, only: [] };
+  const restore: Operation = { type: 'set', total: 10n ** 999n, expiry: null, only: [] };
   const restored = apply(
     full,
     { origin: 'a', number: { incarnation: 1, sequence: 1 }, steps: [restore] },

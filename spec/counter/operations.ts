@@ -10,23 +10,29 @@ import {
   verdictOn,
 } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
-import { type CounterState, lastSteps, type StepBatch, valueIn, zero } from '../../src/counter/state.ts';
 import {
+  applyAll,
   CONDITIONS,
   digestOf,
   type Expiry,
   NOTHING,
+  type Operation,
   RESET,
-  type Step,
-  takeAll,
   type Value,
-} from '../../src/counter/steps.ts';
+} from '../../src/counter/operation.ts';
+import {
+  type CounterState,
+  lastAppliedBatch,
+  type OperationBatch,
+  valueIn,
+  zero,
+} from '../../src/counter/state.ts';
 import { SeededRandom } from '../history/random.ts';
 import { must, Violation } from '../simulation/violation.ts';
 import { keyBorn } from './born.ts';
 import { answersIn } from './kept.ts';
 
-export type Add = Step & { readonly type: 'add' };
+export type Add = Operation & { readonly type: 'add' };
 
 export const PLAIN: Add = {
   type: 'add',
@@ -72,7 +78,7 @@ const addition: fc.Arbitrary<Add> = fc.record({
     selector: ({ window }) => window,
   }),
 });
-export const step: fc.Arbitrary<Step> = fc.oneof(
+export const step: fc.Arbitrary<Operation> = fc.oneof(
   { weight: 9, arbitrary: addition },
   { weight: 1, arbitrary: fc.record({ ...always, type: fc.constant('set'), total: small }) },
   { weight: 1, arbitrary: fc.constant(RESET) },
@@ -85,14 +91,18 @@ const WINDOW = 200;
 export function changingLeaders(seed: number): void {
   const random = new SeededRandom(seed);
   const clocks = [0, 1, 2].map(() => 10_000 + random.below(3 * WINDOW));
-  const nodes = ['a', 'b', 'c'].map((origin) => ({ origin, sequence: 0, waits: null as StepBatch | null }));
-  const limited: Step = random.chance(0.5)
+  const nodes = ['a', 'b', 'c'].map((origin) => ({
+    origin,
+    sequence: 0,
+    waits: null as OperationBatch | null,
+  }));
+  const limited: Operation = random.chance(0.5)
     ? { ...PLAIN, max: 5n, expiry: window(WINDOW) }
     : { ...PLAIN, limits: [{ max: 5n, window: WINDOW }] };
   const isLimited = random.chance(0.5);
-  const drawn = (): Step[] =>
+  const drawn = (): Operation[] =>
     isLimited ? [limited] : fc.sample(step, { numRuns: 1 + random.below(3), seed: random.below(2 ** 31) });
-  const network: StepBatch[] = [];
+  const network: OperationBatch[] = [];
   const taken = new Map<string, string>();
   let state: CounterState = zero;
   let leader = 0;
@@ -122,9 +132,9 @@ export function changingLeaders(seed: number): void {
     }
     state = next;
     for (const one of nodes) {
-      const last = lastSteps(state, one.origin);
+      const last = lastAppliedBatch(state, one.origin);
       if (one.waits === null || last?.number.sequence !== one.waits.number.sequence) continue;
-      const { value, results } = takeAll(last.before, one.waits.steps, last.time);
+      const { value, results } = applyAll(last.before, one.waits.steps, last.time);
       const name = `${one.origin} ${last.number.sequence}`;
       const told = results.map(({ type, value: { total } }) => `${type} ${total}`).join();
       if (taken.has(name)) throw new Violation('once', `${name} is taken twice`);
@@ -154,7 +164,7 @@ export function taken(
   { keys, value }: State,
   id: string,
   number: number,
-  step: Step,
+  step: Operation,
   time: number,
   room?: number,
 ) {
@@ -162,7 +172,7 @@ export function taken(
   return takeKeyed(keys, value, command, time, room);
 }
 
-export function says({ keys }: State, id: string, number: number, step: Step): KeyVerdict | null {
+export function says({ keys }: State, id: string, number: number, step: Operation): KeyVerdict | null {
   return verdictOn(keys, { id, number, digest: digestOf(step) });
 }
 

@@ -2,10 +2,10 @@
 
 import { apply, type Batch, type BatchNumber, zero } from '../../src/counter/state.ts';
 import {
-  Origin,
-  type OriginEffect,
   type Pending,
   type RecordedBatch,
+  SumBatcher,
+  type SumEffect,
 } from '../../src/counter/sum-batcher.ts';
 import type { Ballot } from '../../src/paxos/ballot.ts';
 import { type World, worldOf } from '../paxos/notes.ts';
@@ -29,7 +29,7 @@ export class Originating {
   readonly settled: number[] = [];
   /** Preferred leaders. */
   readonly unanswered: string[] = [];
-  readonly origin: Origin;
+  readonly origin: SumBatcher;
   readonly replica: { highest: Ballot | null; isProposing: boolean } = { highest: null, isProposing: false };
   #requests = 0;
 
@@ -40,7 +40,7 @@ export class Originating {
       commitTimeout: 100,
       incarnation,
     });
-    this.origin = new Origin(this.world, pending, this.replica);
+    this.origin = new SumBatcher(this.world, pending, this.replica);
   }
 
   /** Increments of one turn, and the end of that turn. */
@@ -91,7 +91,7 @@ export class Originating {
     return watermark === null ? null : `${watermark.incarnation}.${watermark.sequence}`;
   }
 
-  #lines(effects: readonly OriginEffect[]): string[] {
+  #lines(effects: readonly SumEffect[]): string[] {
     for (const effect of effects) {
       if (effect.type !== 'observe') continue;
       const { observation } = effect;

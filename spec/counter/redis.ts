@@ -1,17 +1,17 @@
 /** A model of Redis commands on an integer key, and the step that does the same to a counter. */
 import { resultKept } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
-import { type CounterState, lastSteps, valueIn, zero } from '../../src/counter/state.ts';
 import {
+  applyAll,
   type Condition,
   digestOf,
   type Expiry,
+  type Operation,
+  type OperationResult,
   RESET,
-  type Step,
-  type StepResult,
-  takeAll,
   valueAt,
-} from '../../src/counter/steps.ts';
+} from '../../src/counter/operation.ts';
+import { type CounterState, lastAppliedBatch, valueIn, zero } from '../../src/counter/state.ts';
 import { SeededRandom } from '../history/random.ts';
 import { Violation } from '../simulation/violation.ts';
 import { keyBorn } from './born.ts';
@@ -58,7 +58,7 @@ function expiryOf([word, time]: Ending, keepsFirst = false): Expiry {
   return { type: word === 'PX' ? 'in' : 'at', time, keepsFirst };
 }
 
-export function stepOf(command: Command): Step {
+export function operationOf(command: Command): Operation {
   switch (command.name) {
     case 'INCRBY':
       return { ...PLAIN, amount: command.by };
@@ -82,7 +82,7 @@ export function stepOf(command: Command): Step {
   }
 }
 
-function answerOf({ name }: Command, result: StepResult): string {
+function answerOf({ name }: Command, result: OperationResult): string {
   const isCounted = result.type === 'counted';
   if (name === 'INCRBY') return `${result.value.total}`;
   if (name === 'INCREX') return `${result.value.total} ${isCounted ? result.applied : 0}`;
@@ -206,7 +206,7 @@ function askCounter(
   sequence: number,
   hasKey: boolean,
 ): readonly [string, CounterState] {
-  const step = stepOf(command);
+  const step = operationOf(command);
   const number = { incarnation: 1, sequence };
   if (command.name === 'INCRBY' && hasKey) {
     const after = counterMachine.apply(state, { origin: 'a', number, amount: command.by }, now);
@@ -221,8 +221,8 @@ function askCounter(
     return [answerOf(command, resultKept(outcome.verdict.answer)), after];
   }
   const after = counterMachine.apply(state, { origin: 'a', number, steps: [step] }, now);
-  const last = lastSteps(after, 'a');
-  const [result] = last === null ? [] : takeAll(last.before, [step], last.time).results;
+  const last = lastAppliedBatch(after, 'a');
+  const [result] = last === null ? [] : applyAll(last.before, [step], last.time).results;
   if (result === undefined) throw new Violation('redis', 'a step is not taken');
   return [answerOf(command, result), after];
 }

@@ -1,6 +1,6 @@
 import test from 'ava';
+import type { Operation } from '../../src/counter/operation.ts';
 import { existsAt } from '../../src/counter/state.ts';
-import type { Step } from '../../src/counter/steps.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
 import { RECENT_EXPIRY_MS } from '../../src/limits.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
@@ -8,7 +8,7 @@ import { PLAIN } from '../counter/operations.ts';
 import { TestCluster } from './test-cluster.ts';
 
 const TTL = { type: 'in', time: 1_000, keepsFirst: false } as const;
-const RENEW: Step = { ...PLAIN, amount: 0n, expiry: TTL, only: ['existing'] };
+const RENEW: Operation = { ...PLAIN, amount: 0n, expiry: TTL, only: ['existing'] };
 
 /** Three nodes with the counter `k`, which `a` leads and which expires at time 1,000. */
 function expiring() {
@@ -17,7 +17,7 @@ function expiring() {
   const at = (time: number) => {
     for (const node of cluster.nodes.values()) node.time = time;
   };
-  const step = (one: Step) => {
+  const step = (one: Operation) => {
     cluster.testNode('a').loop.step('k', one, null, () => {});
     cluster.quiet();
   };
@@ -130,9 +130,9 @@ test("a proposer whose clock isn't synchronized leaves windows alone, and still 
   const { cluster } = expiring();
   const leader = cluster.testNode('a');
   const replies: string[] = [];
-  const send = (counter: string, step: Step) => {
+  const send = (counter: string, step: Operation) => {
     leader.loop.step(counter, step, null, (reply) => {
-      replies.push(`${counter}: ${reply.type === 'stepped' ? reply.result.value.total : reply.type}`);
+      replies.push(`${counter}: ${reply.type === 'applied' ? reply.result.value.total : reply.type}`);
     });
     cluster.quiet();
   };

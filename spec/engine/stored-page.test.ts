@@ -1,6 +1,6 @@
 import test from 'ava';
+import type { Operation } from '../../src/counter/operation.ts';
 import { apply, zero } from '../../src/counter/state.ts';
-import type { Step } from '../../src/counter/steps.ts';
 import { valuesAlone } from '../../src/engine/stored-page.ts';
 import { PLAIN } from '../counter/operations.ts';
 
@@ -22,7 +22,11 @@ test('a local export includes a vote that the node has accepted but not learned 
 test("a local export without cluster time keeps TTLs and windows as stored, whatever the machine's clock says", (t) => {
   const ballot = { round: 1, node: 'a' };
   const number = { incarnation: 1, sequence: 1 };
-  const step: Step = { ...PLAIN, expiry: { type: 'window', time: 100 }, limits: [{ max: 3n, window: 50 }] };
+  const step: Operation = {
+    ...PLAIN,
+    expiry: { type: 'window', time: 100 },
+    limits: [{ max: 3n, window: 50 }],
+  };
   const vote = { ballot, slot: 1, state: apply(zero, { origin: 'a', number, steps: [step] }, 1_000) };
   const counters = new Map([['k', { register: { promise: ballot, vote, chosen: vote }, pending: null }]]);
   const endsAt = (now: number, isSet: boolean) =>

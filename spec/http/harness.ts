@@ -6,13 +6,13 @@ import type { ExecutionContext } from 'ava';
 import type { CounterService, Outcome } from '../../src/api/service.ts';
 import { NO_KEYS } from '../../src/counter/keys.ts';
 import { compareNames } from '../../src/counter/name-order.ts';
+import { applyOperation, type Value } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/state.ts';
-import { take, type Value } from '../../src/counter/steps.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/handler.ts';
 import { createHttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
 import { expectName } from '../../src/store/name.ts';
-import { stepsText } from '../../src/trace/events.ts';
+import { operationsText } from '../../src/trace/events.ts';
 
 /** A counter that does not exist is in slot 0. */
 export function readOutcome(value: bigint, slot: number, unheard: readonly string[] = []): Outcome {
@@ -75,10 +75,10 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
     },
     step(name, step, _key, done) {
       const { value, slot, windows = { exists: slot > 0, period: null, spent: [] } } = look(name);
-      const result = take({ total: value, ...windows }, step, clock.now);
+      const result = applyOperation({ total: value, ...windows }, step, clock.now);
       counters.set(name, { value: result.value.total, slot: slot + 1, windows: result.value });
       const number = { incarnation: 1, sequence: slot };
-      done({ type: 'stepped', result, slot: slot + 1, time: clock.now, number, place: 0 });
+      done({ type: 'applied', result, slot: slot + 1, time: clock.now, number, place: 0 });
     },
     transact(name, steps, done) {
       const outcomes: Outcome[] = [];
@@ -132,11 +132,11 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
       service.increment(name, amount, done);
     },
     step(name, step, key, done) {
-      calls.push(`step ${name} ${stepsText([step])}${key === null ? '' : ` ${key.id}/${key.number}`}`);
+      calls.push(`step ${name} ${operationsText([step])}${key === null ? '' : ` ${key.id}/${key.number}`}`);
       service.step(name, step, key, done);
     },
     transact(name, steps, done) {
-      calls.push(`transact ${name} ${stepsText(steps)}`);
+      calls.push(`transact ${name} ${operationsText(steps)}`);
       service.transact(name, steps, done);
     },
     value(name, done) {

@@ -47,7 +47,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   {
     name: 'a counter exists when its window is over',
     breaks: 'Steps, 5',
-    file: 'counter/steps.ts',
+    file: 'counter/operation.ts',
     from: 'if (period !== null && now >= period.ends) return NOTHING;',
     to: 'if (period !== null && now >= period.ends) return { ...NOTHING, exists: true };',
     isOfOperations,
@@ -67,7 +67,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   {
     name: 'a step counts though the counter is not what it demands',
     breaks: 'Steps, 6',
-    file: 'counter/steps.ts',
+    file: 'counter/operation.ts',
     from: "if (!step.only.every((condition) => isMet(condition, value, period))) return refused('not met', null);",
     to: '',
     isOfOperations,
@@ -86,7 +86,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   {
     name: 'a window begins anew with each step',
     breaks: 'Steps, 7',
-    file: 'counter/steps.ts',
+    file: 'counter/operation.ts',
     from: "if (period !== null && (expiry.type === 'window' || expiry.keepsFirst)) return period;",
     to: '',
     isOfOperations,
@@ -96,7 +96,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   {
     name: 'an end at a given time counts from the step',
     breaks: 'Steps, 7',
-    file: 'counter/steps.ts',
+    file: 'counter/operation.ts',
     from: "const from = expiry.type === 'at' ? 0 : now;",
     to: 'const from = now;',
     isOfOperations,

@@ -2,9 +2,9 @@
 import test, { type ExecutionContext } from 'ava';
 import { outcomeOf } from '../../src/api/reasons.ts';
 import type { Outcome } from '../../src/api/service.ts';
-import { HIGHEST, LOWEST, RESET } from '../../src/counter/steps.ts';
+import { HIGHEST, LOWEST, RESET } from '../../src/counter/operation.ts';
 import type { LoopReply } from '../../src/engine/requests.ts';
-import { MAX_WAITING, STEPS_A_BATCH } from '../../src/limits.ts';
+import { MAX_WAITING, OPERATIONS_PER_BATCH } from '../../src/limits.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { uuidBorn } from '../counter/born.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
@@ -60,20 +60,20 @@ test('a transaction that exceeds the limit of waiting requests is rejected as a 
 test('a batch never splits a transaction, so a timeout cannot either', (t) => {
   const cluster = connected();
   const { loop } = cluster.testNode('a');
-  for (let i = 1; i < STEPS_A_BATCH; i += 1) loop.step('k', bounded(1n), null, () => {});
+  for (let i = 1; i < OPERATIONS_PER_BATCH; i += 1) loop.step('k', bounded(1n), null, () => {});
   const types: string[] = [];
   loop.transact('k', [bounded(1n), bounded(1n)], (all) => types.push(...all.map(({ type }) => type)));
   // Only the first batch gets through.
   cluster.isLost = (_from, _to, sent) =>
     sent.type === 'counter' && sent.message.type === 'accept' && sent.message.vote.slot > 1;
   cluster.tick(101);
-  t.deepEqual(types, ['step unknown', 'step unknown']);
-  t.is(loop.counters.chosen('k')?.state.total, BigInt(STEPS_A_BATCH - 1));
+  t.deepEqual(types, ['operation unknown', 'operation unknown']);
+  t.is(loop.counters.chosen('k')?.state.total, BigInt(OPERATIONS_PER_BATCH - 1));
 });
 
 test('more operations on one key than fit in a batch are rejected, and change nothing', async (t) => {
   const send = await clientOf(t, connected(), 'a');
-  const keys = ' k'.repeat(STEPS_A_BATCH);
+  const keys = ' k'.repeat(OPERATIONS_PER_BATCH);
   t.regex(await send('MULTI', 'INCR k', `MGET${keys}`, 'EXEC'), / -EXECABORT /);
   t.regex(await send(`DEL k${keys}`), /^-ERR /);
   t.is(await send('GET k'), '$-1');
@@ -126,7 +126,7 @@ test('an operation that arrives during a read is not answered from it', (t) => {
   const cluster = connected();
   const [a, c] = [cluster.testNode('a'), cluster.testNode('c')];
   const before: unknown[] = [];
-  const note = (reply: LoopReply) => before.push(reply.type === 'stepped' ? reply.result.before : reply.type);
+  const note = (reply: LoopReply) => before.push(reply.type === 'applied' ? reply.result.before : reply.type);
   c.loop.step('k', RESET, null, note);
   // The replies to c's read are delayed until a has created the counter.
   cluster.isLost = (_from, to) => to === 'c';
@@ -153,7 +153,7 @@ test('a no-op whose read gets no majority is rejected, and later operations proc
   cluster.isLost = () => false;
   loop.step('k', bounded(1n), null, ({ type }) => types.push(type));
   cluster.quiet();
-  t.deepEqual(types, ['step refused', 'stepped']);
+  t.deepEqual(types, ['operation rejected', 'applied']);
 });
 
 test('INCR and DECR stop at 64 bits at a node that has not learned the value, also within a pipeline', async (t) => {

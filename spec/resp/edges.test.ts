@@ -1,9 +1,9 @@
 import test from 'ava';
 import { ByteReader } from '../../src/codec/bytes.ts';
+import { decodeOperationBatch, encodeOperationBatch } from '../../src/codec/operations.ts';
 import { decodeState, encodeState } from '../../src/codec/protocol.ts';
-import { decodeStepBatch, encodeStepBatch } from '../../src/codec/steps.ts';
+import { digestOf, type Operation } from '../../src/counter/operation.ts';
 import { apply, zero } from '../../src/counter/state.ts';
-import { digestOf, type Step } from '../../src/counter/steps.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../../src/limits.ts';
 import { numbered } from '../codec/numbered.ts';
 import { written } from '../codec/written.ts';
@@ -20,7 +20,7 @@ const COMMANDS = [
 ];
 
 test('peers and the store can decode each step that a command makes, and the state after it', async (t) => {
-  const steps: Step[] = [];
+  const steps: Operation[] = [];
   const { client } = await serveResp(t, {
     step(_name, step, _key, done) {
       steps.push(step);
@@ -38,7 +38,7 @@ test('peers and the store can decode each step that a command makes, and the sta
     const keyed = { origin, id: keyBorn(now, 1), number: 1, digest: digestOf(step), step };
     const state = apply(apply(existing, keyed, now), batch, now);
     t.notThrows(() => {
-      decodeStepBatch(new ByteReader(written((to) => encodeStepBatch(to, batch, nodes))), nodes);
+      decodeOperationBatch(new ByteReader(written((to) => encodeOperationBatch(to, batch, nodes))), nodes);
       decodeState(new ByteReader(written((to) => encodeState(to, state, nodes))), nodes);
     });
   }

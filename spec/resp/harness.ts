@@ -2,13 +2,13 @@
 import type { ExecutionContext } from 'ava';
 import type { CounterService } from '../../src/api/service.ts';
 import { type Access, NO_TOKENS } from '../../src/auth/access.ts';
-import { HIGHEST, NOTHING, take } from '../../src/counter/steps.ts';
+import { applyOperation, HIGHEST, NOTHING } from '../../src/counter/operation.ts';
 import { Clients, type ClientsOptions, UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
 import type { Eviction } from '../../src/resp/connection.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';
-import { stepsText } from '../../src/trace/events.ts';
+import { operationsText } from '../../src/trace/events.ts';
 import { connectRaw, type RawClient, type StubService, stubService } from '../http/harness.ts';
 
 export interface ServedResp {
@@ -59,8 +59,8 @@ function interceptIncr({ increment, step: other }: Partial<CounterService>): Par
       const amount = step.amount * BigInt(step.times ?? 1);
       increment(name, amount, (outcome) => {
         if (outcome.type !== 'counted') return done(outcome);
-        const result = take({ ...NOTHING, total: outcome.value - amount }, step, 0);
-        done({ type: 'stepped', result, slot: outcome.slot, step, time: 0 });
+        const result = applyOperation({ ...NOTHING, total: outcome.value - amount }, step, 0);
+        done({ type: 'applied', result, slot: outcome.slot, step, time: 0 });
       });
     },
   };
@@ -68,7 +68,7 @@ function interceptIncr({ increment, step: other }: Partial<CounterService>): Par
 
 /** How `calls` shows `times` pipelined INCRBYs. */
 export function incrCall(name: string, amount = 1n, times = 1): string {
-  return `step ${name} ${stepsText([{ ...bounded(amount), ...(times > 1 && { times }) }])}`;
+  return `step ${name} ${operationsText([{ ...bounded(amount), ...(times > 1 && { times }) }])}`;
 }
 
 /** The bytes that a client sends for `line`, whose words are separated by spaces. */

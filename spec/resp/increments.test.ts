@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { CounterService } from '../../src/api/service.ts';
-import { HIGHEST } from '../../src/counter/steps.ts';
+import { HIGHEST } from '../../src/counter/operation.ts';
 import { Increments } from '../../src/resp/increments.ts';
 import { OVERFLOW } from '../../src/resp/operation.ts';
 import { stubService } from '../http/harness.ts';

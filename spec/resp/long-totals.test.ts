@@ -1,8 +1,8 @@
 import test from 'ava';
-import { apply, lastSteps, zero } from '../../src/counter/state.ts';
-import { take } from '../../src/counter/steps.ts';
+import { applyOperation } from '../../src/counter/operation.ts';
+import { apply, lastAppliedBatch, zero } from '../../src/counter/state.ts';
 import { COUNTER_COMMANDS } from '../../src/resp/counter-commands.ts';
-import { asStep } from '../../src/resp/operation.ts';
+import { asOperation } from '../../src/resp/operation.ts';
 import type { CommandContext } from '../../src/resp/server-commands.ts';
 
 const LONG = 10n ** 40n + 7n;
@@ -12,12 +12,12 @@ function replyTo(command: string): string | null {
   const batch = { origin: 'a', number: { incarnation: 1, sequence: 1 } };
   const [operation] =
     COUNTER_COMMANDS[command]?.([command, 'a'], 2, { service: { now: 0 } } as CommandContext).operations.map(
-      asStep,
+      asOperation,
     ) ?? [];
   if (operation?.type !== 'step') return null;
   const state = apply(apply(zero, { ...batch, amount: LONG }, 0), { ...batch, steps: [operation.step] }, 0);
-  const counted = lastSteps(state, 'a');
-  return counted && operation.reply(take(counted.before, operation.step, 0), 0);
+  const counted = lastAppliedBatch(state, 'a');
+  return counted && operation.reply(applyOperation(counted.before, operation.step, 0), 0);
 }
 
 test('a total that is too long for steps is answered exactly, or not at all', (t) => {

@@ -60,11 +60,11 @@ function answerOf(reply: CounterReply): Pick<Operation, 'outcome' | 'value' | 'u
       return { outcome: 'read', value: reply.vote?.state.total ?? 0n, unheard: reply.unheard };
     case 'no majority':
       return { outcome: 'refused', value: 0n, unheard: [] };
-    case 'stepped':
-    case 'step unknown':
+    case 'applied':
+    case 'operation unknown':
     case 'keyed':
     case 'key unknown':
-    case 'step refused':
+    case 'operation rejected':
       throw new TypeError('no client of the search takes steps');
     default:
       return { outcome: reply.type, value: 0n, unheard: [] };

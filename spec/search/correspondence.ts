@@ -4,7 +4,7 @@
  */
 import type { CounterEffect, CounterInput, CounterReply } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
-import type { Origin } from '../../src/counter/sum-batcher.ts';
+import type { SumBatcher } from '../../src/counter/sum-batcher.ts';
 import type { CounterMessage } from '../../src/engine/ports.ts';
 import type { AcceptorInput } from '../../src/paxos/acceptor.ts';
 import type { Learner } from '../../src/paxos/learner.ts';
@@ -20,7 +20,7 @@ type Step =
   | `Learner ${Exclude<MethodOf<Learner<never>>, 'knows'>}`
   | `Proposer ${ProposerInput<CounterShape>['type']}`
   | `Reader ${ReaderInput<CounterShape>['type']}`
-  | `Origin ${Exclude<MethodOf<Origin>, 'watermark'>}`
+  | `Origin ${Exclude<MethodOf<SumBatcher>, 'watermark'>}`
   | `Counter ${CounterInput['type']}`;
 
 type Persisted = Extract<CounterEffect, { type: 'persist' }>['what'];
@@ -254,11 +254,23 @@ export const NO_ACTION = [
     events: ['entered', 'told'],
   },
   {
-    action: 'Quorate.tla only adds: spec/counter/steps.test.ts tests steps',
+    action: 'Quorate.tla only adds: spec/counter/operation.test.ts tests steps',
     steps: ['Counter step', 'Counter transaction'],
     takes: [],
-    gives: ['reply stepped', 'reply step unknown', 'reply step refused', 'reply keyed', 'reply key unknown'],
-    events: ['steps sealed', 'steps submitted', 'steps counted', 'steps answered', 'step read'],
+    gives: [
+      'reply applied',
+      'reply operation unknown',
+      'reply operation rejected',
+      'reply keyed',
+      'reply key unknown',
+    ],
+    events: [
+      'operations sealed',
+      'operations submitted',
+      'operations applied',
+      'operations answered',
+      'operation read',
+    ],
   },
 ] as const satisfies readonly Row[];
 

@@ -1,8 +1,8 @@
-import { restoreStep } from '../../src/api/backup.ts';
+import { restoreOperation } from '../../src/api/backup.ts';
 import { type Configuration, formerNode, type Member, nameOf } from '../../src/cluster/configuration.ts';
 import { type Key, resultKept } from '../../src/counter/keys.ts';
+import type { Expiry, OperationResult, Operation as Step } from '../../src/counter/operation.ts';
 import { Origins } from '../../src/counter/state.ts';
-import type { Expiry, Step, StepResult } from '../../src/counter/steps.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
 import type { LoopReply } from '../../src/engine/requests.ts';
 import { MAX_WINDOW_MS } from '../../src/limits.ts';
@@ -272,8 +272,11 @@ export class Cluster {
     const ask = ({ loop }: Life, answer: (reply: LoopReply) => void) => {
       if (bounds === null) loop.increment(counter, amount, answer);
       else if (key !== null || placeOf(amount) % 3 !== 0)
-        loop.step(counter, stepOf(amount, bounds), key, answer);
-      else loop.transact(counter, [READ, stepOf(amount, bounds), READ], (replies) => answer(atomic(replies)));
+        loop.step(counter, operationOf(amount, bounds), key, answer);
+      else
+        loop.transact(counter, [READ, operationOf(amount, bounds), READ], (replies) =>
+          answer(atomic(replies)),
+        );
     };
     this.#operate(
       'increment',
@@ -360,7 +363,7 @@ export class Cluster {
         operation.unheard = this.#unheard(operation.node, reply.unheard);
         this.#end(operation, 'read');
         break;
-      case 'stepped':
+      case 'applied':
         this.#stepped(operation, reply.result);
         break;
       case 'recorded':
@@ -372,11 +375,11 @@ export class Cluster {
         if (reply.verdict.type === 'answered') this.#stepped(operation, resultKept(reply.verdict.answer));
         else this.#end(operation, 'unknown');
         break;
-      case 'step unknown':
+      case 'operation unknown':
       case 'key unknown':
         this.#end(operation, 'unknown');
         break;
-      case 'step refused':
+      case 'operation rejected':
         this.#end(operation, 'refused');
         break;
       case 'interrupted':
@@ -392,7 +395,7 @@ export class Cluster {
     }
   }
 
-  #stepped(operation: Operation, { type, before, value: { total } }: StepResult): void {
+  #stepped(operation: Operation, { type, before, value: { total } }: OperationResult): void {
     if (type === 'too large') {
       // A key does not keep the total that was too large.
       this.#end(operation, 'refused');
@@ -476,7 +479,7 @@ const READ: Step = { ...ADD, amount: 0n, max: null, expiry: null, only: ['existi
 function atomic(replies: readonly LoopReply[]): LoopReply {
   const [first, change, last] = replies as [LoopReply, LoopReply, LoopReply];
   const isAtomic =
-    first.type === 'stepped' && change.type === 'stepped' && last.type === 'stepped'
+    first.type === 'applied' && change.type === 'applied' && last.type === 'applied'
       ? first.result.before === change.result.before && last.result.value.total === change.result.value.total
       : first.type === change.type && last.type === change.type;
   if (!isAtomic)
@@ -513,10 +516,10 @@ function boundsOf(amount: bigint): (Pick<Step, 'only' | 'expiry'> & { readonly m
 }
 
 /** An increment that requires a new counter is sent as a restore, which has the same effect on the total. */
-function stepOf(amount: bigint, bounds: NonNullable<ReturnType<typeof boundsOf>>): Step {
+function operationOf(amount: bigint, bounds: NonNullable<ReturnType<typeof boundsOf>>): Step {
   if (!bounds.only.includes('new')) return { ...ADD, amount, ...bounds };
   const limits = [{ window: MAX_WINDOW_MS, used: '1', resetsAt: MAX_WINDOW_MS }];
-  return restoreStep({ name: '', value: `${amount}`, limits }, false, 0);
+  return restoreOperation({ name: '', value: `${amount}`, limits }, false, 0);
 }
 
 /** The reply that a read of `counter` alone would have got. */

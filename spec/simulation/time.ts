@@ -1,6 +1,7 @@
 /** Runs in which a minority of the wall clocks is wrong, while clients use a limit, a window and a lock with a TTL. */
+
+import { NOTHING, type Operation, type Value, valueAt } from '../../src/counter/operation.ts';
 import { valueIn } from '../../src/counter/state.ts';
-import { NOTHING, type Step as Operation, type Value, valueAt } from '../../src/counter/steps.ts';
 import type { LoopReply } from '../../src/engine/requests.ts';
 import { CLOCK_PROBE_MS, MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
 import type { NodeName } from '../../src/paxos/ballot.ts';
@@ -155,7 +156,7 @@ class Clients {
   ): void {
     const start = this.#agenda.now;
     const done = (reply: LoopReply) => {
-      if (reply.type !== 'stepped') return;
+      if (reply.type !== 'applied') return;
       const { type, value } = reply.result;
       if (type === 'counted') this.#observe(counter, start, kindOf(value), value);
       else this.#observe(counter, start, value.exists ? 'found' : 'missed', value);

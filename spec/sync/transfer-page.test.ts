@@ -1,8 +1,8 @@
 import test from 'ava';
 import { encodeOne } from '../../src/codec/messages.ts';
 import type { KeptAnswer } from '../../src/counter/keys.ts';
+import { NOTHING } from '../../src/counter/operation.ts';
 import { type CounterState, zero } from '../../src/counter/state.ts';
-import { NOTHING } from '../../src/counter/steps.ts';
 import { BYTES_A_PAGE, COUNTERS_A_PAGE } from '../../src/limits.ts';
 import { merged, pageOfStates } from '../../src/sync/transfer-page.ts';
 import { keysOf } from '../counter/kept.ts';

@@ -10,11 +10,11 @@ import { Lives } from './lives.ts';
 import { Contradiction, demand, Refusal } from './refusal.ts';
 import { acceptorRules } from './rules/acceptor.ts';
 import { diskRules, wordsOf } from './rules/disk.ts';
+import { operationRules } from './rules/operations.ts';
 import { originRules } from './rules/origin.ts';
 import { proposerRules } from './rules/proposer.ts';
 import { readerRules } from './rules/reader.ts';
 import type { Rules } from './rules/rule.ts';
-import { stepRules } from './rules/steps.ts';
 import { CounterSpec, type Site } from './state.ts';
 
 const RULES: Rules<CounterEvent['event']> = {
@@ -22,7 +22,7 @@ const RULES: Rules<CounterEvent['event']> = {
   ...acceptorRules,
   ...proposerRules,
   ...originRules,
-  ...stepRules,
+  ...operationRules,
   ...readerRules,
 };
 

@@ -64,7 +64,7 @@ export const corruptions: readonly Case[] = [
   [
     'a step is answered otherwise than it was taken',
     change(
-      'steps answered',
+      'operations answered',
       ({ status, batch }) => status === 200 && !text(batch).includes('#'),
       ({ value }) => ({ value: `${BigInt(text(value)) + 1n}` }),
     ),
@@ -73,7 +73,7 @@ export const corruptions: readonly Case[] = [
   [
     'a refused step is answered as counted',
     change(
-      'steps answered',
+      'operations answered',
       ({ status }) => status === 409,
       () => ({ status: 200 }),
     ),
@@ -81,7 +81,7 @@ export const corruptions: readonly Case[] = [
   ],
   [
     'a step that would create the counter is answered from a read',
-    change('step read', any, ({ step }) => ({
+    change('operation read', any, ({ step }) => ({
       step: text(step)
         .replace('["existing"]', '[]')
         .replace(/"max":"\d+n"/, '"max":null'),
@@ -90,13 +90,13 @@ export const corruptions: readonly Case[] = [
   ],
   [
     'a step that was answered from a read has another result',
-    change('step read', any, () => ({ value: '7' })),
+    change('operation read', any, () => ({ value: '7' })),
     /the answer follows from the state that was read/,
   ],
   [
     'a key gets another answer',
     change(
-      'steps answered',
+      'operations answered',
       ({ status, batch }) => status === 200 && text(batch).includes('#'),
       ({ value }) => ({ value: `${BigInt(text(value)) + 1n}` }),
     ),
@@ -105,7 +105,7 @@ export const corruptions: readonly Case[] = [
   [
     'steps that no node sealed',
     change(
-      'steps counted',
+      'operations applied',
       ({ batch }) => !text(batch).includes('#'),
       ({ batch }) => ({ batch: `${text(batch)}9` }),
     ),

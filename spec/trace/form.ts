@@ -58,12 +58,12 @@ const records = { sealed: orNull(batch), open: orNull(batch) };
 const FORMS: {
   readonly [E in Exclude<
     TraceEvent['event'],
-    'writing' | 'answered' | 'steps answered' | 'read finished'
+    'writing' | 'answered' | 'operations answered' | 'read finished'
   >]: Fields;
 } = {
   started: { address: text, nodes: list(text), store: text, after: orNull(like(/^\d+\.\d+$/)) },
   ended: {},
-  'step read': { status: oneOf(200, 409), step: text, at: natural, value: amount },
+  'operation read': { status: oneOf(200, 409), step: text, at: natural, value: amount },
   failed: { reason: (value) => typeof value === 'string' },
   'link up': { peer: node },
   'link down': { peer: node },
@@ -91,9 +91,9 @@ const FORMS: {
   sealed: { batch },
   submit: { to: node, origin: node, batch },
   counted: { to: node, batch: number, total: amount, slot: positive },
-  'steps sealed': { batch: steps, steps: text },
-  'steps submitted': { to: node, origin: node, batch: steps },
-  'steps counted': { to: node, batch: steps, slot: positive },
+  'operations sealed': { batch: steps, steps: text },
+  'operations submitted': { to: node, origin: node, batch: steps },
+  'operations applied': { to: node, batch: steps, slot: positive },
   'read begun': { round: number, asked: number, reads: positive },
   'read answered': {
     to: node,
@@ -137,8 +137,8 @@ function fieldsOf(line: Line): Fields | null {
       return line.at === undefined ? FORMS.accept : { ...FORMS.accept, at: natural };
     case 'answered':
       return answered(line);
-    case 'steps answered':
-      return stepsAnswered(line);
+    case 'operations answered':
+      return operationAnswered(line);
     case 'read finished':
       return readFinished(line);
     default:
@@ -162,7 +162,7 @@ function answered({ status }: Line & { readonly event: 'answered' }): Fields {
   };
 }
 
-function stepsAnswered({ status }: Line & { readonly event: 'steps answered' }): Fields {
+function operationAnswered({ status }: Line & { readonly event: 'operations answered' }): Fields {
   if (status === 503) return { batch: oneOf(null) };
   const isTaken = status === 200 || status === 409;
   return {

@@ -1,8 +1,8 @@
 /** The texts of `src/trace/events.ts`, read back. */
 
 import type { KeyUse } from '../../src/counter/keys.ts';
+import type { Operation } from '../../src/counter/operation.ts';
 import type { BatchNumber } from '../../src/counter/state.ts';
-import type { Step } from '../../src/counter/steps.ts';
 import { type Ballot, startOf, type VoteId } from '../../src/paxos/ballot.ts';
 import { Refusal } from './refusal.ts';
 
@@ -88,11 +88,11 @@ export function sentOf(text: string): {
     : { origin, name, number: numberOf(name), amount: null };
 }
 
-/** As `stepsText` writes them. */
-export function stepsOf(text: string): Step[] {
+/** As `operationsText` writes them. */
+export function stepsOf(text: string): Operation[] {
   const revive = (_: string, value: unknown) =>
     typeof value === 'string' && /^-?\d+n$/.test(value) ? BigInt(value.slice(0, -1)) : value;
-  return JSON.parse(text, revive) as Step[];
+  return JSON.parse(text, revive) as Operation[];
 }
 
 export function amountOf(text: string): bigint {

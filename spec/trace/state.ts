@@ -1,14 +1,15 @@
 /** The specification's state of one counter at one moment of the trace. Bounded, however long the trace is. */
+
+import type { Operation } from '../../src/counter/operation.ts';
 import {
+  type AppliedBatch,
   type BatchNumber,
-  type CountedSteps,
   type CounterState,
   compareNumbers,
   counts,
-  lastSteps,
-  type StepBatch,
+  lastAppliedBatch,
+  type OperationBatch,
 } from '../../src/counter/state.ts';
-import type { Step } from '../../src/counter/steps.ts';
 import {
   type Ballot,
   compareVotes,
@@ -65,10 +66,10 @@ export interface Seal extends Part {
 }
 
 /** A batch of steps that has been sealed. */
-export interface StepSeal {
+export interface OperationSeal {
   readonly number: BatchNumber;
   readonly text: string;
-  readonly steps: readonly Step[];
+  readonly steps: readonly Operation[];
   /** The places of the steps that were answered. */
   readonly answered: Set<number>;
 }
@@ -107,7 +108,7 @@ export interface Site {
   lastRead: { readonly isMissing: boolean; readonly state: CounterState | null } | null;
   /** The last sealed batches. */
   readonly seals: Seal[];
-  readonly stepSeals: StepSeal[];
+  readonly operationSeals: OperationSeal[];
   /** The highest number of those that are forgotten. */
   forgotten: BatchNumber | null;
   /** The highest number of a batch answered 202. */
@@ -141,9 +142,9 @@ export class CounterSpec {
   /** The highest chosen vote. */
   chosen: Proposal | null = null;
   readonly #counted = new Map<NodeName, CountedBatch[]>();
-  readonly #keyed = new Map<string, Step>();
+  readonly #keyed = new Map<string, Operation>();
   #hasForgottenKeys = false;
-  readonly #steps = new Map<NodeName, (CountedSteps & { slot: number })[]>();
+  readonly #steps = new Map<NodeName, (AppliedBatch & { slot: number })[]>();
   /** The highest number that was ever counted of each node: a state forgets those that are gone. */
   readonly #last = new Map<NodeName, BatchNumber>();
   /** By epoch. */
@@ -179,7 +180,7 @@ export class CounterSpec {
       shown: null,
       lastRead: null,
       seals: [],
-      stepSeals: [],
+      operationSeals: [],
       forgotten: null,
       recorded: null,
       recordedAmount: 0n,
@@ -252,7 +253,7 @@ export class CounterSpec {
   }
 
   /** A step with an idempotency key was sent. Any node may send it. */
-  seal(name: string, step: Step): void {
+  seal(name: string, step: Operation): void {
     this.#keyed.set(name, step);
     const [first] = this.#keyed.keys();
     if (this.#keyed.size > KEYED && first !== undefined) {
@@ -262,17 +263,17 @@ export class CounterSpec {
   }
 
   /** Null: it was forgotten. */
-  sealed(name: string): Step | null {
+  sealed(name: string): Operation | null {
     const step = this.#keyed.get(name) ?? null;
     demand(step !== null || this.#hasForgottenKeys, 'a step is as it was sent', () => `no node sent ${name}`);
     return step;
   }
 
   /** Null: it was forgotten. */
-  stepsCounted(
+  operationsApplied(
     origin: NodeName,
     number: BatchNumber,
-  ): (CountedSteps & { readonly slot: number }) | null | 'never' {
+  ): (AppliedBatch & { readonly slot: number }) | null | 'never' {
     const batches = this.#steps.get(origin) ?? [];
     const found = batches.find((batch) => compareNumbers(batch.number, number) === 0);
     if (found !== undefined) return found;
@@ -329,8 +330,8 @@ export function isForgotten({ forgotten }: Site, number: BatchNumber): boolean {
   return forgotten !== null && compareNumbers(number, forgotten) <= 0;
 }
 
-function isTaken(state: CounterState, { origin, number }: Omit<StepBatch, 'steps'>): boolean {
-  const last = lastSteps(state, origin);
+function isTaken(state: CounterState, { origin, number }: Omit<OperationBatch, 'steps'>): boolean {
+  const last = lastAppliedBatch(state, origin);
   return last !== null && compareNumbers(number, last.number) <= 0;
 }
 

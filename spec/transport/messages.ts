@@ -67,14 +67,14 @@ export const counterMessages: { readonly [T in Type]: fc.Arbitrary<Of<T>> } = {
     leader: nullable(ballot),
     command: fc.oneof(
       fc.record({ origin: node, number, amount: total }),
-      arbitrary.stepBatch,
+      arbitrary.operationBatch,
       arbitrary.keyedStep,
     ),
   }),
   counted: fc.record({
     type: type('counted'),
     slot: natural,
-    outcome: fc.oneof(counted, arbitrary.countedSteps, arbitrary.keyOutcome),
+    outcome: fc.oneof(counted, arbitrary.appliedBatch, arbitrary.keyOutcome),
   }),
   piggybackedRead: fc.record({
     type: type('piggybackedRead'),

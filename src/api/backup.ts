@@ -3,13 +3,13 @@ import * as z from 'zod';
 import {
   MAX_IMPORT_DIGITS,
   MAX_NAME_BYTES,
-  MAX_STEP_DIGITS,
+  MAX_OPERATION_DIGITS,
   MAX_TIME_MS,
   MAX_WINDOW_MS,
   MAX_WINDOWS,
 } from '../limits.ts';
 import { quote } from './quote.ts';
-import type { Step, Value } from './service.ts';
+import type { Operation, Value } from './service.ts';
 
 const isName = (name: string) =>
   name !== '' && Buffer.byteLength(name) <= MAX_NAME_BYTES && name.isWellFormed();
@@ -24,7 +24,7 @@ const LimitWindow = z
   .strictObject({
     /** Milliseconds. */
     window: z.int().min(1).max(MAX_WINDOW_MS),
-    used: digits('', MAX_STEP_DIGITS),
+    used: digits('', MAX_OPERATION_DIGITS),
     resetsAt: Time,
   })
   .refine(({ window, resetsAt }) => resetsAt >= window, 'expected a window that starts after 1970');
@@ -81,7 +81,7 @@ export function jsonLine(value: object): string {
  * The operation that gives a counter the state in its record: only if the counter does not exist, unless `overwrite` is
  * set. `now`: milliseconds since 1970.
  */
-export function restoreStep(record: CounterRecord, overwrite: boolean, now: number): Step {
+export function restoreOperation(record: CounterRecord, overwrite: boolean, now: number): Operation {
   const { value, expiresAt, limits = [] } = record;
   const spent = limits.map(({ window, used, resetsAt }) => {
     // A backup from a cluster whose clock was ahead must not lock a user out for more than one window.

@@ -85,7 +85,7 @@ export function metered(service: CounterService, tally: Tally): CounterService {
 /** The outcome under the name that the field `Counter-Outcome` gives it. */
 function resultOf(outcome: Outcome): keyof Tally['changes'] {
   switch (outcome.type) {
-    case 'stepped':
+    case 'applied':
       return outcome.result.type === 'counted' ? 'counted' : 'refused';
     case 'keyed': {
       const { verdict } = outcome;

@@ -2,8 +2,8 @@
 
 import { quote } from '../api/quote.ts';
 import { unavailable } from '../api/reasons.ts';
-import type { CounterService, Outcome, Step, Unavailable } from '../api/service.ts';
-import { createsNothing } from '../counter/steps.ts';
+import type { CounterService, Operation, Outcome, Unavailable } from '../api/service.ts';
+import { createsNothing } from '../counter/operation.ts';
 import { MAX_WAITING_A_TOKEN, MAX_WATCHERS_A_TOKEN, NEW_COUNTERS_WITHIN_MS } from '../limits.ts';
 import type { Client } from './access.ts';
 
@@ -63,7 +63,7 @@ export function limited(service: CounterService, client: Client): CounterService
     request(done, askWithinQuota, count);
   }
 
-  const creates = (step: Step) => !createsNothing(step, service.now);
+  const creates = (step: Operation) => !createsNothing(step, service.now);
 
   return {
     get self() {

@@ -8,6 +8,16 @@ import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
 import {
+  decodeAppliedBatch,
+  decodeKeyedStep,
+  decodeKeyOutcome,
+  decodeOperationBatch,
+  encodeAppliedBatch,
+  encodeKeyedStep,
+  encodeKeyOutcome,
+  encodeOperationBatch,
+} from './operations.ts';
+import {
   decodeBallot,
   decodeBatch,
   decodeCounted,
@@ -19,16 +29,6 @@ import {
   encodeVote,
   encodeVoteId,
 } from './protocol.ts';
-import {
-  decodeCountedSteps,
-  decodeKeyedStep,
-  decodeKeyOutcome,
-  decodeStepBatch,
-  encodeCountedSteps,
-  encodeKeyedStep,
-  encodeKeyOutcome,
-  encodeStepBatch,
-} from './steps.ts';
 
 type Type = CounterMessage['type'];
 type Of<T extends Type> = Extract<CounterMessage, { readonly type: T }>;
@@ -108,7 +108,7 @@ const codecs: { readonly [T in Type]: MessageCodec<Of<T>> } = {
     encode(to, { leader, command }, nodes) {
       encodeLeader(to, leader, nodes);
       if ('amount' in command) encodeBatch(to, command, nodes);
-      else if ('steps' in command) encodeStepBatch(to, command, nodes);
+      else if ('steps' in command) encodeOperationBatch(to, command, nodes);
       else encodeKeyedStep(to, command, nodes);
     },
     decode: (from, nodes) => ({
@@ -122,7 +122,7 @@ const codecs: { readonly [T in Type]: MessageCodec<Of<T>> } = {
     encode(to, { slot, outcome }) {
       to.natural(slot);
       if ('total' in outcome) encodeCounted(to, outcome);
-      else if ('before' in outcome) encodeCountedSteps(to, outcome);
+      else if ('before' in outcome) encodeAppliedBatch(to, outcome);
       else encodeKeyOutcome(to, outcome);
     },
     decode: (from) => ({
@@ -214,23 +214,23 @@ const codecs: { readonly [T in Type]: MessageCodec<Of<T>> } = {
 };
 
 /** The same messages about steps. */
-const stepSubmit: MessageCodec<Of<'submit'>> = {
+const operationsSubmit: MessageCodec<Of<'submit'>> = {
   code: 19,
   encode: codecs.submit.encode,
   decode: (from, nodes) => ({
     type: 'submit',
     leader: decodeLeader(from, nodes),
-    command: decodeStepBatch(from, nodes),
+    command: decodeOperationBatch(from, nodes),
   }),
 };
 
-const countedSteps: MessageCodec<Of<'counted'>> = {
+const appliedBatch: MessageCodec<Of<'counted'>> = {
   code: 20,
   encode: codecs.counted.encode,
   decode: (from) => ({
     type: 'counted',
     slot: from.natural('slot of a vote'),
-    outcome: decodeCountedSteps(from),
+    outcome: decodeAppliedBatch(from),
   }),
 };
 
@@ -285,7 +285,7 @@ function decodeChosen(from: ByteReader, vote: Chosen, nodes: NodeNames): Chosen 
 }
 
 const byCode: MessageCodec<CounterMessage>[] = [];
-for (const codec of [...Object.values(codecs), stepSubmit, countedSteps, keyedSubmit, countedKey])
+for (const codec of [...Object.values(codecs), operationsSubmit, appliedBatch, keyedSubmit, countedKey])
   byCode[codec.code] = codec;
 
 export function codecOf(message: CounterMessage): MessageCodec<CounterMessage> {
@@ -294,9 +294,9 @@ export function codecOf(message: CounterMessage): MessageCodec<CounterMessage> {
 
 function codecFor(message: CounterMessage) {
   if (message.type === 'submit' && !('amount' in message.command))
-    return 'steps' in message.command ? stepSubmit : keyedSubmit;
+    return 'steps' in message.command ? operationsSubmit : keyedSubmit;
   if (message.type === 'counted' && !('total' in message.outcome))
-    return 'before' in message.outcome ? countedSteps : countedKey;
+    return 'before' in message.outcome ? appliedBatch : countedKey;
   return codecs[message.type];
 }
 

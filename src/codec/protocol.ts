@@ -6,7 +6,7 @@ import type { ByteReader, ByteWriter } from './bytes.ts';
 import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
-import { decodeStepRecords, encodeStepRecords } from './steps.ts';
+import { decodeOperationRecords, encodeOperationRecords } from './operations.ts';
 
 /** The name of a counter. The store cannot keep one with an empty name. */
 export function decodeCounter(from: ByteReader): string {
@@ -53,25 +53,25 @@ export function decodeVote(from: ByteReader, nodes: NodeNames): Vote<CounterStat
 }
 
 /** Added to the number of origins if the records of steps follow them. */
-const WITH_STEPS = 256;
+const WITH_OPERATIONS = 256;
 
 /** Writes the total, then the last counted batch of each origin, then the records of steps. */
 export function encodeState(to: ByteWriter, { total, origins, steps }: CounterState, nodes: NodeNames): void {
   to.integer(total);
-  to.natural(origins.size + (steps === undefined ? 0 : WITH_STEPS));
+  to.natural(origins.size + (steps === undefined ? 0 : WITH_OPERATIONS));
   // Faster than for-of, which allocates an array per entry.
   origins.forEach((counted, origin) => {
     nodes.encode(to, origin);
     encodeCounted(to, counted);
   });
-  if (steps !== undefined) encodeStepRecords(to, steps, nodes);
+  if (steps !== undefined) encodeOperationRecords(to, steps, nodes);
 }
 
 export function decodeState(from: ByteReader, nodes: NodeNames): CounterState {
   const total = from.integer('total of a state');
   const size = from.natural('origins of a state');
-  const length = size % WITH_STEPS;
-  if (length > MAX_NODES || size >= 2 * WITH_STEPS)
+  const length = size % WITH_OPERATIONS;
+  if (length > MAX_NODES || size >= 2 * WITH_OPERATIONS)
     throw new MalformedError('origins of a state', `at most ${MAX_NODES}`, size);
   const origins = new Array<NodeName>(length);
   const counted = new Array<Counted>(length);
@@ -82,7 +82,7 @@ export function decodeState(from: ByteReader, nodes: NodeNames): CounterState {
     counted[at] = decodeCounted(from);
   }
   const state = { total, origins: new Origins(origins, counted) };
-  return size < WITH_STEPS ? state : { ...state, steps: decodeStepRecords(from, nodes) };
+  return size < WITH_OPERATIONS ? state : { ...state, steps: decodeOperationRecords(from, nodes) };
 }
 
 export function encodeCounted(to: ByteWriter, { number, total }: Counted): void {

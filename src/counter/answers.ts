@@ -5,7 +5,7 @@
  * An answer is the 16 bytes of its id, the naturals `number`, `digest`, head and `age`, and those of the integers `total`
  * and `total - before` and the natural `ends` that the head announces. codec/bytes.ts defines naturals and integers.
  */
-import type { StepResult } from './steps.ts';
+import type { OperationResult } from './operation.ts';
 
 export interface Key {
   /** The 16 bytes of the UUID, a character for each. */
@@ -23,7 +23,7 @@ export interface KeyUse extends Key {
 export interface KeptAnswer extends KeyUse {
   /** Milliseconds from the birth of the key until the step was taken, by the clock of the proposer. At least 0. */
   readonly age: number;
-  readonly type: StepResult['type'];
+  readonly type: OperationResult['type'];
   /** The totals right before and after the step. Null: the counter did not exist. */
   readonly before: bigint | null;
   readonly total: bigint | null;

@@ -4,7 +4,7 @@ import { type Environment, majorityAlive } from '../paxos/environment.ts';
 import { type Delivery, type ReplicaHere, submit } from './delivery.ts';
 import { isSameUse, type Key, type KeyUse, type KeyVerdict } from './keys.ts';
 import type { CounterShape, KeyOutcome } from './machine.ts';
-import { digestOf, type Step } from './steps.ts';
+import { digestOf, type Operation } from './operation.ts';
 
 /** The result of one step with an idempotency key. */
 export type KeyedReply =
@@ -12,7 +12,7 @@ export type KeyedReply =
   /** The step may be taken once, or not at all. A repeat with the same key tells which. */
   | { readonly type: 'key unknown'; readonly use: KeyUse }
   /** No majority could be reached. */
-  | { readonly type: 'step refused' };
+  | { readonly type: 'operation rejected' };
 
 /** A client that waits for the answer. */
 interface Request {
@@ -22,7 +22,7 @@ interface Request {
 
 interface Asked extends Delivery {
   readonly use: KeyUse;
-  readonly step: Step;
+  readonly step: Operation;
   requests: Request[];
 }
 
@@ -55,7 +55,7 @@ export class KeyedOrigin {
     return this.busy ? this.#alarm : null;
   }
 
-  take(request: number, key: Key, step: Step): void {
+  take(request: number, key: Key, step: Operation): void {
     const { now, commitTimeout } = this.#environment;
     const deadline = now + commitTimeout;
     const use = { id: key.id, number: key.number, digest: digestOf(step) };
@@ -76,7 +76,8 @@ export class KeyedOrigin {
       if (isConnected) {
         this.#underWay.push(one);
         effects.push(this.#submit(one, false));
-      } else effects.push(...one.requests.map(({ request }) => reply(request, { type: 'step refused' })));
+      } else
+        effects.push(...one.requests.map(({ request }) => reply(request, { type: 'operation rejected' })));
     }
     return effects;
   }

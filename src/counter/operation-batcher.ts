@@ -1,4 +1,4 @@
-import { STEPS_A_BATCH } from '../limits.ts';
+import { OPERATIONS_PER_BATCH } from '../limits.ts';
 import { type Effect, observe, reply } from '../paxos/effects.ts';
 import { type Environment, earlier, majorityAlive } from '../paxos/environment.ts';
 import type { ReadReply } from '../paxos/reader.ts';
@@ -6,47 +6,47 @@ import type { Replica } from '../paxos/replica.ts';
 import { type Delivery, submit } from './delivery.ts';
 import type { CounterShape } from './machine.ts';
 import {
-  type BatchNumber,
-  type CountedSteps,
-  type CounterState,
-  compareNumbers,
-  dependsOnTime,
-  lastSteps,
-  valueIn,
-} from './state.ts';
-import {
+  applyAll,
+  applyOperation,
   createsNothing,
   isReadOnly,
   NOTHING,
-  type Step,
-  type StepResult,
+  type Operation,
+  type OperationResult,
   setsExpiry,
-  take,
-  takeAll,
-} from './steps.ts';
+} from './operation.ts';
+import {
+  type AppliedBatch,
+  type BatchNumber,
+  type CounterState,
+  compareNumbers,
+  dependsOnTime,
+  lastAppliedBatch,
+  valueIn,
+} from './state.ts';
 import { StolenIdentity } from './stolen-identity.ts';
 
 /** The result of one step. */
-export type StepReply =
+export type OperationReply =
   /** A chosen state includes the step, or its refusal. `time`: when it was applied, in milliseconds since 1970. */
   | ({
-      readonly type: 'stepped';
-      readonly result: StepResult;
+      readonly type: 'applied';
+      readonly result: OperationResult;
       readonly slot: number;
       readonly time: number;
     } & Share)
   /** The step changes nothing, so a linearizable read answered it: `result` is `step` applied to that state at `time`. */
   | {
-      readonly type: 'stepped';
-      readonly result: StepResult;
+      readonly type: 'applied';
+      readonly result: OperationResult;
       readonly slot: number;
-      readonly step: Step;
+      readonly step: Operation;
       readonly time: number;
     }
   /** The step may be taken once, or not at all. */
-  | ({ readonly type: 'step unknown' } & Share)
+  | ({ readonly type: 'operation unknown' } & Share)
   /** No majority could be reached. The step will not be taken. */
-  | { readonly type: 'step refused' };
+  | { readonly type: 'operation rejected' };
 
 /** The batch of a step, and the step's place in it, from 0 on. */
 interface Share {
@@ -57,7 +57,7 @@ interface Share {
 /** A step whose client waits for the answer. */
 interface Request {
   readonly request: number;
-  readonly step: Step;
+  readonly step: Operation;
   readonly deadline: number;
   /** False if the next request belongs to the same transaction, which a batch must not split. */
   readonly isLast: boolean;
@@ -70,13 +70,13 @@ const OWN_READ = 0;
 
 interface UnderWay extends Delivery {
   readonly number: BatchNumber;
-  readonly steps: readonly Step[];
+  readonly steps: readonly Operation[];
   /** The requests that are not answered yet, each with the place of its step. */
   waiting: readonly (readonly [number, Request])[];
   readonly sealedAt: number;
 }
 
-export type StepEffect = Effect<CounterShape, StepReply>;
+export type OperationEffect = Effect<CounterShape, OperationReply>;
 
 /**
  * Gathers this node's steps of one counter, and seals them in a batch when no other is under way. Steps are never recorded
@@ -85,7 +85,7 @@ export type StepEffect = Effect<CounterShape, StepReply>;
  * Even a rejected step is part of the chosen state, and would create a record on every node. So a batch that probably changes
  * nothing is tried against a linearizable read first, which writes nothing. Later steps wait behind it, to keep their order.
  */
-export class StepOrigin {
+export class OperationBatcher {
   readonly #environment: Environment & { readonly commitTimeout: number };
   readonly #replica: Replica<CounterShape>;
   #open: Request[] = [];
@@ -110,20 +110,20 @@ export class StepOrigin {
 
   /**
    * Queues one step. The steps of a transaction must be queued back to back, with `isLast` only on the final one, and
-   * be at most STEPS_A_BATCH. They share a deadline and a batch, so they are applied, rejected or timed out together.
+   * be at most OPERATIONS_PER_BATCH. They share a deadline and a batch, so they are applied, rejected or timed out together.
    */
-  take(request: number, step: Step, isLast: boolean): void {
+  take(request: number, step: Operation, isLast: boolean): void {
     const deadline = this.#environment.now + this.#environment.commitTimeout;
     this.#open.push({ request, step, deadline, isLast, stage: 'new' });
   }
 
   /** Ends a turn: seals the open steps. Without a majority, it refuses them. */
-  turn(): StepEffect[] {
+  turn(): OperationEffect[] {
     if (this.#open.length === 0) return [];
     if (!majorityAlive(this.#environment)) return this.#refuse(Infinity);
     if (this.#underWay !== null || this.#isReading) return [];
     const { now, incarnation } = this.#environment;
-    const size = this.#open.findLastIndex(({ isLast }, at) => isLast && at < STEPS_A_BATCH) + 1;
+    const size = this.#open.findLastIndex(({ isLast }, at) => isLast && at < OPERATIONS_PER_BATCH) + 1;
     if (this.#readsFirst(size)) return [];
     const requests = this.#open.splice(0, size);
     this.#underWay = {
@@ -158,7 +158,9 @@ export class StepOrigin {
   }
 
   /** Looks for the result of this origin's read among the counter's `effects`, and adds what follows from it. */
-  afterRead<E extends Effect<CounterShape, { readonly type: string }>>(effects: E[]): (E | StepEffect)[] {
+  afterRead<E extends Effect<CounterShape, { readonly type: string }>>(
+    effects: E[],
+  ): (E | OperationEffect)[] {
     if (!this.#isReading) return effects;
     const own = effects.findIndex((effect) => effect.type === 'reply' && effect.request === OWN_READ);
     const read = effects[own];
@@ -170,7 +172,7 @@ export class StepOrigin {
     return [...effects.slice(0, end), ...answers, ...this.turn(), ...effects.slice(end)];
   }
 
-  #answerFrom(read: ReadReply<CounterShape>): StepEffect[] {
+  #answerFrom(read: ReadReply<CounterShape>): OperationEffect[] {
     this.#isReading = false;
     // The read has the latest of their deadlines, so all of its steps have timed out.
     if (read.type !== 'read') return this.#refuse(this.#environment.now);
@@ -190,18 +192,18 @@ export class StepOrigin {
     // The TTL may have been set after the round began.
     const time = Math.max(read.time, value.period?.from ?? 0);
     return requests.map(({ request, step }) =>
-      reply(request, { type: 'stepped', result: take(value, step, time), slot, step, time }),
+      reply(request, { type: 'applied', result: applyOperation(value, step, time), slot, step, time }),
     );
   }
 
-  tick(): StepEffect[] {
+  tick(): OperationEffect[] {
     const { now } = this.#environment;
     const effects = this.#refuse(now);
     const batch = this.#underWay;
     if (batch === null) return effects;
     const { number } = batch;
     for (const [place, { request, deadline }] of batch.waiting)
-      if (deadline <= now) effects.push(reply(request, { type: 'step unknown', number, place }));
+      if (deadline <= now) effects.push(reply(request, { type: 'operation unknown', number, place }));
     batch.waiting = batch.waiting.filter(([, { deadline }]) => deadline > now);
     if (batch.waiting.length === 0) {
       // No client waits for it any more. Once a later batch is counted, this one can no longer be.
@@ -217,15 +219,15 @@ export class StepOrigin {
   }
 
   /** A node became suspected or came back. The batch may have to go another way. */
-  liveness(): StepEffect[] {
+  liveness(): OperationEffect[] {
     const effects = this.#underWay === null ? [] : [this.#submit(this.#underWay, false)];
     return [...effects, ...this.turn()];
   }
 
   /** Handles a chosen state. Throws if it includes a batch that this node has not sent. */
-  learn(state: CounterState, slot: number): StepEffect[] {
+  learn(state: CounterState, slot: number): OperationEffect[] {
     const { self, incarnation, lastSequence } = this.#environment;
-    const counted = lastSteps(state, self);
+    const counted = lastAppliedBatch(state, self);
     if (counted === null) return [];
     const last = { incarnation, sequence: lastSequence };
     if (compareNumbers(counted.number, last) > 0) throw new StolenIdentity(self, counted.number, last);
@@ -233,16 +235,16 @@ export class StepOrigin {
   }
 
   /** Works out the result of each step of the batch under way. */
-  counted({ number, before, time }: CountedSteps, slot: number): StepEffect[] {
+  counted({ number, before, time }: AppliedBatch, slot: number): OperationEffect[] {
     const batch = this.#underWay;
     if (batch === null || compareNumbers(batch.number, number) !== 0) return [];
     this.#underWay = null;
-    const { results } = takeAll(before, batch.steps, time);
+    const { results } = applyAll(before, batch.steps, time);
     const replies = batch.waiting.flatMap(([place, { request }]) => {
       const result = results[place];
       return result === undefined
         ? []
-        : [reply(request, { type: 'stepped', result, slot, time, number, place })];
+        : [reply(request, { type: 'applied', result, slot, time, number, place })];
     });
     const ticks = this.#environment.now - batch.sealedAt;
     return [observe({ type: 'settled', ticks }), ...replies, ...this.turn()];
@@ -255,10 +257,10 @@ export class StepOrigin {
   }
 
   /** Refuses the steps that have not left and whose deadline is not after `now`. */
-  #refuse(now: number): StepEffect[] {
+  #refuse(now: number): OperationEffect[] {
     const over = this.#open.filter(({ deadline }) => deadline <= now);
     if (over.length > 0) this.#open = this.#open.filter(({ deadline }) => deadline > now);
-    return over.map(({ request }) => reply(request, { type: 'step refused' }));
+    return over.map(({ request }) => reply(request, { type: 'operation rejected' }));
   }
 }
 

@@ -76,13 +76,13 @@ function firstDeadline(batch: Gathering | null): number | null {
   return batch?.increments[0]?.deadline ?? null;
 }
 
-export type OriginEffect = Effect<CounterShape, IncrementReply>;
+export type SumEffect = Effect<CounterShape, IncrementReply>;
 
 /**
  * Gathers this node's increments of one counter in the open batch, and seals it when no other is under way. A
  * sealed batch is sent until a chosen state counts it, always with the same number and amount.
  */
-export class Origin {
+export class SumBatcher {
   readonly #environment: Environment & Minority;
   readonly #replica: ReplicaHere;
   #open: Gathering | null;
@@ -134,7 +134,7 @@ export class Origin {
     return earlier(resend, earlier(firstDeadline(batch), firstDeadline(this.#open)));
   }
 
-  increment(request: number, amount: bigint): OriginEffect[] {
+  increment(request: number, amount: bigint): SumEffect[] {
     const { now, commitTimeout, incarnation } = this.#environment;
     if (!majorityAlive(this.#environment) && this.#environment.minority === 'refuse')
       return [reply(request, { type: 'refused' })];
@@ -152,13 +152,13 @@ export class Origin {
   }
 
   /** Ends a turn: seals the open batch. Without a majority, it answers the increments at once. */
-  turn(): OriginEffect[] {
+  turn(): SumEffect[] {
     const effects = this.#seal();
     if (!majorityAlive(this.#environment)) effects.push(...this.#giveUp(Number.MAX_VALUE));
     return effects;
   }
 
-  tick(): OriginEffect[] {
+  tick(): SumEffect[] {
     const { now } = this.#environment;
     const effects = this.#giveUp(now);
     const batch = this.#underWay;
@@ -172,7 +172,7 @@ export class Origin {
   }
 
   /** A node became suspected or came back. The batch may have to go another way. */
-  liveness(): OriginEffect[] {
+  liveness(): SumEffect[] {
     const effects = this.#underWay === null ? [] : this.#submit(this.#underWay, false);
     return [...effects, ...this.turn()];
   }
@@ -181,7 +181,7 @@ export class Origin {
    * A consistent read at `reader` waits for this node's pending increments. If this node has no majority, the
    * reader may have one, and gets them.
    */
-  push(reader: NodeName): OriginEffect[] {
+  push(reader: NodeName): SumEffect[] {
     const effects = this.liveness();
     const batch = this.#underWay;
     if (batch === null || majorityAlive(this.#environment)) return effects;
@@ -190,7 +190,7 @@ export class Origin {
   }
 
   /** Handles a chosen state. Throws if it counts a batch that this node has not sent. */
-  learn(state: CounterState, slot: number): OriginEffect[] {
+  learn(state: CounterState, slot: number): SumEffect[] {
     const { self, incarnation, lastSequence } = this.#environment;
     const counted = state.origins.get(self);
     if (counted === undefined) return [];
@@ -200,11 +200,11 @@ export class Origin {
   }
 
   /** Handles the result from the proposer. It can arrive before the chosen vote does. */
-  counted(counted: Counted, slot: number): OriginEffect[] {
+  counted(counted: Counted, slot: number): SumEffect[] {
     return this.#count(counted, slot, false);
   }
 
-  #count(counted: Counted, slot: number, isLearned: boolean): OriginEffect[] {
+  #count(counted: Counted, slot: number, isLearned: boolean): SumEffect[] {
     const batch = this.#underWay;
     if (batch === null || compareNumbers(batch.number, counted.number) > 0) return [];
     const before = counted.total - batch.amount;
@@ -218,13 +218,13 @@ export class Origin {
     // 202s either in the watermark or in the chosen vote.
     if (batch.isRecorded && !isLearned) return replies;
     this.#underWay = null;
-    const effects = joined<OriginEffect>(replies, this.turn());
+    const effects = joined<SumEffect>(replies, this.turn());
     // A recorded batch took as long as the outage. That says nothing about the usual time.
     const ticks = this.#environment.now - batch.sealedAt;
     return [batch.isRecorded ? persist('records', 'later') : observe({ type: 'settled', ticks }), ...effects];
   }
 
-  #seal(): OriginEffect[] {
+  #seal(): SumEffect[] {
     if (this.#open === null || this.#underWay !== null) return [];
     const { now } = this.#environment;
     this.#underWay = sealed(this.#open, now);
@@ -234,7 +234,7 @@ export class Origin {
     return this.#underWay.isRecorded ? [persist('records', 'now'), ...effects] : effects;
   }
 
-  #submit(batch: UnderWay, replacesLeader: boolean): OriginEffect[] {
+  #submit(batch: UnderWay, replacesLeader: boolean): SumEffect[] {
     const leaves = batch.isRecorded ? 'after the flush' : 'at once';
     const command = this.#command(batch);
     return [submit(this.#environment, this.#replica, batch, command, { replacesLeader, leaves })];
@@ -245,7 +245,7 @@ export class Origin {
   }
 
   /** Answers the increments whose deadline is not after `now`. */
-  #giveUp(now: number): OriginEffect[] {
+  #giveUp(now: number): SumEffect[] {
     const isOver = ({ deadline }: Increment) => deadline <= now;
     const batches = [this.#underWay, this.#open]
       .filter((batch) => batch !== null)
@@ -255,7 +255,7 @@ export class Origin {
     return batches.flatMap((batch) => (refuses ? this.#refuse(batch, now) : this.#record(batch, now)));
   }
 
-  #record(batch: Gathering, now: number): OriginEffect[] {
+  #record(batch: Gathering, now: number): SumEffect[] {
     const isOver = ({ deadline }: Increment) => deadline <= now;
     const over = batch.increments.filter(isOver);
     batch.isRecorded = true;
@@ -271,7 +271,7 @@ export class Origin {
    * Refuses increments that have not left, and takes back their amounts. Increments that have left may be
    * counted later: their answer is `unknown`, once their time is up.
    */
-  #refuse(batch: Gathering, by: number): OriginEffect[] {
+  #refuse(batch: Gathering, by: number): SumEffect[] {
     const hasLeft = batch === this.#underWay;
     const now = hasLeft ? this.#environment.now : by;
     const isOver = ({ deadline }: Increment) => deadline <= now;

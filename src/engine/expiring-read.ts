@@ -1,10 +1,10 @@
+import type { Operation } from '../counter/operation.ts';
 import { dependsOnTime } from '../counter/state.ts';
-import type { Step } from '../counter/steps.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Done } from './requests.ts';
 
 /** Leaves a live counter unchanged. Like any step, it removes an expired one from the state. */
-const CHECK_EXPIRY: Step = {
+const CHECK_EXPIRY: Operation = {
   type: 'add',
   amount: 0n,
   min: null,
@@ -21,7 +21,7 @@ export interface ExpiringRead {
   readonly deadline: number;
   /** Runs one read round. */
   readonly round: (done: Done) => void;
-  readonly step: (step: Step, done: Done) => void;
+  readonly step: (step: Operation, done: Done) => void;
 }
 
 /**
@@ -39,7 +39,7 @@ export function readExpiring(read: ExpiringRead, done: Done): void {
     if (reply.isSynchronized && reply.time < ends)
       return done({ ...reply, time: Math.max(reply.time, from) });
     read.step(CHECK_EXPIRY, (checked) => {
-      const isGone = checked.type === 'stepped' && !checked.result.value.exists;
+      const isGone = checked.type === 'applied' && !checked.result.value.exists;
       if (isGone && ends !== Infinity) done({ ...reply, time: ends });
       else if (checked.type === 'no time') done(checked);
       else if (read.environment.now < read.deadline) readExpiring(read, done);

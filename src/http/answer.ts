@@ -3,8 +3,8 @@ import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:ht
 import accepts from 'accepts';
 import type { Context } from 'koa';
 import type { ConfigOutcome, CounterService, Outcome, Readiness, Unavailable } from '../api/service.ts';
+import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { valueIn } from '../counter/state.ts';
-import { NOTHING, type Value, valueAt } from '../counter/steps.ts';
 import { LINGER_MS } from '../limits.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { typeOf } from './problems.ts';
@@ -171,7 +171,7 @@ export function outcomeAnswer(
       return problem(OUTCOME_UNKNOWN, detail, byNode(self));
     }
     case 'keyed':
-    case 'stepped':
+    case 'applied':
       throw new TypeError('a step is answered by steps.ts');
     case 'unavailable':
       return refusal(outcome, byNode(self));

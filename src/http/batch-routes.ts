@@ -9,8 +9,8 @@ import { readBody, textOf } from './body.ts';
 import { parseAmount } from './counter-routes.ts';
 import { HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
+import { operationAnswer, operationOf } from './operations.ts';
 import { RoundRobin } from './round-robin.ts';
-import { stepAnswer, stepOf } from './steps.ts';
 import { decodeName } from './target.ts';
 
 interface Addition {
@@ -85,10 +85,10 @@ function keyedChanges(service: CounterService, additions: readonly Addition[], k
   const sums = new Map<string, bigint>();
   for (const { name, amount } of additions) sums.set(name, (sums.get(name) ?? 0n) + amount);
   return [...sums].map(([name, amount]) => {
-    const step = stepOf('', `${amount}`);
+    const step = operationOf('', `${amount}`);
     const ask: Change['ask'] = (answered) =>
       service.step(name, step, key, (outcome) =>
-        answered(toChange(stepAnswer(name, service, step, outcome), true)),
+        answered(toChange(operationAnswer(name, service, step, outcome), true)),
       );
     return { name, ask };
   });

@@ -8,14 +8,14 @@ import type { RouterMiddleware } from '@koa/router';
 import { quote } from '../api/quote.ts';
 import type { CounterService, Outcome } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
-import { RESET } from '../counter/steps.ts';
+import { RESET } from '../counter/operation.ts';
 import { MAX_DIGITS, MAX_INCREMENT_BODY } from '../limits.ts';
 import { type Answer, outcomeAnswer, type Respond, respond, toChange } from './answer.ts';
 import { demand, type Gate } from './authenticator.ts';
 import { readBody } from './body.ts';
 import { HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
-import { setAnswer, setStepOf, stepAnswer, stepOf } from './steps.ts';
+import { operationAnswer, operationOf, setAnswer, setOperationOf } from './operations.ts';
 import { decodeName, refuseParameters, targetOf } from './target.ts';
 import { EVENT_STREAM, watch } from './watch-route.ts';
 
@@ -49,8 +49,9 @@ export function add(
     own.increment(name, amount, (outcome) => done(toChange(outcomeAnswer(name, service, outcome))));
     return;
   }
-  const step = stepOf(query, body);
-  const told = (outcome: Outcome) => done(toChange(stepAnswer(name, service, step, outcome), key !== null));
+  const step = operationOf(query, body);
+  const told = (outcome: Outcome) =>
+    done(toChange(operationAnswer(name, service, step, outcome), key !== null));
   own.step(name, step, key, told);
 }
 
@@ -65,7 +66,7 @@ export function set(
   demand(client, 'add', name);
   const key = keyOf(headers, service);
   const respondWith = (outcome: Outcome) => done(toChange(setAnswer(name, service, outcome), key !== null));
-  client.use(service).step(name, setStepOf(query, body), key, respondWith);
+  client.use(service).step(name, setOperationOf(query, body), key, respondWith);
 }
 
 /** Sets the counter to 0, and answers its last value. */

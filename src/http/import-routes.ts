@@ -9,12 +9,12 @@ import {
   jsonLine,
   type RestoreResult,
   recordOf,
-  restoreStep,
+  restoreOperation,
 } from '../api/backup.ts';
 import { quote } from '../api/quote.ts';
 import { NO_TIME } from '../api/reasons.ts';
-import type { CounterService, Outcome, Step, Value } from '../api/service.ts';
-import { NOTHING, take } from '../counter/steps.ts';
+import type { CounterService, Operation, Outcome, Value } from '../api/service.ts';
+import { applyOperation, NOTHING } from '../counter/operation.ts';
 import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
 import { type Answer, OUTCOME_UNKNOWN, problem, refusal, respond } from './answer.ts';
 import type { Gate } from './authenticator.ts';
@@ -60,10 +60,10 @@ async function restore(
   if (hasTimes && !service.clockStatus().isSynchronized)
     return { name, outcome: 'unavailable', reason: NO_TIME };
   if (expiresAt <= service.now) return { name, outcome: 'expired' };
-  const step = restoreStep(record, overwrite, service.now);
+  const step = restoreOperation(record, overwrite, service.now);
   const outcome = await new Promise<Outcome>((done) => service.step(name, step, null, done));
   if (outcome.type === 'unavailable') return { name, outcome: 'unavailable', reason: outcome.reason };
-  if (outcome.type !== 'stepped') return { name, outcome: 'unknown' };
+  if (outcome.type !== 'applied') return { name, outcome: 'unknown' };
   const { type, before, value } = outcome.result;
   if (type === 'counted') return { name, outcome: before === null ? 'created' : 'overwritten' };
   if (matches(value, step, service.now)) return { name, outcome: 'skipped' };
@@ -71,10 +71,10 @@ async function restore(
 }
 
 /** Whether a counter already has the state that `step` restores, as it does when an import is retried. */
-function matches(existing: Value, step: Step, now: number): boolean {
+function matches(existing: Value, step: Operation, now: number): boolean {
   const current = (value: Value) =>
     recordOf('', { ...value, spent: value.spent.filter(({ ends }) => ends > now) });
-  return isDeepStrictEqual(current(existing), current(take(NOTHING, step, now).value));
+  return isDeepStrictEqual(current(existing), current(applyOperation(NOTHING, step, now).value));
 }
 
 /** 200 only if every record is settled. An error still has the result of each, so that a client can retry the rest. */

@@ -4,8 +4,8 @@ import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { CounterInput } from '../counter/counter.ts';
 import type { Key } from '../counter/keys.ts';
+import { type Operation, setsExpiry } from '../counter/operation.ts';
 import { dependsOnTime } from '../counter/state.ts';
-import { type Step, setsExpiry } from '../counter/steps.ts';
 import { Counters } from '../engine/cache.ts';
 import { Turns } from '../engine/engine.ts';
 import { readExpiring } from '../engine/expiring-read.ts';
@@ -16,7 +16,7 @@ import { type Done, type LoopReply, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
 import { readable } from '../engine/store-errors.ts';
 import { Values } from '../engine/values.ts';
-import { HOT_COUNTERS, STEPS_A_BATCH, TELL_PAUSE } from '../limits.ts';
+import { HOT_COUNTERS, OPERATIONS_PER_BATCH, TELL_PAUSE } from '../limits.ts';
 import { Members } from '../membership/members.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
@@ -200,18 +200,24 @@ export class Loop {
     }));
   }
 
-  step(counter: string, step: Step, key: Key | null, done: Done): void {
+  step(counter: string, step: Operation, key: Key | null, done: Done): void {
     const refusal = this.#lacksTime(counter, [step]) ? NO_TIME : this.#changeRefusal(counter);
     this.#request(counter, refusal, done, (request) => ({ type: 'step', request, step, key }));
   }
 
   /**
    * Applies `steps` in order and atomically: they are admitted, batched and timed out as a unit. `done` gets one reply
-   * per step, all of the same type. Throws a RangeError unless there are 1 to STEPS_A_BATCH steps.
+   * per step, all of the same type. Throws a RangeError unless there are 1 to OPERATIONS_PER_BATCH steps.
    */
-  transact(counter: string, steps: readonly Step[], done: (replies: readonly LoopReply[]) => void): void {
-    if (steps.length === 0 || steps.length > STEPS_A_BATCH)
-      throw new RangeError(`a transaction needs 1 to ${STEPS_A_BATCH} operations, not ${steps.length}`);
+  transact(
+    counter: string,
+    steps: readonly Operation[],
+    done: (replies: readonly LoopReply[]) => void,
+  ): void {
+    if (steps.length === 0 || steps.length > OPERATIONS_PER_BATCH)
+      throw new RangeError(
+        `a transaction needs 1 to ${OPERATIONS_PER_BATCH} operations, not ${steps.length}`,
+      );
     const refusal = this.#lacksTime(counter, steps) ? NO_TIME : this.#changeRefusal(counter, steps.length);
     if (refusal !== null) {
       done(steps.map(() => refusal));
@@ -234,7 +240,7 @@ export class Loop {
     const environment = this.#environment;
     const deadline = environment.now + this.#options.readTimeout;
     const round = (next: Done) => this.#readRound(counter, all, deadline, next);
-    const step = (check: Step, next: Done) => this.step(counter, check, null, next);
+    const step = (check: Operation, next: Done) => this.step(counter, check, null, next);
     readExpiring({ environment, deadline, round, step }, done);
   }
 
@@ -355,7 +361,7 @@ export class Loop {
   }
 
   /** Whether `steps` need the time and the clock has failed. During a short outage they wait for it instead. */
-  #lacksTime(counter: string, steps: readonly Step[]): boolean {
+  #lacksTime(counter: string, steps: readonly Operation[]): boolean {
     if (!this.#options.clock.hasFailed) return false;
     const chosen = this.#turns.attempt(() => this.#counters.chosen(counter));
     return steps.some(setsExpiry) || dependsOnTime(chosen?.state);

@@ -19,11 +19,11 @@ import type {
   Isolation,
   Key,
   ListOutcome,
+  Operation,
   Outcome,
   PageOutcome,
   PageRequest,
   Readiness,
-  Step,
   Watcher,
 } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
@@ -127,11 +127,11 @@ export class Service implements CounterService {
     this.#ask(done, (loop, told) => loop.increment(counter, amount, told));
   }
 
-  step(counter: string, step: Step, key: Key | null, done: Done): void {
+  step(counter: string, step: Operation, key: Key | null, done: Done): void {
     this.#ask(done, (loop, told) => loop.step(counter, step, key, told));
   }
 
-  transact(counter: string, steps: readonly Step[], done: (outcomes: readonly Outcome[]) => void): void {
+  transact(counter: string, steps: readonly Operation[], done: (outcomes: readonly Outcome[]) => void): void {
     const { loop } = this.#node;
     if (loop === null) done(steps.map(() => isolated(this.#absence)));
     else

@@ -1,10 +1,15 @@
 /** Finds a command, checks it, and turns it into operations on counters. */
 import { InvalidName, ownString } from '../api/names.ts';
-import { MAX_TRANSACTION, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, STEPS_A_BATCH } from '../limits.ts';
+import {
+  MAX_TRANSACTION,
+  MAX_TRANSACTION_BYTES,
+  MAX_TRANSACTION_KEYS,
+  OPERATIONS_PER_BATCH,
+} from '../limits.ts';
 import { CommandError } from './arguments.ts';
 import { COUNTER_COMMANDS } from './counter-commands.ts';
 import { OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
-import { asStep, type Prepared, replyTo, safeToReport, type Told } from './operation.ts';
+import { asOperation, type Prepared, replyTo, safeToReport, type Told } from './operation.ts';
 import { array, error, OK, QUEUED, simple } from './reply.ts';
 import type { Work } from './scheduler.ts';
 import { type CommandContext, isAuthenticated, SERVER_COMMANDS, SLOW_COMMANDS } from './server-commands.ts';
@@ -87,12 +92,12 @@ function demand({ client }: Session, { operations }: Prepared): void {
 
 /** The changes that a command or a transaction makes to one counter are atomic, so they have to fit in one batch. */
 function checkBatchSize(operations: Prepared['operations'], code = 'ERR'): void {
-  if (operations.length <= STEPS_A_BATCH) return;
+  if (operations.length <= OPERATIONS_PER_BATCH) return;
   const changes = operations.filter(({ type }) => type !== 'read');
   for (const { length } of Map.groupBy(changes, ({ counter }) => counter).values()) {
-    if (length > STEPS_A_BATCH)
+    if (length > OPERATIONS_PER_BATCH)
       throw new CommandError(
-        `${code} at most ${STEPS_A_BATCH} operations on one key can be applied atomically`,
+        `${code} at most ${OPERATIONS_PER_BATCH} operations on one key can be applied atomically`,
       );
   }
 }
@@ -194,7 +199,7 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
     const { commands } = transaction;
     // The token can have lost rights meanwhile.
     for (const command of commands) demand(session, command);
-    const operations = commands.flatMap((command) => command.operations).map(asStep);
+    const operations = commands.flatMap((command) => command.operations).map(asOperation);
     checkBatchSize(operations, 'EXECABORT');
     // Commands like SCAN and AUTH run when the operations have finished, and later commands must wait for them.
     if (commands.some((command) => command.operations.length === 0))

@@ -2,8 +2,8 @@
 
 import { keyId } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
-import type { Key, Step, StepResult } from '../api/service.ts';
-import { LOWEST, RESET } from '../counter/steps.ts';
+import type { Key, Operation, OperationResult } from '../api/service.ts';
+import { LOWEST, RESET } from '../counter/operation.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { expiryOf, isExpiry, NEVER } from './expiry.ts';
 import {
@@ -24,25 +24,30 @@ function read(key: string, reply: CounterOperation['reply']): CounterOperation {
   return { type: 'read', counter: nameFromBytes(key), reply };
 }
 
-function step(name: string, asked: Step, reply: CounterOperation['reply'], key: Key | null = null): Prepared {
+function step(
+  name: string,
+  asked: Operation,
+  reply: CounterOperation['reply'],
+  key: Key | null = null,
+): Prepared {
   return { operations: [{ type: 'step', counter: nameFromBytes(name), step: asked, key, reply }] };
 }
 
-const total = ({ type, value }: StepResult) => (type === 'counted' ? integer(value.total) : OVERFLOW);
+const total = ({ type, value }: OperationResult) => (type === 'counted' ? integer(value.total) : OVERFLOW);
 
 function add(key: string, amount: bigint): Prepared {
   return { operations: [{ type: 'add', counter: nameFromBytes(key), amount, reply: total }] };
 }
 
-function valueIn(version: Version): (result: StepResult) => string {
+function valueIn(version: Version): (result: OperationResult) => string {
   return ({ before }) => (before === null ? nothing(version) : bulk(before));
 }
 
 const list = together(array);
 /** Sums replies that are 0 or 1. */
 const sum = together((replies) => integer(replies.filter((reply) => reply === integer(1)).length));
-const existed = ({ before }: StepResult) => integer(before === null ? 0 : 1);
-const isDone = ({ type }: StepResult) => integer(type === 'counted' ? 1 : 0);
+const existed = ({ before }: OperationResult) => integer(before === null ? 0 : 1);
+const isDone = ({ type }: OperationResult) => integer(type === 'counted' ? 1 : 0);
 
 /** `ends`: milliseconds since 1970; Infinity if the counter does not end. */
 function end(reply: (ends: number, now: number) => number): Prepare {
@@ -61,8 +66,8 @@ const CONDITIONS = { NX: 'new', XX: 'existing' } as const;
 const set: Prepare = (args, version) => {
   const [, key = '', value] = args;
   const options = new Options(args, 3);
-  let expiry: Step['expiry'] = NEVER;
-  let only: Step['only'] = [];
+  let expiry: Operation['expiry'] = NEVER;
+  let only: Operation['only'] = [];
   let getsFormer = false;
   while (options.areLeft) {
     const word = options.word();
@@ -74,7 +79,7 @@ const set: Prepare = (args, version) => {
     else if (isExpiry(word)) expiry = expiryOf(word, options.value(), 'set');
     else throw new CommandError(SYNTAX);
   }
-  const asked: Step = { type: 'set', total: counterValue(value), expiry, only };
+  const asked: Operation = { type: 'set', total: counterValue(value), expiry, only };
   if (getsFormer) return step(key, asked, valueIn(version));
   return step(key, asked, ({ type }) => (type === 'counted' ? OK : nothing(version)));
 };
@@ -139,7 +144,7 @@ const increx: Prepare = (args, _, { service: { now } }) => {
     if (!('keepsFirst' in expiry)) throw new CommandError(SYNTAX);
     asked = { ...asked, expiry: { ...expiry, keepsFirst: true } };
   }
-  const reply = (result: StepResult) => {
+  const reply = (result: OperationResult) => {
     if (result.type === 'too large') return OVERFLOW;
     const applied = result.type === 'counted' ? result.applied : 0n;
     return array([integer(result.value.total), integer(applied)]);
@@ -147,7 +152,7 @@ const increx: Prepare = (args, _, { service: { now } }) => {
   return step(args[1] ?? '', asked, reply, key);
 };
 
-const EXPIRES_IF: Readonly<Record<string, Step['only']>> = {
+const EXPIRES_IF: Readonly<Record<string, Operation['only']>> = {
   '': ['existing'],
   NX: ['existing', 'endless'],
   XX: ['ending'],
@@ -171,7 +176,7 @@ function expire(command: string, unit: string): Prepare {
     const expiry = expiryOf(unit, time, command, false);
     // A time that is over deletes the key.
     const isOver = expiry.type !== 'never' && expiry.time <= 0;
-    const expires: Step['expiry'] = isOver ? { type: 'at', time: 0, keepsFirst: false } : expiry;
+    const expires: Operation['expiry'] = isOver ? { type: 'at', time: 0, keepsFirst: false } : expiry;
     return step(key, { ...ADD, expiry: expires, only }, isDone);
   };
 }
@@ -180,7 +185,7 @@ const persist: Prepare = ([, key = '']) => step(key, { ...ADD, expiry: NEVER, on
 
 const getex: Prepare = (args, version) => {
   const options = new Options(args, 2);
-  let expiry: Step['expiry'] = null;
+  let expiry: Operation['expiry'] = null;
   while (options.areLeft) {
     const word = options.word();
     if (word === 'PERSIST' && (expiry === null || expiry === NEVER)) expiry = NEVER;
@@ -224,7 +229,7 @@ export const COUNTER_COMMANDS: Readonly<Record<string, Prepare>> = {
   SETEX: setExpiring('setex', 'EX'),
   PSETEX: setExpiring('psetex', 'PX'),
   GETSET([, key = '', value], version) {
-    const asked: Step = { type: 'set', total: counterValue(value), expiry: NEVER, only: [] };
+    const asked: Operation = { type: 'set', total: counterValue(value), expiry: NEVER, only: [] };
     return step(key, asked, valueIn(version));
   },
   GETEX: getex,

@@ -1,9 +1,9 @@
 /** Parses the times at which keys expire. */
-import type { Step } from '../api/service.ts';
+import type { Operation } from '../api/service.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
 import { CommandError, integerIn } from './arguments.ts';
 
-type Expiry = NonNullable<Step['expiry']>;
+type Expiry = NonNullable<Operation['expiry']>;
 
 export const NEVER: Expiry = { type: 'never' };
 

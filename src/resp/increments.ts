@@ -68,7 +68,7 @@ export class Increments {
 }
 
 function reply({ service, operation, times, callers }: Run, outcome: Outcome): void {
-  if (outcome.type !== 'stepped' || outcome.result.type !== 'counted') {
+  if (outcome.type !== 'applied' || outcome.result.type !== 'counted') {
     const failure = toldOf(operation, outcome, service.now).reply;
     for (const { count, done } of callers) done(failure.repeat(count));
     return;

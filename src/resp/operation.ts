@@ -1,9 +1,9 @@
 /** The operations of a command on one counter, and their replies. */
 import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
-import type { CounterService, Key, KeyVerdict, Outcome, Step, StepResult } from '../api/service.ts';
+import type { CounterService, Key, KeyVerdict, Operation, OperationResult, Outcome } from '../api/service.ts';
 import { resultKept } from '../counter/keys.ts';
+import { HIGHEST, LOWEST, NOTHING, valueAt } from '../counter/operation.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
-import { HIGHEST, LOWEST, NOTHING, valueAt } from '../counter/steps.ts';
 import { OPERATIONS_PER_SLICE } from '../limits.ts';
 import type { Keyspace } from './keyspace.ts';
 import { error } from './reply.ts';
@@ -12,13 +12,13 @@ import type { Work } from './scheduler.ts';
 export type CounterOperation = {
   readonly counter: string;
   /** The reply once the counter has answered. `now`: milliseconds since 1970. */
-  readonly reply: (result: StepResult, now: number) => string;
+  readonly reply: (result: OperationResult, now: number) => string;
 } & (
   | { readonly type: 'read' }
   /** INCR and its relatives. The bounds are those of a signed 64-bit integer. */
   | { readonly type: 'add'; readonly amount: bigint }
   /** `key`: if the client may repeat the step. */
-  | { readonly type: 'step'; readonly step: Step; readonly key: Key | null }
+  | { readonly type: 'step'; readonly step: Operation; readonly key: Key | null }
 );
 
 /** The reply, and whether the counter has answered. If not, nothing was changed, or that is unknown. */
@@ -26,7 +26,7 @@ export interface Told {
   readonly reply: string;
   readonly outcome: 'answered' | 'unavailable' | 'unknown';
   /** What a step did to its counter. */
-  readonly result?: StepResult;
+  readonly result?: OperationResult;
 }
 
 /** A command whose arguments are right. */
@@ -70,7 +70,7 @@ export function replyTo({ join }: Prepared, told: readonly Told[]): string {
 
 export const OVERFLOW = error('ERR increment or decrement would overflow');
 
-export type Add = Step & { readonly type: 'add' };
+export type Add = Operation & { readonly type: 'add' };
 
 /** Adds nothing, without bounds. */
 export const ADD: Add = {
@@ -92,14 +92,14 @@ export function bounded(amount: bigint): Add {
 }
 
 /** In a transaction, reads and plain increments are steps, too: those of one counter take effect together. */
-export function asStep(operation: CounterOperation): CounterOperation {
+export function asOperation(operation: CounterOperation): CounterOperation {
   if (operation.type === 'step') return operation;
-  return { ...operation, type: 'step', step: stepOf(operation), key: null };
+  return { ...operation, type: 'step', step: operationOf(operation), key: null };
 }
 
 const READ: Add = { ...ADD, only: ['existing'] };
 
-function stepOf(operation: CounterOperation): Step {
+function operationOf(operation: CounterOperation): Operation {
   if (operation.type === 'step') return operation.step;
   return operation.type === 'read' ? READ : bounded(operation.amount);
 }
@@ -122,7 +122,7 @@ export function carryOut(
     missing -= 1;
     if (missing === 0) done(all);
   };
-  const transactions = new Map<string, { readonly places: number[]; readonly steps: Step[] }>();
+  const transactions = new Map<string, { readonly places: number[]; readonly steps: Operation[] }>();
   operations.forEach((operation, place) => {
     const { counter } = operation;
     const told = (outcome: Outcome) => settle(place, outcome);
@@ -130,12 +130,12 @@ export function carryOut(
       if (readsLocally) service.value(counter, told);
       else readConsistently(service, counter, told);
     } else if (operations.length === 1) {
-      service.step(counter, stepOf(operation), operation.type === 'step' ? operation.key : null, told);
+      service.step(counter, operationOf(operation), operation.type === 'step' ? operation.key : null, told);
     } else {
       const transaction = transactions.get(counter) ?? { places: [], steps: [] };
       transactions.set(counter, transaction);
       transaction.places.push(place);
-      transaction.steps.push(stepOf(operation));
+      transaction.steps.push(operationOf(operation));
     }
   });
   for (const [counter, { places, steps }] of transactions) {
@@ -179,7 +179,7 @@ const KEY_PROBLEMS: Readonly<Record<Exclude<KeyVerdict['type'], 'answered'>, str
 
 export function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Told {
   switch (outcome.type) {
-    case 'stepped':
+    case 'applied':
       return {
         reply: operation.reply(outcome.result, outcome.time),
         outcome: 'answered',
@@ -211,7 +211,7 @@ export function toldOf(operation: CounterOperation, outcome: Outcome, now: numbe
 }
 
 /** A counter that is read, as if a step had left it as it was. */
-function read(state: CounterState | null, now: number): StepResult {
+function read(state: CounterState | null, now: number): OperationResult {
   const value = state === null ? NOTHING : valueAt(valueIn(state), now);
   return { type: 'counted', before: value.exists ? value.total : null, value, applied: 0n };
 }

@@ -1,8 +1,8 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import { compareNames } from '../counter/name-order.ts';
+import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { type BatchNumber, type CounterState, counts, dependsOnTime, valueIn } from '../counter/state.ts';
-import { NOTHING, type Value, valueAt } from '../counter/steps.ts';
 import type { Schedule, Store } from '../engine/ports.ts';
 import type { Done, LoopReply } from '../engine/requests.ts';
 import { type Page, type Stored, storedPage } from '../engine/stored-page.ts';

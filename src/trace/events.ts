@@ -9,8 +9,8 @@
  */
 import type { Address } from '../cluster/configuration.ts';
 import type { KeyUse } from '../counter/keys.ts';
+import type { Operation } from '../counter/operation.ts';
 import type { Batch, BatchNumber, CounterState } from '../counter/state.ts';
-import type { Step } from '../counter/steps.ts';
 import type { CounterRegister, Pending } from '../engine/ports.ts';
 import {
   type Ballot,
@@ -119,22 +119,22 @@ export type CounterEvent =
       readonly slot: number;
     }
   /** The same events of a batch of steps. */
-  | { readonly event: 'steps sealed'; readonly batch: string; readonly steps: string }
+  | { readonly event: 'operations sealed'; readonly batch: string; readonly steps: string }
   | {
-      readonly event: 'steps submitted';
+      readonly event: 'operations submitted';
       readonly to: NodeName;
       readonly origin: NodeName;
       readonly batch: string;
     }
   | {
-      readonly event: 'steps counted';
+      readonly event: 'operations applied';
       readonly to: NodeName;
       readonly batch: string;
       readonly slot: number;
     }
   /** A 409 was refused by a bound. A 422 reused a key for another step. `place`: the step's place in its batch. */
   | {
-      readonly event: 'steps answered';
+      readonly event: 'operations answered';
       readonly status: 200 | 409 | 422 | 503 | 520;
       readonly batch: string | null;
       readonly place?: number;
@@ -143,7 +143,7 @@ export type CounterEvent =
     }
   /** A step that changes nothing, answered from the result of the `read finished` before it, as of the time `at`. */
   | {
-      readonly event: 'step read';
+      readonly event: 'operation read';
       readonly status: 200 | 409;
       readonly step: string;
       readonly at: number;
@@ -246,7 +246,7 @@ export function keyText({ id, number, digest }: KeyUse): string {
   return `${Buffer.from(id, 'latin1').toString('base64url')}/${number}#${digest}`;
 }
 
-export function stepsText(steps: readonly Step[]): string {
+export function operationsText(steps: readonly Operation[]): string {
   return JSON.stringify(steps, withBigInts);
 }
 

@@ -13,15 +13,15 @@ import {
   idText,
   nullable,
   numberText,
+  operationsText,
   type RecordsText,
   type RegisterText,
   recordsText,
   registerText,
-  stepsText,
   type Tracer,
   voteText,
 } from './events.ts';
-import { stepsAnswered, stepsName } from './operations.ts';
+import { batchName, operationAnswered } from './operations.ts';
 
 type Sent = Extract<Leaving, { type: 'send' }>;
 type Replied = Extract<Leaving, { type: 'reply' }>;
@@ -167,7 +167,7 @@ export class Tracing {
       case 'counted': {
         if (!('total' in message.outcome)) {
           if (!('verdict' in message.outcome) || message.outcome.verdict.type !== 'no room')
-            note({ event: 'steps counted', to, batch: stepsName(message.outcome), slot: message.slot });
+            note({ event: 'operations applied', to, batch: batchName(message.outcome), slot: message.slot });
           break;
         }
         const { number, total } = message.outcome;
@@ -215,10 +215,10 @@ export class Tracing {
       if (isSealed) note({ event: 'sealed', batch });
       if (to !== this.#self) note({ event: 'submit', to, origin, batch });
     } else {
-      const batch = stepsName(command);
+      const batch = batchName(command);
       const steps = 'steps' in command ? command.steps : [command.step];
-      if (isSealed) note({ event: 'steps sealed', batch, steps: stepsText(steps) });
-      if (to !== this.#self) note({ event: 'steps submitted', to, origin, batch });
+      if (isSealed) note({ event: 'operations sealed', batch, steps: operationsText(steps) });
+      if (to !== this.#self) note({ event: 'operations submitted', to, origin, batch });
     }
   }
 
@@ -239,7 +239,7 @@ export class Tracing {
       const base = nullable(grounds.base, idText);
       if (promised !== null) note({ event: 'elected', ballot: ballotText(vote.ballot), promised, base });
       const batches = commands.map((one) => {
-        return `${one.origin} ${'amount' in one ? batchText(one) : stepsName(one)}`;
+        return `${one.origin} ${'amount' in one ? batchText(one) : batchName(one)}`;
       });
       const total = amountText(vote.state.total);
       const at = vote.state.steps === undefined ? {} : { at: grounds.time };
@@ -268,12 +268,12 @@ export class Tracing {
       case 'refused':
         note({ event: 'answered', status: 503, batch: null });
         break;
-      case 'stepped':
+      case 'applied':
       case 'keyed':
       case 'key unknown':
-      case 'step unknown':
-      case 'step refused':
-        note(stepsAnswered(reply));
+      case 'operation unknown':
+      case 'operation rejected':
+        note(operationAnswered(reply));
         break;
       case 'read':
       case 'no majority': {

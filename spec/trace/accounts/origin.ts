@@ -56,7 +56,7 @@ export const originAccounts: Accounts = {
     isReceived(spec, line, partOf(line.batch).number);
   },
 
-  'steps submitted'(spec, _site, line) {
+  'operations submitted'(spec, _site, line) {
     if (!isKey(line.batch)) isReceived(spec, line, numberOf(line.batch));
   },
 

@@ -1,12 +1,12 @@
 /** Steps with idempotency keys: each sender gets the verdict of a chosen state on its key. */
 import { type KeyUse, type KeyVerdict, NO_KEYS, verdictOn } from '../../../src/counter/keys.ts';
-import { digestOf } from '../../../src/counter/steps.ts';
+import { digestOf } from '../../../src/counter/operation.ts';
 import type { CounterEvent } from '../../../src/trace/events.ts';
 import { amountOf, stepsOf, useOf } from '../names.ts';
 import { demand } from '../refusal.ts';
 import type { CounterSpec } from '../state.ts';
 
-type Answered = Extract<CounterEvent, { readonly event: 'steps answered' }>;
+type Answered = Extract<CounterEvent, { readonly event: 'operations answered' }>;
 
 export function keySealed(spec: CounterSpec, name: string, text: string): void {
   const [step, ...more] = stepsOf(text);

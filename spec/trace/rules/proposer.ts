@@ -19,8 +19,8 @@ import { amountOf, ballotOf, numberOf, type Part, sentOf, useOf, votedOf, votedO
 import { demand, Refusal } from '../refusal.ts';
 import { type CounterSpec, isForgotten, type Leading, type Site } from '../state.ts';
 import { isOfItsEpoch } from './acceptor.ts';
+import { operationsSealed } from './operations.ts';
 import type { Rules } from './rule.ts';
-import { stepsSealed } from './steps.ts';
 
 export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 'counted'> = {
   prepare(spec, site, line) {
@@ -199,7 +199,7 @@ function commandOf(spec: CounterSpec, text: string): Command | null {
     return step === null ? null : { origin, ...useOf(name), step };
   }
   if (amount === null) {
-    const steps = stepsSealed(spec, origin, number)?.steps;
+    const steps = operationsSealed(spec, origin, number)?.steps;
     return steps === undefined ? null : { origin, number, steps };
   }
   isSealed(spec, origin, { number, amount });

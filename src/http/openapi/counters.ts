@@ -5,7 +5,7 @@ import {
   MAX_INCREMENT_BODY,
   MAX_LIMITS,
   MAX_NAME_BYTES,
-  MAX_STEP_DIGITS,
+  MAX_OPERATION_DIGITS,
   MAX_WATCHERS,
   MAX_WINDOW_MS,
 } from '../../limits.ts';
@@ -33,7 +33,7 @@ that grows, and send it only after the answer to the number before. \`X-Idempote
   example: '"0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d/1"',
 };
 
-const BOUND = { type: 'string', pattern: `^[+-]?[0-9]{1,${MAX_STEP_DIGITS}}$` };
+const BOUND = { type: 'string', pattern: `^[+-]?[0-9]{1,${MAX_OPERATION_DIGITS}}$` };
 const DURATION = '[1-9][0-9]{0,11}(ms|s|m|h|d)';
 const LONGEST = `${MAX_WINDOW_MS / 86_400_000}d`;
 
@@ -74,7 +74,7 @@ const bounds = [
     schema: {
       type: 'array',
       maxItems: MAX_LIMITS,
-      items: { type: 'string', pattern: `^[0-9]{1,${MAX_STEP_DIGITS}}/${DURATION}$` },
+      items: { type: 'string', pattern: `^[0-9]{1,${MAX_OPERATION_DIGITS}}/${DURATION}$` },
     },
     example: ['100/60s', '5000/1d'],
   },
@@ -137,7 +137,7 @@ const add = {
   operationId: 'add',
   summary: 'Add to a counter',
   description: `Answers the value right after this change. Without parameters and key, the amount is 0 or more and has up to
-${MAX_DIGITS} digits. With them it has up to ${MAX_STEP_DIGITS}.`,
+${MAX_DIGITS} digits. With them it has up to ${MAX_OPERATION_DIGITS}.`,
   parameters: [...bounds, idempotencyKey],
   requestBody: {
     required: true,
@@ -189,7 +189,7 @@ const set = {
   operationId: 'set',
   summary: 'Set a counter',
   description: `Atomically replaces the value and the TTL, and resets the windows of all limits. Creates the counter if it
-does not exist. The value may be negative and has up to ${MAX_STEP_DIGITS} digits.`,
+does not exist. The value may be negative and has up to ${MAX_OPERATION_DIGITS} digits.`,
   parameters: [
     {
       name: 'ttl',

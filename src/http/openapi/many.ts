@@ -9,7 +9,7 @@ import {
   MAX_IMPORT_BODY,
   MAX_IMPORT_DIGITS,
   MAX_NAME_BYTES,
-  MAX_STEP_DIGITS,
+  MAX_OPERATION_DIGITS,
   MAX_WINDOW_MS,
   MAX_WINDOWS,
 } from '../../limits.ts';
@@ -144,7 +144,7 @@ const RECORD = object(
       maxItems: MAX_WINDOWS,
       items: object({
         window: { type: 'integer', minimum: 1, maximum: MAX_WINDOW_MS, description: 'Milliseconds.' },
-        used: { type: 'string', pattern: `^[0-9]{1,${MAX_STEP_DIGITS}}$` },
+        used: { type: 'string', pattern: `^[0-9]{1,${MAX_OPERATION_DIGITS}}$` },
         resetsAt: TIME,
       }),
     },

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { RESET } from '../../src/counter/steps.ts';
-import { stepsText } from '../../src/trace/events.ts';
+import { RESET } from '../../src/counter/operation.ts';
+import { operationsText } from '../../src/trace/events.ts';
 import { ask, serve } from './harness.ts';
 
 test('an increment within bounds is 200 with the value, one beyond them 409 with the value that is left as it was', async (t) => {
@@ -86,7 +86,7 @@ test('DELETE sets a counter to 0, and answers its last value', async (t) => {
   await ask(port, 'POST', '/counter/c', { body: '7' });
   t.like(await ask(port, 'DELETE', '/counter/c'), { status: 200, text: '7' });
   t.like(await ask(port, 'DELETE', '/counter/c'), { status: 200, text: '0' });
-  t.deepEqual(service.calls.slice(1), Array(2).fill(`step c ${stepsText([RESET])}`));
+  t.deepEqual(service.calls.slice(1), Array(2).fill(`step c ${operationsText([RESET])}`));
 });
 
 test('without a majority it is 503, and says that nothing was counted; an unknown outcome is 520', async (t) => {
@@ -169,7 +169,7 @@ test('PUT sets the value and the TTL in one operation', async (t) => {
   t.is(headers['counter-outcome'], 'counted');
   const expiry = { type: 'in', time: 3_600_000, keepsFirst: false } as const;
   t.deepEqual(service.calls.slice(1), [
-    `step c ${stepsText([{ type: 'set', total: -3n, expiry, only: [] }])}`,
+    `step c ${operationsText([{ type: 'set', total: -3n, expiry, only: [] }])}`,
   ]);
 });
 

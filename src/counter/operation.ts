@@ -4,7 +4,7 @@
  * Times are milliseconds since 1970. The node that puts a step into a state reads them from its clock.
  */
 
-import { MAX_STEP_DIGITS, MAX_WINDOWS } from '../limits.ts';
+import { MAX_OPERATION_DIGITS, MAX_WINDOWS } from '../limits.ts';
 
 /** A limit on the amount that is added within a window of time. */
 export interface Limit {
@@ -28,7 +28,7 @@ export type Expiry =
 export const CONDITIONS = ['new', 'existing', 'endless', 'ending', 'sooner', 'later'] as const;
 export type Condition = (typeof CONDITIONS)[number];
 
-export type Step = {
+export type Operation = {
   /** Null: the value ends when it would have ended. */
   readonly expiry: Expiry | null;
   /** The step counts only if all of them are met. */
@@ -53,7 +53,7 @@ export type Step = {
   | { readonly type: 'set'; readonly total: bigint | null; readonly spent?: readonly Spent[] }
 );
 
-export const RESET: Step = { type: 'set', total: null, expiry: null, only: [] };
+export const RESET: Operation = { type: 'set', total: null, expiry: null, only: [] };
 
 /** The time from `from` until `ends`, without `ends`. */
 export interface Period {
@@ -80,7 +80,7 @@ export interface Value {
   readonly spent: readonly Spent[];
 }
 
-export type StepResult = {
+export type OperationResult = {
   /** The total right before the step; null if the counter did not exist. */
   readonly before: bigint | null;
   /** The value right after the step. */
@@ -88,10 +88,10 @@ export type StepResult = {
 } & (
   | { readonly type: 'counted'; readonly applied: bigint }
   /** Nothing changed, except that a `window` may have started. `retryAt`: when the window that caused the rejection ends, if any. */
-  | { readonly type: StepRefusal; readonly retryAt: number | null }
+  | { readonly type: Rejection; readonly retryAt: number | null }
 );
 
-export type StepRefusal =
+export type Rejection =
   | 'out of bounds'
   /** The counter does not meet a condition of the step. */
   | 'not met'
@@ -104,7 +104,7 @@ export type StepRefusal =
 export const [LOWEST, HIGHEST] = [-(2n ** 63n), 2n ** 63n - 1n];
 
 /** A total of this size can be set, but not added to. */
-export const TOO_LARGE = 10n ** BigInt(MAX_STEP_DIGITS);
+export const TOO_LARGE = 10n ** BigInt(MAX_OPERATION_DIGITS);
 const TOO_SMALL = -TOO_LARGE;
 
 export function isTooLarge(total: bigint): boolean {
@@ -158,10 +158,10 @@ function isMet(condition: Condition, { exists, period }: Value, next: Period | n
   }
 }
 
-export function take(given: Value, step: Step, now: number): StepResult {
+export function applyOperation(given: Value, step: Operation, now: number): OperationResult {
   const value = valueAt(given, now);
   const before = value.exists ? value.total : null;
-  const refused = (type: StepRefusal, retryAt: number | null) => ({ type, before, value, retryAt });
+  const refused = (type: Rejection, retryAt: number | null) => ({ type, before, value, retryAt });
   const counted = (after: Value) =>
     ({ type: 'counted', before, value: after, applied: after.total - value.total }) as const;
 
@@ -195,17 +195,20 @@ export function take(given: Value, step: Step, now: number): StepResult {
 }
 
 /** Whether `step` can give a counter a TTL or start the window of a limit. */
-export function setsExpiry(step: Step): boolean {
+export function setsExpiry(step: Operation): boolean {
   const windows = step.type === 'add' ? step.limits : (step.spent ?? []);
   return windows.length > 0 || (step.expiry !== null && step.expiry.type !== 'never');
 }
 
-function fitsEmptyCounter({ amount, min, max, limits }: Step & { readonly type: 'add' }): boolean {
+function fitsEmptyCounter({ amount, min, max, limits }: Operation & { readonly type: 'add' }): boolean {
   return within(amount, min, max) === amount && limits.every((limit) => amount <= limit.max);
 }
 
 /** The sum of the repetitions that fit. If not even the first one does, its amount, which the caller then rejects. */
-function repeatedAmount({ amount, min, max, times }: Step & { readonly type: 'add' }, total: bigint): bigint {
+function repeatedAmount(
+  { amount, min, max, times }: Operation & { readonly type: 'add' },
+  total: bigint,
+): bigint {
   if (times === undefined || amount === 0n) return amount;
   if (within(total + amount, min, max) !== total + amount) return amount;
   const reachable = within(total + amount * BigInt(times), min, max) - total;
@@ -213,25 +216,25 @@ function repeatedAmount({ amount, min, max, times }: Step & { readonly type: 'ad
 }
 
 /** Whether `step` leaves a counter that doesn't exist that way, like a delete or a rejected addition. */
-export function createsNothing(step: Step, now: number): boolean {
-  return !valueAt(take(NOTHING, step, now).value, now).exists;
+export function createsNothing(step: Operation, now: number): boolean {
+  return !valueAt(applyOperation(NOTHING, step, now).value, now).exists;
 }
 
 /** Whether `step` changes no counter, whatever its value. Reads inside a transaction take this form. */
-export function isReadOnly(step: Step): boolean {
+export function isReadOnly(step: Operation): boolean {
   if (step.type !== 'add' || step.amount !== 0n || step.expiry !== null) return false;
   return !step.saturates && step.limits.length === 0 && step.only.includes('existing');
 }
 
 /** Applies all `steps`, one after the other. */
-export function takeAll(
+export function applyAll(
   before: Value,
-  steps: readonly Step[],
+  steps: readonly Operation[],
   now: number,
-): { readonly value: Value; readonly results: readonly StepResult[] } {
+): { readonly value: Value; readonly results: readonly OperationResult[] } {
   let value = before;
   const results = steps.map((step) => {
-    const result = take(value, step, now);
+    const result = applyOperation(value, step, now);
     value = result.value;
     return result;
   });
@@ -253,7 +256,7 @@ function positive(amount: bigint): bigint {
 }
 
 /** A number for the content of a step. Two different steps have the same one by chance only, once in 2^28. */
-export function digestOf(step: Step): number {
+export function digestOf(step: Operation): number {
   let digest = 0x811c_9dc5;
   const text = textOf(step);
   // FNV-1a (Fowler, Noll and Vo), of characters.
@@ -261,7 +264,7 @@ export function digestOf(step: Step): number {
   return digest >>> 4;
 }
 
-function textOf(step: Step): string {
+function textOf(step: Operation): string {
   const { expiry, only } = step;
   const time = expiry !== null && 'time' in expiry ? expiry.time : '';
   const keepsFirst = expiry !== null && 'keepsFirst' in expiry && expiry.keepsFirst;

@@ -2,9 +2,9 @@
 
 import { ownString } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
-import type { Outcome, Step, StepRefusal, StepResult, Value } from '../api/service.ts';
+import type { Operation, OperationResult, Outcome, Rejection, Value } from '../api/service.ts';
 import { birthOf, resultKept } from '../counter/keys.ts';
-import { MAX_LIMITS, MAX_STEP_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS } from '../limits.ts';
+import { MAX_LIMITS, MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS } from '../limits.ts';
 import {
   type Answer,
   countedAnswer,
@@ -19,7 +19,7 @@ import { HttpProblem } from './errors.ts';
 import { keyProblem } from './keys.ts';
 import { QUOTA_EXCEEDED, typeOf } from './problems.ts';
 
-type Add = Step & { readonly type: 'add' };
+type Add = Operation & { readonly type: 'add' };
 
 const SHORT_INTEGER = /^-?[0-9]{1,15}$/;
 const INTEGER = /^[\t-\r ]*([+-]?[0-9]+)[\t-\r ]*$/;
@@ -34,7 +34,7 @@ const MOST_KEPT = 256;
 type Bounds = Omit<Add, 'amount'>;
 
 /** The step that a POST to a counter asks for. `body`: a character for each byte. */
-export function stepOf(query: string, body: string): Add {
+export function operationOf(query: string, body: string): Add {
   let bounds = lately.get(query);
   if (bounds === undefined) {
     bounds = boundsOf(query);
@@ -49,9 +49,9 @@ export function stepOf(query: string, body: string): Add {
 }
 
 /** The operation of a PUT. Like Redis's SET, it replaces the TTL, so a request without `ttl` removes it. */
-export function setStepOf(query: string, body: string): Step {
+export function setOperationOf(query: string, body: string): Operation {
   const ttl = only(parametersOf(query, ['ttl']), 'ttl');
-  const expiry: Step['expiry'] =
+  const expiry: Operation['expiry'] =
     ttl === null ? { type: 'never' } : { type: 'in', time: duration('ttl', ttl), keepsFirst: false };
   return { type: 'set', total: integer('the body', body), expiry, only: [] };
 }
@@ -105,9 +105,9 @@ function integer(what: string, text: string): bigint {
     throw bad(`${what} must be an integer in decimal digits, like 42 or -42; got ${got}`);
   }
   const { length } = digits.replace(/^[+-]/, '');
-  if (length > MAX_STEP_DIGITS)
+  if (length > MAX_OPERATION_DIGITS)
     throw bad(
-      `${what} may have at most ${MAX_STEP_DIGITS} digits with a bound, a key or PUT; this has ${length}`,
+      `${what} may have at most ${MAX_OPERATION_DIGITS} digits with a bound, a key or PUT; this has ${length}`,
     );
   return BigInt(digits.startsWith('+') ? digits.slice(1) : digits);
 }
@@ -144,8 +144,8 @@ const NO_HEADERS: Headers = {};
 /** The highest integer of a structured field (RFC 9651, section 3.3.1). */
 const MOST_UNITS = 999_999_999_999_999n;
 
-export function stepAnswer(name: string, here: Here, step: Add, outcome: Outcome): Answer {
-  if (outcome.type !== 'stepped' && outcome.type !== 'keyed') return outcomeAnswer(name, here, outcome);
+export function operationAnswer(name: string, here: Here, step: Add, outcome: Outcome): Answer {
+  if (outcome.type !== 'applied' && outcome.type !== 'keyed') return outcomeAnswer(name, here, outcome);
   const { self } = here;
   const now = timeOf(outcome, here);
   const result = resultOf(outcome, now);
@@ -182,8 +182,8 @@ function fitsNoWindow({ amount, max, saturates, limits }: Add, { total }: Value)
  * The time that TTLs and waits count from: when the step was applied. A keyed result may be the stored response to a
  * much earlier request, so it counts from now, but never from before its own time.
  */
-function timeOf(outcome: Outcome & { readonly type: 'stepped' | 'keyed' }, here: Here): number {
-  if (outcome.type === 'stepped') return outcome.time;
+function timeOf(outcome: Outcome & { readonly type: 'applied' | 'keyed' }, here: Here): number {
+  if (outcome.type === 'applied') return outcome.time;
   const { verdict } = outcome;
   if (verdict.type !== 'answered') return here.now;
   const { id, age } = verdict.answer;
@@ -192,17 +192,17 @@ function timeOf(outcome: Outcome & { readonly type: 'stepped' | 'keyed' }, here:
 }
 
 function resultOf(
-  outcome: Outcome & { readonly type: 'stepped' | 'keyed' },
+  outcome: Outcome & { readonly type: 'applied' | 'keyed' },
   now: number,
-): StepResult | Answer {
-  if (outcome.type === 'stepped') return outcome.result;
+): OperationResult | Answer {
+  if (outcome.type === 'applied') return outcome.result;
   const { verdict } = outcome;
   return verdict.type === 'answered' ? resultKept(verdict.answer) : keyProblem(verdict, now);
 }
 
 /** The response to a PUT, which has the new value, or to a DELETE, which has the previous one. */
 export function setAnswer(name: string, here: Here, outcome: Outcome): Answer {
-  if (outcome.type !== 'stepped' && outcome.type !== 'keyed') return outcomeAnswer(name, here, outcome);
+  if (outcome.type !== 'applied' && outcome.type !== 'keyed') return outcomeAnswer(name, here, outcome);
   const now = timeOf(outcome, here);
   const result = resultOf(outcome, now);
   if ('status' in result) return result;
@@ -213,7 +213,7 @@ export function setAnswer(name: string, here: Here, outcome: Outcome): Answer {
   return before === null ? { ...answer, headers: { ...answer.headers, ...MISSING } } : answer;
 }
 
-const TYPES: Partial<Record<StepRefusal, string>> = {
+const TYPES: Partial<Record<Rejection, string>> = {
   'too large': typeOf('value-too-large'),
   'too many windows': typeOf('too-many-windows'),
 };
@@ -221,7 +221,7 @@ const TYPES: Partial<Record<StepRefusal, string>> = {
 function refusalOf(
   name: string,
   step: Add,
-  { type: reason, value, retryAt }: Exclude<StepResult, { readonly type: 'counted' }>,
+  { type: reason, value, retryAt }: Exclude<OperationResult, { readonly type: 'counted' }>,
   now: number,
 ): Answer {
   const { min, max } = step;
@@ -242,12 +242,13 @@ function refusedForGood({ headers, text, json, ...answer }: Answer): Answer {
   return { ...answer, headers: rest, text: `${detail}\n`, json: { ...json, detail } };
 }
 
-const reasons: Readonly<Record<StepRefusal, (step: Add, value: Value) => string>> = {
+const reasons: Readonly<Record<Rejection, (step: Add, value: Value) => string>> = {
   'out of bounds': boundInTheWay,
   'not met': (_, { total }) => `the value is ${total}: a condition of the step is not met`,
   'too many windows': (_, { spent }) =>
     `this counter has ${spent.length} limits with other times, and room for ${MAX_WINDOWS}`,
-  'too large': () => `this counter has more than ${MAX_STEP_DIGITS} digits, and takes no bounds and no keys`,
+  'too large': () =>
+    `this counter has more than ${MAX_OPERATION_DIGITS} digits, and takes no bounds and no keys`,
 };
 
 function boundInTheWay({ amount, min, max, limits }: Add, { total, spent }: Value): string {
@@ -284,7 +285,7 @@ function secondsOf(milliseconds: number): number {
  * The limits of the request, and the room left in each (draft-ietf-httpapi-ratelimit-headers-12, sections 3 and 4). A
  * policy is named after its window.
  */
-function rateLimits({ max, expiry, limits }: Add, { value }: StepResult, now: number): Headers {
+function rateLimits({ max, expiry, limits }: Add, { value }: OperationResult, now: number): Headers {
   const window = expiry?.type === 'window' ? expiry.time : null;
   if (window === null && limits.length === 0) return NO_HEADERS;
   const policies = limits.map((limit) => {

@@ -2,8 +2,16 @@ import test from 'ava';
 import fc from 'fast-check';
 import { NO_KEYS } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
-import { lastSteps, totalAt, zero } from '../../src/counter/state.ts';
-import { NOTHING, RESET, type Step, take, takeAll, type Value, valueAt } from '../../src/counter/steps.ts';
+import {
+  applyAll,
+  applyOperation,
+  NOTHING,
+  type Operation,
+  RESET,
+  type Value,
+  valueAt,
+} from '../../src/counter/operation.ts';
+import { lastAppliedBatch, totalAt, zero } from '../../src/counter/state.ts';
 import { MAX_WINDOWS } from '../../src/limits.ts';
 import { keyBorn } from './born.ts';
 import { changingLeaders, PLAIN, says, step, taken, window } from './operations.ts';
@@ -28,7 +36,7 @@ for (const [what, before, step, type, total, applied] of [
   ],
 ] as const) {
   test(`${what}: ${type}`, (t) => {
-    const result = take(of(before), { ...PLAIN, ...step }, 0);
+    const result = applyOperation(of(before), { ...PLAIN, ...step }, 0);
     t.is(result.type, type);
     t.is(result.value.total, total);
     if (result.type === 'counted') t.is(result.applied, applied);
@@ -37,14 +45,18 @@ for (const [what, before, step, type, total, applied] of [
 
 test('a window begins with the first counted step, and at its end the value is 0', (t) => {
   const step = { ...PLAIN, max: 2n, expiry: window(100) };
-  const first = take(NOTHING, step, 1_000);
+  const first = applyOperation(NOTHING, step, 1_000);
   t.deepEqual(first.value.period, { from: 1_000, ends: 1_100 });
-  const second = take(first.value, step, 1_050);
+  const second = applyOperation(first.value, step, 1_050);
   t.deepEqual(second.value.period, { from: 1_000, ends: 1_100 });
-  t.like(take(second.value, step, 1_099), { type: 'out of bounds', retryAt: 1_100 });
-  const next = take(second.value, step, 1_100);
+  t.like(applyOperation(second.value, step, 1_099), { type: 'out of bounds', retryAt: 1_100 });
+  const next = applyOperation(second.value, step, 1_100);
   t.like(next, { type: 'counted', value: { total: 1n, period: { from: 1_100, ends: 1_200 } } });
-  t.deepEqual(take(NOTHING, { ...step, amount: 3n }, 0).value, NOTHING, 'a refused step begins none');
+  t.deepEqual(
+    applyOperation(NOTHING, { ...step, amount: 3n }, 0).value,
+    NOTHING,
+    'a refused step begins none',
+  );
 });
 
 test('a rejection by min or max starts the window of an existing counter that has no TTL', (t) => {
@@ -54,7 +66,7 @@ test('a rejection by min or max starts the window of an existing counter that ha
     [9n, { max: 5n }],
     [-5n, { amount: -1n, min: -5n }],
   ] as const) {
-    const result = take(of(total), { ...PLAIN, ...bounds, expiry: window(100) }, 1_000);
+    const result = applyOperation(of(total), { ...PLAIN, ...bounds, expiry: window(100) }, 1_000);
     t.like(result, { type: 'out of bounds', retryAt: 1_100, value: { total, period: started } });
   }
 });
@@ -67,7 +79,7 @@ test('a rejection starts no window if waiting would not help, or if the expiry i
     { amount: 3n, limits: [{ max: 2n, window: 10 }] },
     { expiry: { type: 'in', time: 100, keepsFirst: true } },
   ] as const) {
-    const result = take(of(5n), { ...step, ...other }, 1_000);
+    const result = applyOperation(of(5n), { ...step, ...other }, 1_000);
     t.deepEqual(result, { type: 'out of bounds', before: 5n, value: of(5n), retryAt: null });
   }
 });
@@ -90,7 +102,8 @@ test('a step counts only if there is room in all of its limits; what is given ba
     { max: 5n, window: 10 },
     { max: 7n, window: 100 },
   ];
-  const add = (amount: bigint, value: Value, now: number) => take(value, { ...PLAIN, amount, limits }, now);
+  const add = (amount: bigint, value: Value, now: number) =>
+    applyOperation(value, { ...PLAIN, amount, limits }, now);
   const first = add(5n, NOTHING, 0);
   t.like(add(1n, first.value, 5), { type: 'out of bounds', retryAt: 10 });
   const second = add(2n, first.value, 10);
@@ -108,21 +121,25 @@ test('a step counts only if there is room in all of its limits; what is given ba
 test('a counter has room for some windows of different lengths; a refusal says when one ends', (t) => {
   let value = NOTHING;
   for (let window = 1; window <= MAX_WINDOWS; window += 1)
-    ({ value } = take(value, { ...PLAIN, limits: [{ max: 9n, window: 1_000 * window }] }, 0));
+    ({ value } = applyOperation(value, { ...PLAIN, limits: [{ max: 9n, window: 1_000 * window }] }, 0));
   t.is(value.total, BigInt(MAX_WINDOWS));
   const other = { ...PLAIN, limits: [{ max: 9n, window: 7 }] };
-  t.deepEqual(take(value, other, 1), {
+  t.deepEqual(applyOperation(value, other, 1), {
     type: 'too many windows',
     before: value.total,
     value,
     retryAt: 1_000,
   });
-  t.is(take(value, other, 1_000).type, 'counted');
+  t.is(applyOperation(value, other, 1_000).type, 'counted');
 });
 
 test('a reset ends all windows', (t) => {
-  const { value } = take(NOTHING, { ...PLAIN, expiry: window(10), limits: [{ max: 1n, window: 5 }] }, 0);
-  t.deepEqual(take(value, RESET, 1), { type: 'counted', before: 1n, value: NOTHING, applied: -1n });
+  const { value } = applyOperation(
+    NOTHING,
+    { ...PLAIN, expiry: window(10), limits: [{ max: 1n, window: 5 }] },
+    0,
+  );
+  t.deepEqual(applyOperation(value, RESET, 1), { type: 'counted', before: 1n, value: NOTHING, applied: -1n });
 });
 
 test('whatever is asked: bounds and limits hold after each counted step, and a refused one changes nothing', (t) => {
@@ -134,7 +151,7 @@ test('whatever is asked: bounds and limits hold after each counted step, and a r
       for (const [one, later] of all) {
         now += later;
         const before = valueAt(value, now);
-        const result = take(value, one, now);
+        const result = applyOperation(value, one, now);
         ({ value } = result);
         if (result.type !== 'counted') {
           const mayStartWindow = one.expiry?.type === 'window' && before.exists && before.period === null;
@@ -167,16 +184,16 @@ test('a counter and Redis answer the same, and hold the same', (t) => {
 });
 
 test('an end at a given time stays, whatever the clock of the next leader says', (t) => {
-  const step: Step = {
+  const step: Operation = {
     type: 'set',
     total: 1n,
     expiry: { type: 'at', time: 1_000, keepsFirst: false },
     only: [],
   };
-  const { value } = take(NOTHING, step, 900);
+  const { value } = applyOperation(NOTHING, step, 900);
   t.deepEqual(valueAt(value, 100), value);
   t.deepEqual(valueAt(value, 1_000), NOTHING);
-  const over = take(value, step, 1_100);
+  const over = applyOperation(value, step, 1_100);
   t.is(over.value.total, 1n, 'the value right after a step that ends it');
   t.deepEqual(valueAt(over.value, 0), value, 'a clock that is behind');
 });
@@ -203,7 +220,7 @@ test('a removed node leaves the state with both kinds of its batches', (t) => {
   const left = counterMachine.without(both, ['a']);
   t.is(left.total, 2n);
   t.is(left.origins.size, 0);
-  t.is(lastSteps(left, 'a'), null);
+  t.is(lastAppliedBatch(left, 'a'), null);
 });
 
 test('a repeated addition ends where the same additions, one by one, end', (t) => {
@@ -217,7 +234,7 @@ test('a repeated addition ends where the same additions, one by one, end', (t) =
       bound,
       fc.integer({ min: 2, max: 9 }),
       (total, amount, min, max, times) => {
-        const step: Step = {
+        const step: Operation = {
           type: 'add',
           amount,
           min,
@@ -229,8 +246,8 @@ test('a repeated addition ends where the same additions, one by one, end', (t) =
         };
         const value = { ...NOTHING, total, exists: true };
         t.deepEqual(
-          take(value, { ...step, times }, 0).value,
-          takeAll(value, Array<Step>(times).fill(step), 0).value,
+          applyOperation(value, { ...step, times }, 0).value,
+          applyAll(value, Array<Operation>(times).fill(step), 0).value,
         );
       },
     ),

@@ -1,51 +1,56 @@
 /** Batches of steps: the answer to each step of a batch follows from the state before it. */
+
+import { applyAll, applyOperation, createsNothing, isReadOnly } from '../../../src/counter/operation.ts';
 import { type BatchNumber, compareNumbers, valueIn } from '../../../src/counter/state.ts';
-import { createsNothing, isReadOnly, take, takeAll } from '../../../src/counter/steps.ts';
 import type { NodeName } from '../../../src/paxos/ballot.ts';
 import { amountOf, isKey, numberOf, stepsOf, useOf } from '../names.ts';
 import { demand } from '../refusal.ts';
-import { BATCHES, type CounterSpec, type StepSeal } from '../state.ts';
+import { BATCHES, type CounterSpec, type OperationSeal } from '../state.ts';
 import { keyAnswered, keyDecided, keySealed } from './keys.ts';
 import type { Rules } from './rule.ts';
 
-export const stepRules: Rules<
-  'steps sealed' | 'steps submitted' | 'steps counted' | 'steps answered' | 'step read'
+export const operationRules: Rules<
+  | 'operations sealed'
+  | 'operations submitted'
+  | 'operations applied'
+  | 'operations answered'
+  | 'operation read'
 > = {
-  'steps sealed'(spec, site, line) {
+  'operations sealed'(spec, site, line) {
     if (isKey(line.batch)) {
       keySealed(spec, line.batch, line.steps);
       return;
     }
     const number = numberOf(line.batch);
-    const known = site.stepSeals.find((one) => compareNumbers(one.number, number) === 0);
+    const known = site.operationSeals.find((one) => compareNumbers(one.number, number) === 0);
     demand(
       known === undefined || known.text === line.steps,
       'a batch number is never used for other content',
       () => `${line.batch} was sealed with ${known?.text}`,
     );
     if (known !== undefined) return;
-    const last = site.stepSeals.at(-1);
+    const last = site.operationSeals.at(-1);
     demand(
       number.incarnation === line.incarnation &&
         (last === undefined || compareNumbers(number, last.number) > 0),
       'batch numbers grow',
       () => `${line.batch} is not after the last`,
     );
-    site.stepSeals.push({ number, text: line.steps, steps: stepsOf(line.steps), answered: new Set() });
-    if (site.stepSeals.length > BATCHES) site.stepSeals.shift();
+    site.operationSeals.push({ number, text: line.steps, steps: stepsOf(line.steps), answered: new Set() });
+    if (site.operationSeals.length > BATCHES) site.operationSeals.shift();
   },
 
-  'steps submitted'(spec, _site, line) {
+  'operations submitted'(spec, _site, line) {
     if (isKey(line.batch)) spec.sealed(line.batch);
-    else stepsSealed(spec, line.origin, numberOf(line.batch));
+    else operationsSealed(spec, line.origin, numberOf(line.batch));
   },
 
-  'steps counted'(spec, _site, line) {
+  'operations applied'(spec, _site, line) {
     if (isKey(line.batch)) keyDecided(spec, useOf(line.batch));
     else isTaken(spec, line.to, numberOf(line.batch));
   },
 
-  'step read'(_spec, { lastRead }, line) {
+  'operation read'(_spec, { lastRead }, line) {
     const [step] = stepsOf(line.step);
     demand(
       lastRead !== null && step !== undefined,
@@ -58,7 +63,7 @@ export const stepRules: Rules<
       () => `${line.step} can`,
     );
     if (lastRead.state === null) return;
-    const result = take(valueIn(lastRead.state), step, line.at);
+    const result = applyOperation(valueIn(lastRead.state), step, line.at);
     demand(
       result.value.total === amountOf(line.value) && (result.type === 'counted') === (line.status === 200),
       'the answer follows from the state that was read',
@@ -66,7 +71,7 @@ export const stepRules: Rules<
     );
   },
 
-  'steps answered'(spec, site, line) {
+  'operations answered'(spec, site, line) {
     if (line.batch === null) {
       demand(line.status === 503, 'what is answered is in a batch', () => `${line.status} names none`);
       return;
@@ -76,7 +81,7 @@ export const stepRules: Rules<
       return;
     }
     const number = numberOf(line.batch);
-    const seal = stepsSealed(spec, site.node, number);
+    const seal = operationsSealed(spec, site.node, number);
     const place = line.place ?? -1;
     if (seal !== null) {
       const isNew = seal.steps[place] !== undefined && !seal.answered.has(place);
@@ -86,7 +91,7 @@ export const stepRules: Rules<
     if (line.status === 520) return;
     const counted = isTaken(spec, site.node, number);
     if (seal === null || counted === null) return;
-    const result = takeAll(counted.before, seal.steps, counted.time).results[place];
+    const result = applyAll(counted.before, seal.steps, counted.time).results[place];
     demand(
       result?.value.total === amountOf(line.value ?? '') &&
         (result.type === 'counted') === (line.status === 200),
@@ -102,12 +107,16 @@ export const stepRules: Rules<
 };
 
 /** Null: it may have been sealed, long ago. */
-export function stepsSealed(spec: CounterSpec, origin: NodeName, number: BatchNumber): StepSeal | null {
-  const { stepSeals } = spec.site(origin);
-  const seal = stepSeals.find((one) => compareNumbers(one.number, number) === 0);
-  const [first] = stepSeals;
+export function operationsSealed(
+  spec: CounterSpec,
+  origin: NodeName,
+  number: BatchNumber,
+): OperationSeal | null {
+  const { operationSeals } = spec.site(origin);
+  const seal = operationSeals.find((one) => compareNumbers(one.number, number) === 0);
+  const [first] = operationSeals;
   const isForgotten =
-    stepSeals.length === BATCHES && first !== undefined && compareNumbers(number, first.number) < 0;
+    operationSeals.length === BATCHES && first !== undefined && compareNumbers(number, first.number) < 0;
   demand(
     seal !== undefined || isForgotten,
     'a batch is as its origin sealed it',
@@ -118,7 +127,7 @@ export function stepsSealed(spec: CounterSpec, origin: NodeName, number: BatchNu
 
 /** Null: it was forgotten. */
 function isTaken(spec: CounterSpec, origin: NodeName, number: BatchNumber) {
-  const counted = spec.stepsCounted(origin, number);
+  const counted = spec.operationsApplied(origin, number);
   demand(
     counted !== 'never',
     'a chosen state includes it',

@@ -1,19 +1,19 @@
 /** Encodes steps, idempotency keys, and their records in a state. Decoders throw a MalformedError. */
 import { HAS_BEFORE, HAS_END, HAS_TOTAL, HEADS, ID_BYTES, pack, unpack } from '../counter/answers.ts';
-import type { KeyedStep, Keys, KeyUse } from '../counter/keys.ts';
+import type { KeyedOperation, Keys, KeyUse } from '../counter/keys.ts';
 import type { KeyOutcome } from '../counter/machine.ts';
-import type { CountedSteps, StepBatch, StepRecords } from '../counter/state.ts';
 import {
   CONDITIONS,
   type Expiry,
   HIGHEST,
   LOWEST,
+  type Operation,
   type Period,
   type Spent,
-  type Step,
   type Value,
-} from '../counter/steps.ts';
-import { KEYS_BYTES, MAX_TIME_MS, STEPS_A_BATCH } from '../limits.ts';
+} from '../counter/operation.ts';
+import type { AppliedBatch, OperationBatch, OperationRecords } from '../counter/state.ts';
+import { KEYS_BYTES, MAX_TIME_MS, OPERATIONS_PER_BATCH } from '../limits.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-names.ts';
@@ -58,16 +58,16 @@ function decodeWindows(from: ByteReader): Omit<Value, 'total'> {
   };
 }
 
-export function encodeStepRecords(to: ByteWriter, records: StepRecords, nodes: NodeNames): void {
+export function encodeOperationRecords(to: ByteWriter, records: OperationRecords, nodes: NodeNames): void {
   encodeWindows(to, records);
   encodeKeys(to, records.keys);
   to.list(records.batches, (batch) => {
     nodes.encode(to, batch.origin);
-    encodeCountedSteps(to, batch);
+    encodeAppliedBatch(to, batch);
   });
 }
 
-export function decodeStepRecords(from: ByteReader, nodes: NodeNames): StepRecords {
+export function decodeOperationRecords(from: ByteReader, nodes: NodeNames): OperationRecords {
   const { exists, period, spent } = decodeWindows(from);
   return {
     exists,
@@ -76,7 +76,7 @@ export function decodeStepRecords(from: ByteReader, nodes: NodeNames): StepRecor
     keys: decodeKeys(from),
     batches: from.list('batches of steps', () => {
       const origin = nodes.decode(from, 'origin of steps');
-      const { number, before, time } = decodeCountedSteps(from);
+      const { number, before, time } = decodeAppliedBatch(from);
       return { origin, number, before, time };
     }),
   };
@@ -126,16 +126,16 @@ function decodeKey(from: ByteReader): KeyUse {
   };
 }
 
-export function encodeKeyedStep(to: ByteWriter, command: KeyedStep, nodes: NodeNames): void {
+export function encodeKeyedStep(to: ByteWriter, command: KeyedOperation, nodes: NodeNames): void {
   nodes.encode(to, command.origin);
   encodeKey(to, command);
-  encodeStep(to, command.step);
+  encodeOperation(to, command.step);
 }
 
-export function decodeKeyedStep(from: ByteReader, nodes: NodeNames): KeyedStep {
+export function decodeKeyedStep(from: ByteReader, nodes: NodeNames): KeyedOperation {
   const origin = nodes.decode(from, 'origin of a keyed step');
   const { id, number, digest } = decodeKey(from);
-  return { id, number, digest, origin, step: decodeStep(from) };
+  return { id, number, digest, origin, step: decodeOperation(from) };
 }
 
 const VERDICTS = ['answered', 'other content', 'superseded', 'too old', 'no room'] as const;
@@ -158,14 +158,14 @@ export function decodeKeyOutcome(from: ByteReader): KeyOutcome {
   };
 }
 
-export function encodeCountedSteps(to: ByteWriter, { number, before, time }: CountedSteps): void {
+export function encodeAppliedBatch(to: ByteWriter, { number, before, time }: AppliedBatch): void {
   encodeNumber(to, number);
   to.integer(before.total);
   encodeWindows(to, before);
   to.natural(time);
 }
 
-export function decodeCountedSteps(from: ByteReader): CountedSteps {
+export function decodeAppliedBatch(from: ByteReader): AppliedBatch {
   const number = decodeNumber(from);
   const total = from.integer('total before steps');
   const { exists, period, spent } = decodeWindows(from);
@@ -192,13 +192,13 @@ function decodeExpiry(from: ByteReader): Expiry {
 /** INT64_ADD has the bounds of every Redis INCR. They are implied, because integers of that size are slow to encode. */
 const [SET, ADD, SATURATING_ADD, INT64_ADD] = [0, 1, 2, 3];
 
-function typeOf(step: Step): number {
+function typeOf(step: Operation): number {
   if (step.type === 'set') return SET;
   if (step.saturates) return SATURATING_ADD;
   return step.min === LOWEST && step.max === HIGHEST ? INT64_ADD : ADD;
 }
 
-function encodeStep(to: ByteWriter, step: Step): void {
+function encodeOperation(to: ByteWriter, step: Operation): void {
   const type = typeOf(step);
   to.natural(type);
   to.optional(step.expiry, (expiry) => encodeExpiry(to, expiry));
@@ -220,7 +220,7 @@ function encodeStep(to: ByteWriter, step: Step): void {
   to.natural(step.times ?? 1);
 }
 
-function decodeStep(from: ByteReader): Step {
+function decodeOperation(from: ByteReader): Operation {
   const type = from.choice(4, 'type of a step');
   const expiry = from.optional('expiry of a step', () => decodeExpiry(from));
   const only = from.list('conditions of a step', () => {
@@ -233,7 +233,7 @@ function decodeStep(from: ByteReader): Step {
       ? { type: 'set', expiry, only, total }
       : { type: 'set', expiry, only, total, spent };
   }
-  const add: Step = {
+  const add: Operation = {
     type: 'add',
     expiry,
     only,
@@ -256,21 +256,21 @@ function decodeStep(from: ByteReader): Step {
   return times > 1 ? { ...add, times } : add;
 }
 
-export function encodeStepBatch(
+export function encodeOperationBatch(
   to: ByteWriter,
-  { origin, number, steps }: StepBatch,
+  { origin, number, steps }: OperationBatch,
   nodes: NodeNames,
 ): void {
   nodes.encode(to, origin);
   encodeNumber(to, number);
-  to.list(steps, (step) => encodeStep(to, step));
+  to.list(steps, (step) => encodeOperation(to, step));
 }
 
-export function decodeStepBatch(from: ByteReader, nodes: NodeNames): StepBatch {
+export function decodeOperationBatch(from: ByteReader, nodes: NodeNames): OperationBatch {
   const origin = nodes.decode(from, 'origin of steps');
   const number = decodeNumber(from);
-  const steps = from.list('steps', () => decodeStep(from));
-  if (steps.length > STEPS_A_BATCH)
-    throw new MalformedError('steps', `at most ${STEPS_A_BATCH}`, steps.length);
+  const steps = from.list('steps', () => decodeOperation(from));
+  if (steps.length > OPERATIONS_PER_BATCH)
+    throw new MalformedError('steps', `at most ${OPERATIONS_PER_BATCH}`, steps.length);
   return { origin, number, steps };
 }
