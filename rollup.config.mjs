@@ -100,7 +100,7 @@ export default {
     manualChunks(id) {
       if (id.endsWith('/src/quorate.mjs')) return null;
       const isOfCertificates =
-        /\/(?:src\/commands\/cert|node_modules\/(?:pkijs|asn1js|bytestreamjs|@noble|@peculiar)\/)/;
+        /\/(?:src\/cli\/cert|node_modules\/(?:pkijs|asn1js|bytestreamjs|@noble|@peculiar)\/)/;
       return isOfCertificates.test(id) ? 'certificates' : 'program';
     },
   },
