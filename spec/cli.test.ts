@@ -99,15 +99,15 @@ test.serial(
     const data = await temporary(t);
     const [port = 0] = await freePorts(1);
     const node = new NodeProcess('1', port, data, []);
-    t.teardown(() => node.end('SIGKILL'));
+    t.teardown(() => node.stop('SIGKILL'));
     await node.start();
     const { code, output } = await run(['start', '1', '--data', data, '--listen', '127.0.0.1:0']);
     t.not(code, 0);
     t.regex(output, /another process.*uses this data directory/);
     t.true(output.includes(join(data, '1')));
-    t.is(await node.end('SIGTERM'), 0);
+    t.is(await node.stop('SIGTERM'), 0);
     await node.start();
-    t.is(await node.end('SIGINT'), 0);
+    t.is(await node.stop('SIGINT'), 0);
   },
 );
 
@@ -115,16 +115,16 @@ test.serial('a process that is started before its predecessor has ended waits fo
   const data = await temporary(t);
   const [port = 0] = await freePorts(1);
   const [first, second] = [new NodeProcess('1', port, data, []), new NodeProcess('1', port, data, [])];
-  t.teardown(() => Promise.all([first.end('SIGKILL'), second.end('SIGKILL')]).then(() => {}));
+  t.teardown(() => Promise.all([first.stop('SIGKILL'), second.stop('SIGKILL')]).then(() => {}));
   await first.start();
-  await first.ask('POST', '/config', JSON.stringify({ actors: [first.node] }));
-  await first.ask('POST', '/counter/a', '3');
+  await first.request('POST', '/config', JSON.stringify({ actors: [first.node] }));
+  await first.request('POST', '/counter/a', '3');
   const started = second.start();
   await eventually('it waits', async () => (second.log.includes('waiting for another') ? true : null));
-  t.is(await first.end('SIGTERM'), 0);
+  t.is(await first.stop('SIGTERM'), 0);
   await started;
   await second.ready();
-  t.is((await second.ask('GET', '/counter/a/consistent_value')).body, '3');
+  t.is((await second.request('GET', '/counter/a/consistent_value')).body, '3');
 });
 
 /** Of all threads; sched(7) names them: 0 is SCHED_OTHER, 3 is SCHED_BATCH. */
@@ -148,10 +148,10 @@ for (const [scheduling, policy] of [
     async (t) => {
       const [port = 0] = await freePorts(1);
       const node = new NodeProcess('1', port, await temporary(t), ['--scheduling', scheduling]);
-      t.teardown(() => node.end('SIGKILL'));
+      t.teardown(() => node.stop('SIGKILL'));
       await node.start();
-      await node.ask('POST', '/config', JSON.stringify({ actors: [node.node] }));
-      await node.ask('POST', '/counter/a', '1');
+      await node.request('POST', '/config', JSON.stringify({ actors: [node.node] }));
+      await node.request('POST', '/counter/a', '1');
       const found = await policies(node.pid);
       t.true(found.length > 1);
       // Normal is as it was started: by somebody who may be scheduled in another way.
@@ -164,7 +164,7 @@ for (const [scheduling, policy] of [
 test.serial('a node that cannot be scheduled as a batch serves all the same, and says why', async (t) => {
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess('1', port, await temporary(t), ['--log-level', 'debug']);
-  t.teardown(() => node.end('SIGKILL'));
+  t.teardown(() => node.stop('SIGKILL'));
   const { PATH } = process.env;
   process.env.PATH = '';
   try {
@@ -180,12 +180,12 @@ test.serial('two ids with the same --data do not share anything', async (t) => {
   const ports = await freePorts(2);
   const nodes = ports.map((port, index) => new NodeProcess(String(index + 1), port, data, []));
   t.teardown(async () => {
-    await Promise.all(nodes.map((node) => node.end('SIGKILL')));
+    await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
   });
   await Promise.all(nodes.map((node) => node.start()));
-  for (const node of nodes) await node.ask('POST', '/config', JSON.stringify({ actors: [node.node] }));
-  t.is((await nodes[0]?.ask('POST', '/counter/a', '1'))?.body, '1');
-  t.is((await nodes[1]?.ask('GET', '/counter/a/consistent_value'))?.body, '0');
+  for (const node of nodes) await node.request('POST', '/config', JSON.stringify({ actors: [node.node] }));
+  t.is((await nodes[0]?.request('POST', '/counter/a', '1'))?.body, '1');
+  t.is((await nodes[1]?.request('GET', '/counter/a/consistent_value'))?.body, '0');
   t.deepEqual((await readdir(data)).sort(), ['1', '2']);
 });
 
@@ -193,7 +193,7 @@ test.serial('a port that is taken is named', async (t) => {
   const data = await temporary(t);
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess('1', port, data, []);
-  t.teardown(() => node.end('SIGKILL'));
+  t.teardown(() => node.stop('SIGKILL'));
   await node.start();
   const { code, output } = await run(['start', '2', '--data', data, '--listen', `127.0.0.1:${port}`]);
   t.not(code, 0);

@@ -125,13 +125,13 @@ test('a machine that cannot load LMDB is told what is needed', async (t) => {
 test('the package counts, and its data are there after a restart', async (t) => {
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess('1', port, join(directory, 'data'), [], program);
-  t.teardown(() => node.end('SIGKILL'));
+  t.teardown(() => node.stop('SIGKILL'));
   await node.start();
-  await node.ask('POST', '/config', JSON.stringify({ actors: [node.node] }));
+  await node.request('POST', '/config', JSON.stringify({ actors: [node.node] }));
   await node.ready();
-  t.is((await node.ask('POST', '/counter/a', '5')).body, '5');
-  t.is(await node.end('SIGTERM'), 0);
+  t.is((await node.request('POST', '/counter/a', '5')).body, '5');
+  t.is(await node.stop('SIGTERM'), 0);
   await node.start();
   await node.ready();
-  t.is((await node.ask('GET', '/counter/a/consistent_value')).body, '5');
+  t.is((await node.request('GET', '/counter/a/consistent_value')).body, '5');
 });

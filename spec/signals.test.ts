@@ -19,11 +19,11 @@ for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGKILL'] as const) {
 test.serial('SIGHUP stops a node in order, and SIGUSR1 opens no port for debuggers', async (t) => {
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess('1', port, await temporaryDirectory(t), []);
-  t.teardown(() => node.end('SIGKILL'));
+  t.teardown(() => node.stop('SIGKILL'));
   await node.start();
   node.signal('SIGUSR1');
-  t.is((await node.ask('GET', '/livez')).status, 200);
-  t.is(await node.end('SIGHUP'), 0);
+  t.is((await node.request('GET', '/livez')).status, 200);
+  t.is(await node.stop('SIGHUP'), 0);
   t.regex(node.log, /"stopped"/);
   t.notRegex(node.log, /Debugger/);
 });
@@ -34,7 +34,7 @@ test.serial('a node tells systemd that it is ready, if systemd waits for that', 
   await writeFile(join(directory, 'systemd-notify'), `#!/bin/sh\necho "$@" > ${told}`, { mode: 0o755 });
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess('1', port, directory, []);
-  t.teardown(() => node.end('SIGKILL'));
+  t.teardown(() => node.stop('SIGKILL'));
   await node.start(`export NOTIFY_SOCKET=/run/systemd/notify PATH=${directory}:$PATH`);
   const message = await eventually(
     'systemd is told',

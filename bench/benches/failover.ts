@@ -130,7 +130,7 @@ function killing(running: RunningQuorate): Fault {
   return {
     name: 'kill -9',
     connect: (index) => running.connect(index),
-    strike: (index) => running.node(index).end('SIGKILL'),
+    strike: (index) => running.node(index).stop('SIGKILL'),
     async mend(index) {
       await running.node(index).start();
       await running.node(index).ready();

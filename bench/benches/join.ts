@@ -77,7 +77,7 @@ async function change(staying: readonly NodeProcess[], { name, running, load, re
   let whole = 0;
   const joining = running
     .node(0)
-    .ask('POST', '/config', configOf(nodes))
+    .request('POST', '/config', configOf(nodes))
     .then(() => added[0]?.ready())
     .finally(() => {
       whole = (performance.now() - since) / 1_000;
@@ -88,7 +88,7 @@ async function change(staying: readonly NodeProcess[], { name, running, load, re
   await joining;
   report.atMost(30, `${name}: the new node holds them all after, s`, whole);
   await eventually('all nodes are whole', async () => {
-    const { status } = await running.node(0).ask('POST', '/config', configOf(nodes));
+    const { status } = await running.node(0).request('POST', '/config', configOf(nodes));
     return status === 200 || null;
   });
   return { nodes, during: merge(parts) };

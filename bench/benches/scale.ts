@@ -106,7 +106,7 @@ async function ofCounters(counters: number, settings: Settings, report: Report):
 /** Restarts a node after a kill, so that the start has the most work to do. */
 async function restart(running: RunningQuorate): Promise<number> {
   const node = running.node(0);
-  await node.end('SIGKILL');
+  await node.stop('SIGKILL');
   const since = performance.now();
   await node.start();
   await node.ready();

@@ -109,12 +109,12 @@ async function last(
 /** An interrupt may have ended nodes in the middle of a fault. */
 async function revived(nodes: readonly NodeProcess[]): Promise<void> {
   for (const node of nodes) {
-    const isReady = await node.ask('GET', '/readyz').then(
+    const isReady = await node.request('GET', '/readyz').then(
       ({ status }) => status === 200,
       () => false,
     );
     if (isReady) continue;
-    await node.end('SIGTERM');
+    await node.stop('SIGTERM');
     await node.start();
   }
   for (const node of nodes) await node.ready();

@@ -26,7 +26,7 @@ export interface Fault {
 const killed: Fault = {
   name: 'kill -9',
   async strike({ victim }) {
-    await victim.end('SIGKILL');
+    await victim.stop('SIGKILL');
     await pause(FOR_MS);
     await victim.start();
   },
@@ -50,10 +50,10 @@ const lost: Fault = {
     serving.delete(victim);
     await pause(FOR_MS);
     await eventually(`node ${victim.id} has counted all`, async () => {
-      const { body } = await victim.ask('GET', '/metrics');
+      const { body } = await victim.request('GET', '/metrics');
       return /^quorate_pending_counters 0$/m.test(body) ? true : null;
     });
-    await victim.end('SIGKILL');
+    await victim.stop('SIGKILL');
     await cluster.lose(victim);
     await victim.start();
     await members(stage, 'replace', victim.node, victim.node);
@@ -74,7 +74,7 @@ const changed: Fault = {
     await pause(FOR_MS);
     serving.delete(added);
     await members(stage, 'remove', added.node);
-    const code = await added.ended();
+    const code = await added.exited();
     if (code !== 0) throw new Error(`the removed node ended with ${code}\n${added.log}`);
     await rm(cluster.home(added), { recursive: true });
     cluster.nodes.splice(cluster.nodes.indexOf(added), 1);

@@ -115,8 +115,8 @@ const servers = [
 console.log('Every query has a value at every step');
 // The first scrape can take a minute, a rate needs a second one, and the graph covers one more minute.
 for (let seconds = 0; seconds < 200; seconds += 1) {
-  await first.ask('POST', '/counter/apples', '1');
-  await second.ask('GET', '/counter/apples/consistent_value');
+  await first.request('POST', '/counter/apples', '1');
+  await second.request('GET', '/counter/apples/consistent_value');
   await pause(1_000);
 }
 for (const server of servers) {
@@ -130,11 +130,11 @@ for (const server of servers) {
 }
 
 console.log('One cluster loses its majority');
-await Promise.all([second.end('SIGKILL'), third.end('SIGKILL')]);
+await Promise.all([second.stop('SIGKILL'), third.stop('SIGKILL')]);
 await expectCritical('QuorateNoMajority main');
 
 console.log('It loses its last node, and the other cluster vanishes from service discovery');
-await first.end('SIGKILL');
+await first.stop('SIGKILL');
 for (const server of servers) server.dropOther();
 await expectCritical('QuorateClusterDown main', 'QuorateClusterDown other');
 for (const server of servers) {

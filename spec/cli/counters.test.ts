@@ -101,7 +101,7 @@ test.serial('status tells who is there, and ends with 1 if nothing is counted', 
   t.regex(status, new RegExp(`^One node, ready\\..*\n\nNODE +STATE .*\n${node} +up `));
   const [port = 0] = await freePorts(1);
   const fresh = cluster.another('2', port);
-  t.teardown(() => fresh.end('SIGKILL'));
+  t.teardown(() => fresh.stop('SIGKILL'));
   await fresh.start();
   const unconfigured = await quorate('status', '--node', fresh.node);
   t.is(unconfigured.code, 1);

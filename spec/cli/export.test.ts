@@ -79,9 +79,9 @@ test.serial(
     if (first === undefined || second === undefined || third === undefined)
       throw new RangeError('too few nodes');
     const large = '9'.repeat(40);
-    t.is((await first.ask('POST', '/counter/a', large)).status, 200);
-    t.is((await first.ask('POST', '/counter/b%2Fc%20%22', '1')).status, 200);
-    t.is((await first.ask('POST', '/counter/c?window=1h&limit=5/1m', '2')).status, 200);
+    t.is((await first.request('POST', '/counter/a', large)).status, 200);
+    t.is((await first.request('POST', '/counter/b%2Fc%20%22', '1')).status, 200);
+    t.is((await first.request('POST', '/counter/c?window=1h&limit=5/1m', '2')).status, 200);
     const file = join(directory, 'counters.ndjson');
     const all = await quorate('export', '--node', second.node, '--output', file);
     t.is(all.code, 0, all.errors);
@@ -90,21 +90,21 @@ test.serial(
     t.is(typeof limited?.expiresAt, 'number');
     t.deepEqual(await readdir(directory), ['counters.ndjson']);
 
-    await Promise.all([second.end('SIGKILL'), third.end('SIGKILL')]);
+    await Promise.all([second.stop('SIGKILL'), third.stop('SIGKILL')]);
     await eventually('it is alone', async () =>
-      (await first.ask('GET', '/readyz')).status === 503 ? true : null,
+      (await first.request('GET', '/readyz')).status === 503 ? true : null,
     );
-    t.is((await first.ask('POST', '/counter/b%2Fc%20%22', '4')).status, 202);
-    t.is((await first.ask('POST', '/counter/a2', '6')).status, 202);
-    t.is((await first.ask('POST', '/counter/c', '1')).status, 202);
+    t.is((await first.request('POST', '/counter/b%2Fc%20%22', '4')).status, 202);
+    t.is((await first.request('POST', '/counter/a2', '6')).status, 202);
+    t.is((await first.request('POST', '/counter/c', '1')).status, 202);
     const none = await quorate('export', '--node', first.node);
     t.is(none.code, 1);
     t.is(none.output, '');
     t.regex(none.errors, /^quorate: too few nodes answered in time; no answer from .*\n$/);
     const errors = await Promise.all([
-      first.ask('GET', '/readyz'),
-      first.ask('POST', '/counter/a?max=1', '1'),
-      first.ask('POST', '/config', JSON.stringify({ actors: [first.node, second.node] })),
+      first.request('GET', '/readyz'),
+      first.request('POST', '/counter/a?max=1', '1'),
+      first.request('POST', '/config', JSON.stringify({ actors: [first.node, second.node] })),
     ]);
     const read = await quorate('get', 'a', '--timeout', '200ms', '--node', first.node);
     for (const error of [none.errors, read.errors, ...errors.map(({ body }) => body)])
@@ -123,9 +123,9 @@ test.serial(
       ]);
     };
     await alone('--local', '--node', first.node);
-    await first.end('SIGKILL');
+    await first.stop('SIGKILL');
     await alone('--data', cluster.home(first));
     await first.start();
-    t.is((await first.ask('GET', '/counter/a')).body, large);
+    t.is((await first.request('GET', '/counter/a')).body, large);
   },
 );

@@ -18,14 +18,14 @@ async function clusterOf(t: ExecutionContext, size: number) {
 async function another(t: ExecutionContext, cluster: ProcessCluster, id: string): Promise<NodeProcess> {
   const [port = 0] = await freePorts(1);
   const node = cluster.another(id, port);
-  t.teardown(() => node.end('SIGKILL').then(() => {}));
+  t.teardown(() => node.stop('SIGKILL').then(() => {}));
   await node.start();
   return node;
 }
 
 test.serial('members shows the nodes, adds one and removes another, which ends by itself', async (t) => {
   const { cluster, first, last: second, members } = await clusterOf(t, 2);
-  t.is((await first.ask('POST', '/counter/a', '5')).body, '5');
+  t.is((await first.request('POST', '/counter/a', '5')).body, '5');
   const shown = await members();
   t.is(shown.code, 0, shown.errors);
   t.regex(shown.output, /^NODE +ID +REACHED +COUNTERS\n/);
@@ -44,8 +44,8 @@ test.serial('members shows the nodes, adds one and removes another, which ends b
   t.regex(removed.output, new RegExp(`REMOVED[^]*${second.node}`));
   // It waits until all hold the counters.
   t.is([...removed.output.matchAll(/ yes +100 %$/gm)].length, 2, removed.output);
-  t.is(await second.ended(), 0);
-  t.is((await third.ask('POST', '/counter/a', '1')).body, '6');
+  t.is(await second.exited(), 0);
+  t.is((await third.request('POST', '/counter/a', '1')).body, '6');
   const { output } = await members('--json');
   t.deepEqual(JSON.parse(output).actors.sort(), [first.node, third.node].sort());
 });
@@ -55,8 +55,8 @@ test.serial(
   async (t) => {
     const { cluster, first } = await clusterOf(t, 3);
     const lost = cluster.nodes[2] as NodeProcess;
-    t.is((await lost.ask('POST', '/counter/a', '5')).body, '5');
-    await lost.end('SIGKILL');
+    t.is((await lost.request('POST', '/counter/a', '5')).body, '5');
+    await lost.stop('SIGKILL');
     await cluster.lose(lost);
     await lost.start();
     await eventually('it is refused', async () => lost.log.includes('"refused"') || null);
@@ -66,8 +66,8 @@ test.serial(
     const forgotten = await quorate(...command.split(' '));
     t.is(forgotten.code, 0, forgotten.errors);
     t.false(forgotten.output.includes('REMOVED'));
-    t.is((await lost.ask('POST', '/counter/a', '1')).body, '6');
-    t.is((await first.ask('GET', '/readyz')).status, 200);
+    t.is((await lost.request('POST', '/counter/a', '1')).body, '6');
+    t.is((await first.request('GET', '/readyz')).status, 200);
   },
 );
 

@@ -73,7 +73,7 @@ test.serial('a node with the file asks for tokens at each of its ports, and one 
   const [port = 0, redis = 0, other = 0] = await freePorts(3);
   const start = async (...[id, at, ...flags]: readonly [string, number, ...string[]]) => {
     const node = new NodeProcess(id, at, directory, ['--listen', `0.0.0.0:${at}`, ...flags]);
-    t.teardown(() => node.end('SIGKILL').then(() => {}));
+    t.teardown(() => node.stop('SIGKILL').then(() => {}));
     await node.start();
     return node;
   };
@@ -84,8 +84,8 @@ test.serial('a node with the file asks for tokens at each of its ports, and one 
     start('2', other),
   ]);
 
-  t.is((await node.ask('GET', '/counter/a')).status, 401);
-  t.is((await node.ask('POST', '/peer/configuration', '{}')).status, 403);
+  t.is((await node.request('GET', '/counter/a')).status, 401);
+  t.is((await node.request('POST', '/peer/configuration', '{}')).status, 403);
   const client = await connectRaw(t, redis);
   client.write('GET a\r\n');
   await client.received('-NOAUTH');
@@ -98,7 +98,7 @@ test.serial('a node with the file asks for tokens at each of its ports, and one 
   t.teardown(() => delete process.env.QUORATE_TOKEN);
   t.regex((await members()).output, /belongs to no cluster yet/);
 
-  await Promise.all([node.end('SIGTERM'), open.end('SIGTERM')]);
+  await Promise.all([node.stop('SIGTERM'), open.stop('SIGTERM')]);
   t.notRegex(node.log, /open to everybody/);
   t.is(open.log.match(/open to everybody.*quorate tokens add/g)?.length, 1);
 });

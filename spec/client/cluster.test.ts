@@ -28,7 +28,7 @@ test('a node is killed while many callers add: the counters have what was answer
       answered += 1;
       // The node that the clients ask first.
       if (answered === (CALLERS * CALLS_EACH) / 4)
-        killed = cluster.nodes.find(({ url }) => asked.startsWith(`${url}/`))?.end('SIGKILL') ?? killed;
+        killed = cluster.nodes.find(({ url }) => asked.startsWith(`${url}/`))?.stop('SIGKILL') ?? killed;
       await quorate.add('seats', 1, { max: SEATS }).then(
         ({ applied }) => {
           tally.seats += applied;

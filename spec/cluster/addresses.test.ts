@@ -15,17 +15,17 @@ async function cluster(t: ExecutionContext, host: string, of: (port: number) => 
     (port, index) => new NodeProcess(`${index + 1}`, port, directory, ['--listen', `${host}:${port}`]),
   );
   t.teardown(async () => {
-    await Promise.all(nodes.map((node) => node.end('SIGKILL')));
+    await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
     await rm(directory, { recursive: true, force: true });
   });
   await Promise.all(nodes.map((node) => node.start()));
   const [first, second] = nodes;
   if (first === undefined || second === undefined) throw new RangeError('too few nodes');
   const config = JSON.stringify({ actors: ports.map(of) });
-  t.like(await first.ask('POST', '/config', config), { status: 200 });
+  t.like(await first.request('POST', '/config', config), { status: 200 });
   await Promise.all(nodes.map((node) => node.ready()));
-  t.is((await first.ask('POST', '/counter/a', '5')).body, '5');
-  t.is((await second.ask('GET', '/counter/a/consistent_value')).body, '5');
+  t.is((await first.request('POST', '/counter/a', '5')).body, '5');
+  t.is((await second.request('GET', '/counter/a/consistent_value')).body, '5');
   for (const { log } of nodes) t.notRegex(log, /a hello of .* came from/);
 }
 

@@ -12,7 +12,7 @@ async function three(t: ExecutionContext): Promise<[ProcessCluster, NodeProcess,
 }
 
 async function empty(cluster: ProcessCluster, node: NodeProcess): Promise<void> {
-  await node.end('SIGTERM');
+  await node.stop('SIGTERM');
   await cluster.lose(node);
   await node.start();
 }
@@ -20,7 +20,7 @@ async function empty(cluster: ProcessCluster, node: NodeProcess): Promise<void> 
 /** It acknowledges nothing, shows no value, and says why wherever it is asked. */
 async function expectRefused(t: ExecutionContext, node: NodeProcess, reason: RegExp): Promise<void> {
   await eventually(`node ${node.id} says that it is refused`, async () =>
-    reason.test((await node.ask('GET', '/readyz')).body) ? true : null,
+    reason.test((await node.request('GET', '/readyz')).body) ? true : null,
   );
   for (const [method, path] of [
     ['GET', '/readyz'],
@@ -28,7 +28,7 @@ async function expectRefused(t: ExecutionContext, node: NodeProcess, reason: Reg
     ['GET', '/counter/a/value'],
     ['GET', '/counter/a/consistent_value'],
   ] as const) {
-    const { status, body } = await node.ask(method, path, method === 'POST' ? '1' : undefined);
+    const { status, body } = await node.request(method, path, method === 'POST' ? '1' : undefined);
     t.is(status, 503, path);
     t.regex(body, reason, path);
   }
@@ -39,28 +39,32 @@ test.serial(
   'a node that lost its store stays out until its list is posted again; then it is a new node',
   async (t) => {
     const [cluster, a, b, c] = await three(t);
-    t.is((await a.ask('POST', '/counter/a', '1000')).body, '1000');
+    t.is((await a.request('POST', '/counter/a', '1000')).body, '1000');
     await empty(cluster, c);
     await expectRefused(t, c, /has lost its store/);
-    t.is((await a.ask('POST', '/counter/a', '1')).body, '1001');
+    t.is((await a.request('POST', '/counter/a', '1')).body, '1001');
     // An old start script must not undo a change.
-    const other = await c.ask('POST', '/config', JSON.stringify({ actors: [a, c].map(({ node }) => node) }));
+    const other = await c.request(
+      'POST',
+      '/config',
+      JSON.stringify({ actors: [a, c].map(({ node }) => node) }),
+    );
     t.is(other.status, 409);
     t.regex(other.body, /has lost its store/);
-    t.is((await c.ask('POST', '/config', cluster.config)).status, 200);
+    t.is((await c.request('POST', '/config', cluster.config)).status, 200);
     await c.ready();
-    t.is((await c.ask('POST', '/counter/a', '1')).body, '1002');
+    t.is((await c.request('POST', '/counter/a', '1')).body, '1002');
 
     await empty(cluster, b);
     await expectRefused(t, b, /has lost its store/);
-    t.is((await a.ask('POST', '/config', cluster.config)).status, 200);
+    t.is((await a.request('POST', '/config', cluster.config)).status, 200);
     // Ready with one of them: without that one, the first increment could only be recorded.
     await eventually('b reaches both', async () =>
-      (await b.ask('GET', '/readyz')).body.includes('3 of 3 nodes') ? true : null,
+      (await b.request('GET', '/readyz')).body.includes('3 of 3 nodes') ? true : null,
     );
-    await a.end('SIGKILL');
-    t.is((await b.ask('POST', '/counter/a', '1')).body, '1003');
-    t.is((await c.ask('GET', '/counter/a/consistent_value')).body, '1003');
+    await a.stop('SIGKILL');
+    t.is((await b.request('POST', '/counter/a', '1')).body, '1003');
+    t.is((await c.request('GET', '/counter/a/consistent_value')).body, '1003');
   },
 );
 
@@ -68,10 +72,10 @@ test.serial(
   'an emptied node that reaches no peer records nothing, whatever config it is given',
   async (t) => {
     const [cluster, a, b, c] = await three(t);
-    await Promise.all([a.end('SIGTERM'), b.end('SIGTERM')]);
+    await Promise.all([a.stop('SIGTERM'), b.stop('SIGTERM')]);
     await empty(cluster, c);
-    t.is((await c.ask('POST', '/config', cluster.config)).status, 200);
-    const { status, body } = await c.ask('POST', '/counter/a', '1');
+    t.is((await c.request('POST', '/config', cluster.config)).status, 200);
+    const { status, body } = await c.request('POST', '/counter/a', '1');
     t.is(status, 503);
     t.regex(body, /no peer has answered since this node was created/);
     await a.start();
@@ -82,17 +86,17 @@ test.serial(
 slowTest('a node that runs on an old copy of its data is refused', async (t) => {
   const [cluster, a, , c] = await three(t);
   const copy = `${cluster.home(c)}.copy`;
-  await c.end('SIGTERM');
+  await c.stop('SIGTERM');
   await cp(cluster.home(c), copy, { recursive: true });
   await c.start();
   await c.ready();
-  t.is((await c.ask('POST', '/counter/a', '5')).body, '5');
-  await c.end('SIGTERM');
+  t.is((await c.request('POST', '/counter/a', '5')).body, '5');
+  await c.stop('SIGTERM');
   await rm(cluster.home(c), { recursive: true });
   await cp(copy, cluster.home(c), { recursive: true });
   await c.start();
   await expectRefused(t, c, /runs on an old copy of its data/);
-  t.is((await a.ask('GET', '/counter/a/consistent_value')).body, '5');
+  t.is((await a.request('GET', '/counter/a/consistent_value')).body, '5');
 });
 
 test.serial('an old copy stays refused, though it is among the nodes that others tell it of', async (t) => {
@@ -100,14 +104,14 @@ test.serial('an old copy stays refused, though it is among the nodes that others
   t.teardown(() => cluster.dispose());
   const [a, b, c] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
   // Later configurations name nodes by their ids.
-  t.is((await a.ask('POST', '/config', configOf([a, c]))).status, 200);
-  await b.ended();
+  t.is((await a.request('POST', '/config', configOf([a, c]))).status, 200);
+  await b.exited();
   const copy = `${cluster.home(c)}.copy`;
-  await c.end('SIGTERM');
+  await c.stop('SIGTERM');
   await cp(cluster.home(c), copy, { recursive: true });
   await c.start();
   await c.ready();
-  await c.end('SIGTERM');
+  await c.stop('SIGTERM');
   await rm(cluster.home(c), { recursive: true });
   await cp(copy, cluster.home(c), { recursive: true });
   const told = () =>
@@ -117,7 +121,7 @@ test.serial('an old copy stays refused, though it is among the nodes that others
   await expectRefused(t, c, /runs on an old copy of its data/);
   await eventually('it is told of them', async () => (told() > before ? true : null));
   t.is(c.log.match(/"message":"refused"/g)?.length, 1);
-  await c.end('SIGTERM');
+  await c.stop('SIGTERM');
   await c.start();
   await expectRefused(t, c, /runs on an old copy of its data/);
 });
@@ -125,73 +129,73 @@ test.serial('an old copy stays refused, though it is among the nodes that others
 test.serial('an old copy is refused although it was started more often than the original', async (t) => {
   const [cluster, a, b, c] = await three(t);
   const copy = `${cluster.home(c)}.copy`;
-  await c.end('SIGTERM');
+  await c.stop('SIGTERM');
   await cp(cluster.home(c), copy, { recursive: true });
   await c.start();
   await c.ready();
-  t.is((await c.ask('POST', '/counter/a', '5')).body, '5');
+  t.is((await c.request('POST', '/counter/a', '5')).body, '5');
   // Peers ask for all changes when a link comes up.
   for (const peer of [a, b]) {
-    await peer.end('SIGTERM');
+    await peer.stop('SIGTERM');
     await peer.start();
     await peer.ready();
   }
-  await Promise.all([a, b, c].map((node) => node.end('SIGTERM')));
+  await Promise.all([a, b, c].map((node) => node.stop('SIGTERM')));
   await rm(cluster.home(c), { recursive: true });
   await cp(copy, cluster.home(c), { recursive: true });
   for (let times = 0; times < 3; times += 1) {
     await c.start();
-    await c.end('SIGTERM');
+    await c.stop('SIGTERM');
   }
   await Promise.all([a, b, c].map((node) => node.start()));
   await expectRefused(t, c, /runs on an old copy of its data/);
-  t.is((await a.ask('GET', '/counter/a/consistent_value')).body, '5');
+  t.is((await a.request('GET', '/counter/a/consistent_value')).body, '5');
 });
 
 slowTest('a copy that is started beside the original does not take its place', async (t) => {
   const [cluster, a, b, c] = await three(t);
-  t.is((await c.ask('POST', '/counter/a', '5')).body, '5');
-  await Promise.all([a, b, c].map((node) => node.end('SIGTERM')));
+  t.is((await c.request('POST', '/counter/a', '5')).body, '5');
+  await Promise.all([a, b, c].map((node) => node.stop('SIGTERM')));
   const [copy, later] = [
     cluster.another('copy', await freePort()),
     cluster.another('later', await freePort()),
   ];
   for (const each of [copy, later]) await cp(cluster.home(c), cluster.home(each), { recursive: true });
-  t.teardown(() => Promise.all([copy, later].map((each) => each.end('SIGKILL'))));
+  t.teardown(() => Promise.all([copy, later].map((each) => each.stop('SIGKILL'))));
   // Its peers have heard of no start as late as its next one.
   for (let times = 0; times < 2; times += 1) {
     await later.start();
-    await later.end('SIGTERM');
+    await later.stop('SIGTERM');
   }
   await Promise.all([a, b, c].map((node) => node.start()));
   await Promise.all([a, b, c].map((node) => node.ready()));
   await t.throwsAsync(copy.start(), { message: /another process serves as/ });
   await t.throwsAsync(later.start(), { message: /another process serves as/ });
-  t.is((await c.ask('POST', '/counter/a', '5')).body, '10');
+  t.is((await c.request('POST', '/counter/a', '5')).body, '10');
 });
 
 test.serial('the list of a change that is posted to the new node begins no second database', async (t) => {
   const [cluster, a, b, c] = await three(t);
-  t.is((await a.ask('POST', '/counter/a', '5')).body, '5');
+  t.is((await a.request('POST', '/counter/a', '5')).body, '5');
   const newcomer = cluster.another('4', await freePort());
-  t.teardown(() => newcomer.end('SIGKILL'));
+  t.teardown(() => newcomer.stop('SIGKILL'));
   await newcomer.start();
   const config = JSON.stringify({ actors: [a, b, c, newcomer].map(({ node }) => node) });
-  const { status, body } = await newcomer.ask('POST', '/config', config);
+  const { status, body } = await newcomer.request('POST', '/config', config);
   t.is(status, 409);
   t.regex(body, /holds counters of another cluster.*to add this node to that cluster, POST its new list to/);
-  t.is((await newcomer.ask('POST', '/counter/a', '1')).status, 503);
-  t.is((await a.ask('POST', '/config', config)).status, 200);
+  t.is((await newcomer.request('POST', '/counter/a', '1')).status, 503);
+  t.is((await a.request('POST', '/config', config)).status, 200);
   await newcomer.ready();
-  t.is((await newcomer.ask('POST', '/counter/a', '1')).body, '6');
+  t.is((await newcomer.request('POST', '/counter/a', '1')).body, '6');
 });
 
 slowTest('a node of a new cluster may have the address of a lost one of another cluster', async (t) => {
   const [cluster, , , c] = await three(t);
   await empty(cluster, c);
   await expectRefused(t, c, /has lost its store/);
-  t.is((await c.ask('POST', '/config', JSON.stringify({ actors: [c.node] }))).status, 200);
-  t.is((await c.ask('POST', '/counter/a', '1')).body, '1');
+  t.is((await c.request('POST', '/config', JSON.stringify({ actors: [c.node] }))).status, 200);
+  t.is((await c.request('POST', '/counter/a', '1')).body, '1');
 });
 
 async function freePort(): Promise<number> {

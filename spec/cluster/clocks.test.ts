@@ -10,21 +10,21 @@ test("a window ends at the same time at all nodes, although its leader's clock i
   const cluster = await ProcessCluster.spawn(3);
   t.teardown(() => cluster.dispose());
   const [first, wrong, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-  await wrong.end('SIGTERM');
+  await wrong.stop('SIGTERM');
   await wrong.start(`export NODE_OPTIONS='--import=${STEPPING}'`);
-  t.is((await first.ask('POST', '/config', cluster.config)).status, 200);
+  t.is((await first.request('POST', '/config', cluster.config)).status, 200);
   await eventually('the clock is found wrong', async () => (/clock is wrong/.test(wrong.log) ? true : null));
   const path = '/counter/calls?max=5&window=1h';
-  t.is((await wrong.ask('POST', path, '5')).body, '5');
+  t.is((await wrong.request('POST', path, '5')).body, '5');
   for (const hours of [2, 0, -2]) {
     await eventually('the metric shows the offset', async () => {
       const [, seconds] =
-        /^quorate_clock_offset_seconds (.+)$/m.exec((await wrong.ask('GET', '/metrics')).body) ?? [];
+        /^quorate_clock_offset_seconds (.+)$/m.exec((await wrong.request('GET', '/metrics')).body) ?? [];
       return Math.round(Number(seconds) / 3_600) === hours ? true : null;
     });
     for (const node of [wrong, first, third]) {
       const rejected = await eventually('a definite response', async () => {
-        const response = await node.ask('POST', path, '1');
+        const response = await node.request('POST', path, '1');
         return response.status < 500 ? response : null;
       });
       const seconds = Number(rejected.headers.get('Retry-After'));
@@ -38,12 +38,12 @@ test('a node that restarts without a majority still serves a stale list of count
   const cluster = await ProcessCluster.spawn(2);
   t.teardown(() => cluster.dispose());
   const [survivor, lost] = cluster.nodes as [NodeProcess, NodeProcess];
-  t.is((await survivor.ask('POST', '/config', cluster.config)).status, 200);
+  t.is((await survivor.request('POST', '/config', cluster.config)).status, 200);
   await eventually('a definite response', async () =>
-    (await survivor.ask('POST', '/counter/calls?max=5&window=1h', '5')).status < 500 ? true : null,
+    (await survivor.request('POST', '/counter/calls?max=5&window=1h', '5')).status < 500 ? true : null,
   );
-  await survivor.end('SIGTERM');
-  await lost.end('SIGKILL');
+  await survivor.stop('SIGTERM');
+  await lost.stop('SIGKILL');
   await survivor.start();
-  t.like(await survivor.ask('GET', '/counters?stale'), { status: 200, body: 'calls 5\n' });
+  t.like(await survivor.request('GET', '/counters?stale'), { status: 200, body: 'calls 5\n' });
 });

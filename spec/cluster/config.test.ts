@@ -7,15 +7,15 @@ test.serial('before a config counters answer 503 and say why; after it they serv
   const [node] = cluster.nodes;
   if (node === undefined) throw new RangeError('no node');
   for (const path of ['/counter/a/value', '/counter/a/consistent_value', '/readyz']) {
-    const { status, body } = await node.ask('GET', path);
+    const { status, body } = await node.request('GET', path);
     t.is(status, 503);
     t.regex(body, /not configured/);
   }
-  t.is((await node.ask('GET', '/livez')).status, 200);
-  t.is((await node.ask('POST', '/config', cluster.config)).status, 200);
+  t.is((await node.request('GET', '/livez')).status, 200);
+  t.is((await node.request('POST', '/config', cluster.config)).status, 200);
   await node.ready();
-  t.is((await node.ask('POST', '/counter/a', '5')).body, '5');
-  t.is((await node.ask('GET', '/counter/a/value')).body, '5');
+  t.is((await node.request('POST', '/counter/a', '5')).body, '5');
+  t.is((await node.request('GET', '/counter/a/value')).body, '5');
 });
 
 test.serial(
@@ -26,20 +26,20 @@ test.serial(
     const [first, second, third] = cluster.nodes;
     if (first === undefined || second === undefined || third === undefined)
       throw new RangeError('too few nodes');
-    await third.end('SIGKILL');
-    t.is((await second.ask('POST', '/config', cluster.config)).status, 200);
+    await third.stop('SIGKILL');
+    t.is((await second.request('POST', '/config', cluster.config)).status, 200);
     await first.ready();
-    t.is((await first.ask('POST', '/counter/a', '7')).body, '7');
+    t.is((await first.request('POST', '/counter/a', '7')).body, '7');
     await third.start();
     await third.ready();
-    t.is((await third.ask('GET', '/counter/a/consistent_value')).body, '7');
+    t.is((await third.request('GET', '/counter/a/consistent_value')).body, '7');
     await eventually('the late node catches up', async () =>
-      (await third.ask('GET', '/counter/a/value')).body === '7' ? true : null,
+      (await third.request('GET', '/counter/a/value')).body === '7' ? true : null,
     );
-    await Promise.all(cluster.nodes.map((node) => node.end('SIGKILL')));
+    await Promise.all(cluster.nodes.map((node) => node.stop('SIGKILL')));
     await Promise.all(cluster.nodes.map((node) => node.start()));
     await Promise.all(cluster.nodes.map((node) => node.ready()));
-    t.is((await first.ask('GET', '/counter/a/consistent_value')).body, '7');
+    t.is((await first.request('GET', '/counter/a/consistent_value')).body, '7');
   },
 );
 
@@ -49,16 +49,19 @@ test.serial('the same list again is fine in any order; another one changes the n
   const [first] = cluster.nodes;
   if (first === undefined) throw new RangeError('no node');
   const reversed = JSON.stringify({ actors: cluster.nodes.map(({ node }) => node).reverse() });
-  t.is((await first.ask('POST', '/config', reversed)).status, 200);
-  t.is((await first.ask('POST', '/counter/a', '1')).status, 200);
+  t.is((await first.request('POST', '/config', reversed)).status, 200);
+  t.is((await first.request('POST', '/counter/a', '1')).status, 200);
   const late = JSON.stringify({ actors: [first.node], epoch: 7 });
-  const refused = await first.ask('POST', '/config', late);
+  const refused = await first.request('POST', '/config', late);
   t.is(refused.status, 409);
   t.regex(refused.body, /the epoch is 1, not 7; nothing was changed/);
-  t.is((await first.ask('POST', '/config', JSON.stringify({ actors: [first.node] }))).status, 428);
-  t.is((await first.ask('POST', '/config', JSON.stringify({ actors: [first.node], epoch: 1 }))).status, 200);
-  t.is((await first.ask('POST', '/counter/a', '1')).body, '2');
-  for (const node of cluster.nodes.slice(1)) t.is(await node.ended(), 0, 'a removed node ends by itself');
+  t.is((await first.request('POST', '/config', JSON.stringify({ actors: [first.node] }))).status, 428);
+  t.is(
+    (await first.request('POST', '/config', JSON.stringify({ actors: [first.node], epoch: 1 }))).status,
+    200,
+  );
+  t.is((await first.request('POST', '/counter/a', '1')).body, '2');
+  for (const node of cluster.nodes.slice(1)) t.is(await node.exited(), 0, 'a removed node ends by itself');
 });
 
 test.serial(
@@ -68,11 +71,11 @@ test.serial(
     t.teardown(() => cluster.dispose());
     const [node] = cluster.nodes;
     if (node === undefined) throw new RangeError('no node');
-    const none = await node.ask('POST', '/config', '{"actors": ["127.0.0.1:1", "127.0.0.1:2"]}');
+    const none = await node.request('POST', '/config', '{"actors": ["127.0.0.1:1", "127.0.0.1:2"]}');
     t.is(none.status, 400);
     t.regex(none.body, /none of .* is this node, which listens on port/);
-    t.is((await node.ask('GET', '/readyz')).status, 503);
-    t.is((await node.ask('POST', '/config', cluster.config)).status, 200);
+    t.is((await node.request('GET', '/readyz')).status, 503);
+    t.is((await node.request('POST', '/config', cluster.config)).status, 200);
   },
 );
 
@@ -81,17 +84,17 @@ test.serial('?nodes=all demands every node; without it the read names who was no
   t.teardown(() => cluster.dispose());
   const [first, , third] = cluster.nodes;
   if (first === undefined || third === undefined) throw new RangeError('too few nodes');
-  t.is((await first.ask('POST', '/counter/a', '3')).status, 200);
-  const all = await first.ask('GET', '/counter/a/consistent_value?nodes=all');
+  t.is((await first.request('POST', '/counter/a', '3')).status, 200);
+  const all = await first.request('GET', '/counter/a/consistent_value?nodes=all');
   t.is(all.body, '3');
   t.is(all.headers.get('counter-unreachable'), null);
-  await third.end('SIGKILL');
+  await third.stop('SIGKILL');
   await eventually('the first node notices', async () => {
-    const { status, headers } = await first.ask('GET', '/counter/a/consistent_value');
+    const { status, headers } = await first.request('GET', '/counter/a/consistent_value');
     t.is(status, 200);
     return headers.get('counter-unreachable') === third.node ? true : null;
   });
-  const refused = await first.ask('GET', '/counter/a/consistent_value?nodes=all');
+  const refused = await first.request('GET', '/counter/a/consistent_value?nodes=all');
   t.is(refused.status, 503);
   t.true(refused.body.includes(third.node));
   t.truthy(refused.headers.get('retry-after'));
@@ -107,23 +110,23 @@ test.serial('a minority answers 202, or refuses if it is set to', async (t) => {
     const [first, second, third] = cluster.nodes;
     if (first === undefined || second === undefined || third === undefined)
       throw new RangeError('too few nodes');
-    t.is((await first.ask('POST', '/counter/a', '3')).status, 200);
-    await Promise.all([second.end('SIGKILL'), third.end('SIGKILL')]);
+    t.is((await first.request('POST', '/counter/a', '3')).status, 200);
+    await Promise.all([second.stop('SIGKILL'), third.stop('SIGKILL')]);
     await eventually('it knows that it is a minority', async () =>
-      (await first.ask('GET', '/readyz')).status === 503 ? true : null,
+      (await first.request('GET', '/readyz')).status === 503 ? true : null,
     );
-    t.is((await first.ask('POST', '/counter/a', '4')).status, status);
-    t.is((await first.ask('GET', '/counter/a/consistent_value')).status, 503);
-    t.is((await first.ask('GET', '/counter/a/value')).body, '3');
+    t.is((await first.request('POST', '/counter/a', '4')).status, status);
+    t.is((await first.request('GET', '/counter/a/consistent_value')).status, 503);
+    t.is((await first.request('GET', '/counter/a/value')).body, '3');
     // What it answered 202 survives it.
-    await first.end('SIGKILL');
+    await first.stop('SIGKILL');
     await Promise.all(cluster.nodes.map((node) => node.start()));
     await Promise.all(cluster.nodes.map((node) => node.ready()));
     const expected = minority === 'accept' ? '7' : '3';
     for (const node of cluster.nodes) {
       // A node is ready with a majority. Its last link may come later.
       const value = await eventually('all nodes answer', async () => {
-        const { status, body } = await node.ask('GET', '/counter/a/consistent_value?nodes=all');
+        const { status, body } = await node.request('GET', '/counter/a/consistent_value?nodes=all');
         return status === 200 ? body : null;
       });
       t.is(value, expected);

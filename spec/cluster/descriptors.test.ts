@@ -12,7 +12,7 @@ test('clients that leak connections take no descriptors from the store, the peer
   const [victim, peer, third] = cluster.nodes;
   if (victim === undefined || peer === undefined || third === undefined)
     throw new RangeError('too few nodes');
-  await victim.end('SIGTERM');
+  await victim.stop('SIGTERM');
   await victim.start(`ulimit -n ${DESCRIPTORS}`);
   await victim.ready();
   for (let leaked = 0; leaked < DESCRIPTORS; leaked += 1) {
@@ -26,14 +26,14 @@ test('clients that leak connections take no descriptors from the store, the peer
   // A connection has to be idle for a moment before it is closed for another.
   const increment = (counter: string) =>
     eventually(`an increment\n${victim.log}`, () =>
-      victim.ask('POST', `/counter/${counter}`, LONG_AMOUNT).then(
+      victim.request('POST', `/counter/${counter}`, LONG_AMOUNT).then(
         ({ status }) => (status < 300 ? true : null),
         () => null,
       ),
     );
   await turnJournal(cluster.home(victim), increment);
-  await third.end('SIGKILL');
-  await peer.end('SIGKILL');
+  await third.stop('SIGKILL');
+  await peer.stop('SIGKILL');
   await peer.start();
   await peer.ready();
   t.is(victim.log.match(/too many connections/g)?.length, 1);

@@ -36,7 +36,7 @@ test('a node whose disk is full ends and says why; with room it goes on, and not
   // Of many counters at once the first is the leader, so its disk is written.
   const [victim, other] = cluster.nodes.toSorted((a, b) => (a.node < b.node ? -1 : 1));
   if (victim === undefined || other === undefined) throw new RangeError('too few nodes');
-  await victim.end('SIGKILL');
+  await victim.stop('SIGKILL');
   await cluster.lose(victim);
   const disk = cluster.home(victim);
   await mkdir(disk);
@@ -49,16 +49,16 @@ test('a node whose disk is full ends and says why; with room it goes on, and not
   }
   try {
     await victim.start();
-    for (const node of cluster.nodes) await node.ask('POST', '/config', cluster.config);
+    for (const node of cluster.nodes) await node.request('POST', '/config', cluster.config);
     await Promise.all(cluster.nodes.map((node) => node.ready()));
-    t.is((await victim.ask('POST', '/counter/before', '1')).status, 200);
+    t.is((await victim.request('POST', '/counter/before', '1')).status, 200);
     await fill(disk);
 
     const acknowledged: string[] = [];
     const uncertain: string[] = [];
     const reasons: string[] = [];
     const increment = async (counter: string) => {
-      const response = await victim.ask('POST', `/counter/${counter}`, LONG_AMOUNT).catch(() => null);
+      const response = await victim.request('POST', `/counter/${counter}`, LONG_AMOUNT).catch(() => null);
       const isAcknowledged = response?.status === 200 || response?.status === 202;
       (isAcknowledged ? acknowledged : uncertain).push(counter);
       if (!isAcknowledged && response !== null) reasons.push(response.body);
@@ -66,16 +66,16 @@ test('a node whose disk is full ends and says why; with room it goes on, and not
     for (let round = 0; uncertain.length === 0; round += 1) {
       await Promise.all(Array.from({ length: AT_ONCE }, (_, at) => increment(`c${round}-${at}`)));
     }
-    t.is(await victim.ended(), 74);
+    t.is(await victim.exited(), 74);
     for (const reason of reasons) t.regex(reason, /the store of this node has failed/);
     const { message, reason = '', advice = '' } = lastLine(victim);
     t.is(message, 'ended by a failure');
     t.true(reason.startsWith(`${disk}: a write failed`), reason);
     t.regex(advice, /has free space, then start this node again/);
 
-    t.is((await other.ask('POST', '/counter/after', '1')).status, 200);
+    t.is((await other.request('POST', '/counter/after', '1')).status, 200);
     const read = async (counter: string) =>
-      (await other.ask('GET', `/counter/${counter}/consistent_value`)).body;
+      (await other.request('GET', `/counter/${counter}/consistent_value`)).body;
     t.is(await read('before'), '1');
     t.true(acknowledged.length > 0);
     t.deepEqual(new Set(await Promise.all(acknowledged.map(read))), new Set([LONG_AMOUNT]));
@@ -84,12 +84,12 @@ test('a node whose disk is full ends and says why; with room it goes on, and not
     await execute('mount', ['-o', 'remount,size=64m', disk]);
     await victim.start();
     await victim.ready();
-    t.is((await victim.ask('GET', '/counter/after/consistent_value')).body, '1');
+    t.is((await victim.request('GET', '/counter/after/consistent_value')).body, '1');
   } catch (error) {
     t.log(cluster.logs);
     throw error;
   } finally {
-    await victim.end('SIGKILL');
+    await victim.stop('SIGKILL');
     await execute('umount', [disk]);
   }
 });
@@ -100,8 +100,10 @@ slowTest('a disk that hangs does not keep a node from ending when it is told to'
   const [node] = cluster.nodes;
   if (node === undefined) throw new RangeError('no node');
   await firstLine(start(t, 'block', join(cluster.home(node), 'quorate.mdb')));
-  await turnJournal(cluster.home(node), (counter) => node.ask('POST', `/counter/${counter}`, LONG_AMOUNT));
-  t.is(await node.end('SIGTERM'), null);
+  await turnJournal(cluster.home(node), (counter) =>
+    node.request('POST', `/counter/${counter}`, LONG_AMOUNT),
+  );
+  t.is(await node.stop('SIGTERM'), null);
   t.like(lastLine(node), {
     message: 'ended by a failure',
     reason: 'the disk has not answered for 10000 ms',

@@ -51,7 +51,7 @@ async function killAndRestart(
   load: Load,
   meanwhile: boolean,
 ): Promise<void> {
-  await Promise.all(victims.map((node) => node.end('SIGKILL')));
+  await Promise.all(victims.map((node) => node.stop('SIGKILL')));
   if (meanwhile) await load.succeeds(STRETCH);
   // Without a config: they have it.
   await Promise.all(victims.map((node) => node.start()));
@@ -74,12 +74,12 @@ test.serial(
     const cluster = await ProcessCluster.start(3, [], true);
     t.teardown(() => cluster.dispose());
     const { nodes } = cluster;
-    t.is((await nodes[0]?.ask('POST', '/counter/stock', '5'))?.status, 200);
-    await Promise.all(nodes.map((node) => node.end('SIGKILL')));
+    t.is((await nodes[0]?.request('POST', '/counter/stock', '5'))?.status, 200);
+    await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
     await Promise.all(nodes.map((node) => node.start()));
     await Promise.all(nodes.map((node) => node.ready()));
     for (const node of nodes) {
-      const value = async () => (await node.ask('GET', '/counter/stock/value')).body;
+      const value = async () => (await node.request('GET', '/counter/stock/value')).body;
       await eventually(`${node.id} knows it`, async () => ((await value()) === '5' ? true : null));
     }
     t.deepEqual(await cluster.examineTraces(), []);
@@ -103,7 +103,7 @@ scenario('pause of the leader', 3, async ({ cluster, load }) => {
 
 scenario('rolling restart in order', 3, async ({ cluster, load }) => {
   for (const node of cluster.nodes.slice(0, RESTARTS)) {
-    await node.end('SIGTERM');
+    await node.stop('SIGTERM');
     await load.succeeds(STRETCH);
     await node.start();
     await node.ready();

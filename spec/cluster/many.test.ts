@@ -7,24 +7,24 @@ test('many counters at once: added to, listed, summed, deleted and watched', asy
   const [node] = cluster.nodes;
   if (node === undefined) return t.fail();
   const lines = Array.from({ length: 1_000 }, (_, at) => `shop/${at} ${at}`.replace('/', '%2F'));
-  const added = await node.ask('POST', '/counters', lines.join('\n'));
+  const added = await node.request('POST', '/counters', lines.join('\n'));
   t.is(added.body, `${lines.join('\n')}\n`);
-  t.is((await node.ask('GET', '/counters?prefix=shop/&sum')).body, `${(999 * 1_000) / 2}`);
-  t.is((await node.ask('DELETE', '/counter/shop%2F7')).body, '7');
-  t.is((await node.ask('GET', '/counters?prefix=shop/7&limit=2')).body, 'shop%2F70 70\nshop%2F700 700\n');
-  t.is((await node.ask('POST', '/counter/shop%2F7', '1')).body, '1');
-  t.is((await node.ask('GET', '/counters?prefix=shop/7&limit=1')).body, 'shop%2F7 1\n');
+  t.is((await node.request('GET', '/counters?prefix=shop/&sum')).body, `${(999 * 1_000) / 2}`);
+  t.is((await node.request('DELETE', '/counter/shop%2F7')).body, '7');
+  t.is((await node.request('GET', '/counters?prefix=shop/7&limit=2')).body, 'shop%2F70 70\nshop%2F700 700\n');
+  t.is((await node.request('POST', '/counter/shop%2F7', '1')).body, '1');
+  t.is((await node.request('GET', '/counters?prefix=shop/7&limit=1')).body, 'shop%2F7 1\n');
 
-  t.is((await node.ask('POST', '/counter/refused?max=0', '1')).status, 409);
-  t.is((await node.ask('GET', '/counters?prefix=refused')).body, '', 'nothing was ever added');
+  t.is((await node.request('POST', '/counter/refused?max=0', '1')).status, 409);
+  t.is((await node.request('GET', '/counters?prefix=refused')).body, '', 'nothing was ever added');
 
   const headers = { Accept: 'text/event-stream' };
   const stream = await fetch(`${node.url}/counter/shop%2F7/value`, { headers });
   const events = stream.body?.pipeThrough(new TextDecoderStream()).getReader();
   t.regex(String((await events?.read())?.value), /^id: 3\ndata: 1\n\n$/);
-  await node.ask('POST', '/counter/shop%2F7', '4');
+  await node.request('POST', '/counter/shop%2F7', '4');
   t.regex(String((await events?.read())?.value), /^id: 4\ndata: 5\n\n$/);
-  t.is(await node.end('SIGTERM'), 0);
+  t.is(await node.stop('SIGTERM'), 0);
   t.regex(String((await events?.read())?.value), /^event: error\ndata: .*this node is stopping/);
   t.true((await events?.read())?.done, 'a node that stops ends the stream');
 });
@@ -34,20 +34,20 @@ test('an export has what a read would answer: values below 0, none whose window 
   t.teardown(() => cluster.dispose());
   const [node] = cluster.nodes;
   if (node === undefined) return t.fail();
-  t.is((await node.ask('POST', '/counter/debt?min=-10', '-7')).body, '-7');
-  t.is((await node.ask('POST', '/counter/short?window=1ms', '5')).body, '5');
+  t.is((await node.request('POST', '/counter/debt?min=-10', '-7')).body, '-7');
+  t.is((await node.request('POST', '/counter/short?window=1ms', '5')).body, '5');
   await eventually('the window is over', async () =>
-    (await node.ask('GET', '/counter/short/consistent_value')).body === '0' ? true : null,
+    (await node.request('GET', '/counter/short/consistent_value')).body === '0' ? true : null,
   );
-  t.is((await node.ask('POST', '/counter/gone', '3')).body, '3');
-  t.is((await node.ask('DELETE', '/counter/gone')).body, '3');
+  t.is((await node.request('POST', '/counter/gone', '3')).body, '3');
+  t.is((await node.request('DELETE', '/counter/gone')).body, '3');
   const values = '{"name":"debt","value":"-7"}\n{"next":null,"size":3}\n';
-  t.is((await node.ask('GET', '/export')).body, values);
+  t.is((await node.request('GET', '/export')).body, values);
   // The store gets a chosen state some time after the answer.
   await eventually('the node alone answers the same', async () =>
-    (await node.ask('GET', '/export?consistency=local')).body === values ? true : null,
+    (await node.request('GET', '/export?consistency=local')).body === values ? true : null,
   );
   const restore = { counters: [{ name: 'gone', value: '-7' }] };
-  t.is((await node.ask('POST', '/import', JSON.stringify(restore))).status, 200);
-  t.is((await node.ask('GET', '/counter/gone/consistent_value')).body, '-7');
+  t.is((await node.request('POST', '/import', JSON.stringify(restore))).status, 200);
+  t.is((await node.request('GET', '/counter/gone/consistent_value')).body, '-7');
 });

@@ -63,14 +63,14 @@ function scenario(
 async function change({ t, load }: Scene, driver: NodeProcess, nodes: readonly NodeProcess[]): Promise<void> {
   const { epoch } = await report(driver);
   const actors = nodes.map(({ node }) => node);
-  const { status, body } = await driver.ask('POST', '/config', JSON.stringify({ actors, epoch }));
+  const { status, body } = await driver.request('POST', '/config', JSON.stringify({ actors, epoch }));
   t.is(status, 200, body);
   load.aim(nodes);
   await load.succeeds(STRETCH);
 }
 
 async function report(node: NodeProcess) {
-  return Report.parse(JSON.parse((await node.ask('GET', '/config')).body));
+  return Report.parse(JSON.parse((await node.request('GET', '/config')).body));
 }
 
 async function inEpoch(node: NodeProcess, epoch: number): Promise<void> {
@@ -99,7 +99,7 @@ scenario('1 becomes 3, then 3 others, then 1 of them', 1, async (scene) => {
     await cluster.add(added);
     await change(scene, one(pick(scene, driver)[0]), pick(scene, ...ids));
     // Removed nodes end by themselves.
-    for (const node of pick(scene, ...removed)) t.is(await node.ended(), 0, node.id);
+    for (const node of pick(scene, ...removed)) t.is(await node.exited(), 0, node.id);
   }
   return pick(scene, 5);
 });
@@ -110,7 +110,7 @@ scenario('lost disks, and a node that comes back when it was removed', 3, async 
 
   async function lose(node: NodeProcess): Promise<void> {
     load.aim(cluster.nodes.filter((other) => other !== node));
-    await node.end('SIGKILL');
+    await node.stop('SIGKILL');
     await cluster.lose(node);
     load.lose(node);
   }
@@ -130,16 +130,16 @@ scenario('lost disks, and a node that comes back when it was removed', 3, async 
   fourth.signal('SIGSTOP');
   const isRecorded = () => load.operations.some(({ outcome }) => outcome === 'recorded');
   await eventually('the third node records', async () => (isRecorded() ? true : null));
-  await third.end('SIGKILL');
+  await third.stop('SIGKILL');
   first.signal('SIGCONT');
   fourth.signal('SIGCONT');
   load.aim([first, fourth]);
   const nodes = [first, fourth, fifth];
   await change(scene, first, nodes);
   await third.start();
-  t.is(await third.ended(), 0);
+  t.is(await third.exited(), 0);
   // Without an empty data directory it is no node any more.
-  const again = await first.ask('POST', '/config', configOf([...nodes, third]));
+  const again = await first.request('POST', '/config', configOf([...nodes, third]));
   t.is(again.status, 503, again.body);
   return nodes;
 });
@@ -152,7 +152,7 @@ scenario('one node hangs, and two changes are asked for at once', 3, async (scen
   third.signal('SIGSTOP');
   const lists = [[first, second, third, fourth], [first, second, third].slice(0, 2)];
   const answers = await Promise.all(
-    [first, second].map((node, index) => node.ask('POST', '/config', configOf(one(lists[index])))),
+    [first, second].map((node, index) => node.request('POST', '/config', configOf(one(lists[index])))),
   );
   t.log(answers.map(({ status, body }) => `${status} ${body}`).join('\n'));
   for (const { status } of answers) t.true(status === 200 || status === 409);
@@ -181,16 +181,16 @@ scenario(
       let isKilled = false;
       // It refuses as long as the last change is not complete, and a connection may be from its life before.
       const asked = eventually('the first node drives the change', async () => {
-        const answer = await first.ask('POST', '/config', configOf(list)).catch(() => null);
+        const answer = await first.request('POST', '/config', configOf(list)).catch(() => null);
         return isKilled || answer?.status === 200 ? true : null;
       });
       await isThere();
       isKilled = true;
-      await first.end('SIGKILL');
+      await first.stop('SIGKILL');
       await asked;
       for (const node of cluster.nodes) node.signal('SIGCONT');
       await eventually('another node completes the change', async () =>
-        (await second.ask('POST', '/config', configOf(list))).status === 200 ? true : null,
+        (await second.request('POST', '/config', configOf(list))).status === 200 ? true : null,
       );
       await load.succeeds(STRETCH);
       await first.start();
@@ -216,14 +216,14 @@ test.serial(
     const reconfigure = async (nodes: readonly NodeProcess[]) => {
       const { epoch } = await report(first);
       const actors = nodes.map(({ node }) => node);
-      const { status, body } = await first.ask('POST', '/config', JSON.stringify({ actors, epoch }));
+      const { status, body } = await first.request('POST', '/config', JSON.stringify({ actors, epoch }));
       t.true(status === 200 || status === 202, body);
     };
     const archive = `${cluster.home(second)}.removed`;
-    await second.ask('POST', '/counter/apples', '5');
+    await second.request('POST', '/counter/apples', '5');
 
     // A member's data stays in place when it shuts down.
-    t.is(await first.end('SIGTERM'), 0);
+    t.is(await first.stop('SIGTERM'), 0);
     t.true(existsSync(cluster.home(first)));
     await first.start();
     await first.ready();
@@ -231,7 +231,7 @@ test.serial(
     // An archive from an earlier removal is replaced.
     await mkdir(join(archive, 'earlier'), { recursive: true });
     await reconfigure([first]);
-    t.is(await second.ended(), 0);
+    t.is(await second.exited(), 0);
     t.false(existsSync(cluster.home(second)));
     t.false(existsSync(join(archive, 'earlier')));
     t.true(existsSync(join(archive, MANIFEST_FILE)));
@@ -239,6 +239,6 @@ test.serial(
     await second.start();
     await reconfigure([first, second]);
     await second.ready();
-    t.is((await second.ask('GET', '/counter/apples/consistent_value')).body, '5');
+    t.is((await second.request('GET', '/counter/apples/consistent_value')).body, '5');
   },
 );

@@ -8,14 +8,14 @@ const configOf = (nodes: readonly NodeProcess[]) => JSON.stringify({ actors: nod
 async function move(t: ExecutionContext, cluster: ProcessCluster, node: NodeProcess): Promise<NodeProcess> {
   const [port = 0] = await freePorts(1);
   const moved = cluster.another(node.id, port);
-  t.teardown(() => moved.end('SIGKILL'));
-  await node.end('SIGTERM');
+  t.teardown(() => moved.stop('SIGKILL'));
+  await node.stop('SIGTERM');
   await moved.start();
   return moved;
 }
 
 async function actorsAt(node: NodeProcess): Promise<readonly string[]> {
-  const { actors } = JSON.parse((await node.ask('GET', '/config')).body);
+  const { actors } = JSON.parse((await node.request('GET', '/config')).body);
   return actors;
 }
 
@@ -24,37 +24,37 @@ test.serial('a node that comes back with another address goes on by itself', asy
   t.teardown(() => cluster.dispose());
   const [a, b, c] = cluster.nodes;
   if (a === undefined || b === undefined || c === undefined) throw new RangeError('too few nodes');
-  t.is((await a.ask('POST', '/counter/a', '5')).body, '5');
+  t.is((await a.request('POST', '/counter/a', '5')).body, '5');
   const moved = await move(t, cluster, b);
   await moved.ready();
-  t.is((await moved.ask('POST', '/counter/a', '5')).body, '10');
+  t.is((await moved.request('POST', '/counter/a', '5')).body, '10');
   for (const node of [a, c, moved])
     await eventually(`${node.id} knows the address`, async () =>
       (await actorsAt(node)).includes(moved.node) ? true : null,
     );
-  t.is((await a.ask('GET', '/counter/a/consistent_value?nodes=all')).body, '10');
+  t.is((await a.request('GET', '/counter/a/consistent_value?nodes=all')).body, '10');
   // Another node may get the address that it had: an emptied machine, say.
   const d = cluster.another('4', Number(b.url.split(':').at(-1)));
-  t.teardown(() => d.end('SIGKILL'));
+  t.teardown(() => d.stop('SIGKILL'));
   await d.start();
-  t.is((await a.ask('POST', '/config', configOf([a, moved, d]))).status, 200);
+  t.is((await a.request('POST', '/config', configOf([a, moved, d]))).status, 200);
   await d.ready();
-  t.is((await d.ask('POST', '/counter/a', '5')).body, '15');
+  t.is((await d.request('POST', '/counter/a', '5')).body, '15');
 });
 
 test.serial('all nodes get other addresses at once: one of them is told the new list', async (t) => {
   const cluster = await ProcessCluster.start(3);
   t.teardown(() => cluster.dispose());
-  t.is((await cluster.nodes[0]?.ask('POST', '/counter/a', '5'))?.body, '5');
-  await Promise.all(cluster.nodes.map((node) => node.end('SIGTERM')));
+  t.is((await cluster.nodes[0]?.request('POST', '/counter/a', '5'))?.body, '5');
+  await Promise.all(cluster.nodes.map((node) => node.stop('SIGTERM')));
   const moved: NodeProcess[] = [];
   for (const node of cluster.nodes) moved.push(await move(t, cluster, node));
   const [first] = moved;
   if (first === undefined) throw new RangeError('no node');
-  t.is((await first.ask('POST', '/config', configOf(moved))).status, 200);
+  t.is((await first.request('POST', '/config', configOf(moved))).status, 200);
   for (const node of moved) await node.ready();
-  t.is((await first.ask('POST', '/counter/a', '5')).body, '10');
-  const { epoch } = JSON.parse((await first.ask('GET', '/config')).body);
+  t.is((await first.request('POST', '/counter/a', '5')).body, '10');
+  const { epoch } = JSON.parse((await first.request('GET', '/config')).body);
   t.is(epoch, 1, 'the nodes are the same');
 });
 
@@ -64,16 +64,16 @@ test.serial('nodes are listed by host name', async (t) => {
   const [a] = cluster.nodes;
   if (a === undefined) throw new RangeError('no node');
   const names = cluster.nodes.map(({ node }) => node.replace('127.0.0.1', 'localhost'));
-  t.is((await a.ask('POST', '/config', JSON.stringify({ actors: names }))).status, 200);
+  t.is((await a.request('POST', '/config', JSON.stringify({ actors: names }))).status, 200);
   for (const node of cluster.nodes) {
     await node.ready();
     t.is(
-      (await node.ask('POST', '/counter/a', '1')).headers.get('counter-node'),
+      (await node.request('POST', '/counter/a', '1')).headers.get('counter-node'),
       names[cluster.nodes.indexOf(node)] ?? '',
     );
   }
-  await a.end('SIGKILL');
+  await a.stop('SIGKILL');
   await a.start();
   await a.ready();
-  t.is((await a.ask('GET', '/counter/a/consistent_value')).body, '3');
+  t.is((await a.request('GET', '/counter/a/consistent_value')).body, '3');
 });

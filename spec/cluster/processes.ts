@@ -135,20 +135,20 @@ export class NodeProcess {
   }
 
   /** Ends it, and returns its exit code; null if the signal ended it. */
-  async end(signal: 'SIGKILL' | 'SIGTERM' | 'SIGINT' | 'SIGHUP'): Promise<number | null> {
+  async stop(signal: 'SIGKILL' | 'SIGTERM' | 'SIGINT' | 'SIGHUP'): Promise<number | null> {
     this.#child?.kill(signal);
-    return this.ended();
+    return this.exited();
   }
 
   /** Waits until it has ended, and returns its exit code; null if a signal ended it. */
-  async ended(): Promise<number | null> {
+  async exited(): Promise<number | null> {
     const child = this.#child;
     await this.#closed;
     this.#child = null;
     return child?.exitCode ?? null;
   }
 
-  async ask(
+  async request(
     method: 'GET' | 'POST' | 'DELETE',
     path: string,
     body?: string,
@@ -169,7 +169,7 @@ export class NodeProcess {
     await eventually(`node ${this.id} ${what}\n${this.#log}`, async () => {
       const child = this.#child;
       if (child !== null && child.exitCode !== null) throw new Error(`node ${this.id} ended\n${this.#log}`);
-      return this.ask('GET', path).then(
+      return this.request('GET', path).then(
         ({ status }) => (status === 200 ? true : null),
         () => null,
       );
@@ -239,7 +239,7 @@ export class ProcessCluster {
   /** Sends the first config, and waits until all nodes are ready. */
   configure(token?: string, config = this.config): Promise<this> {
     return this.#once(async () => {
-      await Promise.all(this.nodes.map((node) => node.ask('POST', '/config', config, token)));
+      await Promise.all(this.nodes.map((node) => node.request('POST', '/config', config, token)));
       await Promise.all(this.nodes.map((node) => node.ready()));
     });
   }
@@ -297,7 +297,7 @@ export class ProcessCluster {
 
   /** Ends all nodes. Checks their traces against the specification, and the answers to clients against the traces. */
   async examineTraces(operations: readonly Operation[] = []): Promise<string[]> {
-    const codes = await Promise.all(this.nodes.map((node) => node.end('SIGTERM')));
+    const codes = await Promise.all(this.nodes.map((node) => node.stop('SIGTERM')));
     if (this.#traces === null) return [];
     const violations = examineTraces(
       this.#traces,
@@ -310,7 +310,7 @@ export class ProcessCluster {
 
   async dispose(): Promise<void> {
     for (const node of this.nodes) node.signal('SIGCONT');
-    await Promise.all(this.nodes.map((node) => node.end('SIGKILL')));
+    await Promise.all(this.nodes.map((node) => node.stop('SIGKILL')));
     const violations = this.#traces === null ? [] : examineTraces(this.#traces, [], true);
     await rm(this.directory, { recursive: true, force: true });
     if (violations.length > 0) throw new Error(violations.join('\n'));

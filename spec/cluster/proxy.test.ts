@@ -154,7 +154,7 @@ async function startProxy(t: ExecutionContext, { name, complete, args }: Proxy) 
   return { url, backends, serves };
 }
 
-const read = async (name: string) => (await node.ask('GET', `/counter/${name}/consistent_value`)).body;
+const read = async (name: string) => (await node.request('GET', `/counter/${name}/consistent_value`)).body;
 const increment = (url: string, name: string, headers = {}) =>
   fetch(`${url}/counter/${name}`, { method: 'POST', body: '1', headers });
 
@@ -210,7 +210,7 @@ for (const proxy of PROXIES) {
     await receive('data: 1\n');
     t.is((await increment(url, name, { Origin: 'http://shop.example' })).status, 403);
 
-    t.is((await node.ask('GET', '/peer/id')).status, 200);
+    t.is((await node.request('GET', '/peer/id')).status, 200);
     for (const path of ['/peer/id', '//peer/id', '/%70eer/id', '/PEER/id']) {
       t.is((await fetch(`${url}${path}`)).status, 404, path);
     }

@@ -11,7 +11,7 @@ const PACE_MS = 20;
 /** A majority would not do: the next node to be restarted may be part of it. */
 function reachesAll(node: NodeProcess): Promise<unknown> {
   return eventually(`node ${node.id} reaches all`, async () => {
-    const { body } = await node.ask('GET', '/readyz');
+    const { body } = await node.request('GET', '/readyz');
     return body.includes('3 of 3') ? true : null;
   });
 }
@@ -38,12 +38,12 @@ test('a cluster is secured while clients count, and its certificates are renewed
     for (const node of nodes) {
       node.more = more;
       let isReady = false;
-      const restarted = node.end('SIGTERM').then(() => node.start());
+      const restarted = node.stop('SIGTERM').then(() => node.start());
       const ready = restarted.then(() => reachesAll(node)).finally(() => (isReady = true));
       const others = nodes.filter((other) => other !== node);
       while (!isReady) {
         for (const other of others) {
-          const { status, body } = await other.ask('POST', '/counter/a', '1');
+          const { status, body } = await other.request('POST', '/counter/a', '1');
           expected += 1;
           t.deepEqual([status, body], [200, String(expected)], cluster.logs);
         }
@@ -63,12 +63,12 @@ test('a cluster is secured while clients count, and its certificates are renewed
   t.is([...shown.output.matchAll(/ yes +100 %$/gm)].length, 3, shown.errors);
   const counted = await quorate('add', 'b', '5', '--node', first.node, '--tls-ca', ca);
   t.is(counted.output, '5\n', counted.errors);
-  const { others } = JSON.parse((await second.ask('GET', '/dashboard/nodes')).body);
+  const { others } = JSON.parse((await second.request('GET', '/dashboard/nodes')).body);
   t.is(others[last.node].node, last.node);
 
   const [port = 0] = await freePorts(1);
   const stranger = cluster.another('4', port);
-  t.teardown(() => stranger.end('SIGKILL'));
+  t.teardown(() => stranger.stop('SIGKILL'));
   const foreign = await certs('foreign');
   stranger.more = foreign.flags;
   stranger.protocol = 'https:';
@@ -82,5 +82,5 @@ test('a cluster is secured while clients count, and its certificates are renewed
   await eventually('all nodes take the new certificate', async () =>
     nodes.every(({ log }) => log.includes('credentials exchanged')) ? true : null,
   );
-  t.is((await first.ask('POST', '/counter/a', '1')).body, String(expected + 1));
+  t.is((await first.request('POST', '/counter/a', '1')).body, String(expected + 1));
 });

@@ -27,7 +27,7 @@ test('64 clients buy from a stock while nodes are killed and paused: exactly the
       await buyers.sells(share + 0.1);
       victim.signal('SIGCONT');
     } else {
-      await victim.end('SIGKILL');
+      await victim.stop('SIGKILL');
       await buyers.sells(share + 0.05);
       await victim.start();
     }
@@ -35,7 +35,7 @@ test('64 clients buy from a stock while nodes are killed and paused: exactly the
   await t.notThrowsAsync(bought);
   for (const node of nodes) {
     await node.ready();
-    t.is((await node.ask('GET', '/counter/stock/consistent_value')).body, '0');
+    t.is((await node.request('GET', '/counter/stock/consistent_value')).body, '0');
   }
   t.deepEqual(await cluster.examineTraces(), []);
 });

@@ -124,7 +124,7 @@ export class Site {
   }
 
   async #counts(): Promise<Finding> {
-    const { body } = await this.#node.ask('GET', '/export', undefined, this.#admin);
+    const { body } = await this.#node.request('GET', '/export', undefined, this.#admin);
     const counters = body.trim().split('\n').slice(0, -1).join(' ');
     const asked = JSON.stringify({ name: COUNTER, value: String(this.#acknowledged) });
     return [counters === asked, `counters: ${counters || body}`];

@@ -43,7 +43,7 @@ export class RedisCluster {
     const processes = nodes.map(({ process }) => process);
     try {
       await Promise.all(processes.map((node) => node.start()));
-      await processes[0]?.ask('POST', '/config', configOf(processes));
+      await processes[0]?.request('POST', '/config', configOf(processes));
       await Promise.all(processes.map((node) => node.ready()));
     } catch (error) {
       await cluster.dispose();
@@ -54,7 +54,7 @@ export class RedisCluster {
 
   async dispose(): Promise<void> {
     this.#balancer.close();
-    await Promise.all(this.nodes.map(({ process }) => process.end('SIGKILL')));
+    await Promise.all(this.nodes.map(({ process }) => process.stop('SIGKILL')));
     await rm(this.#directory, { recursive: true, force: true });
   }
 }

@@ -85,9 +85,9 @@ for (const [name, { needs, command }] of Object.entries(CLIENTS)) {
     const told = JSON.parse(stdout);
     t.deepEqual(told.first, [1, [2, 3], [4, 5], [9, 4]]);
     t.is(told.distinct, told.answered);
-    await first.process.ended();
+    await first.process.exited();
     killed = first.process;
-    const { body } = await second.process.ask('GET', `/counter/${name}:many/consistent_value`);
+    const { body } = await second.process.request('GET', `/counter/${name}:many/consistent_value`);
     const [answered, counted] = [told.answered, Number(body)];
     t.true(answered <= counted && counted <= ATTEMPTS, `answered: ${answered}, counted: ${counted}`);
     t.log(`answered: ${answered}, counted: ${counted}`);
@@ -108,7 +108,7 @@ test.serial(
       for (let number = 1; number <= each; number += 1) {
         const send = () => client.call('INCREX', 'exact', 'IDMP', key, number).catch(() => null);
         const [value] = (await eventually('an answer', send)) as [number];
-        if (values.push(value) === 2.5 * workers) await killed?.end('SIGKILL');
+        if (values.push(value) === 2.5 * workers) await killed?.stop('SIGKILL');
       }
     };
     await Promise.all(Array.from({ length: workers }, (_, worker) => work(uuidBorn(Date.now(), worker))));
@@ -128,7 +128,7 @@ test.serial('clients in cluster mode go on at another node when theirs is killed
     Object.entries(LEARNING).map(async ([name, open]) => [name, await open(first.redisPort, ports)] as const),
   );
   for (const [name, { increment }] of clients) t.is(await increment(`${name}:cluster`), 1, name);
-  await first.process.end('SIGKILL');
+  await first.process.stop('SIGKILL');
   for (const [name, { increment, close }] of clients) {
     const value = await eventually(`${name} goes on`, () => increment(`${name}:cluster`).catch(() => null));
     t.true(value >= 2, name);
