@@ -5,7 +5,7 @@ import { NO_TOKENS } from '../../src/auth/access.ts';
 import { type Key, type Keys, NO_KEYS, takeKeyed, verdictOn } from '../../src/counter/keys.ts';
 import { digestOf, NOTHING, type Value } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/state.ts';
-import { Gate } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/http/authenticator.ts';
 import { serve } from '../http/harness.ts';
 
 export interface Asked {
@@ -41,11 +41,15 @@ export class StandIn {
     return this.frozenAt ?? Date.now();
   }
 
-  static async start(t: ExecutionContext, size = 3, gate = new Gate(NO_TOKENS)): Promise<StandIn> {
+  static async start(
+    t: ExecutionContext,
+    size = 3,
+    authenticator = new Authenticator(NO_TOKENS),
+  ): Promise<StandIn> {
     const cluster = new StandIn();
     for (let node = 0; node < size; node += 1) {
       const { port } = await serve(t, {
-        gate,
+        authenticator,
         clock: cluster,
         step: async (name, step, key, done) => {
           if (key === null) throw new TypeError('the client sent no key');

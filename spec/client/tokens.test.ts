@@ -1,14 +1,14 @@
 import test from 'ava';
 import { Nodes } from '../../client/src/nodes.ts';
 import { NotCounted, Quorate, QuorateError, Unknown } from '../../client/src/quorate.ts';
-import { Gate } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/http/authenticator.ts';
 import { tokensOf } from '../auth/access.ts';
 import { StandIn } from './stand-in.ts';
 
 const RIGHTS = { shop: { read: ['shop/'], add: ['shop/'] } };
 
 test('the client shows its token with each request', async (t) => {
-  const { urls: nodes } = await StandIn.start(t, 2, new Gate(tokensOf(RIGHTS)));
+  const { urls: nodes } = await StandIn.start(t, 2, new Authenticator(tokensOf(RIGHTS)));
   const quorate = new Quorate({ nodes, token: 'shop' });
   t.is((await quorate.add('shop/a', 5)).value, 5n);
   t.is(await quorate.value('shop/a'), 5n);
@@ -24,7 +24,7 @@ test('the client shows its token with each request', async (t) => {
 
 test('a change is in doubt if the token is taken back before its repeat', async (t) => {
   const tokens = tokensOf(RIGHTS);
-  const cluster = await StandIn.start(t, 2, new Gate(tokens));
+  const cluster = await StandIn.start(t, 2, new Authenticator(tokens));
   cluster.fault = () => {
     tokens.replace([]);
     return 'answer lost';

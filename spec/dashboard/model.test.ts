@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Model, quantile, type Told, verdictOn } from '../../dashboard/model.ts';
-import { Usage } from '../../src/api/usage.ts';
+import { Metrics } from '../../src/api/metrics.ts';
 import { statusOf } from '../../src/http/status-routes.ts';
 import { stubService } from '../http/harness.ts';
 
@@ -9,7 +9,7 @@ type Place = 1 | 2 | 3;
 const TIME = '2026-12-01T12:00:00.000Z';
 
 /** What a node says that has links to all but `lost`. */
-function status(place: Place, lost: readonly Place[], usage = new Usage(), uptime = 10): Told['own'] {
+function status(place: Place, lost: readonly Place[], metrics = new Metrics(), uptime = 10): Told['own'] {
   const nodes = ADDRESSES.map((address, index) => {
     const isLost = lost.some((one) => one === index + 1);
     const since = isLost ? { unreachableSince: TIME } : { reachableSince: TIME };
@@ -19,7 +19,7 @@ function status(place: Place, lost: readonly Place[], usage = new Usage(), uptim
     self: ADDRESSES[place - 1] ?? null,
     configuration: () => ({ actors: ADDRESSES, epoch: 1, nodes, leavers: [] }),
   });
-  return { ...statusOf(service, usage), uptime };
+  return { ...statusOf(service, metrics), uptime };
 }
 
 /** What the page shows if the nodes do not reach each other as `lost` says; null if the first one gets no answer. */
@@ -59,16 +59,16 @@ test('a node without a config says so', (t) => {
 
 test('rates are those of the last second, and begin anew with the process', (t) => {
   const model = new Model();
-  const usage = new Usage();
+  const metrics = new Metrics();
   const look = (seconds: number, more = {}) => {
-    const own = { ...status(1, [2, 3], usage, seconds), ...more };
+    const own = { ...status(1, [2, 3], metrics, seconds), ...more };
     return model.take({ own, others: {} }, 1_000 * seconds);
   };
   look(0);
-  usage.http.changes.counted += 1_000;
+  metrics.http.changes.counted += 1_000;
   look(1);
-  usage.http.changes.counted += 50;
-  usage.http.changeTimes.add(0.004, 50);
+  metrics.http.changes.counted += 50;
+  metrics.http.changeTimes.add(0.004, 50);
   const { points, nodes } = look(2);
   t.like(points.at(-1), { increments: 50, reads: 0, median: 0.004 });
   t.like(nodes[0]?.rates, { increments: 50 });

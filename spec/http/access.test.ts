@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import test, { type ExecutionContext } from 'ava';
 import { zero as EMPTY } from '../../src/counter/state.ts';
-import { Gate } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/http/authenticator.ts';
 import { ALL, listOf, tokensOf } from '../auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
 import { ask, connectRaw, get, post, serve, TO_NODE_HTTP } from './harness.ts';
@@ -13,7 +13,7 @@ const basic = (user: string, password: string) =>
 
 async function guarded(t: ExecutionContext, options: Parameters<typeof serve>[1] = {}) {
   const tokens = tokensOf(ALL);
-  const served = await serve(t, { ...options, gate: new Gate(tokens) });
+  const served = await serve(t, { ...options, authenticator: new Authenticator(tokens) });
   const as = (authorization: string | null, method: string, path: string, body?: string) =>
     ask(served.port, method, path, {
       headers: { ...(authorization === null ? {} : { authorization }), accept: 'application/json' },

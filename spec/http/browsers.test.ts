@@ -1,6 +1,6 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import test from 'ava';
-import { Gate } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/http/authenticator.ts';
 import { parseHosts } from '../../src/settings.ts';
 import { ask, connectRaw, echo, get, post, serve } from './harness.ts';
 
@@ -135,7 +135,9 @@ test('clients that are not browsers may use any host name', async (t) => {
 });
 
 test('with tokens, a browser is asked for one under any host name', async (t) => {
-  const { port } = await serve(t, { gate: new Gate({ anybody: null, clientWith: () => null }) });
+  const { port } = await serve(t, {
+    authenticator: new Authenticator({ anybody: null, clientWith: () => null }),
+  });
   t.is(await resultOf(port, 'GET /status', { ...CHROME, Host: 'counters.example' }), 401);
 });
 

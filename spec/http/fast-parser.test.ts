@@ -3,10 +3,10 @@ import { duplexPair } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import fc from 'fast-check';
-import { PlainParser } from '../../src/http/fast-parser.ts';
+import { FastParser } from '../../src/http/fast-parser.ts';
 import { get, post } from './harness.ts';
 
-const plain = (text: string, parser = new PlainParser()) => parser.parse(text, 0);
+const plain = (text: string, parser = new FastParser()) => parser.parse(text, 0);
 const understood = (text: string) => {
   const request = plain(text);
   return request === null || request === 'cut' ? request : request.type;
@@ -140,7 +140,7 @@ test('a request means the same whatever came before it, and behind others', (t) 
     post('c', '42', `User-Agent: ${long}`),
     post('c', '43', `User-Agent: ${long}y`),
   ];
-  const parser = new PlainParser();
+  const parser = new FastParser();
   for (const first of requests) {
     for (const text of requests) {
       plain(first, parser);
@@ -281,7 +281,7 @@ test('a connection reads each request as a new one would, whatever stands where 
     );
   fc.assert(
     fc.property(fc.array(request, { maxLength: 6 }), (requests) => {
-      const parser = new PlainParser();
+      const parser = new FastParser();
       for (const text of requests) t.deepEqual(plain(text, parser), plain(text));
     }),
   );

@@ -4,7 +4,7 @@ import { duplexPair } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import fc from 'fast-check';
-import { PlainConnections, type PlainConnectionsOptions } from '../../src/http/fast-path.ts';
+import { HttpConnections, type HttpConnectionsOptions } from '../../src/http/fast-path.ts';
 import { createHandler } from '../../src/http/handler.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
 import { adopt } from '../../src/net/sockets.ts';
@@ -20,7 +20,7 @@ import {
   TO_NODE_HTTP,
 } from './harness.ts';
 
-const OPTIONS: PlainConnectionsOptions = {
+const OPTIONS: HttpConnectionsOptions = {
   answer: (_, done) => done({ status: 200, headers: {}, text: '1', json: {} }),
   connectHttp: (socket) => ({ parse: () => socket.destroy(), end: () => {} }),
   busy: () => {},
@@ -43,7 +43,7 @@ async function answersTo(pieces: readonly string[]): Promise<string> {
   let [text, left] = ['', ''];
   client.on('data', (bytes: Buffer) => (text += bytes));
   const { answer } = createHandler({ service: stubService(), onError: () => {} });
-  const plain = new PlainConnections({
+  const plain = new HttpConnections({
     ...OPTIONS,
     // Some at once, some later, so that a later one may be known first.
     answer(request, done) {
@@ -212,7 +212,7 @@ test('a client that closes its half behind its last answer is let go', async (t)
 test('a client that does not read its answer yet is waited for', async (t) => {
   // More than the buffers of the kernel take.
   const text = 'x'.repeat(30_000_000);
-  const plain = new PlainConnections({
+  const plain = new HttpConnections({
     ...OPTIONS,
     answer: ({ segment }, done) =>
       done({ status: 200, headers: {}, text: segment === 'long' ? text : '1', json: {} }),
@@ -232,7 +232,7 @@ test('a client that does not read its answer yet is waited for', async (t) => {
 
 test('what is handed over stays as it was, whatever is read from others', async (t) => {
   const handedOver: Buffer[] = [];
-  const plain = new PlainConnections({
+  const plain = new HttpConnections({
     ...OPTIONS,
     connectHttp: (socket) => ({
       parse(bytes) {
@@ -260,7 +260,7 @@ test('stop lets an answer leave that its client has not read yet', async (t) => 
   const hasSettled = new Promise<void>((resolve) => {
     settled = resolve;
   });
-  const plain = new PlainConnections({
+  const plain = new HttpConnections({
     ...OPTIONS,
     answer: (_, done) => done({ status: 200, headers: {}, text, json: {} }),
     settled: () => settled(),

@@ -118,7 +118,7 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
     readiness: () => ({ ready: true, reason: 'a majority is reachable' }),
     clockStatus: () => ({ isSynchronized: true, wallOffset: 0 }),
     isolation: () => null,
-    holdings: () => ({ counters: counters.size, led: 0, pending: 0 }),
+    stats: () => ({ counters: counters.size, led: 0, pending: 0 }),
     ...overrides,
   };
   return {
@@ -161,7 +161,7 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
     readiness: () => service.readiness(),
     clockStatus: () => service.clockStatus(),
     isolation: () => service.isolation(),
-    holdings: () => service.holdings(),
+    stats: () => service.stats(),
   };
 }
 
@@ -174,12 +174,15 @@ export interface Served {
 }
 
 type ServeOptions = Partial<CounterService> &
-  Pick<AppOptions, 'gate' | 'certificateExpiry' | 'origins' | 'hosts' | 'peerRoutes' | 'bodyTimeoutMs'> &
+  Pick<
+    AppOptions,
+    'authenticator' | 'certificateExpiry' | 'origins' | 'hosts' | 'peerRoutes' | 'bodyTimeoutMs'
+  > &
   Pick<HttpServerOptions, 'headTimeoutMs' | 'upgrades' | 'clients' | 'security'> & { readonly clock?: Clock };
 
 export async function serve(t: ExecutionContext, options: ServeOptions = {}): Promise<Served> {
   const {
-    gate,
+    authenticator,
     origins,
     hosts,
     certificateExpiry = () => null,
@@ -201,7 +204,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
     hosts,
     certificateExpiry,
     onError,
-    ...(gate === undefined ? {} : { gate }),
+    ...(authenticator === undefined ? {} : { authenticator }),
     ...(peerRoutes === undefined ? {} : { peerRoutes }),
     ...(bodyTimeoutMs === undefined ? {} : { bodyTimeoutMs }),
   });

@@ -5,7 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { CounterService, Outcome } from '../../src/api/service.ts';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import { createApp } from '../../src/http/app.ts';
-import { Gate } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/http/authenticator.ts';
 import { DOCUMENT } from '../../src/http/openapi/document.ts';
 import { PROBLEMS } from '../../src/http/problems.ts';
 import { MAX_HEADER_BYTES, MAX_IMPORT_BODY, MAX_URL_BYTES } from '../../src/limits.ts';
@@ -115,7 +115,7 @@ interface Sent extends Ask {
   readonly path?: string;
   readonly query?: string;
   readonly service?: Partial<CounterService>;
-  readonly gate?: Gate;
+  readonly authenticator?: Authenticator;
 }
 
 /** A service that answers each request about a counter like this. */
@@ -249,7 +249,7 @@ const fail = () => {
 };
 const BROKEN = Object.fromEntries(Object.keys(stubService()).map((name) => [name, fail]));
 
-const gate = new Gate(tokensOf(ALL));
+const authenticator = new Authenticator(tokensOf(ALL));
 
 /** What can go wrong with each request. */
 const DAMAGED: readonly Sent[] = [
@@ -257,8 +257,8 @@ const DAMAGED: readonly Sent[] = [
   { headers: { Expect: 'magic' } },
   { headers: { Padding: 'x'.repeat(MAX_HEADER_BYTES) } },
   { service: { ...BROKEN, self: null } },
-  { gate },
-  { gate, headers: { Authorization: 'Bearer prometheus' } },
+  { authenticator },
+  { authenticator, headers: { Authorization: 'Bearer prometheus' } },
 ];
 const DAMAGED_BODY: readonly Sent[] = [
   { body: '1'.repeat(MAX_IMPORT_BODY + 1) },
@@ -319,8 +319,8 @@ for (const operation of operations) {
   test(`${title} answers what the document says`, async (t) => {
     const seen = new Set<string>();
     const example = exampleOf(operation, false);
-    const send = async ({ service = {}, gate = new Gate(NO_TOKENS), ...sent }: Sent) => {
-      const { port } = await serve(t, { ...service, gate });
+    const send = async ({ service = {}, authenticator = new Authenticator(NO_TOKENS), ...sent }: Sent) => {
+      const { port } = await serve(t, { ...service, authenticator });
       const { path, query, body } = { ...example, ...sent };
       for (const Accept of ['text/plain', 'application/json']) {
         const headers = { Accept, ...sent.headers };

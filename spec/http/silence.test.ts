@@ -4,7 +4,7 @@ import { type AddressInfo, connect as connectSocket, createServer, type Socket }
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import type { Answer } from '../../src/http/answer.ts';
-import { PlainConnections } from '../../src/http/fast-path.ts';
+import { HttpConnections } from '../../src/http/fast-path.ts';
 import { KEEP_ALIVE_GRACE_MS, KEEP_ALIVE_MS, SEND_TIMEOUT_MS } from '../../src/limits.ts';
 import { connectRaw, post } from './harness.ts';
 
@@ -21,7 +21,7 @@ async function listen(t: ExecutionContext) {
   const asked: ((answer: Answer) => void)[] = [];
   const sockets: Socket[] = [];
   let arrived = () => {};
-  const plain = new PlainConnections({
+  const plain = new HttpConnections({
     answer(_, done) {
       asked.push(done);
       arrived();

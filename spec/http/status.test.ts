@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
+import { Metrics, metered } from '../../src/api/metrics.ts';
 import type { Outcome } from '../../src/api/service.ts';
-import { metered, Usage } from '../../src/api/usage.ts';
 import { metricsOf } from '../../src/http/metrics.ts';
 import { exposition } from '../../src/observe/exposition.ts';
 import { BOUNDS, Histogram } from '../../src/observe/histogram.ts';
@@ -53,7 +53,7 @@ test('the reference has each metric that a node answers, and no other', async (t
 });
 
 test('only counters are named total, and times and sizes are in base units', (t) => {
-  for (const { name, type } of metricsOf(stubService(), new Usage())) {
+  for (const { name, type } of metricsOf(stubService(), new Metrics())) {
     t.is(name.endsWith('_total'), type === 'counter', name);
     t.notRegex(name, /_(?:ms|milliseconds|kilobytes|percent)\b/);
   }
@@ -80,7 +80,7 @@ test('each outcome is counted once, and a request waits until then', (t) => {
   const hold = (_name: string, _what: unknown, done: (outcome: Outcome) => void) => {
     answer = done;
   };
-  const { http: tally } = new Usage();
+  const { http: tally } = new Metrics();
   const service = metered(
     stubService({ increment: hold, consistentValue: hold, value: (_, done) => done(readOutcome(1n, 1)) }),
     tally,

@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo, Socket, TcpNetConnectOpts } from 'node:net';
 import type { ExecutionContext } from 'ava';
 import { type Access, NO_TOKENS } from '../../src/auth/access.ts';
-import { Gate } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/http/authenticator.ts';
 import { createHandler } from '../../src/http/handler.ts';
 import { TICK_MS } from '../../src/limits.ts';
 import { NO_CREDENTIALS } from '../../src/net/credentials.ts';
@@ -95,7 +95,12 @@ export class Machine {
         createLinks({ log, random: Math.random, nonce: boot, id: store.identity, listener, security }),
     });
     const { addRoutes: peerRoutes, accept } = service.links;
-    const { serve } = createHandler({ service, gate: new Gate(this.access), peerRoutes, onError: log });
+    const { serve } = createHandler({
+      service,
+      authenticator: new Authenticator(this.access),
+      peerRoutes,
+      onError: log,
+    });
     await service.resume();
     server.on('request', serve).on('upgrade', accept);
     // Some tests wait for hellos that are five seconds apart.

@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
-import type { ConfigOutcome } from '../../src/api/service.ts';
+import type { ConfigResult } from '../../src/api/service.ts';
 import { configAnswer } from '../../src/http/answer.ts';
 import { Driver } from '../../src/membership/reconfiguration.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
@@ -14,7 +14,7 @@ async function change(
   addresses: readonly string[],
   act: () => void,
   greet = async () => {},
-): Promise<ConfigOutcome> {
+): Promise<ConfigResult> {
   const { loop } = cluster.testNode('a');
   const driver = new Driver({
     links: {
@@ -25,7 +25,7 @@ async function change(
     greet,
     loop: () => loop,
   });
-  let outcome: ConfigOutcome | null = null;
+  let outcome: ConfigResult | null = null;
   const asked = driver
     .change({ addresses, forget: [], epoch: loop.members.membership.configuration.epoch })
     .then((told) => {

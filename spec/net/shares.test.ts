@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { mock } from 'node:test';
 import test from 'ava';
-import { Gate } from '../../src/http/authenticator.ts';
+import { Authenticator } from '../../src/http/authenticator.ts';
 import { IDLE_AFTER_MS, LISTS_AT_ONCE, SPARE_CONNECTIONS } from '../../src/limits.ts';
 import { Clients } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
@@ -52,7 +52,10 @@ for (const [path, field] of [
   ['Koa', TO_NODE_HTTP],
 ] as const) {
   test.serial(`a token has half of the connections: ${path}`, async (t) => {
-    const { port } = await serve(t, { gate: new Gate(tokensOf(ALL)), clients: new Clients(limitOf(4)) });
+    const { port } = await serve(t, {
+      authenticator: new Authenticator(tokensOf(ALL)),
+      clients: new Clients(limitOf(4)),
+    });
     const add = async (token: string, expected: RegExp) => {
       const client = await connectRaw(t, port);
       client.write(post('a', '1', field, `Authorization: Bearer ${token}`));
@@ -81,7 +84,7 @@ test.serial('a token has half of the connections: Redis', async (t) => {
 test.serial('a token has half of the lists and sums', async (t) => {
   let isLast = false;
   const { port } = await serve(t, {
-    gate: new Gate(tokensOf(ALL)),
+    authenticator: new Authenticator(tokensOf(ALL)),
     list: () => ({ type: 'list', values: [['a', 1n]], records: ['a'], next: isLast ? null : 'a' }),
   });
   const as = (token: string, query: string) =>

@@ -4,7 +4,7 @@ import type { CounterService } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { limited } from './quotas.ts';
 
-export interface Rights {
+export interface Permissions {
   /** Prefixes of the counters that the client may read. The empty prefix matches all names. */
   readonly read: readonly string[];
   /** Prefixes of the counters that the client may change. The answer tells the value, even without a right to read. */
@@ -20,14 +20,14 @@ export class Client {
   /** The name of the token. */
   readonly name: string;
   /** Null once the token is removed. The rights can change while connections and streams use this client. */
-  rights: Rights | null;
+  rights: Permissions | null;
   /** Lists and sums under way. */
   lists = 0;
   /** What it has at this node, by all protocols together. `begun`: new counters `since` then, by `performance.now()`. */
   readonly taken = { requests: 0, streams: 0, begun: new Set<string>(), since: -Infinity };
   readonly #services = new WeakMap<CounterService, CounterService>();
 
-  constructor(name: string, rights: Rights) {
+  constructor(name: string, rights: Permissions) {
     this.name = name;
     this.rights = rights;
   }

@@ -109,6 +109,6 @@ export function limited(service: CounterService, client: Client): CounterService
     readiness: () => service.readiness(),
     clockStatus: () => service.clockStatus(),
     isolation: () => service.isolation(),
-    holdings: () => service.holdings(),
+    stats: () => service.stats(),
   };
 }

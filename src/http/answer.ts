@@ -2,7 +2,7 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import accepts from 'accepts';
 import type { Context } from 'koa';
-import type { ConfigOutcome, CounterService, Outcome, Readiness, Unavailable } from '../api/service.ts';
+import type { ConfigResult, CounterService, Outcome, Readiness, Unavailable } from '../api/service.ts';
 import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { valueIn } from '../counter/state.ts';
 import { LINGER_MS } from '../limits.ts';
@@ -180,7 +180,7 @@ export function outcomeAnswer(
   }
 }
 
-export function configAnswer(nodes: readonly NodeName[], outcome: ConfigOutcome): Answer {
+export function configAnswer(nodes: readonly NodeName[], outcome: ConfigResult): Answer {
   switch (outcome.type) {
     case 'configured': {
       const { self, changed, note } = outcome;

@@ -2,39 +2,37 @@
 import type { Agent } from 'node:http';
 import Router from '@koa/router';
 import Koa, { type Middleware } from 'koa';
+import { Metrics } from '../api/metrics.ts';
 import { quote } from '../api/quote.ts';
 import type { CounterService } from '../api/service.ts';
-import { Usage } from '../api/usage.ts';
 import { NO_TOKENS } from '../auth/access.ts';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { OPEN } from '../net/security.ts';
 import { respond } from './answer.ts';
-import { admit, Gate } from './authenticator.ts';
+import { Authenticator, admit } from './authenticator.ts';
 import { mountBatches } from './batch-routes.ts';
-import { guardAgainstPages } from './browsers.ts';
+import { allowOrigins, guardAgainstPages } from './browsers.ts';
 import { mountConfig } from './config-routes.ts';
 import { INCREMENT_PATH, mountCounters } from './counter-routes.ts';
 import { dashboard } from './dashboard.ts';
 import { mountDocuments } from './document-routes.ts';
 import { answerErrors, HttpProblem, isDisconnect, isRead, type OnError } from './errors.ts';
 import { mountExport } from './export-routes.ts';
-import { mountHealth } from './health-routes.ts';
 import { mountImport } from './import-routes.ts';
 import { lister, mountLists } from './list-routes.ts';
-import { allowOrigins } from './origins.ts';
-import { mountStatus } from './status-routes.ts';
+import { mountHealth, mountStatus } from './status-routes.ts';
 import { refuseParameters, targetOf } from './target.ts';
 
 export interface AppOptions {
   readonly service: CounterService;
   /** Checks the rights of clients. Without it, every client may do everything. */
-  readonly gate?: Gate;
+  readonly authenticator?: Authenticator;
   /** The origins of the web pages that may use counters. */
   readonly origins?: readonly string[] | undefined;
   /** Host names that browsers may use, in addition to private ones. */
   readonly hosts?: readonly string[] | undefined;
   /** Counts the requests of clients. */
-  readonly usage?: Usage;
+  readonly metrics?: Metrics;
   /** When the node's TLS certificate chain expires. Null without TLS. */
   readonly certificateExpiry?: () => Date | null;
   /** Mounts the routes under `/peer/`. */
@@ -48,10 +46,10 @@ export interface AppOptions {
 
 export function createApp({
   service,
-  gate = new Gate(NO_TOKENS),
+  authenticator = new Authenticator(NO_TOKENS),
   origins = [],
   hosts = [],
-  usage = new Usage(),
+  metrics = new Metrics(),
   certificateExpiry = () => null,
   peerRoutes,
   onError,
@@ -61,14 +59,14 @@ export function createApp({
   const answerList = lister(service);
   const router = new Router({ sensitive: true, strict: true });
   router.use(refuseUnknownParameters);
-  mountCounters(router, service, gate, bodyTimeoutMs);
+  mountCounters(router, service, authenticator, bodyTimeoutMs);
   mountConfig(router, service, bodyTimeoutMs);
-  mountExport(router, service, gate);
-  mountImport(router, service, gate, bodyTimeoutMs);
+  mountExport(router, service, authenticator);
+  mountImport(router, service, authenticator, bodyTimeoutMs);
   mountHealth(router, service);
-  mountLists(router, answerList, gate);
-  mountBatches(router, service, gate, bodyTimeoutMs);
-  mountStatus(router, service, usage, certificateExpiry);
+  mountLists(router, answerList, authenticator);
+  mountBatches(router, service, authenticator, bodyTimeoutMs);
+  mountStatus(router, service, metrics, certificateExpiry);
   mountDocuments(router);
   peerRoutes?.(router);
 
@@ -84,10 +82,10 @@ export function createApp({
     if (!isDisconnect(error)) onError(error);
   });
   app.use(answerErrors(onError));
-  app.use(guardAgainstPages({ service, origins, hosts, requiresToken: gate.requiresToken }));
+  app.use(guardAgainstPages({ service, origins, hosts, requiresToken: authenticator.requiresToken }));
   app.use(allowOrigins(origins));
-  app.use(admit(gate));
-  app.use(dashboard({ service, usage, answerList, gate, agent }));
+  app.use(admit(authenticator));
+  app.use(dashboard({ service, metrics, answerList, authenticator, agent }));
   app.use(router.routes());
   app.use(answerUnrouted);
   return app;

@@ -19,7 +19,7 @@ const CHALLENGE = 'Basic realm="Quorate", charset="UTF-8", Bearer realm="Quorate
 /** The most Authorization fields in the cache, which saves hashing a token for each request. */
 const MOST_KEPT = 1_024;
 
-export class Gate {
+export class Authenticator {
   readonly #access: Access;
   readonly #lately = new Map<string, Known>();
 
@@ -100,11 +100,11 @@ const FOR_ALL = /^\/(?:livez|readyz|openapi\.json|problems\/.*|peer\/.*)$/;
 const OF_COUNTERS = /^\/counters?(?:\/|$)/;
 
 /** Refuses requests without a valid token. Only administrators may change anything but counters, also on future routes. */
-export function admit(gate: Gate): Middleware {
+export function admit(authenticator: Authenticator): Middleware {
   return (ctx, next) => {
     const { path } = targetOf(ctx.url);
     if (FOR_ALL.test(path)) return next();
-    const client = gate.clientFrom(ctx.req);
+    const client = authenticator.clientFrom(ctx.req);
     if (!isRead(ctx.method) && !OF_COUNTERS.test(path) && client.rights?.admin !== true)
       throw forbidden(
         `this is for administrators, and the token ${quote(client.name)} is not an administrator's`,

@@ -4,7 +4,7 @@ import { quote } from '../api/quote.ts';
 import type { CounterService, Key } from '../api/service.ts';
 import { COUNTERS_A_BATCH, MAX_BATCH_LINE, MAX_IMPORT_BODY } from '../limits.ts';
 import { type Answer, outcomeAnswer, respond, toChange } from './answer.ts';
-import { demand, type Gate } from './authenticator.ts';
+import { type Authenticator, demand } from './authenticator.ts';
 import { readBody, textOf } from './body.ts';
 import { parseAmount } from './counter-routes.ts';
 import { HttpProblem } from './errors.ts';
@@ -113,7 +113,7 @@ function batchAnswer(changes: readonly Change[], answers: readonly Answer[]): An
 export function mountBatches(
   router: Router,
   service: CounterService,
-  gate: Gate,
+  authenticator: Authenticator,
   bodyTimeoutMs: number,
 ): void {
   const turns = new RoundRobin();
@@ -123,7 +123,7 @@ export function mountBatches(
     const body = await readBody(ctx.req, ctx.res, limits);
     await turns.next(ctx.req.socket);
     const asked = additionsOf(textOf(body, `${EXPECTED}; nothing was changed`));
-    const client = gate.clientFrom(ctx.req);
+    const client = authenticator.clientFrom(ctx.req);
     for (const { name } of asked) demand(client, 'add', name);
     const own = client.use(service);
     const changes = key === null ? asked.map((one) => plainChange(own, one)) : keyedChanges(own, asked, key);

@@ -9,8 +9,7 @@ import type { Middleware } from 'koa';
 import { quote } from '../api/quote.ts';
 import type { CounterService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
-import { HttpProblem, isRead } from './errors.ts';
-import { isAllowedOrigin } from './origins.ts';
+import { HttpProblem, isRead, OF_COUNTERS } from './errors.ts';
 import { type ProblemName, typeOf } from './problems.ts';
 
 /** The headers that `isFromBrowser` reads. */
@@ -123,4 +122,29 @@ function hostNameOf(url: string): string {
 
 function rejection(name: ProblemName, detail: string): HttpProblem {
   return new HttpProblem(403, `${detail}; nothing was changed`, { members: { type: typeOf(name) } });
+}
+
+/** A page sends a token of its own. The password that a browser keeps for the dashboard is not allowed. */
+const PREFLIGHT = {
+  'Access-Control-Allow-Methods': 'GET, POST, PUT, DELETE',
+  'Access-Control-Allow-Headers': 'Authorization, Content-Type, Idempotency-Key',
+  'Access-Control-Max-Age': '600',
+};
+
+/** Whether the request comes from a page of one of `origins`, and is for counters. No page may use other routes. */
+function isAllowedOrigin(origins: readonly string[], { headers, url = '' }: IncomingMessage): boolean {
+  return origins.includes(headers.origin ?? '') && OF_COUNTERS.test(url);
+}
+
+/** Lets web pages of the given origins use counters (WHATWG Fetch, "CORS protocol"). */
+export function allowOrigins(origins: readonly string[]): Middleware {
+  return (ctx, next) => {
+    if (!isAllowedOrigin(origins, ctx.req)) return next();
+    const origin = ctx.get('Origin');
+    ctx.set({ 'Access-Control-Allow-Origin': origin, 'Access-Control-Expose-Headers': '*' });
+    if (ctx.method !== 'OPTIONS') return next();
+    // A browser asks this first, and without a token.
+    ctx.status = 204;
+    return ctx.set(PREFLIGHT);
+  };
 }

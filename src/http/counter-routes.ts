@@ -11,7 +11,7 @@ import type { Client } from '../auth/access.ts';
 import { RESET } from '../counter/operation.ts';
 import { MAX_DIGITS, MAX_INCREMENT_BODY } from '../limits.ts';
 import { type Answer, outcomeAnswer, type Respond, respond, toChange } from './answer.ts';
-import { demand, type Gate } from './authenticator.ts';
+import { type Authenticator, demand } from './authenticator.ts';
 import { readBody } from './body.ts';
 import { HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
@@ -134,7 +134,7 @@ function rejectPreconditions(headers: IncomingHttpHeaders): void {
 export function mountCounters(
   router: Router,
   service: CounterService,
-  gate: Gate,
+  authenticator: Authenticator,
   bodyTimeoutMs: number,
 ): void {
   const limits = { maxBytes: MAX_INCREMENT_BODY, timeoutMs: bodyTimeoutMs };
@@ -147,7 +147,7 @@ export function mountCounters(
       decodeName(segment);
       rejectPreconditions(headers);
       const body = (await readBody(ctx.req, ctx.res, limits)).toString('latin1');
-      const client = gate.clientFrom(ctx.req);
+      const client = authenticator.clientFrom(ctx.req);
       respond(ctx, await answered((done) => write(service, client, { segment, query, headers, body }, done)));
     };
   router.post(INCREMENT_PATH, writing(add));
@@ -156,12 +156,12 @@ export function mountCounters(
     refuseParameters(targetOf(ctx.url).query);
     rejectPreconditions(ctx.req.headers);
     const segment = segmentOf(ctx.captures);
-    const client = gate.clientFrom(ctx.req);
+    const client = authenticator.clientFrom(ctx.req);
     respond(ctx, await answered((done) => remove(service, client, segment, ctx.req.headers, done)));
   });
   router.get(VALUE_PATH, async (ctx) => {
     const segment = segmentOf(ctx.captures);
-    const client = gate.clientFrom(ctx.req);
+    const client = authenticator.clientFrom(ctx.req);
     if (ctx.req.headers.accept?.includes(EVENT_STREAM) === true && ctx.method === 'GET') {
       const name = decodeName(segment);
       demand(client, 'read', name);
@@ -174,7 +174,7 @@ export function mountCounters(
   router.get(CONSISTENT_VALUE_PATH, async (ctx) => {
     const segment = segmentOf(ctx.captures);
     const { query } = targetOf(ctx.url);
-    const client = gate.clientFrom(ctx.req);
+    const client = authenticator.clientFrom(ctx.req);
     respond(ctx, await answered((done) => consistentValue(service, client, segment, query, done)));
   });
 }

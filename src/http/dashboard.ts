@@ -4,11 +4,11 @@
  */
 import type { Agent } from 'node:http';
 import type { Middleware } from 'koa';
+import type { Metrics } from '../api/metrics.ts';
 import type { CounterService } from '../api/service.ts';
-import type { Usage } from '../api/usage.ts';
 import { DASHBOARD_QUERIES_AT_ONCE } from '../limits.ts';
 import { type Answer, type Headers, sendAnswer } from './answer.ts';
-import type { Gate } from './authenticator.ts';
+import type { Authenticator } from './authenticator.ts';
 import { dashboardFile } from './dashboard-files.ts';
 import { HttpProblem } from './errors.ts';
 import type { Lister } from './list-routes.ts';
@@ -28,15 +28,21 @@ const SECURITY: Headers = {
 
 interface DashboardOptions {
   readonly service: CounterService;
-  readonly usage: Usage;
+  readonly metrics: Metrics;
   readonly answerList: Lister;
-  readonly gate: Gate;
+  readonly authenticator: Authenticator;
   /** Asks other nodes. */
   readonly agent: Agent;
 }
 
 /** Answers `/` only to clients that accept HTML. To all others there is no such path. */
-export function dashboard({ service, usage, answerList, gate, agent }: DashboardOptions): Middleware {
+export function dashboard({
+  service,
+  metrics,
+  answerList,
+  authenticator,
+  agent,
+}: DashboardOptions): Middleware {
   let inFlight = 0;
   return async (ctx, next) => {
     const { path, query } = targetOf(ctx.url);
@@ -51,11 +57,11 @@ export function dashboard({ service, usage, answerList, gate, agent }: Dashboard
     } else if (name === 'nodes') {
       // The others first: a link may be lost while this node waits for them.
       const others = await askOthers('/status', authorization);
-      answer(told(statusOf(service, usage), others), 'json');
+      answer(told(statusOf(service, metrics), others), 'json');
     } else if (name === 'counters') {
       // The page compares the nodes, so it also shows those that are behind.
       const stale = `${query}&stale`;
-      const own = await answerList(gate.clientFrom(ctx.req), stale);
+      const own = await answerList(authenticator.clientFrom(ctx.req), stale);
       if (own.status !== 200) answer(own, 'json');
       else answer(told(own.json, await askOthers(`/counters?${stale}`, authorization)), 'json');
     } else await next();

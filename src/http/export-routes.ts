@@ -4,7 +4,7 @@ import { quote } from '../api/quote.ts';
 import type { CounterService, PageOutcome, PageRequest } from '../api/service.ts';
 import { COUNTERS_A_READ, MAX_NAME_BYTES } from '../limits.ts';
 import { type Answer, refusal, respond } from './answer.ts';
-import { demand, type Gate } from './authenticator.ts';
+import { type Authenticator, demand } from './authenticator.ts';
 import { HttpProblem } from './errors.ts';
 import { RoundRobin } from './round-robin.ts';
 import { targetOf } from './target.ts';
@@ -39,11 +39,11 @@ function pageAnswer(outcome: PageOutcome, isLocal: boolean): Answer {
   };
 }
 
-export function mountExport(router: Router, service: CounterService, gate: Gate): void {
+export function mountExport(router: Router, service: CounterService, authenticator: Authenticator): void {
   const turns = new RoundRobin();
   router.get('/export', async (ctx) => {
     const request = parsePage(targetOf(ctx.url).query);
-    const client = gate.clientFrom(ctx.req);
+    const client = authenticator.clientFrom(ctx.req);
     demand(client, 'read', '');
     // The node reads pages of other exports in the background.
     if (request.isLocal) await turns.next(ctx.req.socket);

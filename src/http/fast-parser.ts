@@ -5,7 +5,7 @@ import { MAX_HEADER_BYTES, MAX_INCREMENT_BODY, MAX_URL_BYTES } from '../limits.t
 import { type Form, formOf } from './answer.ts';
 import { BROWSER_HEADERS, needsGuard } from './browsers.ts';
 
-export interface PlainRequest {
+export interface FastRequest {
   readonly type: 'increment' | 'set' | 'value' | 'consistent_value';
   /** The counter's name as it was sent, not decoded. */
   readonly segment: string;
@@ -59,15 +59,15 @@ interface Known {
 }
 
 /** One for each connection. Fields that are the same as in the request before are not read again. */
-export class PlainParser {
+export class FastParser {
   #known: Known | null = null;
 
   /** The request that begins at `at`. `cut`: its end has not arrived. Null: it is left to node:http. */
-  parse(text: string, at: number): PlainRequest | 'cut' | null {
+  parse(text: string, at: number): FastRequest | 'cut' | null {
     return this.#parse(text, at) ?? (isCut(text, at) ? 'cut' : null);
   }
 
-  #parse(text: string, at: number): PlainRequest | 'cut' | null {
+  #parse(text: string, at: number): FastRequest | 'cut' | null {
     REQUEST_LINE.lastIndex = at;
     const [line, method, segment, what, query = '', minor] = REQUEST_LINE.exec(text) ?? [];
     if (line === undefined || segment === undefined || line.length > MAX_URL_BYTES) return null;
@@ -107,7 +107,7 @@ export class PlainParser {
   }
 }
 
-function typeOf(method: string | undefined, suffix: string | undefined): PlainRequest['type'] {
+function typeOf(method: string | undefined, suffix: string | undefined): FastRequest['type'] {
   if (method === 'POST') return 'increment';
   if (method === 'PUT') return 'set';
   return suffix === '/consistent_value' ? 'consistent_value' : 'value';

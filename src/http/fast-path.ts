@@ -1,7 +1,7 @@
 /**
  * Reads the requests of HTTP connections, and decides when each one starts. The fast path answers requests for
  * counters directly on the socket, because the objects that node:http creates per request cost more than counting
- * does. Any request that `PlainParser` does not understand goes to node:http, one at a time (exchange.ts).
+ * does. Any request that `FastParser` does not understand goes to node:http, one at a time (exchange.ts).
  *
  * - Order: a request starts when all earlier ones on its connection are answered, unless they are in the same `Lane`.
  * - Memory: a connection stops reading while its input or output is backed up, and all connections share one budget.
@@ -25,12 +25,12 @@ import { receive, receiveNoMore } from '../net/sockets.ts';
 import { type Answer, bodyOf, contentType, type Form, type Respond, reasonPhrase } from './answer.ts';
 import { hasKey } from './errors.ts';
 import { Exchange, type HttpInput } from './exchange.ts';
-import { PlainParser, type PlainRequest } from './fast-parser.ts';
+import { FastParser, type FastRequest } from './fast-parser.ts';
 import { CUT_OFF, LATE, refuseConnection } from './malformed.ts';
 
-export interface PlainConnectionsOptions {
+export interface HttpConnectionsOptions {
   /** Never throws. */
-  readonly answer: (request: PlainRequest, done: Respond) => void;
+  readonly answer: (request: FastRequest, done: Respond) => void;
   /** Called for the first request, and when the token changes. With false, the request is left to node:http. */
   readonly claim?: (socket: Socket, authorization: string | undefined) => boolean;
   /** Connects node:http to the socket, when it is first needed. Each request that it parses must go to `track`. */
@@ -58,23 +58,23 @@ const MAX_PIECES = 8;
 const SMALL_BYTES = 4_096;
 const LEADING_NEWLINES = /^[\r\n]+/;
 
-export class PlainConnections {
-  readonly options: PlainConnectionsOptions;
+export class HttpConnections {
+  readonly options: HttpConnectionsOptions;
   /** Requests whose answers have not left yet. */
   underWay = 0;
   /** Each connection closes with its next answer. */
   isStopping = false;
   /** Bytes that all connections together may parse before the rest of the node gets its turn. */
   credit = ALL_HTTP_BYTES_PER_TURN;
-  readonly #connections = new Map<Socket, PlainConnection>();
+  readonly #connections = new Map<Socket, HttpConnection>();
   /** Connections that wait for credit, first come first served. */
-  readonly #queue = new Set<PlainConnection>();
+  readonly #queue = new Set<HttpConnection>();
   #isTurnScheduled = false;
   /** The bytes that each connection buffers. The connection that has been buffering longest comes first. */
-  readonly #buffering = new Map<PlainConnection, number>();
+  readonly #buffering = new Map<HttpConnection, number>();
   #bufferedBytes = 0;
 
-  constructor(options: PlainConnectionsOptions) {
+  constructor(options: HttpConnectionsOptions) {
     this.options = options;
     const everyMs = Math.min(LOOK_MS, options.requestTimeoutMs);
     // One timer serves all connections: a timer for each would have to be reset by each read and each write.
@@ -84,7 +84,7 @@ export class PlainConnections {
   }
 
   accept(socket: Socket): void {
-    this.#connections.set(socket, new PlainConnection(socket, this));
+    this.#connections.set(socket, new HttpConnection(socket, this));
   }
 
   /** Registers the response to the request that node:http has just parsed. False if the request must not run. */
@@ -102,7 +102,7 @@ export class PlainConnections {
     return Buffer.from(this.#connections.get(socket)?.release() ?? '', 'latin1');
   }
 
-  forget(socket: Socket, connection: PlainConnection): void {
+  forget(socket: Socket, connection: HttpConnection): void {
     this.#connections.delete(socket);
     this.#queue.delete(connection);
     this.account(connection, 0);
@@ -119,7 +119,7 @@ export class PlainConnections {
   }
 
   /** Records what `connection` buffers now. Over budget, the connections that have been stuck longest are closed. */
-  account(connection: PlainConnection, bytes: number): void {
+  account(connection: HttpConnection, bytes: number): void {
     this.#bufferedBytes += bytes - (this.#buffering.get(connection) ?? 0);
     if (bytes === 0) {
       this.#buffering.delete(connection);
@@ -133,7 +133,7 @@ export class PlainConnections {
   }
 
   /** Gives `connection` new credit in a later turn. */
-  enqueue(connection: PlainConnection): void {
+  enqueue(connection: HttpConnection): void {
     this.#queue.add(connection);
     if (this.#isTurnScheduled) return;
     this.#isTurnScheduled = true;
@@ -162,7 +162,7 @@ export class PlainConnections {
  */
 type Lane = 'increment' | 'operation' | 'local read' | 'consistent read' | 'alone';
 
-function laneOf({ type, query, fields }: PlainRequest): Lane {
+function laneOf({ type, query, fields }: FastRequest): Lane {
   if (type === 'value') return 'local read';
   if (type === 'consistent_value') return query === '' ? 'consistent read' : 'alone';
   // Operations with idempotency keys travel separately, so a resend can overtake.
@@ -175,10 +175,10 @@ interface Waiting {
   answer: Answer | null;
 }
 
-class PlainConnection {
+class HttpConnection {
   readonly #socket: Socket;
-  readonly #all: PlainConnections;
-  readonly #parser = new PlainParser();
+  readonly #all: HttpConnections;
+  readonly #parser = new FastParser();
   /** The fast path's requests that are not answered yet, in order. */
   readonly #waiting: Waiting[] = [];
   #lane: Lane = 'alone';
@@ -203,7 +203,7 @@ class PlainConnection {
   #hasEnded = false;
   #hasAnswered = false;
   /** The header fields of the last request. */
-  #fields: PlainRequest['fields'] | null = null;
+  #fields: FastRequest['fields'] | null = null;
   /** Milliseconds since it was accepted, last answered, or began a request. */
   #silence = 0;
   /** Milliseconds for which output has been waiting without any write completing, and the bytes sent until then. */
@@ -211,7 +211,7 @@ class PlainConnection {
   #sentBytes = 0;
   readonly #left = () => this.#all.settle(1);
 
-  constructor(socket: Socket, all: PlainConnections) {
+  constructor(socket: Socket, all: HttpConnections) {
     this.#socket = socket;
     this.#all = all;
     receive(socket, this.#receive);
@@ -341,7 +341,7 @@ class PlainConnection {
     return true;
   }
 
-  #claim({ fields }: PlainRequest): boolean {
+  #claim({ fields }: FastRequest): boolean {
     const { authorization } = fields.headers;
     const isSame = this.#fields !== null && authorization === this.#fields.headers.authorization;
     if (!isSame && this.#all.options.claim?.(this.#socket, authorization) === false) return false;
@@ -349,7 +349,7 @@ class PlainConnection {
     return true;
   }
 
-  #serve(request: PlainRequest): void {
+  #serve(request: FastRequest): void {
     const waiting: Waiting = { form: request.fields.form, answer: null };
     const { options } = this.#all;
     this.#all.underWay += 1;

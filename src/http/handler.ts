@@ -3,27 +3,27 @@ import type { RequestListener } from 'node:http';
 import { NO_TOKENS } from '../auth/access.ts';
 import { type Respond, toChange } from './answer.ts';
 import { type AppOptions, createApp } from './app.ts';
-import { Gate } from './authenticator.ts';
+import { Authenticator } from './authenticator.ts';
 import { add, consistentValue, set, value } from './counter-routes.ts';
 import { answerTo, hasKey } from './errors.ts';
-import type { PlainRequest } from './fast-parser.ts';
+import type { FastRequest } from './fast-parser.ts';
 
 export interface Handler {
   readonly serve: RequestListener;
-  readonly tokenIn: Gate['tokenIn'];
+  readonly tokenIn: Authenticator['tokenIn'];
   /** Never throws. */
-  readonly answer: (request: PlainRequest, done: Respond) => void;
+  readonly answer: (request: FastRequest, done: Respond) => void;
 }
 
 export function createHandler(options: AppOptions): Handler {
-  const { service, gate = new Gate(NO_TOKENS), onError } = options;
+  const { service, authenticator = new Authenticator(NO_TOKENS), onError } = options;
   return {
-    serve: createApp({ ...options, gate }).callback(),
-    tokenIn: (authorization) => gate.tokenIn(authorization),
+    serve: createApp({ ...options, authenticator }).callback(),
+    tokenIn: (authorization) => authenticator.tokenIn(authorization),
     answer({ type, segment, query, fields, body }, done) {
       const reads = type === 'value' || type === 'consistent_value';
       try {
-        const client = gate.clientOf(fields.headers.authorization, reads);
+        const client = authenticator.clientOf(fields.headers.authorization, reads);
         if (type === 'value') value(service, client, segment, done);
         else if (type === 'consistent_value') consistentValue(service, client, segment, query, done);
         else

@@ -17,7 +17,7 @@ import type { CounterService, Operation, Outcome, Value } from '../api/service.t
 import { applyOperation, NOTHING } from '../counter/operation.ts';
 import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
 import { type Answer, OUTCOME_UNKNOWN, problem, refusal, respond } from './answer.ts';
-import type { Gate } from './authenticator.ts';
+import type { Authenticator } from './authenticator.ts';
 import { readBody } from './body.ts';
 import { parseBody } from './config-routes.ts';
 import { HttpProblem } from './errors.ts';
@@ -99,7 +99,7 @@ function importAnswer(results: readonly Restored[]): Answer {
 export function mountImport(
   router: Router,
   service: CounterService,
-  gate: Gate,
+  authenticator: Authenticator,
   bodyTimeoutMs: number,
 ): void {
   const turns = new RoundRobin();
@@ -108,7 +108,7 @@ export function mountImport(
     const body = await readBody(ctx.req, ctx.res, limits);
     await turns.next(ctx.req.socket);
     const { records, overwrite } = parseImport(body);
-    const own = gate.clientFrom(ctx.req).use(service);
+    const own = authenticator.clientFrom(ctx.req).use(service);
     respond(ctx, importAnswer(await Promise.all(records.map((record) => restore(own, record, overwrite)))));
   });
 }

@@ -5,7 +5,7 @@ import type { CounterService, ListOutcome } from '../api/service.ts';
 import { type Client, NO_TOKENS } from '../auth/access.ts';
 import { COUNTERS_A_LIST, LISTED_A_TURN, LISTS_AT_ONCE, MAX_NAME_BYTES } from '../limits.ts';
 import { type Answer, refusal, respond } from './answer.ts';
-import { demand, type Gate } from './authenticator.ts';
+import { type Authenticator, demand } from './authenticator.ts';
 import { HttpProblem } from './errors.ts';
 import { RoundRobin } from './round-robin.ts';
 import { targetOf } from './target.ts';
@@ -121,8 +121,8 @@ export function lister(service: CounterService): Lister {
   };
 }
 
-export function mountLists(router: Router, answerList: Lister, gate: Gate): void {
+export function mountLists(router: Router, answerList: Lister, authenticator: Authenticator): void {
   router.get('/counters', async (ctx) => {
-    respond(ctx, await answerList(gate.clientFrom(ctx.req), targetOf(ctx.url).query));
+    respond(ctx, await answerList(authenticator.clientFrom(ctx.req), targetOf(ctx.url).query));
   });
 }

@@ -2,21 +2,21 @@
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import manifest from '../../package.json' with { type: 'json' };
+import type { Metrics, ProtocolMetrics } from '../api/metrics.ts';
 import type { CounterService } from '../api/service.ts';
-import type { Tally, Usage } from '../api/usage.ts';
 import type { Metric } from '../observe/exposition.ts';
 import { maxDescriptors } from '../observe/ulimit.ts';
 
-export function metricsOf(service: CounterService, usage: Usage): readonly Metric[] {
-  return [...requestMetrics(usage), ...nodeMetrics(service, usage), ...processMetrics()];
+export function metricsOf(service: CounterService, metrics: Metrics): readonly Metric[] {
+  return [...requestMetrics(metrics), ...nodeMetrics(service, metrics), ...processMetrics()];
 }
 
-function requestMetrics({ http, redis }: Usage): readonly Metric[] {
+function requestMetrics({ http, redis }: Metrics): readonly Metric[] {
   const protocols = Object.entries({ http, redis });
   const times = (of: 'changeTimes' | 'readTimes') =>
-    protocols.map(([protocol, tally]) => [{ protocol }, tally[of]] as const);
-  const reads = (protocol: string, tally: Tally) =>
-    Object.entries(tally.reads).flatMap(([consistency, outcomes]) =>
+    protocols.map(([protocol, served]) => [{ protocol }, served[of]] as const);
+  const reads = (protocol: string, served: ProtocolMetrics) =>
+    Object.entries(served.reads).flatMap(([consistency, outcomes]) =>
       Object.entries(outcomes).map(
         ([outcome, count]) => [{ protocol, consistency, outcome }, count] as const,
       ),
@@ -34,7 +34,7 @@ function requestMetrics({ http, redis }: Usage): readonly Metric[] {
       name: 'quorate_reads_total',
       help: 'Reads of counters, by consistency and outcome.',
       type: 'counter',
-      samples: protocols.flatMap(([protocol, tally]) => reads(protocol, tally)),
+      samples: protocols.flatMap(([protocol, served]) => reads(protocol, served)),
     },
     {
       name: 'quorate_increment_duration_seconds',
@@ -57,10 +57,10 @@ function requestMetrics({ http, redis }: Usage): readonly Metric[] {
   ];
 }
 
-function nodeMetrics(service: CounterService, usage: Usage): readonly Metric[] {
+function nodeMetrics(service: CounterService, metrics: Metrics): readonly Metric[] {
   const { epoch, nodes, leavers } = service.configuration();
   const { ready, claimedBy } = service.readiness();
-  const { counters, led, pending } = service.holdings();
+  const { counters, led, pending } = service.stats();
   const { isSynchronized, wallOffset } = service.clockStatus();
   const peers = nodes.filter(({ address }) => address !== service.self);
   const seconds = (time = '') => Date.parse(time) / 1_000;
@@ -118,13 +118,13 @@ function nodeMetrics(service: CounterService, usage: Usage): readonly Metric[] {
       name: 'quorate_flush_duration_seconds',
       help: 'Time of a write to the journal with its flush.',
       type: 'histogram',
-      samples: [[{}, usage.flushTimes]],
+      samples: [[{}, metrics.flushTimes]],
     },
     {
       name: 'quorate_journal_written_bytes_total',
       help: 'Bytes written to the journal.',
       type: 'counter',
-      samples: [[{}, usage.journalBytes]],
+      samples: [[{}, metrics.journalBytes]],
     },
     gauge('quorate_build_info', 'Always 1; the label has the version.', {
       value: 1,

@@ -17,7 +17,7 @@ import { type Answer, hasBody, problem, sendAnswer } from './answer.ts';
 import { isFromBrowser } from './browsers.ts';
 import { type OnError, withOutcome } from './errors.ts';
 import { interceptInput } from './exchange.ts';
-import { PlainConnections } from './fast-path.ts';
+import { HttpConnections } from './fast-path.ts';
 import type { Handler } from './handler.ts';
 import { headProblem, refuseConnection } from './malformed.ts';
 
@@ -82,7 +82,7 @@ export function createHttpServer(
   const server = createServer(
     {
       maxHeaderSize: MAX_HEADER_BYTES,
-      // PlainConnections times heads and idle connections, and the routes time bodies.
+      // HttpConnections times heads and idle connections, and the routes time bodies.
       headersTimeout: 0,
       requestTimeout: 0,
       keepAliveTimeout: KEEP_ALIVE_MS,
@@ -97,7 +97,7 @@ export function createHttpServer(
   // A client that has sent all and closes its half of the connection still waits for the answer.
   Object.assign(server, { httpAllowHalfOpen: true });
   // `close` calls this. node:http would take a connection for idle while the fast path serves it.
-  server.closeIdleConnections = () => plain.closeIdle();
+  server.closeIdleConnections = () => connections.closeIdle();
   const httpListeners = server.listeners('connection');
   server.removeAllListeners('connection');
   const door = new Door({
@@ -108,7 +108,7 @@ export function createHttpServer(
     withinMs: headTimeoutMs,
   });
   server.on('connection', (accepted: Socket) => door.enter(accepted));
-  const plain = new PlainConnections({
+  const connections = new HttpConnections({
     answer: handler.answer,
     claim,
     connectHttp: (socket) => interceptInput(socket, connectHttp),
@@ -120,11 +120,11 @@ export function createHttpServer(
   });
   server.on('upgrade', (request, socket, early) => {
     clients.leave(request.socket);
-    upgrades?.accept(request, socket, Buffer.concat([early, plain.release(request.socket)]));
+    upgrades?.accept(request, socket, Buffer.concat([early, connections.release(request.socket)]));
   });
   server.on('checkContinue', serve);
   server.on('checkExpectation', (request, response) => {
-    if (!plain.track(response)) return;
+    if (!connections.track(response)) return;
     refuseRequest(request, response, problem(417, 'the only expectation that is met is 100-continue'));
   });
   server.on('connect', ({ socket }: IncomingMessage) => {
@@ -139,7 +139,7 @@ export function createHttpServer(
       clients.leave(socket);
     });
     if (!clients.enter(socket)) spare.add(socket);
-    if (!socket.destroyed) plain.accept(socket);
+    if (!socket.destroyed) connections.accept(socket);
   }
 
   function claim(socket: Socket, authorization: string | undefined): boolean {
@@ -153,7 +153,7 @@ export function createHttpServer(
   }
 
   function serve(...[request, response]: Parameters<RequestListener>): void {
-    if (!plain.track(response)) return;
+    if (!connections.track(response)) return;
     // No route reads the body of other methods, so it would pile up until the response is sent.
     if (request.method !== 'POST' && request.method !== 'PUT') request.resume();
     const hasRoom = claim(request.socket, request.headers.authorization);
@@ -168,17 +168,17 @@ export function createHttpServer(
   }
 
   function checkDrained(): void {
-    if (plain.underWay === 0) drained();
+    if (connections.underWay === 0) drained();
   }
 
   /** All earlier requests of the connection are answered, because node:http gets one request at a time. */
   function answerMalformed(error: Error, socket: Socket): void {
-    if (plain.responseOn(socket)?.headersSent === true) socket.destroy();
+    if (connections.responseOn(socket)?.headersSent === true) socket.destroy();
     else refuseConnection(socket, headProblem(error));
   }
 
   async function stopWithin(boundMs: number): Promise<{ readonly cut: number }> {
-    plain.isStopping = true;
+    connections.isStopping = true;
     // Requests may be on their way on connections that look idle. Each gets an answer, with which its connection closes.
     await pause(Math.min(boundMs, IDLE_AFTER_MS));
     const closed = new Promise((resolve) => server.close(resolve));
@@ -191,7 +191,7 @@ export function createHttpServer(
       };
       checkDrained();
     });
-    const cut = plain.underWay;
+    const cut = connections.underWay;
     for (const socket of sockets) socket.destroy();
     await closed;
     return { cut };

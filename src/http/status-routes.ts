@@ -1,17 +1,17 @@
 /** The routes on which a node reports its state to operators and their programs. */
 import type Router from '@koa/router';
 import manifest from '../../package.json' with { type: 'json' };
+import type { Metrics, ProtocolMetrics } from '../api/metrics.ts';
 import type { CounterService } from '../api/service.ts';
-import type { Tally, Usage } from '../api/usage.ts';
 import { EXPOSITION, exposition } from '../observe/exposition.ts';
 import { BOUNDS, type Histogram } from '../observe/histogram.ts';
-import { type Answer, respond, sendAnswer } from './answer.ts';
+import { type Answer, readinessAnswer, respond, sendAnswer } from './answer.ts';
 import { metricsOf, tlsMetrics } from './metrics.ts';
 
 /** The state of one node. Counts are those since its start. */
-export function statusOf(service: CounterService, { http, redis, flushTimes, journalBytes }: Usage) {
-  const sum = (of: (tally: Tally) => number) => of(http) + of(redis);
-  const times = (of: (tally: Tally) => Histogram) =>
+export function statusOf(service: CounterService, { http, redis, flushTimes, journalBytes }: Metrics) {
+  const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis);
+  const times = (of: (served: ProtocolMetrics) => Histogram) =>
     of(http).counts.map((count, place) => count + (of(redis).counts[place] ?? 0));
   return {
     node: service.self,
@@ -21,7 +21,7 @@ export function statusOf(service: CounterService, { http, redis, flushTimes, jou
     uptime: performance.now() / 1_000,
     ...service.readiness(),
     ...service.configuration(),
-    ...service.holdings(),
+    ...service.stats(),
     waiting: sum(({ waiting }) => waiting),
     increments: {
       counted: sum(({ changes }) => changes.counted),
@@ -50,11 +50,11 @@ export type Status = ReturnType<typeof statusOf>;
 export function mountStatus(
   router: Router,
   service: CounterService,
-  usage: Usage,
+  metrics: Metrics,
   certificateExpiry: () => Date | null,
 ): void {
   router.get('/status', (ctx) => {
-    const json = statusOf(service, usage);
+    const json = statusOf(service, metrics);
     respond(ctx, {
       status: 200,
       headers: {},
@@ -66,7 +66,7 @@ export function mountStatus(
     });
   });
   router.get('/metrics', (ctx) => {
-    const text = exposition([...metricsOf(service, usage), ...tlsMetrics(certificateExpiry())]);
+    const text = exposition([...metricsOf(service, metrics), ...tlsMetrics(certificateExpiry())]);
     const answer: Answer = { status: 200, headers: { 'Content-Type': EXPOSITION }, text, json: {} };
     ctx.respond = false;
     sendAnswer(ctx.req, ctx.res, answer, 'text');
@@ -76,4 +76,13 @@ export function mountStatus(
 /** Formats JSON with indentation, but keeps lists of numbers on one line. */
 function readable(json: object): string {
   return JSON.stringify(json, null, 2).replace(/\[[\s\d.,]+\]/g, (list) => list.replace(/\s+/g, ' '));
+}
+
+export function mountHealth(router: Router, service: CounterService): void {
+  router.get('/livez', (ctx) => {
+    respond(ctx, { status: 200, headers: {}, text: 'ok', json: { alive: true } });
+  });
+  router.get('/readyz', (ctx) => {
+    respond(ctx, readinessAnswer(service.readiness()));
+  });
 }

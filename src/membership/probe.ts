@@ -1,6 +1,6 @@
 /** The first step of a change: which node is at each listed address, and may it be listed? */
 import { unavailable } from '../api/reasons.ts';
-import type { ConfigOutcome } from '../api/service.ts';
+import type { ConfigResult } from '../api/service.ts';
 import type { Address, Member } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
 import { MAX_WITNESSES, WITNESS_WITHIN_MS } from '../limits.ts';
@@ -37,7 +37,7 @@ export async function callRoll(
   { links, greet }: RollCallOptions,
   loop: Loop,
   addresses: readonly Address[],
-): Promise<Attendance | ConfigOutcome> {
+): Promise<Attendance | ConfigResult> {
   const { membership } = loop.members;
   const { self, address: own } = membership;
   const { voters } = membersOf(membership);
@@ -106,7 +106,7 @@ export async function reserve(
   { links }: RollCallOptions,
   newcomers: readonly Address[],
   reservedBy: Address,
-): Promise<ConfigOutcome | null> {
+): Promise<ConfigResult | null> {
   const refusals = await Promise.all(
     newcomers.map(async (address) => {
       const standing = await askPeer(
@@ -132,7 +132,7 @@ function silence(address: Address, said: GreetingResult | undefined): string {
   return `${address} does not answer: start a node there first`;
 }
 
-function againstVoter(address: Address, standing: Standing | null): ConfigOutcome | null {
+function againstVoter(address: Address, standing: Standing | null): ConfigResult | null {
   if (standing?.isOldCopy) return unfit(address, 'runs on an old copy of its data');
   const own = standing?.address ?? address;
   if (own === address) return null;
@@ -140,16 +140,16 @@ function againstVoter(address: Address, standing: Standing | null): ConfigOutcom
   return conflict(`${address} is the node that goes by ${own}: ${advice}; nothing was changed`);
 }
 
-function againstNewcomer(address: Address, standing: Standing | null): ConfigOutcome | null {
+function againstNewcomer(address: Address, standing: Standing | null): ConfigResult | null {
   if (standing !== null) return standing.obstacle === null ? null : unfit(address, standing.obstacle);
   return unavailable(`${address} did not respond; nothing was changed`);
 }
 
-function unfit(address: Address, reason: string): ConfigOutcome {
+function unfit(address: Address, reason: string): ConfigResult {
   return conflict(`${address} ${reason}: start it with an empty data directory; nothing was changed`);
 }
 
-export function conflict(reason: string): ConfigOutcome {
+export function conflict(reason: string): ConfigResult {
   return { type: 'conflict', reason };
 }
 

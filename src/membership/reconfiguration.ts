@@ -2,7 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { SEE_RECOVERY, unavailable } from '../api/reasons.ts';
-import type { ConfigOutcome, ConfigRequest } from '../api/service.ts';
+import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import type { Address, Member, NodeChange } from '../cluster/configuration.ts';
 import { type KnownNode, membersOf } from '../cluster/membership.ts';
 import { CARRIED_OVER_WITHIN_MS, DECIDED_WITHIN_MS, DRIVER_POLL_MS, GOSSIP_PAUSE_MS } from '../limits.ts';
@@ -37,7 +37,7 @@ export class Driver {
     this.#options = options;
   }
 
-  async change(request: ConfigRequest): Promise<ConfigOutcome> {
+  async change(request: ConfigRequest): Promise<ConfigResult> {
     const loop = this.#options.loop();
     if (loop === null) return unavailable('this node has left the cluster');
     const { membership } = loop.members;
@@ -90,7 +90,7 @@ export class Driver {
   }
 
   /** Why there cannot be a change now; null if there can. */
-  #refusal(loop: Loop, { members, heard }: Attendance): ConfigOutcome | null {
+  #refusal(loop: Loop, { members, heard }: Attendance): ConfigResult | null {
     const { membership } = loop.members;
     if (loop.alive.size < majority(membership.configuration.voters.length))
       return unavailable(
@@ -116,7 +116,7 @@ export class Driver {
     epoch: number,
     found: Attendance,
     change: NodeChange,
-  ): Promise<ConfigOutcome | null> {
+  ): Promise<ConfigResult | null> {
     // Another change can be decided during each question. A proposal after that would undo it.
     const isDecided = () => loop.members.membership.configuration.epoch > epoch;
     const { address } = loop.members.membership;
@@ -138,7 +138,7 @@ export class Driver {
 }
 
 /** A typo or a stale script must not be enough to remove most of a cluster: removed nodes cannot rejoin. */
-function unconfirmed(remaining: number, size: number, epoch: number): ConfigOutcome {
+function unconfirmed(remaining: number, size: number, epoch: number): ConfigResult {
   const reason =
     `this list keeps only ${remaining} of the ${size} current nodes, and removed nodes cannot rejoin with their data; ` +
     `to confirm it, add "epoch": ${epoch} to the request; nothing was changed`;

@@ -1,7 +1,7 @@
 /** Hands a posted list on to a node that can change the cluster. */
 import * as z from 'zod';
 import { unavailable } from '../api/reasons.ts';
-import type { ConfigOutcome, ConfigRequest } from '../api/service.ts';
+import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { HANDED_ON_WITHIN_MS } from '../limits.ts';
 import type { Inquire } from '../transport/inquiry.ts';
@@ -19,8 +19,8 @@ export async function relay(
   inquire: Inquire,
   to: Address,
   request: ConfigRequest,
-  refusal: ConfigOutcome,
-): Promise<ConfigOutcome> {
+  refusal: ConfigResult,
+): Promise<ConfigResult> {
   const { addresses, authorization } = request;
   // The token goes only to a node that the operator has named.
   if (!addresses.includes(to)) return refusal;
@@ -32,7 +32,7 @@ export async function relay(
 }
 
 /** Posts the request to `to`, and reads the outcome from the text of its answer. */
-export async function handOn(inquire: Inquire, to: Address, request: ConfigRequest): Promise<ConfigOutcome> {
+export async function handOn(inquire: Inquire, to: Address, request: ConfigRequest): Promise<ConfigResult> {
   const { addresses: actors, forget, epoch, authorization } = request;
   const json = { actors, forget, epoch };
   const answer = await inquire(to, '/config', { json, authorization, timeoutMs: HANDED_ON_WITHIN_MS });

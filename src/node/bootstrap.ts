@@ -1,7 +1,7 @@
 /** Gives this node its config: from an operator, or from a node that has one. */
 
 import { storeFailed, unavailable } from '../api/reasons.ts';
-import type { ConfigOutcome, ConfigRequest } from '../api/service.ts';
+import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import {
   firstMembership,
@@ -46,7 +46,7 @@ export class Setup {
   }
 
   /** Takes the list as the first one, or changes the nodes of the cluster to it. */
-  async configure(request: ConfigRequest): Promise<ConfigOutcome> {
+  async configure(request: ConfigRequest): Promise<ConfigResult> {
     const asked = { ...request, addresses: [...request.addresses].sort() };
     let outcome = await this.#inTurn(() => this.#configure(asked));
     const node = this.#node();
@@ -118,7 +118,7 @@ export class Setup {
     return result;
   }
 
-  async #configure(request: ConfigRequest): Promise<ConfigOutcome> {
+  async #configure(request: ConfigRequest): Promise<ConfigResult> {
     const node = this.#node();
     const { addresses } = request;
     if (node.failure !== null) return unavailable(storeFailed(node.failure));
@@ -161,7 +161,7 @@ export class Setup {
     return !isSame(membership.cluster, addresses) && isUnmet(membership) && !holdsVotes(this.#store);
   }
 
-  #change(request: ConfigRequest): Promise<ConfigOutcome> {
+  #change(request: ConfigRequest): Promise<ConfigResult> {
     const node = this.#node();
     const driver = new Driver({
       links: node.links,
@@ -193,7 +193,7 @@ export class Setup {
     return { status: outcome.type === 'unavailable' ? 503 : 409, reason: outcome.reason };
   }
 
-  async #take(membership: Membership): Promise<ConfigOutcome> {
+  async #take(membership: Membership): Promise<ConfigResult> {
     const node = this.#node();
     const error = await node.replace(membership);
     if (error !== null) return unavailable(storeFailed(error));
@@ -210,7 +210,7 @@ function wasMember(membership: Membership | null, news: News): boolean {
   );
 }
 
-function refused({ admission }: ClusterNode): ConfigOutcome {
+function refused({ admission }: ClusterNode): ConfigResult {
   return { type: 'conflict', reason: admission.refusal?.reason ?? 'the cluster refuses this node' };
 }
 

@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { metered, Usage } from '../api/usage.ts';
+import { Metrics, metered } from '../api/metrics.ts';
 import { NO_TOKENS } from '../auth/access.ts';
-import { followTokens } from '../auth/token-file.ts';
+import { followTokens } from '../auth/tokens.ts';
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
-import { Gate } from '../http/authenticator.ts';
+import { Authenticator } from '../http/authenticator.ts';
 import { createHandler } from '../http/handler.ts';
 import { createHttpServer } from '../http/server.ts';
 import {
@@ -68,10 +68,10 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     log,
   });
   const { security } = renewal;
-  const usage = new Usage();
+  const metrics = new Metrics();
   const tokenFile = settings.tokens === undefined ? null : await followTokens(settings.tokens, log);
   const access = tokenFile?.tokens ?? NO_TOKENS;
-  const store = await openStore(directory, settings.durability, log, usage);
+  const store = await openStore(directory, settings.durability, log, metrics);
   const trace = openTrace(settings, store.incarnation, log);
   const failed = Promise.withResolvers<Error>();
   const left = Promise.withResolvers<void>();
@@ -110,11 +110,11 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   };
   const { addRoutes, isCall, accept } = service.links;
   const handler = createHandler({
-    service: metered(service, usage.http),
-    gate: new Gate(access),
+    service: metered(service, metrics.http),
+    authenticator: new Authenticator(access),
     origins: settings.allowOrigins,
     hosts: settings.allowHosts,
-    usage,
+    metrics,
     certificateExpiry: () => security.credentials.tls?.expiresAt ?? null,
     peerRoutes: addRoutes,
     agent: security.agent({ keepAlive: true }),
@@ -131,7 +131,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     settings.redis === undefined
       ? null
       : createRespServer({
-          service: metered(service, usage.redis),
+          service: metered(service, metrics.redis),
           access,
           clients,
           security,
@@ -217,7 +217,7 @@ function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: 
 }
 
 /** Waits for the former process of this node, which may still be answering its last requests. */
-async function openStore(directory: string, durability: Settings['durability'], log: Log, usage: Usage) {
+async function openStore(directory: string, durability: Settings['durability'], log: Log, metrics: Metrics) {
   const deadline = performance.now() + SUCCEED_WITHIN_MS;
   const rarely = seldom(log);
   const wrote = (milliseconds: number, bytes: number) => {
@@ -225,8 +225,8 @@ async function openStore(directory: string, durability: Settings['durability'], 
       const took = Math.round(milliseconds);
       rarely('warn', 'disk is slow', { directory, milliseconds: took, advice: SLOW_DISK_ADVICE });
     }
-    usage.flushTimes.add(milliseconds / 1_000);
-    usage.journalBytes += bytes;
+    metrics.flushTimes.add(milliseconds / 1_000);
+    metrics.journalBytes += bytes;
   };
   for (let attempt = 1; ; attempt += 1) {
     try {

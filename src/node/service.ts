@@ -11,14 +11,14 @@ import {
 } from '../api/reasons.ts';
 import type {
   ClockStatus,
-  ConfigOutcome,
   ConfigReport,
   ConfigRequest,
+  ConfigResult,
   CounterService,
-  Holdings,
   Isolation,
   Key,
   ListOutcome,
+  NodeStats,
   Operation,
   Outcome,
   PageOutcome,
@@ -31,7 +31,7 @@ import { existsAt, hasTtl, totalAt } from '../counter/state.ts';
 import type { NodeStore } from '../engine/ports.ts';
 import type { LoopReply } from '../engine/requests.ts';
 import { storedPage, valuesAlone } from '../engine/stored-page.ts';
-import { HOLDINGS_EVERY_MS, ISOLATION_GRACE, PENDING_LOOKED_AT } from '../limits.ts';
+import { ISOLATION_GRACE, PENDING_LOOKED_AT, STATS_MAX_AGE_MS } from '../limits.ts';
 import { reportOf, stalenessOf } from '../membership/report.ts';
 import { logGivenUp } from '../membership/store-contents.ts';
 import { explain } from '../observe/explain.ts';
@@ -61,8 +61,8 @@ export class Service implements CounterService {
   /** Consecutive ticks in which this node was not part of a majority. */
   #isolatedFor = 0;
 
-  #holdings: Holdings = { counters: 0, led: 0, pending: 0 };
-  #heldAt = -Infinity;
+  #stats: NodeStats = { counters: 0, led: 0, pending: 0 };
+  #statsAt = -Infinity;
   /** Null while this node stops. */
   #serving: ServingLog | null;
 
@@ -197,7 +197,7 @@ export class Service implements CounterService {
     else ask(loop, (reply) => done(outcomeOf(reply, this.#reasons)));
   }
 
-  configure(request: ConfigRequest): Promise<ConfigOutcome> {
+  configure(request: ConfigRequest): Promise<ConfigResult> {
     return this.#setup.configure(request);
   }
 
@@ -226,16 +226,16 @@ export class Service implements CounterService {
     return { reason: this.readiness().reason, isLasting: this.#isolatedFor >= ISOLATION_GRACE };
   }
 
-  holdings(): Holdings {
+  stats(): NodeStats {
     const now = performance.now();
-    if (now - this.#heldAt < HOLDINGS_EVERY_MS) return this.#holdings;
-    this.#heldAt = now;
-    this.#holdings = {
+    if (now - this.#statsAt < STATS_MAX_AGE_MS) return this.#stats;
+    this.#statsAt = now;
+    this.#stats = {
       counters: this.#store.size(),
       led: this.#node.loop?.counters.led ?? 0,
       pending: this.#store.allPending(null, PENDING_LOOKED_AT).length,
     };
-    return this.#holdings;
+    return this.#stats;
   }
 
   /** Why this node has no loop. */

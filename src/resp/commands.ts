@@ -9,7 +9,7 @@ import {
 import { CommandError } from './arguments.ts';
 import { COUNTER_COMMANDS } from './counter-commands.ts';
 import { OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
-import { asOperation, type Prepared, replyTo, safeToReport, type Told } from './operation.ts';
+import { type ActionResult, asOperation, type Prepared, replyTo, safeToReport } from './operation.ts';
 import { array, error, OK, QUEUED, simple } from './reply.ts';
 import type { Work } from './scheduler.ts';
 import { type CommandContext, isAuthenticated, SERVER_COMMANDS, SLOW_COMMANDS } from './server-commands.ts';
@@ -224,7 +224,7 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
 function* replyInOrder(
   commands: readonly Prepared[],
   operations: Prepared['operations'],
-  told: readonly Told[],
+  told: readonly ActionResult[],
 ): Work {
   yield `*${commands.length}\r\n`;
   let next = 0;
@@ -240,7 +240,10 @@ function* replyInOrder(
 }
 
 /** The counters that `operations` created or deleted, with whether each existed before them. */
-function existenceBefore(operations: Prepared['operations'], told: readonly Told[]): Map<string, boolean> {
+function existenceBefore(
+  operations: Prepared['operations'],
+  told: readonly ActionResult[],
+): Map<string, boolean> {
   const existed = new Map<string, boolean>();
   const exists = new Map<string, boolean>();
   for (const [place, { counter }] of operations.entries()) {

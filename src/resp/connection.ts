@@ -14,7 +14,7 @@ import { receive } from '../net/sockets.ts';
 import { prepare } from './commands.ts';
 import type { Increments } from './increments.ts';
 import { type Consumer, type MemoryBudget, OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
-import { type CounterOperation, carryOut, type Prepared, replyTo, slicesOf, type Told } from './operation.ts';
+import { type Action, type ActionResult, carryOut, type Prepared, replyTo, slicesOf } from './operation.ts';
 import { Output } from './output.ts';
 import { CommandReader, ProtocolError } from './parser.ts';
 import { error } from './reply.ts';
@@ -269,7 +269,7 @@ export class Connection implements Consumer {
   }
 
   /** Sums up a run of identical increments, and counts them as one. */
-  #add(operation: CounterOperation & { readonly type: 'add' }): void {
+  #add(operation: Action & { readonly type: 'add' }): void {
     const count = 1 + this.#reader.skipRepeats();
     const waiting = this.#expect();
     this.#hold(waiting, INTEGER_REPLY_BYTES * count);
@@ -284,13 +284,13 @@ export class Connection implements Consumer {
     const { operations, work } = prepared;
     // This connection's earlier increments must reach their counters first.
     if (this.#kind === 'step') this.#options.increments.flush();
-    const all = new Array<Told>(operations.length);
+    const all = new Array<ActionResult>(operations.length);
     let missing = operations.length;
     for (const places of operations.length === 1 ? [[0]] : slicesOf(operations)) {
       if (this.#operationsInFlight + places.length > MAX_OPERATIONS_IN_FLIGHT && this.#operationsInFlight > 0)
         yield null;
       this.#operationsInFlight += places.length;
-      const slice = places.map((place) => operations[place] as CounterOperation);
+      const slice = places.map((place) => operations[place] as Action);
       carryOut(this.#service(), slice, this.#session.readsLocally, (results) => {
         for (const [at, told] of results.entries()) {
           all[places[at] as number] = told;

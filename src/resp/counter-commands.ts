@@ -6,30 +6,17 @@ import type { Key, Operation, OperationResult } from '../api/service.ts';
 import { LOWEST, RESET } from '../counter/operation.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { expiryOf, isExpiry, NEVER } from './expiry.ts';
-import {
-  ADD,
-  type Add,
-  bounded,
-  type CounterOperation,
-  OVERFLOW,
-  type Prepared,
-  together,
-} from './operation.ts';
+import { type Action, ADD, type Add, bounded, OVERFLOW, type Prepared, together } from './operation.ts';
 import { array, bulk, integer, nothing, OK, simple, type Version } from './reply.ts';
 import type { CommandContext } from './server-commands.ts';
 
 type Prepare = (args: readonly string[], version: Version, host: CommandContext) => Prepared;
 
-function read(key: string, reply: CounterOperation['reply']): CounterOperation {
+function read(key: string, reply: Action['reply']): Action {
   return { type: 'read', counter: nameFromBytes(key), reply };
 }
 
-function step(
-  name: string,
-  asked: Operation,
-  reply: CounterOperation['reply'],
-  key: Key | null = null,
-): Prepared {
+function step(name: string, asked: Operation, reply: Action['reply'], key: Key | null = null): Prepared {
   return { operations: [{ type: 'step', counter: nameFromBytes(name), step: asked, key, reply }] };
 }
 

@@ -3,10 +3,10 @@
  * operation. INCR checks for overflow in consensus, where each operation is encoded, sent and applied separately.
  */
 import type { CounterService, Outcome } from '../api/service.ts';
-import { bounded, type CounterOperation, OVERFLOW, toldOf } from './operation.ts';
+import { type Action, bounded, OVERFLOW, toldOf } from './operation.ts';
 import { integer } from './reply.ts';
 
-type Increment = CounterOperation & { readonly type: 'add' };
+type Increment = Action & { readonly type: 'add' };
 
 interface Run {
   /** The service with the limits of the clients' token. */

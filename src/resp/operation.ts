@@ -9,7 +9,7 @@ import type { Keyspace } from './keyspace.ts';
 import { error } from './reply.ts';
 import type { Work } from './scheduler.ts';
 
-export type CounterOperation = {
+export type Action = {
   readonly counter: string;
   /** The reply once the counter has answered. `now`: milliseconds since 1970. */
   readonly reply: (result: OperationResult, now: number) => string;
@@ -22,7 +22,7 @@ export type CounterOperation = {
 );
 
 /** The reply, and whether the counter has answered. If not, nothing was changed, or that is unknown. */
-export interface Told {
+export interface ActionResult {
   readonly reply: string;
   readonly outcome: 'answered' | 'unavailable' | 'unknown';
   /** What a step did to its counter. */
@@ -31,18 +31,20 @@ export interface Told {
 
 /** A command whose arguments are right. */
 export interface Prepared {
-  readonly operations: readonly CounterOperation[];
+  readonly operations: readonly Action[];
   /** One reply for the command. Missing if it has one operation, whose reply it is. */
-  readonly join?: (told: readonly Told[]) => string;
+  readonly join?: (told: readonly ActionResult[]) => string;
   /**
    * Replaces `join` if the reply takes several turns, or depends on the order of commands. Such a command runs alone: after
    * all earlier ones, and before any later one. `rewind` is described in keyspace.ts.
    */
-  readonly work?: (told: readonly Told[], rewind?: Keyspace['rewind']) => Work;
+  readonly work?: (told: readonly ActionResult[], rewind?: Keyspace['rewind']) => Work;
 }
 
 /** One reply of all, or the error if a counter has not answered. */
-export function together(join: (replies: readonly string[]) => string): (told: readonly Told[]) => string {
+export function together(
+  join: (replies: readonly string[]) => string,
+): (told: readonly ActionResult[]) => string {
   return (told) => {
     const failed = told.find(({ outcome }) => outcome !== 'answered');
     if (failed === undefined) return join(told.map(({ reply }) => reply));
@@ -55,7 +57,7 @@ export function together(join: (replies: readonly string[]) => string): (told: r
 }
 
 /** Clients retry a whole transaction on CLUSTERDOWN, so it must not contain that code if any part may have run. */
-export function safeToReport(told: readonly Told[]): readonly Told[] {
+export function safeToReport(told: readonly ActionResult[]): readonly ActionResult[] {
   if (told.every(({ outcome }) => outcome === 'unavailable')) return told;
   return told.map((one) =>
     one.outcome === 'unavailable'
@@ -64,7 +66,7 @@ export function safeToReport(told: readonly Told[]): readonly Told[] {
   );
 }
 
-export function replyTo({ join }: Prepared, told: readonly Told[]): string {
+export function replyTo({ join }: Prepared, told: readonly ActionResult[]): string {
   return join === undefined ? (told[0]?.reply ?? '') : join(told);
 }
 
@@ -92,14 +94,14 @@ export function bounded(amount: bigint): Add {
 }
 
 /** In a transaction, reads and plain increments are steps, too: those of one counter take effect together. */
-export function asOperation(operation: CounterOperation): CounterOperation {
+export function asOperation(operation: Action): Action {
   if (operation.type === 'step') return operation;
   return { ...operation, type: 'step', step: operationOf(operation), key: null };
 }
 
 const READ: Add = { ...ADD, only: ['existing'] };
 
-function operationOf(operation: CounterOperation): Operation {
+function operationOf(operation: Action): Operation {
   if (operation.type === 'step') return operation.step;
   return operation.type === 'read' ? READ : bounded(operation.amount);
 }
@@ -110,15 +112,15 @@ function operationOf(operation: CounterOperation): Operation {
  */
 export function carryOut(
   service: CounterService,
-  operations: readonly CounterOperation[],
+  operations: readonly Action[],
   readsLocally: boolean,
-  done: (all: readonly Told[]) => void,
+  done: (all: readonly ActionResult[]) => void,
 ): void {
-  const all = new Array<Told>(operations.length);
+  const all = new Array<ActionResult>(operations.length);
   let missing = operations.length;
   if (missing === 0) done(all);
   const settle = (place: number, outcome: Outcome) => {
-    all[place] = toldOf(operations[place] as CounterOperation, outcome, service.now);
+    all[place] = toldOf(operations[place] as Action, outcome, service.now);
     missing -= 1;
     if (missing === 0) done(all);
   };
@@ -149,9 +151,9 @@ export function carryOut(
  * Splits the operations of a command into slices that can be submitted in different turns, and returns their positions.
  * All changes of one counter are in the same slice, in order, so that they stay atomic.
  */
-export function* slicesOf(operations: readonly CounterOperation[]): Generator<readonly number[], void> {
+export function* slicesOf(operations: readonly Action[]): Generator<readonly number[], void> {
   const groups = Map.groupBy(operations.keys(), (place) => {
-    const { type, counter } = operations[place] as CounterOperation;
+    const { type, counter } = operations[place] as Action;
     return type === 'read' ? place : counter;
   });
   let slice: number[] = [];
@@ -177,7 +179,7 @@ const KEY_PROBLEMS: Readonly<Record<Exclude<KeyVerdict['type'], 'answered'>, str
   'no room': 'this counter has no room for another key now: send the command again as it is',
 };
 
-export function toldOf(operation: CounterOperation, outcome: Outcome, now: number): Told {
+export function toldOf(operation: Action, outcome: Outcome, now: number): ActionResult {
   switch (outcome.type) {
     case 'applied':
       return {

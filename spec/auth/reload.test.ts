@@ -2,8 +2,7 @@ import { mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { followTokens } from '../../src/auth/token-file.ts';
-import { formatTokens, hashOf } from '../../src/auth/tokens.ts';
+import { followTokens, formatTokens, hashOf } from '../../src/auth/tokens.ts';
 
 async function directory(t: ExecutionContext): Promise<string> {
   const path = await mkdtemp(join(tmpdir(), 'quorate-tokens-'));

@@ -5,7 +5,7 @@ import type { CounterService, Outcome } from './service.ts';
 type Done = (outcome: Outcome) => void;
 
 /** The requests of one protocol. A request that is malformed does not get here. */
-export class Tally {
+export class ProtocolMetrics {
   /** Increments and all other changes, by outcome. */
   readonly changes = { counted: 0, recorded: 0, refused: 0, 'not-counted': 0, unknown: 0 };
   readonly reads = { local: { answered: 0, failed: 0 }, linearizable: { answered: 0, failed: 0 } };
@@ -16,16 +16,16 @@ export class Tally {
   waiting = 0;
 }
 
-export class Usage {
-  readonly http = new Tally();
-  readonly redis = new Tally();
+export class Metrics {
+  readonly http = new ProtocolMetrics();
+  readonly redis = new ProtocolMetrics();
   /** Writes to the journal, each with its flush. */
   readonly flushTimes = new Histogram();
   journalBytes = 0;
 }
 
 /** Wraps the service, and counts the requests of one protocol in `tally`. */
-export function metered(service: CounterService, tally: Tally): CounterService {
+export function metered(service: CounterService, tally: ProtocolMetrics): CounterService {
   const { changes, reads, changeTimes, readTimes } = tally;
   const change = (done: Done, requests: number): Done => {
     const began = performance.now();
@@ -78,12 +78,12 @@ export function metered(service: CounterService, tally: Tally): CounterService {
     readiness: () => service.readiness(),
     clockStatus: () => service.clockStatus(),
     isolation: () => service.isolation(),
-    holdings: () => service.holdings(),
+    stats: () => service.stats(),
   };
 }
 
 /** The outcome under the name that the field `Counter-Outcome` gives it. */
-function resultOf(outcome: Outcome): keyof Tally['changes'] {
+function resultOf(outcome: Outcome): keyof ProtocolMetrics['changes'] {
   switch (outcome.type) {
     case 'applied':
       return outcome.result.type === 'counted' ? 'counted' : 'refused';
