@@ -60,7 +60,7 @@ test('a push has what is on record sent at once', (t) => {
     from: 'b',
     message: { type: 'flushPending', watermark: number('1.1') },
   });
-  t.deepEqual(lines(pushed), ['to a, after the flush: submit a#1.1 +5, leader none']);
+  t.deepEqual(lines(pushed), ['to a, after flush: submit a#1.1 +5, leader none']);
 });
 
 test('asked by a reader, it tells of what it has answered 202', (t) => {

@@ -15,8 +15,8 @@ test(`${ACCEPT}: none is reachable: the amount is recorded, and durable before 2
   t.deepEqual(originating.increments(5, 7), [
     'to a: submit a#1.1 +12, leader none',
     'persist records now',
-    'reply 1, after the flush: recorded',
-    'reply 2, after the flush: recorded',
+    'reply 1, after flush: recorded',
+    'reply 2, after flush: recorded',
   ]);
   t.is(originating.records, 'sealed #1.1 +12, open none');
   t.is(originating.watermark, '1.1');
@@ -32,10 +32,10 @@ test(`${ACCEPT}: no majority within the time limit: 202 at the limit of each inc
   originating.world.alive = new Set(['a']);
   t.is(originating.origin.alarm, 100);
   t.deepEqual(originating.tickAt(99), []);
-  t.deepEqual(originating.tickAt(100), ['persist records now', 'reply 1, after the flush: recorded']);
+  t.deepEqual(originating.tickAt(100), ['persist records now', 'reply 1, after flush: recorded']);
   t.is(originating.records, 'sealed #1.1 +5, open none');
   t.is(originating.origin.alarm, 130);
-  t.deepEqual(originating.tickAt(130), ['persist records now', 'reply 2, after the flush: recorded']);
+  t.deepEqual(originating.tickAt(130), ['persist records now', 'reply 2, after flush: recorded']);
   t.is(originating.records, 'sealed #1.1 +5, open #1.2 +7');
   t.is(originating.watermark, '1.2');
 });
@@ -52,10 +52,7 @@ test('the pending of a partition is one sealed and one open batch, however many 
   const originating = alone();
   originating.increments(1);
   for (let i = 0; i < 1_000; i += 1) {
-    t.deepEqual(originating.increments(2), [
-      'persist records now',
-      `reply ${i + 2}, after the flush: recorded`,
-    ]);
+    t.deepEqual(originating.increments(2), ['persist records now', `reply ${i + 2}, after flush: recorded`]);
   }
   t.is(originating.records, 'sealed #1.1 +1, open #1.2 +2000');
   t.true(originating.origin.isOnRecord);
@@ -94,11 +91,11 @@ test('a recorded batch leaves only after its record is durable, with the amount 
   originating.increments(5);
   originating.increments(7);
   originating.increments(1);
-  t.deepEqual(originating.liveness('a', 'b'), ['to a, after the flush: submit a#1.1 +5, leader none']);
+  t.deepEqual(originating.liveness('a', 'b'), ['to a, after flush: submit a#1.1 +5, leader none']);
   t.deepEqual(originating.learned('1.1', 5), [
     'persist records later',
     'persist records now',
-    'to a, after the flush: submit a#1.2 +8, leader none',
+    'to a, after flush: submit a#1.2 +8, leader none',
   ]);
   t.is(originating.records, 'sealed #1.2 +8, open none');
 });
@@ -108,7 +105,7 @@ test('after a restart: the sealed batch is sent again first, under its own numbe
   const originating = new Originating({ pending, incarnation: 2 });
   t.true(originating.origin.busy);
   t.is(originating.watermark, '1.5');
-  t.deepEqual(originating.liveness('a', 'b'), ['to a, after the flush: submit a#1.5 +5, leader none']);
+  t.deepEqual(originating.liveness('a', 'b'), ['to a, after flush: submit a#1.5 +5, leader none']);
   t.deepEqual(originating.increments(7), [], 'new ones come after it');
   t.deepEqual(originating.learned('1.5', 5), ['persist records later', 'to a: submit a#2.1 +7, leader none']);
 });
@@ -121,7 +118,7 @@ test('after a restart: the open batch keeps its number, and grows until it is se
   t.deepEqual(originating.learned('1.5', 5), [
     'persist records later',
     'persist records now',
-    'to a, after the flush: submit a#1.6 +10, leader none',
+    'to a, after flush: submit a#1.6 +10, leader none',
   ]);
   t.deepEqual(originating.counted('1.6', 15), ['reply 1: counted 15, slot 1']);
 });
@@ -131,7 +128,7 @@ test('after a restart: an open batch that nothing was under way before is sealed
   const originating = new Originating({ pending, incarnation: 2 });
   t.deepEqual(originating.liveness('a', 'b'), [
     'persist records now',
-    'to a, after the flush: submit a#1.6 +6, leader none',
+    'to a, after flush: submit a#1.6 +6, leader none',
   ]);
 });
 
@@ -177,7 +174,7 @@ test(`${REFUSE}: what was recorded under another setting is kept, and what joins
   const originating = new Originating({ minority: 'refuse', pending, incarnation: 2 });
   originating.increments(4);
   originating.world.alive = new Set(['a']);
-  t.deepEqual(originating.turn(), ['persist records now', 'reply 1, after the flush: refused']);
+  t.deepEqual(originating.turn(), ['persist records now', 'reply 1, after flush: refused']);
   t.is(originating.records, 'sealed #1.5 +5, open #1.6 +6');
 });
 
@@ -185,7 +182,7 @@ test('without a majority here, a pushed batch goes to the reader, who may have o
   const originating = new Originating();
   originating.world.alive = new Set(['a']);
   originating.increments(5);
-  t.true(originating.push('b').includes('to b, after the flush: submit a#1.1 +5, leader none'));
+  t.true(originating.push('b').includes('to b, after flush: submit a#1.1 +5, leader none'));
   originating.world.alive = new Set(['a', 'b']);
   t.false(originating.push('b').some((line) => line.startsWith('to b')));
 });

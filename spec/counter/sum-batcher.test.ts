@@ -125,7 +125,7 @@ test('what is on record goes to a preferred leader after the flush', (t) => {
   const pending = { sealed: recorded('1.4 +7'), open: null };
   const originating = new Originating({ pending, incarnation: 2 });
   originating.world.preferredLeader = 'b';
-  t.deepEqual(originating.liveness('a', 'b', 'c'), ['to b, after the flush: submit a#1.4 +7, leader none']);
+  t.deepEqual(originating.liveness('a', 'b', 'c'), ['to b, after flush: submit a#1.4 +7, leader none']);
 });
 
 test('whoever asks for it again meanwhile, and whoever the preferred leader is by then: it has the time for one answer', (t) => {
@@ -158,7 +158,7 @@ for (const [what, again] of [
       sent.push(...again(originating));
       if (now >= (originating.origin.alarm ?? Infinity)) sent.push(...originating.tickAt(now));
     }
-    t.true(sent.includes('to a, after the flush: submit a#1.4 +7, leader 3.b'), 'phase 1 here');
+    t.true(sent.includes('to a, after flush: submit a#1.4 +7, leader 3.b'), 'phase 1 here');
   });
 }
 

@@ -84,9 +84,9 @@ function storingPage(): TestNode {
   cluster.connectAll();
   cluster.tick(2);
   const told = { vote: { ballot: { round: 1, node: 'a' }, slot: 1 }, isChosen: true };
-  const page = { type: 'swept', epoch: 2, after: '', until: null, isCarriedOver: true, size: 2 } as const;
+  const page = { type: 'swept', epoch: 2, after: '', until: null, isTransferred: true, size: 2 } as const;
   const apples = { ...told, counter: 'apples', state: zero };
-  testNode.loop.receive('b', [{ ...page, isCarriedOver: false, counters: [apples] }]);
+  testNode.loop.receive('b', [{ ...page, isTransferred: false, counters: [apples] }]);
   testNode.loop.receive('c', [{ ...page, counters: [apples, { ...told, counter: 'pears', state: null }] }]);
   testNode.turn();
   return testNode;

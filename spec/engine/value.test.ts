@@ -7,8 +7,8 @@ import {
   DISK_BUSY_FOR,
   DOUBT_AFTER,
   MAX_WAITING,
+  NOTIFY_INTERVAL,
   REPAIRS_AT_ONCE,
-  TELL_PAUSE,
 } from '../../src/limits.ts';
 import { accept, answer, chosen, learn, prepare } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
@@ -292,7 +292,7 @@ for (const others of [0, 20]) {
     const isAsked = ({ to, message }: { to: string; message: PeerMessage }) =>
       to === 'c' && peerWords(message).includes('accept ');
     t.false(testCluster.sent.some(isAsked));
-    testCluster.tick(TELL_PAUSE + 1);
+    testCluster.tick(NOTIFY_INTERVAL + 1);
     third.value('hits');
     testCluster.quiet();
     t.deepEqual(third.answers, ['1: 7 {a#1.3}']);

@@ -5,7 +5,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'votes in a new epoch without carrying the counter over',
     breaks: 'Changing the nodes: carrying over',
-    file: 'paxos/carry-over.ts',
+    file: 'paxos/transfer.ts',
     from: 'return epoch === 1 || (promise !== null && epochOf(promise) === epoch) || this.#isSwept();',
     to: 'return true;',
     seed: 6,
@@ -14,9 +14,9 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a counter is carried over from one former voter, not from a majority',
     breaks: 'Changing the nodes: carrying over',
-    file: 'paxos/carry-over.ts',
-    from: 'isMajority(before, [...heard.keys()])',
-    to: 'heard.size > 0',
+    file: 'paxos/transfer.ts',
+    from: 'isMajority(before, [...replies.keys()])',
+    to: 'replies.size > 0',
     seed: 10,
     caughtBy: 'chain',
   },
@@ -78,7 +78,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     name: 'a newcomer shows 0 for a counter whose chosen vote it has not heard',
     breaks: 'Changing the nodes: carrying over',
     file: 'engine/values.ts',
-    from: 'return !counters.isCarriedOver(counter) || counters.register(counter).vote !== null;',
+    from: 'return !counters.isTransferred(counter) || counters.register(counter).vote !== null;',
     to: 'return false;',
     seed: 40,
     caughtBy: 'shown',
@@ -96,11 +96,11 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     name: 'a node tells what it holds before it has closed the epoch',
     breaks: 'Changing the nodes: closing',
     file: 'paxos/replica.ts',
-    from: `if (message.epoch !== epoch || !(isCarriedOver || before.includes(self))) return [];
-        return [send(from, { type: 'carryOverReply', epoch, vote, chosen: this.chosen, isCarriedOver })];`,
-    to: `if (message.epoch === epoch && !(isCarriedOver || before.includes(self))) return [];
-        const told = { vote, chosen: this.chosen, isCarriedOver: isCarriedOver && message.epoch === epoch };
-        return [send(from, { type: 'carryOverReply', epoch: message.epoch, ...told })];`,
+    from: `if (message.epoch !== epoch || !(isTransferred || before.includes(self))) return [];
+        return [send(from, { type: 'transferReply', epoch, vote, chosen: this.chosen, isTransferred })];`,
+    to: `if (message.epoch === epoch && !(isTransferred || before.includes(self))) return [];
+        const told = { vote, chosen: this.chosen, isTransferred: isTransferred && message.epoch === epoch };
+        return [send(from, { type: 'transferReply', epoch: message.epoch, ...told })];`,
     seed: 1590,
     caughtBy: 'chain',
   },
@@ -199,9 +199,9 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a read is answered before the counter is carried over',
     breaks: 'Changing the nodes: reads',
-    file: 'paxos/carry-over.ts',
-    from: "return question.type === 'read' ? this.#isOfThisEpoch(this.#durable().promise) : this.isDone;",
-    to: "return question.type === 'read' || this.isDone;",
+    file: 'paxos/transfer.ts',
+    from: "return query.type === 'read' ? this.#isInCurrentEpoch(this.#durable().promise) : this.isDone;",
+    to: "return query.type === 'read' || this.isDone;",
     seed: 56,
     caughtBy: 'linearizable',
   },

@@ -57,7 +57,7 @@ export const OF_TIME: readonly Mutant[] = [
   {
     name: 'a proposer applies windows with a clock that is not synchronized',
     breaks: 'Time, 6',
-    file: 'paxos/waiting.ts',
+    file: 'paxos/proposer.ts',
     from: 'if (!isSynchronized && needsTime(state, command)) return false;',
     to: '',
     isOfTime,

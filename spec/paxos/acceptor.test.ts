@@ -38,8 +38,8 @@ interface Outcome {
 
 const PROMISED: Outcome = { verdict: 'promised', promise: 'of the message', vote: 'kept' };
 const ACCEPTED: Outcome = { verdict: 'accepted', promise: 'of the message', vote: 'of the message' };
-const REPEATED: Outcome = { verdict: 'repeated', promise: 'kept', vote: 'kept' };
-const REFUSED: Outcome = { verdict: 'refused', promise: 'kept', vote: 'kept' };
+const DUPLICATE: Outcome = { verdict: 'duplicate', promise: 'kept', vote: 'kept' };
+const REJECTED: Outcome = { verdict: 'rejected', promise: 'kept', vote: 'kept' };
 
 interface Cell {
   readonly prepare: Outcome;
@@ -50,7 +50,7 @@ interface Cell {
 const UNREACHABLE = 'unreachable';
 
 const below: Cell = { prepare: PROMISED, accept: ACCEPTED };
-const above: Cell = { prepare: REFUSED, accept: REFUSED };
+const above: Cell = { prepare: REJECTED, accept: REJECTED };
 
 /** One line for each promise, one cell for each vote. A missing cell does not compile. */
 const table: Record<keyof typeof promises, Record<keyof typeof votes, Cell | typeof UNREACHABLE>> = {
@@ -85,12 +85,12 @@ const table: Record<keyof typeof promises, Record<keyof typeof votes, Cell | typ
     'of a higher ballot': UNREACHABLE,
   },
   'of the same ballot': {
-    none: { prepare: REPEATED, accept: ACCEPTED },
-    'of a lower ballot': { prepare: REPEATED, accept: ACCEPTED },
-    'of the same round, by a lower node': { prepare: REPEATED, accept: ACCEPTED },
-    'of the same ballot, in a lower slot': { prepare: REPEATED, accept: ACCEPTED },
-    'the same': { prepare: REPEATED, accept: REPEATED },
-    'of the same ballot, in a higher slot': { prepare: REPEATED, accept: REFUSED },
+    none: { prepare: DUPLICATE, accept: ACCEPTED },
+    'of a lower ballot': { prepare: DUPLICATE, accept: ACCEPTED },
+    'of the same round, by a lower node': { prepare: DUPLICATE, accept: ACCEPTED },
+    'of the same ballot, in a lower slot': { prepare: DUPLICATE, accept: ACCEPTED },
+    'the same': { prepare: DUPLICATE, accept: DUPLICATE },
+    'of the same ballot, in a higher slot': { prepare: DUPLICATE, accept: REJECTED },
     'of the same round, by a higher node': UNREACHABLE,
     'of a higher ballot': UNREACHABLE,
   },
@@ -182,7 +182,7 @@ test('P1a: it accepts a vote if and only if it has not promised a higher ballot'
         const verdict = acceptor.step(input);
         if (isNews) {
           const mayAccept = promised.every((other) => compareBallots(other, input.vote.ballot) <= 0);
-          t.is(verdict, mayAccept ? 'accepted' : 'refused');
+          t.is(verdict, mayAccept ? 'accepted' : 'rejected');
         }
         if (verdict === 'promised' && input.type === 'prepare') promised.push(input.ballot);
         if (verdict === 'accepted' && input.type === 'accept') promised.push(input.vote.ballot);

@@ -1,33 +1,33 @@
 import test from 'ava';
-import { type Leaves, send } from '../../src/paxos/effects.ts';
-import type { Message, Shape } from '../../src/paxos/message.ts';
+import { type Release, send } from '../../src/paxos/effects.ts';
+import type { Message, TypeConfig } from '../../src/paxos/message.ts';
 
-type MessageType = Message<Shape>['type'];
+type MessageType = Message<TypeConfig>['type'];
 
 /** What tells of something that a crash could still take back waits for the disk. */
-const leaves: Record<MessageType, Leaves> = {
-  prepare: 'at once',
-  promise: 'after the flush',
-  accept: 'at once',
-  accepted: 'after the flush',
-  nack: 'at once',
-  chosen: 'at leisure',
-  fetch: 'at once',
-  learn: 'at once',
-  submit: 'at once',
-  counted: 'at once',
-  piggybackedRead: 'at once',
-  piggybackedReply: 'at once',
-  read: 'at once',
-  readReply: 'at once',
-  flushPending: 'at once',
-  carryOver: 'at once',
-  carryOverReply: 'after the flush',
+const release: Record<MessageType, Release> = {
+  prepare: 'immediately',
+  promise: 'after flush',
+  accept: 'immediately',
+  accepted: 'after flush',
+  nack: 'immediately',
+  chosen: 'lazily',
+  fetch: 'immediately',
+  learn: 'immediately',
+  submit: 'immediately',
+  counted: 'immediately',
+  piggybackedRead: 'immediately',
+  piggybackedReply: 'immediately',
+  read: 'immediately',
+  readReply: 'immediately',
+  flushPending: 'immediately',
+  transfer: 'immediately',
+  transferReply: 'after flush',
 };
 
-for (const type of Object.keys(leaves) as MessageType[]) {
-  test(`${type} leaves ${leaves[type]}`, (t) => {
-    t.is(send('b', { type }).leaves, leaves[type]);
-    t.is(send('b', { type }, 'after the flush').leaves, 'after the flush', 'a sender may be stricter');
+for (const type of Object.keys(release) as MessageType[]) {
+  test(`${type} release ${release[type]}`, (t) => {
+    t.is(send('b', { type }).release, release[type]);
+    t.is(send('b', { type }, 'after flush').release, 'after flush', 'a sender may be stricter');
   });
 }

@@ -28,7 +28,7 @@ export const notes: Machine<Notes> = {
   zero: [],
   apply: (state, note) => (covers(state, note.origin, note.number) ? state : [...state, note]),
   origin: ({ origin }) => origin,
-  areOfOneLane: (note, other) => note.origin === other.origin,
+  isSameLane: (note, other) => note.origin === other.origin,
   isLater: (note, other) => note.number > other.number,
   counts: (state, note) => covers(state, note.origin, note.number),
   outcome(state, note) {

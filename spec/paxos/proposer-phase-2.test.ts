@@ -1,5 +1,5 @@
 import test from 'ava';
-import { TELL_PAUSE } from '../../src/limits.ts';
+import { NOTIFY_INTERVAL } from '../../src/limits.ts';
 import { vote } from './notes.ts';
 import { Proposing } from './proposing.ts';
 
@@ -21,8 +21,8 @@ test('one accept is under way per counter; batches that arrive meanwhile go into
   t.deepEqual(proposing.accepted('b', '1.a/2'), [
     'to a: counted as number 2, slot 2',
     'to a: learn 1.a/2 = [a1 a2]',
-    'to b, at leisure: chosen 1.a/2',
-    'to c, at leisure: chosen 1.a/2',
+    'to b, lazily: chosen 1.a/2',
+    'to c, lazily: chosen 1.a/2',
     ...accepts('1.a/3 = [a1 a2 b2 c4]'),
   ]);
 });
@@ -71,8 +71,8 @@ test('accepted by a majority: each origin is told its own batch, all nodes that 
   t.deepEqual(proposing.accepted('b', '1.a/2').slice(0, 4), [
     'to c: counted as number 2, slot 2',
     'to a: learn 1.a/2 = [a1 c1]',
-    'to b, at leisure: chosen 1.a/2',
-    'to c, at leisure: chosen 1.a/2',
+    'to b, lazily: chosen 1.a/2',
+    'to c, lazily: chosen 1.a/2',
   ]);
   proposing.accepted('b', '1.a/3');
   t.deepEqual(proposing.accepted('c', '1.a/3').slice(0, 2), [
@@ -150,8 +150,8 @@ test('a read rides on the accept under way, if that is not below what it heard o
     'to b: piggybackedReply round 1.3: 1.a/2 = [a1 a2]',
     'to c: piggybackedReply round 1.7: 1.a/2 = [a1 a2]',
     'to a: learn 1.a/2 = [a1 a2]',
-    'to b, at leisure: chosen 1.a/2',
-    'to c, at leisure: chosen 1.a/2',
+    'to b, lazily: chosen 1.a/2',
+    'to c, lazily: chosen 1.a/2',
   ]);
 });
 
@@ -168,8 +168,8 @@ test('a read that heard of a higher vote rides on the next accept that starts af
   t.deepEqual(proposing.accepted('b', '1.a/3'), [
     'to c: piggybackedReply round 1.7: 1.a/3 = [a1 a2]',
     'to a: learn 1.a/3 = [a1 a2]',
-    'to b, at leisure: chosen 1.a/3',
-    'to c, at leisure: chosen 1.a/3',
+    'to b, lazily: chosen 1.a/3',
+    'to c, lazily: chosen 1.a/3',
     ...accepts('1.a/4 = [a1 a2]'),
   ]);
 });
@@ -199,8 +199,8 @@ test('a majority is asked, and the others when it has not answered in time', (t)
   t.deepEqual(proposing.accepted('c', '1.a/2'), [
     'to a: counted as number 2, slot 2',
     'to a: learn 1.a/2 = [a1 a2]',
-    'to b, at leisure: chosen 1.a/2',
-    'to c, at leisure: chosen 1.a/2',
+    'to b, lazily: chosen 1.a/2',
+    'to c, lazily: chosen 1.a/2',
   ]);
 });
 
@@ -229,19 +229,19 @@ test('who was not asked learns the state from who proposes', (t) => {
   t.deepEqual(proposing.accepted('b', '1.a/2'), [
     'to c: counted as number 2, slot 2',
     'to a: learn 1.a/2 = [a1 c1]',
-    'to b, at leisure: chosen 1.a/2',
-    'to c, at leisure: learn 1.a/2 = [a1 c1]',
+    'to b, lazily: chosen 1.a/2',
+    'to c, lazily: learn 1.a/2 = [a1 c1]',
   ]);
   proposing.known.chosen = vote('1.a/3 a1 c1 a2');
   proposing.submit('a2');
   proposing.accepted('a', '1.a/3');
   proposing.accepted('b', '1.a/3');
   t.false(proposing.proposer.busy);
-  t.true(proposing.proposer.isTelling);
-  t.is(proposing.proposer.alarm, TELL_PAUSE);
+  t.true(proposing.proposer.isNotifying);
+  t.is(proposing.proposer.alarm, NOTIFY_INTERVAL);
   proposing.liveness('a');
-  t.is(proposing.proposer.alarm, TELL_PAUSE, 'also without a majority');
+  t.is(proposing.proposer.alarm, NOTIFY_INTERVAL, 'also without a majority');
   proposing.liveness('a', 'b', 'c');
-  t.deepEqual(proposing.tickAt(TELL_PAUSE), ['to c, at leisure: learn 1.a/3 = [a1 c1 a2]']);
-  t.false(proposing.proposer.isTelling);
+  t.deepEqual(proposing.tickAt(NOTIFY_INTERVAL), ['to c, lazily: learn 1.a/3 = [a1 c1 a2]']);
+  t.false(proposing.proposer.isNotifying);
 });

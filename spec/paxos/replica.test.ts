@@ -77,7 +77,7 @@ test('an acceptor that promised less makes the promise durable, then answers wit
   const replicating = new Replicating({ promise: '1.b', vote: '1.b/2 b1 b2', chosen: '1.b/1 b1' });
   t.deepEqual(replicating.prepare('c', '2.c'), [
     ...register,
-    'to c, after the flush: promise 2.c, vote 1.b/2 = [b1 b2], chosen 1.b/1 = [b1]',
+    'to c, after flush: promise 2.c, vote 1.b/2 = [b1 b2], chosen 1.b/1 = [b1]',
   ]);
   t.deepEqual(replicating.replica.register.promise, ballot('2.c'));
 });
@@ -85,9 +85,7 @@ test('an acceptor that promised less makes the promise durable, then answers wit
 test('a prepare that comes twice is answered twice; the second answer waits for the same flush', (t) => {
   const replicating = new Replicating();
   replicating.prepare('c', '2.c');
-  t.deepEqual(replicating.prepare('c', '2.c'), [
-    'to c, after the flush: promise 2.c, vote none, chosen none',
-  ]);
+  t.deepEqual(replicating.prepare('c', '2.c'), ['to c, after flush: promise 2.c, vote none, chosen none']);
 });
 
 test('what a promise tells to be chosen is learned, though its ballot is over', (t) => {
@@ -109,9 +107,9 @@ test('otherwise it answers with a nack that carries the promised ballot, and cha
 
 test('promise and vote become durable before accepted leaves', (t) => {
   const replicating = new Replicating({ promise: '1.b', vote: '1.b/2 b1 b2' });
-  t.deepEqual(replicating.accept('c', '2.c/3 c1'), [...register, 'to c, after the flush: accepted 2.c/3']);
+  t.deepEqual(replicating.accept('c', '2.c/3 c1'), [...register, 'to c, after flush: accepted 2.c/3']);
   t.deepEqual(replicating.replica.register, { promise: ballot('2.c'), vote: vote('2.c/3 c1'), chosen: null });
-  t.deepEqual(replicating.accept('c', '2.c/3 c1'), ['to c, after the flush: accepted 2.c/3'], 'heard twice');
+  t.deepEqual(replicating.accept('c', '2.c/3 c1'), ['to c, after flush: accepted 2.c/3'], 'heard twice');
   t.deepEqual(replicating.accept('c', '2.c/2'), ['to c: nack 2.c, promised 2.c'], 'an old slot');
 });
 

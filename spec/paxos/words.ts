@@ -1,11 +1,11 @@
 /** Messages and effects as one line each, for tests to compare and people to read. */
 import type { Ballot, VoteId } from '../../src/paxos/ballot.ts';
 import type { Effect } from '../../src/paxos/effects.ts';
-import type { Message, RoundId, Shape, VoteOf } from '../../src/paxos/message.ts';
+import type { Message, RoundId, TypeConfig, VoteOf } from '../../src/paxos/message.ts';
 import type { ReadReply } from '../../src/paxos/reader.ts';
 
 /** Formats a state machine's own types. */
-export interface Words<T extends Shape> {
+export interface Words<T extends TypeConfig> {
   state(state: T['state']): string;
   command(command: T['command']): string;
   outcome(outcome: T['outcome']): string;
@@ -20,7 +20,7 @@ export function idWords(id: VoteId | null): string {
   return id === null ? 'none' : `${ballotWords(id.ballot)}/${id.slot}`;
 }
 
-export function voteWords<T extends Shape>(vote: VoteOf<T> | null, words: Words<T>): string {
+export function voteWords<T extends TypeConfig>(vote: VoteOf<T> | null, words: Words<T>): string {
   return vote === null ? 'none' : `${idWords(vote)} = ${words.state(vote.state)}`;
 }
 
@@ -28,7 +28,7 @@ function roundWords({ incarnation, sequence }: RoundId): string {
   return `round ${incarnation}.${sequence}`;
 }
 
-export function messageWords<T extends Shape>(message: Message<T>, words: Words<T>): string {
+export function messageWords<T extends TypeConfig>(message: Message<T>, words: Words<T>): string {
   const { type } = message;
   switch (message.type) {
     case 'prepare':
@@ -67,16 +67,16 @@ export function messageWords<T extends Shape>(message: Message<T>, words: Words<
         `watermark ${pushed}`,
       ].join(', ');
     }
-    case 'carryOver':
+    case 'transfer':
       return `${type} into ${message.epoch}`;
-    case 'carryOverReply':
-      return `${type} into ${message.epoch}: ${voteWords(message.vote, words)}${message.isCarriedOver ? ', done' : ''}`;
+    case 'transferReply':
+      return `${type} into ${message.epoch}: ${voteWords(message.vote, words)}${message.isTransferred ? ', done' : ''}`;
     case 'flushPending':
       return `${type} ${words.watermark(message.watermark)}`;
   }
 }
 
-export function readWords<T extends Shape>(answer: ReadReply<T>, words: Words<T>): string {
+export function readWords<T extends TypeConfig>(answer: ReadReply<T>, words: Words<T>): string {
   const unheard = answer.unheard.length === 0 ? '' : `, not heard: ${answer.unheard.join(' ')}`;
   return answer.type === 'read'
     ? `read ${voteWords(answer.vote, words)}${unheard}`
@@ -84,14 +84,14 @@ export function readWords<T extends Shape>(answer: ReadReply<T>, words: Words<T>
 }
 
 /** Leaves out observations: they affect only the timing of later steps. */
-export function effectWords<T extends Shape, A>(
+export function effectWords<T extends TypeConfig, A>(
   effect: Effect<T, A>,
   words: Words<T>,
   answerWords: (answer: A) => string,
 ): string | [] {
   if (effect.type === 'observe') return [];
   if (effect.type === 'persist') return `persist ${effect.what} ${effect.when}`;
-  const gated = effect.leaves === 'at once' ? '' : `, ${effect.leaves}`;
+  const gated = effect.release === 'immediately' ? '' : `, ${effect.release}`;
   return effect.type === 'send'
     ? `to ${effect.to}${gated}: ${messageWords(effect.message, words)}`
     : `reply ${effect.request}${gated}: ${answerWords(effect.reply)}`;

@@ -248,9 +248,9 @@ export const NO_ACTION = [
   },
   {
     action: 'the nodes never change: Membership.tla models changes',
-    steps: ['Counter epoch', 'Counter carryOver', 'Proposer epoch', 'Reader epoch'],
-    takes: ['carryOver', 'carryOverReply'],
-    gives: ['send carryOver', 'send carryOverReply'],
+    steps: ['Counter epoch', 'Counter transfer', 'Proposer epoch', 'Reader epoch'],
+    takes: ['transfer', 'transferReply'],
+    gives: ['send transfer', 'send transferReply'],
     events: ['entered', 'told'],
   },
   {

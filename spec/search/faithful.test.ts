@@ -84,7 +84,7 @@ test('the text tells all private fields of the roles', async (t) => {
     '_phase',
     '_waiting',
     '_reads',
-    '_defeats',
+    '_preemptions',
     '_rounds',
     '_open',
     '_underWay',

@@ -16,7 +16,7 @@ type Fields = Record<string, unknown>;
 const SKIPPED = new Set(['_machine']);
 
 /** Collections whose order of insertion no role looks at. */
-const UNORDERED = new Set(['origins', 'promises', 'answers', 'floor', 'asked', 'accepted', '_untold']);
+const UNORDERED = new Set(['origins', 'promises', 'answers', 'floor', 'asked', 'accepted', '_unnotified']);
 
 export function write(root: object): string {
   return JSON.stringify(writePart(root, new Set()));

@@ -36,8 +36,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a read takes a chosen vote that is at least as high',
     change: {
       file: 'paxos/reader.ts',
-      from: 'const known = heard.some(({ chosen }) => isHighest(chosen));',
-      to: 'const known = heard.some(({ chosen }) => compareVotes(chosen, highest) >= 0);',
+      from: 'const known = replies.some(({ chosen }) => isHighest(chosen));',
+      to: 'const known = replies.some(({ chosen }) => compareVotes(chosen, highest) >= 0);',
     },
     configuration: configuration('late chosen', {
       operations: [increment('a'), increment('b'), read('a')],
@@ -67,8 +67,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a read takes votes that are at least as high as one of them',
     change: {
       file: 'paxos/reader.ts',
-      from: '  const highest = highestVote(heard.map(({ vote }) => vote));',
-      to: "  const votes = heard.map(({ vote }) => vote).toSorted(compareVotes);\n  const highest = votes[votes.length - majority(nodes)] ?? null;\n  if (highest !== null) return { type: 'chosen', vote: highest };",
+      from: '  const highest = highestVote(replies.map(({ vote }) => vote));',
+      to: "  const votes = replies.map(({ vote }) => vote).toSorted(compareVotes);\n  const highest = votes[votes.length - majority(nodes)] ?? null;\n  if (highest !== null) return { type: 'chosen', vote: highest };",
     },
     configuration: configuration('two votes', {
       operations: [increment('a'), increment('b'), read('c')],
@@ -123,14 +123,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a promise leaves before it is durable',
-    change: { file: 'paxos/effects.ts', from: "promise: 'after the flush',", to: "promise: 'at once'," },
+    change: { file: 'paxos/effects.ts', from: "promise: 'after flush',", to: "promise: 'immediately'," },
     configuration: configuration('one increment', { operations: [increment('a')] }),
     broken: /promise leaves before/,
     length: 1,
   },
   {
     name: 'a vote is reported before it is durable',
-    change: { file: 'paxos/effects.ts', from: "accepted: 'after the flush',", to: "accepted: 'at once'," },
+    change: { file: 'paxos/effects.ts', from: "accepted: 'after flush',", to: "accepted: 'immediately'," },
     configuration: configuration('one increment', { operations: [increment('a')] }),
     broken: /accepted leaves before/,
     length: 5,

@@ -148,7 +148,7 @@ export class SearchedNode {
     for (const effect of this.counter.step(input)) {
       if (effect.type === 'observe') continue;
       if (effect.type === 'persist') this.#persist(effect.what, effect.when);
-      else if (effect.leaves !== 'after the flush' || !this.#lead(effect)) this.#carryOut(effect, inbox);
+      else if (effect.release !== 'after flush' || !this.#lead(effect)) this.#carryOut(effect, inbox);
     }
   }
 

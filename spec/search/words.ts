@@ -56,8 +56,8 @@ function messageWords(message: CounterMessage): string {
       return `piggybackedRead for ${message.reader}`;
     case 'piggybackedReply':
       return `piggybackedReply ${voteWords(message.vote)}`;
-    case 'carryOver':
-    case 'carryOverReply':
+    case 'transfer':
+    case 'transferReply':
     case 'read':
       return message.type;
     case 'readReply':

@@ -29,7 +29,7 @@ for (const [title, state] of Object.entries(LARGE)) {
       type: 'swept',
       epoch: 2,
       after: '',
-      isCarriedOver: true,
+      isTransferred: true,
       size: 0,
       ...page,
     });

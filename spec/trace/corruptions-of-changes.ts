@@ -58,7 +58,7 @@ export const corruptions: readonly Case[] = [
       if (promise === undefined || entered === undefined) return false;
       const { incarnation, clock, counter } = promise;
       const to = [...all.keys()].find((other) => other !== node);
-      const told = { event: 'told', to, vote: null, chosen: null, isCarriedOver: false };
+      const told = { event: 'told', to, vote: null, chosen: null, isTransferred: false };
       const head = { node, incarnation, number: 0, clock };
       lines.splice(index + 1, 0, { ...entered, ...head }, { ...head, counter, ...told } as unknown as Forged);
       return true;

@@ -87,7 +87,7 @@ const FORMS: {
   learned: { vote },
   learn: { to: node, vote },
   piggybackedReply: { to: node, round: number, vote },
-  told: { to: node, vote: orNull(vote), chosen: orNull(vote), isCarriedOver: oneOf(true, false) },
+  told: { to: node, vote: orNull(vote), chosen: orNull(vote), isTransferred: oneOf(true, false) },
   sealed: { batch },
   submit: { to: node, origin: node, batch },
   counted: { to: node, batch: number, total: amount, slot: positive },

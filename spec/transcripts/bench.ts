@@ -191,7 +191,7 @@ export class Bench {
     if (effect.type === 'persist') {
       this.#options.note(`${node}: persist ${effect.what} ${effect.when}`);
       if (effect.when !== 'later') life.hasToFlush = true;
-    } else if (effect.leaves === 'after the flush' && life.hasToFlush) {
+    } else if (effect.release === 'after flush' && life.hasToFlush) {
       life.held.push(effect);
     } else return this.#carryOut(node, effect);
     return [];

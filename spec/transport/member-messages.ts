@@ -62,12 +62,12 @@ const succession: Table<SuccessionMessage> = {
     watermark,
   }),
   flushPending: fc.record({ watermark }),
-  carryOver: fc.record({ epoch }),
-  carryOverReply: fc.record({
+  transfer: fc.record({ epoch }),
+  transferReply: fc.record({
     epoch,
     vote: fc.option(vote),
     chosen: fc.option(vote),
-    isCarriedOver: fc.boolean(),
+    isTransferred: fc.boolean(),
   }),
 };
 
@@ -87,7 +87,7 @@ export const memberMessage = oneOf<MemberMessage>({
     epoch,
     after: fc.oneof(counter, fc.constant('')),
     until: fc.option(counter),
-    isCarriedOver: fc.boolean(),
+    isTransferred: fc.boolean(),
     size: fc.nat(),
     counters: fc.array(swept, { maxLength: 5 }),
   }),

@@ -85,13 +85,13 @@ export const counterMessages: { readonly [T in Type]: fc.Arbitrary<Of<T>> } = {
   }),
   piggybackedReply: fc.record({ type: type('piggybackedReply'), round, vote }),
   read: fc.record({ type: type('read'), epoch: fc.integer({ min: 1, max: 300 }), round }),
-  carryOver: fc.record({ type: type('carryOver'), epoch: natural }),
-  carryOverReply: fc.record({
-    type: type('carryOverReply'),
+  transfer: fc.record({ type: type('transfer'), epoch: natural }),
+  transferReply: fc.record({
+    type: type('transferReply'),
     epoch: natural,
     vote: nullable(vote),
     chosen: nullable(vote),
-    isCarriedOver: fc.boolean(),
+    isTransferred: fc.boolean(),
   }),
   readReply: fc.record({
     type: type('readReply'),

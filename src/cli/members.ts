@@ -155,7 +155,7 @@ async function follow(node: Address, before: Report, wanted: Change): Promise<Re
       const hasAnswered = status !== null;
       latest = await latestOf([node, ...latest.actors, ...wanted.actors], latest);
       const isDone =
-        status === 200 ? performance.now() > meetUntil || haveMet(latest) : isCarriedOver(latest);
+        status === 200 ? performance.now() > meetUntil || haveMet(latest) : isTransferred(latest);
       if (hasAnswered && isDone) return latest;
       progress.show('The nodes carry the counters over.', Math.min(...reached(latest)));
       if (hasAnswered) await pause(POLL_MS);
@@ -195,7 +195,7 @@ function haveMet({ nodes }: Report): boolean {
   return nodes.every(({ unreachableSince }) => unreachableSince === undefined);
 }
 
-function isCarriedOver(report: Report): boolean {
+function isTransferred(report: Report): boolean {
   const shares = reached(report);
   return 2 * shares.length > report.nodes.length && shares.every((share) => share === 1);
 }

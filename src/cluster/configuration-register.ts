@@ -23,7 +23,7 @@ export const successionMachine: Machine<SuccessionShape> = {
   apply: (state, { configuration }) => state ?? configuration,
   needsTime: () => false,
   origin: ({ origin }) => origin,
-  areOfOneLane: (proposal, other) => proposal.origin === other.origin,
+  isSameLane: (proposal, other) => proposal.origin === other.origin,
   isLater: () => true,
   counts: (state) => state !== null,
   outcome: (state) => state,

@@ -190,25 +190,25 @@ const codecs: { readonly [T in Type]: MessageCodec<Of<T>> } = {
     encode: (to, { watermark }) => encodeNumber(to, watermark),
     decode: (from) => ({ type: 'flushPending', watermark: decodeNumber(from) }),
   },
-  carryOver: {
+  transfer: {
     code: 16,
     encode: (to, { epoch }) => to.natural(epoch),
-    decode: (from) => ({ type: 'carryOver', epoch: from.natural('epoch') }),
+    decode: (from) => ({ type: 'transfer', epoch: from.natural('epoch') }),
   },
-  carryOverReply: {
+  transferReply: {
     code: 17,
-    encode(to, { epoch, vote, chosen, isCarriedOver }, nodes) {
+    encode(to, { epoch, vote, chosen, isTransferred }, nodes) {
       to.natural(epoch);
       to.optional(vote, (one) => encodeVote(to, one, nodes));
       encodeChosen(to, chosen, vote, nodes);
-      to.natural(isCarriedOver ? 1 : 0);
+      to.natural(isTransferred ? 1 : 0);
     },
     decode(from, nodes) {
       const epoch = from.natural('epoch');
       const vote = from.optional('vote of a register', () => decodeVote(from, nodes));
       const chosen = decodeChosen(from, vote, nodes);
-      const isCarriedOver = from.choice(2, 'whether a register is carried over') === 1;
-      return { type: 'carryOverReply', epoch, vote, chosen, isCarriedOver };
+      const isTransferred = from.choice(2, 'whether a register is carried over') === 1;
+      return { type: 'transferReply', epoch, vote, chosen, isTransferred };
     },
   },
 };

@@ -55,12 +55,12 @@ const succession = z.discriminatedUnion('type', [
     watermark: z.null(),
   }),
   about('flushPending', { watermark: z.null() }),
-  about('carryOver', { epoch }),
-  about('carryOverReply', {
+  about('transfer', { epoch }),
+  about('transferReply', {
     epoch,
     vote: vote.nullable(),
     chosen: vote.nullable(),
-    isCarriedOver: z.boolean(),
+    isTransferred: z.boolean(),
   }),
 ]);
 
@@ -86,7 +86,7 @@ export function encodeMember(to: ByteWriter, message: MemberMessage, nodes: Node
       to.natural(message.epoch);
       to.text(message.after);
       to.optional(message.until, (name) => to.text(name));
-      to.natural(message.isCarriedOver ? 1 : 0);
+      to.natural(message.isTransferred ? 1 : 0);
       to.natural(message.size);
       to.list(message.counters, (counter) => encodeSwept(to, counter, nodes));
       return;
@@ -125,7 +125,7 @@ export function decodeMember(code: number, from: ByteReader, nodes: NodeNames): 
         epoch: from.natural('epoch'),
         after: decodeStart(from),
         until: from.optional('end of a page', () => decodeCounter(from)),
-        isCarriedOver: from.choice(2, 'whether a page is carried over') === 1,
+        isTransferred: from.choice(2, 'whether a page is carried over') === 1,
         size: from.natural('number of counters'),
         counters: from.list('counters of a page', () => decodeSwept(from, nodes)),
       };

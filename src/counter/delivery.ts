@@ -1,7 +1,7 @@
 import { MAX_ADAPTIVE_TIMEOUT } from '../limits.ts';
 import { type Ballot, type NodeName, roundInEpoch } from '../paxos/ballot.ts';
-import { type Leaves, send } from '../paxos/effects.ts';
-import { type Environment, growingPause } from '../paxos/environment.ts';
+import { type Release, send } from '../paxos/effects.ts';
+import { backoff, type Environment } from '../paxos/environment.ts';
 import type { Command } from './state.ts';
 
 /** The part of this node's replica that an origin looks at. */
@@ -31,7 +31,7 @@ export function submit(
   { highest, isProposing }: ReplicaHere,
   delivery: Delivery,
   command: Command,
-  { replacesLeader, leaves }: { readonly replacesLeader: boolean; readonly leaves: Leaves },
+  { replacesLeader, release }: { readonly replacesLeader: boolean; readonly release: Release },
 ) {
   const { self, now, adaptiveTimeout, alive } = environment;
   const isFirst = highest?.node === self && roundInEpoch(highest) === 1;
@@ -41,10 +41,10 @@ export function submit(
   const isAskedAgain = delivery.awaited === awaited || (delivery.leftTo !== null && to !== self);
   if (!isAskedAgain) {
     delivery.resendAt =
-      now + growingPause(environment, 2 * adaptiveTimeout, delivery.tries, 2 * MAX_ADAPTIVE_TIMEOUT);
+      now + backoff(environment, 2 * adaptiveTimeout, delivery.tries, 2 * MAX_ADAPTIVE_TIMEOUT);
   }
   delivery.awaited = awaited;
   delivery.leftTo = to === self ? null : to;
   const leader = replacesLeader || to !== self ? highest : null;
-  return send(to, { type: 'submit', leader, command }, leaves, { type: 'submit' });
+  return send(to, { type: 'submit', leader, command }, release, { type: 'submit' });
 }

@@ -145,7 +145,7 @@ export class KeyedOrigin {
     const command = { id, number, digest, origin: this.#environment.self, step: one.step };
     const effect = submit(this.#environment, this.#replica, one, command, {
       replacesLeader,
-      leaves: 'at once',
+      release: 'immediately',
     });
     this.#alarm = Math.min(this.#alarm, one.resendAt);
     return effect;

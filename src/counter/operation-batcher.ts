@@ -253,7 +253,10 @@ export class OperationBatcher {
   #submit(batch: UnderWay, replacesLeader: boolean) {
     const { number, steps } = batch;
     const command = { origin: this.#environment.self, number, steps };
-    return submit(this.#environment, this.#replica, batch, command, { replacesLeader, leaves: 'at once' });
+    return submit(this.#environment, this.#replica, batch, command, {
+      replacesLeader,
+      release: 'immediately',
+    });
   }
 
   /** Refuses the steps that have not left and whose deadline is not after `now`. */

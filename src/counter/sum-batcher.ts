@@ -186,7 +186,7 @@ export class SumBatcher {
     const batch = this.#underWay;
     if (batch === null || majorityAlive(this.#environment)) return effects;
     const submit = { type: 'submit', leader: null, command: this.#command(batch) } as const;
-    return [...effects, send(reader, submit, 'after the flush')];
+    return [...effects, send(reader, submit, 'after flush')];
   }
 
   /** Handles a chosen state. Throws if it counts a batch that this node has not sent. */
@@ -235,9 +235,9 @@ export class SumBatcher {
   }
 
   #submit(batch: UnderWay, replacesLeader: boolean): SumEffect[] {
-    const leaves = batch.isRecorded ? 'after the flush' : 'at once';
+    const release = batch.isRecorded ? 'after flush' : 'immediately';
     const command = this.#command(batch);
-    return [submit(this.#environment, this.#replica, batch, command, { replacesLeader, leaves })];
+    return [submit(this.#environment, this.#replica, batch, command, { replacesLeader, release })];
   }
 
   #command({ number, amount }: Gathering): Batch {
@@ -262,7 +262,7 @@ export class SumBatcher {
     batch.increments = batch.increments.filter((increment) => !isOver(increment));
     const { number } = batch;
     const replies = over.map(({ request, amount }) =>
-      reply(request, { type: 'recorded', number, amount }, 'after the flush'),
+      reply(request, { type: 'recorded', number, amount }, 'after flush'),
     );
     return [persist('records', 'now'), ...replies];
   }
@@ -290,8 +290,8 @@ export class SumBatcher {
     batch.amount -= takenBack;
     if (rest.length === 0 && !batch.isRecorded) this.#open = null;
     // Another increment may have made them durable.
-    const leaves = batch.isRecorded ? 'after the flush' : 'at once';
-    const refused = over.map(({ request }) => reply(request, { type: 'refused' }, leaves));
+    const release = batch.isRecorded ? 'after flush' : 'immediately';
+    const refused = over.map(({ request }) => reply(request, { type: 'refused' }, release));
     return batch.isRecorded ? [persist('records', 'now'), ...refused] : refused;
   }
 }

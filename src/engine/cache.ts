@@ -238,9 +238,9 @@ export class Counters {
   }
 
   /** Whether this node holds all that was chosen of the counter in earlier epochs. */
-  isCarriedOver(name: string): boolean {
+  isTransferred(name: string): boolean {
     const entry = this.peek(name);
-    if (entry !== null) return entry.counter.isCarriedOver;
+    if (entry !== null) return entry.counter.isTransferred;
     const { epoch } = this.#environment;
     const { promise } = this.load(name).register;
     return epoch === 1 || this.#isSwept(name) || (promise !== null && epochOf(promise) === epoch);

@@ -213,7 +213,7 @@ export class Turns {
         if (effect.what === 'register') counters.confirm(entry);
         this.flushes.persist(entry, effect.what, effect.when);
       } else if (effect.type === 'observe') environment.observed(effect.observation);
-      else if (effect.leaves !== 'after the flush' || !this.flushes.hold(entry, { entry, effect }))
+      else if (effect.release !== 'after flush' || !this.flushes.hold(entry, { entry, effect }))
         this.#carryOut(entry, effect);
     }
   }
@@ -228,7 +228,7 @@ export class Turns {
       this.put(entry, { type: 'message', from: effect.to, message: effect.message });
     } else {
       const message: PeerMessage = { type: 'counter', counter: entry.name, message: effect.message };
-      this.#outgoing.put(effect.to, message, effect.leaves === 'at leisure');
+      this.#outgoing.put(effect.to, message, effect.release === 'lazily');
     }
   }
 

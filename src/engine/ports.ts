@@ -139,7 +139,7 @@ export type MemberMessage =
       readonly after: string;
       readonly until: string | null;
       /** The sender is a voter, and has carried all of these over. */
-      readonly isCarriedOver: boolean;
+      readonly isTransferred: boolean;
       /** About how many counters the sender has. */
       readonly size: number;
       readonly counters: readonly SweptCounter[];

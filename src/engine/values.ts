@@ -88,6 +88,6 @@ export class Values {
       counters.peek(counter)?.durable.register.chosen !== null && !counters.isAdopting(counter);
     if (turns.failure !== null && !isWritten) return true;
     if (counters.chosen(counter) !== null) return false;
-    return !counters.isCarriedOver(counter) || counters.register(counter).vote !== null;
+    return !counters.isTransferred(counter) || counters.register(counter).vote !== null;
   }
 }

@@ -72,15 +72,15 @@ export class Driver {
     } else if ((await latestEpoch(this.#options, loop, found)) > epoch)
       return { type: 'conflict', reason: MISSED, isPassing: true };
     const isFirst = epoch === 1 && !changed && !found.hasMoved;
-    if (isFirst || (await this.#carryOver(loop, found)))
+    if (isFirst || (await this.#transfer(loop, found)))
       return { type: 'configured', self: membership.address, changed, note };
     return { type: 'changing', reason: note === undefined ? CHANGING : `${CHANGING}; ${note}` };
   }
 
   /** Whether the awaited nodes hold all counters in time, and all others that can be reached. */
-  async #carryOver(loop: Loop, { awaited }: Attendance): Promise<boolean> {
+  async #transfer(loop: Loop, { awaited }: Attendance): Promise<boolean> {
     const missing = () => awaited.filter((address) => !isAlive(loop, address));
-    const isDone = () => isCarriedOver(loop) && missing().length === 0;
+    const isDone = () => isTransferred(loop) && missing().length === 0;
     for (let waited = 0; waited < CARRIED_OVER_WITHIN_MS; waited += GOSSIP_PAUSE_MS) {
       if (await until(isDone, GOSSIP_PAUSE_MS)) return true;
       // A node that has moved may not have known its address at the first hello. No other node dials it there.
@@ -168,7 +168,7 @@ function isAlive({ members, alive }: Loop, address: Address): boolean {
 }
 
 /** Whether all voters that can be reached hold all counters, and a majority at least. */
-function isCarriedOver({ members, alive }: Loop): boolean {
+function isTransferred({ members, alive }: Loop): boolean {
   const { voters } = membersOf(members.membership);
   const reached = voters.filter(({ name }) => alive.has(name));
   return (

@@ -16,7 +16,7 @@ import { type Done, type LoopReply, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
 import { readable } from '../engine/store-errors.ts';
 import { Values } from '../engine/values.ts';
-import { HOT_COUNTERS, OPERATIONS_PER_BATCH, TELL_PAUSE } from '../limits.ts';
+import { HOT_COUNTERS, NOTIFY_INTERVAL, OPERATIONS_PER_BATCH } from '../limits.ts';
 import { Members } from '../membership/members.ts';
 import type { NodeName } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
@@ -100,7 +100,7 @@ export class Loop {
       send: (to: NodeName, message: PeerMessage) => this.#turns.send(to, message),
       whenDurable: (run: () => void) => flushes.after(() => this.#turns.attempt(run)),
       isWhole: () => this.#members.isWhole,
-      isInUse: () => this.#environment.now - this.#turns.steppedAt <= TELL_PAUSE,
+      isInUse: () => this.#environment.now - this.#turns.steppedAt <= NOTIFY_INTERVAL,
       read: (counter: string, done: Done) => this.read(counter, false, done),
     };
     this.#members = new Members({
@@ -115,9 +115,9 @@ export class Loop {
       pageSize: options.pageSize,
       load: (counter) => this.#counters.load(counter),
       unknownBetween: (after, until, limit) => this.#counters.unknownBetween(after, until, limit),
-      isCarriedOver: (counter) => this.#counters.isCarriedOver(counter),
+      isTransferred: (counter) => this.#counters.isTransferred(counter),
       inMemory: (counter) => this.#counters.peek(counter)?.counter.register ?? null,
-      carryOver: (counter) => this.#turns.put(this.#turns.load(counter), { type: 'carryOver' }),
+      transfer: (counter) => this.#turns.put(this.#turns.load(counter), { type: 'transfer' }),
       afterFlush: (run) => flushes.afterNext(() => this.#turns.attempt(run)),
       adopt: (registers, done) => this.#counters.adopt(registers, flushes, () => this.#turns.attempt(done)),
     });

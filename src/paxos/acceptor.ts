@@ -8,7 +8,7 @@ export type AcceptorInput<S> =
  * The result of one message. `promised` and `accepted` must be durable before the answer leaves. A `repeated`
  * message gets the same answer again, and a `refused` one gets a nack.
  */
-export type AcceptorVerdict = 'promised' | 'accepted' | 'repeated' | 'refused';
+export type AcceptorVerdict = 'promised' | 'accepted' | 'duplicate' | 'rejected';
 
 /** The acceptor (Lamport, Paxos Made Simple, sections 2.2 and 2.5). It keeps only its highest vote. */
 export class Acceptor<S> {
@@ -26,17 +26,17 @@ export class Acceptor<S> {
 
   #prepare(ballot: Ballot): AcceptorVerdict {
     const order = compareBallots(this.promise, ballot);
-    if (order > 0) return 'refused';
-    if (order === 0) return 'repeated';
+    if (order > 0) return 'rejected';
+    if (order === 0) return 'duplicate';
     this.promise = ballot;
     return 'promised';
   }
 
   #accept(vote: Vote<S>): AcceptorVerdict {
-    if (compareBallots(this.promise, vote.ballot) > 0) return 'refused';
+    if (compareBallots(this.promise, vote.ballot) > 0) return 'rejected';
     const order = compareVotes(this.vote, vote);
-    if (order > 0) return 'refused';
-    if (order === 0) return 'repeated';
+    if (order > 0) return 'rejected';
+    if (order === 0) return 'duplicate';
     this.promise = vote.ballot;
     this.vote = vote;
     return 'accepted';

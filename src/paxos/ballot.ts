@@ -18,21 +18,21 @@ export interface Ballot {
   readonly node: NodeName;
 }
 
-const ROUNDS_AN_EPOCH = 2 ** 32;
+const ROUNDS_PER_EPOCH = 2 ** 32;
 
 /** The epoch whose voters decide in this ballot. */
 export function epochOf({ round }: Ballot): number {
-  return Math.floor(round / ROUNDS_AN_EPOCH) + 1;
+  return Math.floor(round / ROUNDS_PER_EPOCH) + 1;
 }
 
 /** The first ballot of `epoch`. No node proposes in it. To promise it is to close all earlier epochs. */
 export function startOf(epoch: number): Ballot {
-  return { round: (epoch - 1) * ROUNDS_AN_EPOCH, node: '' };
+  return { round: (epoch - 1) * ROUNDS_PER_EPOCH, node: '' };
 }
 
 /** The round within its epoch, from 1 on. */
 export function roundInEpoch({ round }: Ballot): number {
-  return round % ROUNDS_AN_EPOCH;
+  return round % ROUNDS_PER_EPOCH;
 }
 
 /** A round of `epoch` above `highest`, the highest ballot seen. */

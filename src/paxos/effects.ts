@@ -7,12 +7,12 @@
  *   it, and a frame of its own would cost both nodes as much as an accept.
  */
 import type { NodeName, VoteId } from './ballot.ts';
-import type { Message, RoundId, Shape } from './message.ts';
+import type { Message, RoundId, TypeConfig } from './message.ts';
 
-export type Leaves = 'at once' | 'after the flush' | 'at leisure';
+export type Release = 'immediately' | 'after flush' | 'lazily';
 
 /** Why a role may send a message. Only traces use it. */
-type Grounds<T extends Shape> =
+type TraceInfo<T extends TypeConfig> =
   /** `commands` are applied to `base`. The first accept of a ballot names the majority that `promised`. */
   | {
       readonly type: 'accept';
@@ -37,7 +37,7 @@ export type Observation =
   /** A command of this node was counted `ticks` after it was sent. */
   | { readonly type: 'settled'; readonly ticks: number };
 
-export type Effect<T extends Shape, A = never> =
+export type Effect<T extends TypeConfig, A = never> =
   | { readonly type: 'observe'; readonly observation: Observation }
   /** The register or the pending increments changed. If no message waits for that, it is stored `later`. */
   | { readonly type: 'persist'; readonly what: 'register' | 'records'; readonly when: 'now' | 'later' }
@@ -45,46 +45,46 @@ export type Effect<T extends Shape, A = never> =
       readonly type: 'send';
       readonly to: NodeName;
       readonly message: Message<T>;
-      readonly leaves: Leaves;
-      readonly grounds: Grounds<T> | undefined;
+      readonly release: Release;
+      readonly traceInfo: TraceInfo<T> | undefined;
     }
-  | { readonly type: 'reply'; readonly request: number; readonly reply: A; readonly leaves: Leaves };
+  | { readonly type: 'reply'; readonly request: number; readonly reply: A; readonly release: Release };
 
-type MessageType = Message<Shape>['type'];
+type MessageType = Message<TypeConfig>['type'];
 
-const leavesByType: { readonly [T in MessageType]: Leaves } = {
+const releaseByType: { readonly [T in MessageType]: Release } = {
   // The proposer asks its own acceptor first. Its promise waits for the flush, and so do the other prepares.
-  prepare: 'at once',
-  promise: 'after the flush',
+  prepare: 'immediately',
+  promise: 'after flush',
   // The others vote while the proposer's own vote is being flushed. Its vote counts only after the flush.
-  accept: 'at once',
-  accepted: 'after the flush',
+  accept: 'immediately',
+  accepted: 'after flush',
   // If a crash takes back the higher promise, a ballot is lost. Safety is not.
-  nack: 'at once',
-  chosen: 'at leisure',
-  fetch: 'at once',
+  nack: 'immediately',
+  chosen: 'lazily',
+  fetch: 'immediately',
   // A chosen vote is durable at a majority already.
-  learn: 'at once',
-  submit: 'at once',
-  counted: 'at once',
-  piggybackedRead: 'at once',
-  piggybackedReply: 'at once',
-  read: 'at once',
+  learn: 'immediately',
+  submit: 'immediately',
+  counted: 'immediately',
+  piggybackedRead: 'immediately',
+  piggybackedReply: 'immediately',
+  read: 'immediately',
   // It contains only durable votes and promises.
-  readReply: 'at once',
-  flushPending: 'at once',
-  carryOver: 'at once',
+  readReply: 'immediately',
+  flushPending: 'immediately',
+  transfer: 'immediately',
   // The vote may be one that this node has only just accepted.
-  carryOverReply: 'after the flush',
+  transferReply: 'after flush',
 };
 
 export function send<const M extends { readonly type: MessageType }, const G = undefined>(
   to: NodeName,
   message: M,
-  leaves: Leaves = leavesByType[message.type],
-  grounds?: G,
+  release: Release = releaseByType[message.type],
+  traceInfo?: G,
 ) {
-  return { type: 'send', to, message, leaves, grounds } as const;
+  return { type: 'send', to, message, release, traceInfo } as const;
 }
 
 /** Concatenates two lists. Usually one is empty, and nothing is copied. */
@@ -93,8 +93,8 @@ export function joined<E>(effects: E[], more: E[]): E[] {
   return effects.length === 0 ? more : [...effects, ...more];
 }
 
-export function reply<const A>(request: number, value: A, leaves: Leaves = 'at once') {
-  return { type: 'reply', request, reply: value, leaves } as const;
+export function reply<const A>(request: number, value: A, release: Release = 'immediately') {
+  return { type: 'reply', request, reply: value, release } as const;
 }
 
 export function observe<const O extends Observation>(observation: O) {

@@ -1,8 +1,8 @@
 import type { Ballot, NodeName } from './ballot.ts';
-import type { Shape, VoteOf } from './message.ts';
+import type { TypeConfig, VoteOf } from './message.ts';
 
 /** The state machine that a register replicates. */
-export interface Machine<T extends Shape> {
+export interface Machine<T extends TypeConfig> {
   readonly zero: T['state'];
   /**
    * Returns `state` itself if it includes `command`, or has no room for it now. `time`: milliseconds since 1970.
@@ -12,7 +12,7 @@ export interface Machine<T extends Shape> {
   needsTime(state: T['state'], command: T['command']): boolean;
   origin(command: T['command']): NodeName;
   /** Whether the later one of the two replaces the other. */
-  areOfOneLane(command: T['command'], other: T['command']): boolean;
+  isSameLane(command: T['command'], other: T['command']): boolean;
   /** Whether `command` comes after `other`, a command of the same lane. */
   isLater(command: T['command'], other: T['command']): boolean;
   /** Whether `state` includes `command`. */
@@ -46,7 +46,7 @@ export interface Environment {
   /** Whether this node is among the voters. Others propose nothing. */
   readonly isVoter: boolean;
   readonly incarnation: number;
-  /** Whether a trace wants the grounds of an accept, which take time to collect. */
+  /** Whether a trace wants the traceInfo of an accept, which take time to collect. */
   readonly isTraced: boolean;
   /** Ticks since the loop started. */
   readonly now: number;
@@ -73,7 +73,7 @@ export interface Environment {
 }
 
 /** The knowledge that all roles of one register at one node share. */
-export interface Known<T extends Shape> {
+export interface Known<T extends TypeConfig> {
   /** The highest ballot seen. Its node counts as the leader. */
   highest: Ballot | null;
   readonly chosen: VoteOf<T> | null;
@@ -88,9 +88,9 @@ export function earlier(a: number | null, b: number | null): number | null {
   return a === null || b === null ? (a ?? b) : Math.min(a, b);
 }
 
-/** Ticks until the next try: random, growing with `tries`, at most `most`. */
-export function growingPause(environment: Environment, base: number, tries: number, most: number): number {
-  const ceiling = Math.min(most, base * 2 ** Math.min(tries, 16));
+/** Ticks until the next try: random, growing with `tries`, at max `max`. */
+export function backoff(environment: Environment, base: number, tries: number, max: number): number {
+  const ceiling = Math.min(max, base * 2 ** Math.min(tries, 16));
   return Math.max(1, Math.ceil(ceiling * (0.5 + environment.random() / 2)));
 }
 
@@ -99,9 +99,9 @@ export function majority(nodes: number): number {
   return Math.floor(nodes / 2) + 1;
 }
 
-/** Whether `said` contains a majority of `nodes`. Other names in it do not count. */
-export function isMajority(nodes: readonly NodeName[], said: readonly NodeName[]): boolean {
+/** Whether `responders` contains a majority of `nodes`. Other names in it do not count. */
+export function isMajority(nodes: readonly NodeName[], responders: readonly NodeName[]): boolean {
   let count = 0;
-  for (const node of nodes) if (said.includes(node)) count += 1;
+  for (const node of nodes) if (responders.includes(node)) count += 1;
   return count >= majority(nodes.length);
 }

@@ -1,8 +1,8 @@
-import { TELL_PAUSE } from '../limits.ts';
+import { NOTIFY_INTERVAL } from '../limits.ts';
 import { compareVotes, type NodeName, type Vote, type VoteId } from './ballot.ts';
 import { type Effect, send } from './effects.ts';
 import type { Environment } from './environment.ts';
-import type { Shape, VoteOf } from './message.ts';
+import type { TypeConfig, VoteOf } from './message.ts';
 
 /** Keeps the highest vote that this node knows to be chosen. It never goes down. */
 export class Learner<S> {
@@ -49,13 +49,13 @@ interface Choice {
  *
  * A node that got the accept needs only the vote's identifier. The others need the state. An origin gets it
  * at once, so that its clients see their increments in `value`. The rest get the latest state every
- * TELL_PAUSE ticks.
+ * NOTIFY_INTERVAL ticks.
  */
-export class DistinguishedLearner<T extends Shape> {
+export class DistinguishedLearner<T extends TypeConfig> {
   readonly #environment: Environment;
   /** The nodes that have not been told the latest chosen vote. */
-  #untold: readonly NodeName[] = [];
-  #tellAt = 0;
+  #unnotified: readonly NodeName[] = [];
+  #notifyAt = 0;
 
   constructor(environment: Environment) {
     this.#environment = environment;
@@ -63,41 +63,41 @@ export class DistinguishedLearner<T extends Shape> {
 
   /** The tick at which `tick` has something to send; null if it has nothing. */
   get alarm(): number | null {
-    return this.#untold.length === 0 ? null : this.#tellAt;
+    return this.#unnotified.length === 0 ? null : this.#notifyAt;
   }
 
   chosen(vote: VoteOf<T>, { asked, accepted, origins }: Choice): Effect<T>[] {
     const { self, nodes, leavers, now } = this.#environment;
     const { ballot, slot } = vote;
-    const grounds = { type: 'chosen', accepted } as const;
-    const effects: Effect<T>[] = [send(self, { type: 'learn', chosen: vote }, undefined, grounds)];
-    const isDue = now >= this.#tellAt;
-    const untold: NodeName[] = [];
+    const traceInfo = { type: 'chosen', accepted } as const;
+    const effects: Effect<T>[] = [send(self, { type: 'learn', chosen: vote }, undefined, traceInfo)];
+    const isDue = now >= this.#notifyAt;
+    const unnotified: NodeName[] = [];
     for (const node of leavers.length === 0 ? nodes : [...nodes, ...leavers]) {
       if (node === self) continue;
       if (asked.includes(node)) {
         effects.push(send(node, { type: 'chosen', ballot, slot }));
       } else if (!isDue && !origins.includes(node)) {
-        untold.push(node);
+        unnotified.push(node);
       } else {
         // Only a message that was due starts a new pause: a busy origin must not delay the other nodes.
-        if (isDue) this.#tellAt = now + TELL_PAUSE;
+        if (isDue) this.#notifyAt = now + NOTIFY_INTERVAL;
         // A node that cannot be reached now asks for the changes when its link is back.
         if (this.#environment.isLinked(node))
-          effects.push(send(node, { type: 'learn', chosen: vote }, 'at leisure'));
+          effects.push(send(node, { type: 'learn', chosen: vote }, 'lazily'));
       }
     }
-    this.#untold = untold;
+    this.#unnotified = unnotified;
     return effects;
   }
 
   /** `chosen` is the highest chosen vote, and so replaces all that the other nodes have missed. */
   tick(chosen: VoteOf<T> | null): Effect<T>[] {
     const { now } = this.#environment;
-    if (this.#untold.length === 0 || chosen === null || now < this.#tellAt) return [];
-    const untold = this.#untold.filter((node) => this.#environment.isLinked(node));
-    this.#untold = [];
-    this.#tellAt = now + TELL_PAUSE;
-    return untold.map((node) => send(node, { type: 'learn', chosen }, 'at leisure'));
+    if (this.#unnotified.length === 0 || chosen === null || now < this.#notifyAt) return [];
+    const unnotified = this.#unnotified.filter((node) => this.#environment.isLinked(node));
+    this.#unnotified = [];
+    this.#notifyAt = now + NOTIFY_INTERVAL;
+    return unnotified.map((node) => send(node, { type: 'learn', chosen }, 'lazily'));
   }
 }

@@ -22,13 +22,13 @@
  *   The first question in a new epoch: the acceptor carries the register over before it answers
  *
  *   acceptor        voters of the epoch before, and of this one
- *      |── carryOver ──────>|
- *      |<── carryOverReply ─|
+ *      |── transfer ──────>|
+ *      |<── transferReply ─|
  */
 import type { Ballot, NodeName, Vote, VoteId } from './ballot.ts';
 
 /** The types of a register's state machine. */
-export interface Shape {
+export interface TypeConfig {
   readonly state: unknown;
   /** A change that a proposer applies to the state. */
   readonly command: unknown;
@@ -38,7 +38,7 @@ export interface Shape {
   readonly watermark: unknown;
 }
 
-export type VoteOf<T extends Shape> = Vote<T['state']>;
+export type VoteOf<T extends TypeConfig> = Vote<T['state']>;
 
 /** Identifies a read round of one node. The incarnation excludes late answers to a round before a restart. */
 export interface RoundId {
@@ -47,7 +47,7 @@ export interface RoundId {
 }
 
 /** The part of a register that a node makes durable. */
-export interface Register<T extends Shape> {
+export interface Register<T extends TypeConfig> {
   /** The acceptor refuses every ballot below this one. */
   readonly promise: Ballot | null;
   /** The highest vote that this acceptor has accepted. */
@@ -56,7 +56,7 @@ export interface Register<T extends Shape> {
   readonly chosen: VoteOf<T> | null;
 }
 
-export type Message<T extends Shape> =
+export type Message<T extends TypeConfig> =
   | { readonly type: 'prepare'; readonly ballot: Ballot }
   | {
       readonly type: 'promise';
@@ -79,13 +79,13 @@ export type Message<T extends Shape> =
   | { readonly type: 'read'; readonly epoch: number; readonly round: RoundId }
   | ({ readonly type: 'readReply'; readonly round: RoundId } & ReadAnswer<T>)
   | { readonly type: 'flushPending'; readonly watermark: T['watermark'] }
-  | { readonly type: 'carryOver'; readonly epoch: number }
+  | { readonly type: 'transfer'; readonly epoch: number }
   | {
-      readonly type: 'carryOverReply';
+      readonly type: 'transferReply';
       readonly epoch: number;
       readonly vote: VoteOf<T> | null;
       readonly chosen: VoteOf<T> | null;
-      readonly isCarriedOver: boolean;
+      readonly isTransferred: boolean;
     };
 
 /** A read that waits for a chosen vote at or above `highest`, the highest vote that its round found. */
@@ -96,7 +96,7 @@ export interface PiggybackedRead {
 }
 
 /** The answer of one node to a read round. */
-export interface ReadAnswer<T extends Shape> {
+export interface ReadAnswer<T extends TypeConfig> {
   readonly promised: Ballot | null;
   readonly vote: VoteOf<T> | null;
   readonly chosen: VoteId | null;

@@ -9,20 +9,54 @@ import {
 } from './ballot.ts';
 import { type Effect, joined, observe, send } from './effects.ts';
 import {
+  backoff,
   type Environment,
   earlier,
-  growingPause,
   isMajority,
   type Known,
   type Machine,
   majorityAlive,
 } from './environment.ts';
 import { DistinguishedLearner } from './learner.ts';
-import type { Message, PiggybackedRead, Shape, VoteOf } from './message.ts';
-import type { Accepting, Phase, Promised } from './phase.ts';
-import { Waiting, withRead } from './waiting.ts';
+import type { Message, PiggybackedRead, TypeConfig, VoteOf } from './message.ts';
 
-export type ProposerInput<T extends Shape> =
+interface Promised<T extends TypeConfig> {
+  readonly vote: VoteOf<T> | null;
+  readonly chosen: VoteOf<T> | null;
+}
+
+interface Accepting<T extends TypeConfig> {
+  readonly vote: VoteOf<T>;
+  /** The nodes that got the accept: at first a majority. */
+  asked: readonly NodeName[];
+  readonly accepted: NodeName[];
+  /** Reads that get this vote once it is chosen, at most one per reader. */
+  reads: readonly PiggybackedRead[];
+  resendAt: number;
+}
+
+/** The phases of a proposer. `proposer.ts` shows the transitions. */
+type Phase<T extends TypeConfig> =
+  | { readonly name: 'idle' }
+  | { readonly name: 'pausing'; readonly until: number }
+  | {
+      readonly name: 'preparing';
+      readonly ballot: Ballot;
+      readonly promises: Map<NodeName, Promised<T>>;
+      resendAt: number;
+    }
+  | {
+      readonly name: 'leading';
+      readonly ballot: Ballot;
+      /** The last vote proposed in this ballot; at first the base. */
+      latest: VoteOf<T> | null;
+      latestIsChosen: boolean;
+      /** The majority that promised this ballot, for the trace. Null after the first accept. */
+      promised: readonly NodeName[] | null;
+      accepting: Accepting<T> | null;
+    };
+
+export type ProposerInput<T extends TypeConfig> =
   | ({ readonly type: 'promise'; readonly from: NodeName; readonly ballot: Ballot } & Promised<T>)
   | { readonly type: 'accepted'; readonly from: NodeName; readonly ballot: Ballot; readonly slot: number }
   | { readonly type: 'nack'; readonly ballot: Ballot; readonly promised: Ballot }
@@ -41,20 +75,20 @@ export type ProposerInput<T extends Shape> =
  * A higher ballot ends `preparing` and `leading`. If its node is alive, the waiting commands go there, and
  * this proposer is `idle`. Otherwise it pauses and tries again.
  */
-export class Proposer<T extends Shape> {
+export class Proposer<T extends TypeConfig> {
   readonly #machine: Machine<T>;
   readonly #environment: Environment;
   readonly #known: Known<T>;
   readonly #learner: DistinguishedLearner<T>;
   #phase: Phase<T> = { name: 'idle' };
-  readonly #waiting: Waiting<T>;
-  #defeats = 0;
+  readonly #waiting: ProposalQueue<T>;
+  #preemptions = 0;
 
   constructor(machine: Machine<T>, environment: Environment, known: Known<T>) {
     this.#machine = machine;
     this.#environment = environment;
     this.#known = known;
-    this.#waiting = new Waiting(machine);
+    this.#waiting = new ProposalQueue(machine);
     this.#learner = new DistinguishedLearner(environment);
   }
 
@@ -62,7 +96,7 @@ export class Proposer<T extends Shape> {
   get engaged(): boolean {
     const phase = this.#phase;
     if (phase.name === 'preparing') return true;
-    return phase.name === 'leading' && (phase.accepting !== null || !this.#isOvertaken(phase.ballot));
+    return phase.name === 'leading' && (phase.accepting !== null || !this.#isPreempted(phase.ballot));
   }
 
   get busy(): boolean {
@@ -70,7 +104,7 @@ export class Proposer<T extends Shape> {
   }
 
   /** Whether some node has not been told the latest chosen vote. */
-  get isTelling(): boolean {
+  get isNotifying(): boolean {
     return this.#learner.alarm !== null;
   }
 
@@ -98,7 +132,7 @@ export class Proposer<T extends Shape> {
       case 'accepted':
         return this.#accepted(input.from, input.ballot, input.slot);
       case 'nack':
-        return this.#refused(input.ballot, input.promised);
+        return this.#nacked(input.ballot, input.promised);
       case 'command':
         if (!this.#isListed(input.command)) return [];
         this.#waiting.submit(input.command);
@@ -111,7 +145,7 @@ export class Proposer<T extends Shape> {
         return [...this.#resend(true), ...this.#resume()];
       case 'epoch':
         this.#phase = { name: 'idle' };
-        this.#defeats = 0;
+        this.#preemptions = 0;
         // Their readers begin new rounds.
         this.#waiting.takeReads();
         this.#waiting.keep((command) => this.#environment.isVoter && this.#isListed(command));
@@ -147,7 +181,7 @@ export class Proposer<T extends Shape> {
   #advance(): Effect<T>[] {
     const phase = this.#phase;
     if (phase.name === 'leading' && phase.accepting === null) {
-      if (this.#isOvertaken(phase.ballot)) return this.#end();
+      if (this.#isPreempted(phase.ballot)) return this.#end();
       return this.#waiting.isEmpty ? [] : this.#accept(phase);
     }
     if (phase.name === 'preparing' || phase.name === 'leading' || this.#waiting.isEmpty) return [];
@@ -219,8 +253,8 @@ export class Proposer<T extends Shape> {
     phase.promised = null;
     const isNew = (command: T['command']) => !this.#machine.counts(base, command);
     const commands = isTraced ? this.#waiting.commands.filter(isNew) : [];
-    const grounds = { type: 'accept', base: latest, commands, time, promised } as const;
-    const accepts = quorum.map((node) => send(node, { type: 'accept', vote }, undefined, grounds));
+    const traceInfo = { type: 'accept', base: latest, commands, time, promised } as const;
+    const accepts = quorum.map((node) => send(node, { type: 'accept', vote }, undefined, traceInfo));
     return joined<Effect<T>>(declined, accepts);
   }
 
@@ -233,7 +267,7 @@ export class Proposer<T extends Shape> {
     if (!isMajority(this.#environment.nodes, accepted)) return [];
     phase.accepting = null;
     phase.latestIsChosen = true;
-    this.#defeats = 0;
+    this.#preemptions = 0;
     const counted = this.#waiting.counted(vote);
     const origins = counted.map(({ to }) => to);
     const effects: Effect<T>[] = counted;
@@ -244,7 +278,7 @@ export class Proposer<T extends Shape> {
     return joined(effects, this.#advance());
   }
 
-  #refused(ballot: Ballot, promised: Ballot): Effect<T>[] {
+  #nacked(ballot: Ballot, promised: Ballot): Effect<T>[] {
     const phase = this.#phase;
     if (phase.name !== 'preparing' && phase.name !== 'leading') return [];
     // A doubled message causes a nack that names this very ballot. A late one names an earlier ballot.
@@ -260,9 +294,9 @@ export class Proposer<T extends Shape> {
     if (leader === null) {
       this.#phase = {
         name: 'pausing',
-        until: this.#environment.now + growingPause(this.#environment, MIN_PAUSE, this.#defeats, MAX_PAUSE),
+        until: this.#environment.now + backoff(this.#environment, MIN_PAUSE, this.#preemptions, MAX_PAUSE),
       };
-      this.#defeats += 1;
+      this.#preemptions += 1;
       return [];
     }
     return this.#handOver(leader);
@@ -309,7 +343,123 @@ export class Proposer<T extends Shape> {
     return leader !== null && leader.node !== self && alive.has(leader.node) ? leader : null;
   }
 
-  #isOvertaken(ballot: Ballot): boolean {
+  #isPreempted(ballot: Ballot): boolean {
     return compareBallots(this.#known.highest, ballot) > 0;
   }
+}
+
+/** The queue of a proposer: commands that no chosen state counts yet, and reads for the next accept. */
+class ProposalQueue<T extends TypeConfig> {
+  readonly #machine: Machine<T>;
+  /** One per lane. A command stays until a chosen state counts it, even if an accept fails. */
+  #commands: T['command'][] = [];
+  /** One per reader. */
+  #reads: readonly PiggybackedRead[] = [];
+
+  constructor(machine: Machine<T>) {
+    this.#machine = machine;
+  }
+
+  get isEmpty(): boolean {
+    return this.#commands.length === 0 && this.#reads.length === 0;
+  }
+
+  get commands(): readonly T['command'][] {
+    return this.#commands;
+  }
+
+  get hasReads(): boolean {
+    return this.#reads.length > 0;
+  }
+
+  /** Adds `command`. Only the latest command of each lane is kept. */
+  submit(command: T['command']): void {
+    const at = this.#commands.findIndex((other) => this.#machine.isSameLane(command, other));
+    // Not `[-1]`: V8 would look that up as a name.
+    const other = at < 0 ? undefined : this.#commands[at];
+    if (other === undefined) this.#commands.push(command);
+    else if (this.#machine.isLater(command, other)) this.#commands[at] = command;
+  }
+
+  /** Removes the commands that are not `kept`. */
+  keep(isKept: (command: T['command']) => boolean): void {
+    this.#commands = this.#commands.filter(isKept);
+  }
+
+  piggyback(read: PiggybackedRead): void {
+    this.#reads = withRead(this.#reads, read);
+  }
+
+  /** Takes back the reads of a failed accept. A later read of the same reader replaces an earlier one. */
+  piggybackAgain(reads: readonly PiggybackedRead[]): void {
+    this.#reads = this.#reads.reduce(withRead, reads);
+  }
+
+  /** Removes the waiting reads and returns them, for an accept that will answer them. */
+  takeReads(): readonly PiggybackedRead[] {
+    const reads = this.#reads;
+    this.#reads = [];
+    return reads;
+  }
+
+  /**
+   * Applies all commands to `base`. Those that it has no room for are removed, and their origins are results: the
+   * commands would be applied in vain again and again. Without a synchronized clock, those that need it are dropped
+   * like lost messages. Their origins send them again, and take over if this node still doesn't answer.
+   */
+  applied(base: T['state'], slot: number, time: number, isSynchronized: boolean) {
+    const { apply, needsTime, counts, outcome, origin } = this.#machine;
+    const declined: Effect<T>[] = [];
+    let state = base;
+    this.keep((command) => {
+      if (!isSynchronized && needsTime(state, command)) return false;
+      const before = state;
+      state = apply(before, command, time);
+      if (state !== before || counts(state, command)) return true;
+      const results = outcome(state, command);
+      if (results !== null) declined.push(send(origin(command), { type: 'counted', slot, outcome: results }));
+      return false;
+    });
+    return { state, declined };
+  }
+
+  /** Removes the commands that `chosen` counts, and returns the results for their origins. */
+  counted(chosen: VoteOf<T>) {
+    const results = [];
+    const remaining = [];
+    for (const command of this.#commands) {
+      if (this.#machine.counts(chosen.state, command)) {
+        const outcome = this.#machine.outcome(chosen.state, command);
+        const origin = this.#machine.origin(command);
+        if (outcome !== null) results.push(send(origin, { type: 'counted', slot: chosen.slot, outcome }));
+      } else remaining.push(command);
+    }
+    this.#commands = remaining;
+    return results;
+  }
+
+  /**
+   * Answers commands that were counted before. Their origins may have missed the chosen vote too, and need it
+   * to settle pending increments.
+   */
+  countedAgain(base: VoteOf<T>, chosen: VoteOf<T> | null): Effect<T>[] {
+    const counted = this.counted(base);
+    if (chosen === null || compareVotes(chosen, base) < 0) return counted;
+    return [...counted, ...counted.map(({ to }) => send(to, { type: 'learn', chosen }))];
+  }
+
+  /** Sends all commands and reads to another leader, and removes them here. */
+  handOver(leader: Ballot): Effect<T>[] {
+    const commands = this.#commands.map((command) => send(leader.node, { type: 'submit', leader, command }));
+    const reads = this.takeReads().map((read) =>
+      send(leader.node, { type: 'piggybackedRead', leader, ...read }),
+    );
+    this.#commands = [];
+    return [...commands, ...reads];
+  }
+}
+
+/** Adds `read`, which replaces an earlier one of the same reader. */
+function withRead(reads: readonly PiggybackedRead[], read: PiggybackedRead): readonly PiggybackedRead[] {
+  return [...reads.filter(({ reader }) => reader !== read.reader), read];
 }

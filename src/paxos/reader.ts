@@ -2,31 +2,31 @@ import { MAX_PAUSE, WATERMARK_PAUSE } from '../limits.ts';
 import { compareVotes, epochOf, highestVote, type NodeName, type VoteId } from './ballot.ts';
 import { type Effect, reply, send } from './effects.ts';
 import {
+  backoff,
   type Environment,
-  growingPause,
   type Known,
   type Machine,
   majority,
   majorityAlive,
 } from './environment.ts';
-import type { ReadAnswer, RoundId, Shape, VoteOf } from './message.ts';
+import type { ReadAnswer, RoundId, TypeConfig, VoteOf } from './message.ts';
 
 /** The result of a read: a chosen vote, or null if nothing was chosen yet. */
-export type ReadReply<T extends Shape> =
-  | ({ readonly type: 'read'; readonly vote: VoteOf<T> | null } & Moment & Hearing)
-  | ({ readonly type: 'no majority' } & Hearing);
+export type ReadReply<T extends TypeConfig> =
+  | ({ readonly type: 'read'; readonly vote: VoteOf<T> | null } & ClockReading & Participation)
+  | ({ readonly type: 'no majority' } & Participation);
 
 /** The clock when a round began. Expiry must be judged at that time, because by its end the vote may be outdated. */
-type Moment = Pick<Environment, 'time' | 'isSynchronized'>;
+type ClockReading = Pick<Environment, 'time' | 'isSynchronized'>;
 
-interface Hearing {
+interface Participation {
   /** The nodes that did not answer. */
   readonly unheard: readonly NodeName[];
   /** The first identifier of the read's round; null if the read joined none. */
   readonly began: RoundId | null;
 }
 
-export type ReaderInput<T extends Shape> =
+export type ReaderInput<T extends TypeConfig> =
   | { readonly type: 'read'; readonly request: number; readonly all: boolean; readonly deadline: number }
   /** The turn ends. Its reads share a round. */
   | { readonly type: 'turn' }
@@ -47,7 +47,7 @@ interface Request {
   readonly deadline: number;
 }
 
-interface Round<T extends Shape> extends Moment {
+interface Round<T extends TypeConfig> extends ClockReading {
   id: RoundId;
   /** Its first identifier. Each repetition gets a new one. */
   readonly began: RoundId;
@@ -83,26 +83,26 @@ export function judge<V extends VoteId>(
   nodes: number,
   epoch: number,
 ): Verdict<V> {
-  const heard = [...answers];
-  const highest = highestVote(heard.map(({ vote }) => vote));
+  const replies = [...answers];
+  const highest = highestVote(replies.map(({ vote }) => vote));
   if (highest === null) return { type: 'chosen', vote: null };
   const isHighest = (vote: VoteId | null) => compareVotes(vote, highest) === 0;
-  const known = heard.some(({ chosen }) => isHighest(chosen));
+  const known = replies.some(({ chosen }) => isHighest(chosen));
   const held =
     epochOf(highest.ballot) === epoch &&
-    heard.filter(({ vote }) => isHighest(vote)).length >= majority(nodes);
+    replies.filter(({ vote }) => isHighest(vote)).length >= majority(nodes);
   return known || held ? { type: 'chosen', vote: highest } : { type: 'open', vote: highest };
 }
 
 /** Reads by asking all nodes. It writes nothing and disturbs no ballot (protocol.md, "consistent_value"). */
-export class Reader<T extends Shape> {
+export class Reader<T extends TypeConfig> {
   readonly #machine: Machine<T>;
   readonly #environment: Environment;
   readonly #known: Known<T>;
   readonly #rounds = new Map<number, Round<T>>();
   /** Reads for the next round that needs a majority, and for the next one that needs all nodes. */
-  #some: Request[] = [];
-  #all: Request[] = [];
+  #nextMajority: Request[] = [];
+  #nextAll: Request[] = [];
 
   constructor(machine: Machine<T>, environment: Environment, known: Known<T>) {
     this.#machine = machine;
@@ -111,7 +111,7 @@ export class Reader<T extends Shape> {
   }
 
   get busy(): boolean {
-    return this.#rounds.size > 0 || this.#some.length > 0 || this.#all.length > 0;
+    return this.#rounds.size > 0 || this.#nextMajority.length > 0 || this.#nextAll.length > 0;
   }
 
   get alarm(): number | null {
@@ -122,7 +122,7 @@ export class Reader<T extends Shape> {
       for (const { deadline } of requests) alarm = Math.min(alarm, deadline);
       if (connected) alarm = Math.min(alarm, wakeAt);
     }
-    for (const { deadline } of [...this.#some, ...this.#all]) alarm = Math.min(alarm, deadline);
+    for (const { deadline } of [...this.#nextMajority, ...this.#nextAll]) alarm = Math.min(alarm, deadline);
     return alarm === Infinity ? null : alarm;
   }
 
@@ -131,10 +131,10 @@ export class Reader<T extends Shape> {
     if (!this.busy && input.type !== 'read') return [];
     switch (input.type) {
       case 'read':
-        (input.all ? this.#all : this.#some).push(input);
+        (input.all ? this.#nextAll : this.#nextMajority).push(input);
         return [];
       case 'turn':
-        return [...this.#begin(this.#some, false), ...this.#begin(this.#all, true)];
+        return [...this.#begin(this.#nextMajority, false), ...this.#begin(this.#nextAll, true)];
       case 'readReply':
         return this.#answered(input.from, input.round, input.answer);
       case 'piggybackedReply': {
@@ -148,12 +148,12 @@ export class Reader<T extends Shape> {
       case 'tick':
         return [...this.#expire(), ...this.#each((round) => this.#wake(round))];
       case 'liveness':
-        return this.#each((round) => [...this.#askAgain(round), ...this.#evaluate(round)]);
+        return this.#each((round) => [...this.#sendRequests(round), ...this.#evaluate(round)]);
       case 'epoch':
         return this.#each((round) => {
           round.floor.clear();
           this.#restart(round);
-          return this.#askAgain(round);
+          return this.#sendRequests(round);
         });
     }
   }
@@ -190,18 +190,18 @@ export class Reader<T extends Shape> {
       wakeAt: this.#environment.now + this.#environment.adaptiveTimeout,
     };
     this.#rounds.set(round.id.sequence, round);
-    return this.#askAgain(round);
+    return this.#sendRequests(round);
   }
 
-  #askAgain(round: Round<T>): Effect<T, ReadReply<T>>[] {
+  #sendRequests(round: Round<T>): Effect<T, ReadReply<T>>[] {
     if (round.stage !== 'asking') return [];
     const { nodes, leavers, epoch } = this.#environment;
     const unheard = [
       ...nodes.filter((node) => !round.answers.has(node)),
       ...leavers.filter((node) => !round.floor.has(node)),
     ];
-    const grounds = { type: 'read', began: round.began, reads: round.requests.length } as const;
-    return unheard.map((node) => send(node, { type: 'read', epoch, round: round.id }, undefined, grounds));
+    const traceInfo = { type: 'read', began: round.began, reads: round.requests.length } as const;
+    return unheard.map((node) => send(node, { type: 'read', epoch, round: round.id }, undefined, traceInfo));
   }
 
   #answered(from: NodeName, id: RoundId, answer: ReadAnswer<T>) {
@@ -249,7 +249,7 @@ export class Reader<T extends Shape> {
     const leader = round.tries === 0 ? null : this.#known.highest;
     round.wakeAt =
       this.#environment.now +
-      growingPause(this.#environment, this.#environment.adaptiveTimeout, round.tries, MAX_PAUSE);
+      backoff(this.#environment, this.#environment.adaptiveTimeout, round.tries, MAX_PAUSE);
     const highest = { ballot, slot };
     return [send(self, { type: 'piggybackedRead', leader, reader: self, round: round.id, highest })];
   }
@@ -289,13 +289,13 @@ export class Reader<T extends Shape> {
       this.#restart(round);
       round.tries += 1;
     }
-    return this.#askAgain(round);
+    return this.#sendRequests(round);
   }
 
   #expire(): Effect<T, ReadReply<T>>[] {
     const { now } = this.#environment;
     const effects: Effect<T, ReadReply<T>>[] = [];
-    const expire = (requests: Request[], { unheard, began }: Hearing): Request[] =>
+    const expire = (requests: Request[], { unheard, began }: Participation): Request[] =>
       requests.filter(({ request, deadline }) => {
         if (deadline > now) return true;
         effects.push(reply(request, { type: 'no majority', unheard, began }));
@@ -306,8 +306,8 @@ export class Reader<T extends Shape> {
       if (round.requests.length === 0) this.#rounds.delete(sequence);
     }
     const none = { unheard: [], began: null };
-    this.#some = expire(this.#some, none);
-    this.#all = expire(this.#all, none);
+    this.#nextMajority = expire(this.#nextMajority, none);
+    this.#nextAll = expire(this.#nextAll, none);
     return [...effects, ...this.step({ type: 'turn' })];
   }
 

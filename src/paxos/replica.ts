@@ -1,18 +1,18 @@
 import { Acceptor } from './acceptor.ts';
 import { type Ballot, compareBallots, compareVotes, epochOf, type NodeName, type VoteId } from './ballot.ts';
-import { CarryOver, type Question } from './carry-over.ts';
 import { type Effect, joined, persist, send } from './effects.ts';
 import { type Environment, earlier, type Known, type Machine } from './environment.ts';
 import { Learner } from './learner.ts';
-import type { Message, PiggybackedRead, Register, RoundId, Shape, VoteOf } from './message.ts';
+import type { Message, PiggybackedRead, Register, RoundId, TypeConfig, VoteOf } from './message.ts';
 import { Proposer, type ProposerInput } from './proposer.ts';
 import { Reader, type ReaderInput, type ReadReply } from './reader.ts';
+import { type Query, Transfer } from './transfer.ts';
 
 /** Messages for the origin at this node. The replica does not handle them. */
 export type OriginMessage = 'counted' | 'flushPending';
 
 /** The roles of one register at one node. Pure: it returns effects and carries out none. */
-export class Replica<T extends Shape> {
+export class Replica<T extends TypeConfig> {
   readonly #environment: Environment;
   readonly #watermark: () => T['watermark'] | null;
   readonly #durable: () => Register<T>;
@@ -20,7 +20,7 @@ export class Replica<T extends Shape> {
   readonly #learner: Learner<T['state']>;
   readonly #proposer: Proposer<T>;
   readonly #reader: Reader<T>;
-  readonly #carryOver: CarryOver<T>;
+  readonly #transfer: Transfer<T>;
   readonly #known: Known<T>;
 
   /**
@@ -40,11 +40,11 @@ export class Replica<T extends Shape> {
     this.#durable = durable;
     this.#acceptor = new Acceptor(register.promise, register.vote);
     this.#learner = new Learner(register.chosen);
-    this.#known = new KnownHere(register.promise, this.#learner);
+    this.#known = new LocalKnowledge(register.promise, this.#learner);
     this.#see(register.chosen?.ballot ?? null);
     this.#proposer = new Proposer(machine, environment, this.#known);
     this.#reader = new Reader(machine, environment, this.#known);
-    this.#carryOver = new CarryOver(environment, this.#acceptor, durable, isSwept);
+    this.#transfer = new Transfer(environment, this.#acceptor, durable, isSwept);
   }
 
   /** The part of this replica that has to be durable. */
@@ -66,26 +66,26 @@ export class Replica<T extends Shape> {
   }
 
   /** Whether some node has not been told the latest vote that was chosen here. */
-  get isTelling(): boolean {
-    return this.#proposer.isTelling;
+  get isNotifying(): boolean {
+    return this.#proposer.isNotifying;
   }
 
   get isReading(): boolean {
     return this.#reader.busy;
   }
 
-  get isCarryingOver(): boolean {
-    return this.#carryOver.alarm !== null;
+  get isTransferring(): boolean {
+    return this.#transfer.alarm !== null;
   }
 
   /** Whether this node holds every vote that was chosen in earlier epochs, or a higher one. */
-  get isCarriedOver(): boolean {
-    return this.#carryOver.isDone;
+  get isTransferred(): boolean {
+    return this.#transfer.isDone;
   }
 
   /** The tick at which `tick` has something to do; null if it has nothing. */
   get alarm(): number | null {
-    return earlier(this.#carryOver.alarm, earlier(this.#proposer.alarm, this.#reader.alarm));
+    return earlier(this.#transfer.alarm, earlier(this.#proposer.alarm, this.#reader.alarm));
   }
 
   step(input: ReaderInput<T> & { type: 'read' | 'turn' }): Effect<T, ReadReply<T>>[] {
@@ -93,18 +93,18 @@ export class Replica<T extends Shape> {
   }
 
   tick(): Effect<T, ReadReply<T>>[] {
-    const carryOver = this.#carryOver.tick();
-    return [...carryOver, ...this.#proposer.step({ type: 'tick' }), ...this.#reader.step({ type: 'tick' })];
+    const transfer = this.#transfer.tick();
+    return [...transfer, ...this.#proposer.step({ type: 'tick' }), ...this.#reader.step({ type: 'tick' })];
   }
 
   /** Another epoch has begun. Ballots and read rounds of the last one are over. */
   enterEpoch(): Effect<T, ReadReply<T>>[] {
-    this.#carryOver.reset();
+    this.#transfer.reset();
     return [...this.#proposer.step({ type: 'epoch' }), ...this.#reader.step({ type: 'epoch' })];
   }
 
-  carryOver(): Effect<T>[] {
-    return this.isCarriedOver || !this.#environment.isVoter ? [] : this.#carryOver.begin();
+  transfer(): Effect<T>[] {
+    return this.isTransferred || !this.#environment.isVoter ? [] : this.#transfer.begin();
   }
 
   liveness(): Effect<T, ReadReply<T>>[] {
@@ -112,7 +112,7 @@ export class Replica<T extends Shape> {
   }
 
   /**
-   * Questions of another epoch get no answer: its voters are others. All other messages either name the question
+   * Questions of another epoch get no answer: its voters are others. All other messages either name the query
    * that they answer, or report a chosen vote, which is true in every epoch.
    */
   receive(from: NodeName, message: Exclude<Message<T>, { type: OriginMessage }>): Effect<T, ReadReply<T>>[] {
@@ -154,36 +154,36 @@ export class Replica<T extends Shape> {
       case 'readReply':
         this.#see(message.promised);
         return this.#reader.step({ type: 'readReply', from, round: message.round, answer: message });
-      case 'carryOver': {
-        const { vote, isCarriedOver } = this.#carryOver.legacy;
+      case 'transfer': {
+        const { vote, isTransferred } = this.#transfer.priorVote;
         const { self, before } = this.#environment;
-        if (message.epoch !== epoch || !(isCarriedOver || before.includes(self))) return [];
-        return [send(from, { type: 'carryOverReply', epoch, vote, chosen: this.chosen, isCarriedOver })];
+        if (message.epoch !== epoch || !(isTransferred || before.includes(self))) return [];
+        return [send(from, { type: 'transferReply', epoch, vote, chosen: this.chosen, isTransferred })];
       }
-      case 'carryOverReply': {
-        if (message.epoch === epoch) this.#carryOver.hear(from, message);
+      case 'transferReply': {
+        if (message.epoch === epoch) this.#transfer.receive(from, message);
         const learned = message.chosen === null ? [] : this.#learn(message.chosen);
-        return [...learned, ...this.#finishCarryOver()];
+        return [...learned, ...this.#finishTransfer()];
       }
     }
   }
 
-  /** The effects of a question that has to wait until the register is carried over; null if it need not. */
-  #waits(from: NodeName, question: Question<T>): Effect<T, ReadReply<T>>[] | null {
-    if (!this.#environment.isVoter || this.#carryOver.answers(question)) return null;
-    return [...this.#carryOver.wait(from, question), ...this.#finishCarryOver()];
+  /** The effects of a query that has to wait until the register is carried over; null if it need not. */
+  #waits(from: NodeName, query: Query<T>): Effect<T, ReadReply<T>>[] | null {
+    if (!this.#environment.isVoter || this.#transfer.canAnswer(query)) return null;
+    return [...this.#transfer.wait(from, query), ...this.#finishTransfer()];
   }
 
-  #finishCarryOver(): Effect<T, ReadReply<T>>[] {
-    const effects = this.#carryOver.take();
-    const questions = this.#carryOver.takeAnswerable();
-    return [...effects, ...questions.flatMap(([from, question]) => this.receive(from, question))];
+  #finishTransfer(): Effect<T, ReadReply<T>>[] {
+    const effects = this.#transfer.tryComplete();
+    const queries = this.#transfer.takeReady();
+    return [...effects, ...queries.flatMap(([from, query]) => this.receive(from, query))];
   }
 
   #prepare(from: NodeName, ballot: Ballot): Effect<T>[] {
     this.#see(ballot);
     const verdict = this.#acceptor.step({ type: 'prepare', ballot });
-    if (verdict === 'refused') return this.#nack(from, ballot);
+    if (verdict === 'rejected') return this.#nack(from, ballot);
     const answer = send(from, { type: 'promise', ballot, vote: this.#acceptor.vote, chosen: this.chosen });
     return verdict === 'promised' ? [persist('register', 'now'), answer] : [answer];
   }
@@ -192,7 +192,7 @@ export class Replica<T extends Shape> {
     const { ballot, slot } = vote;
     this.#see(ballot);
     const verdict = this.#acceptor.step({ type: 'accept', vote });
-    if (verdict === 'refused') return this.#nack(from, ballot);
+    if (verdict === 'rejected') return this.#nack(from, ballot);
     const answer = send(from, { type: 'accepted', ballot, slot });
     return verdict === 'accepted' ? [persist('register', 'now'), answer] : [answer];
   }
@@ -281,7 +281,7 @@ export class Replica<T extends Shape> {
 }
 
 /** A class, because V8 gives each object literal with a getter a shape of its own, which is slow to read. */
-class KnownHere<T extends Shape> implements Known<T> {
+class LocalKnowledge<T extends TypeConfig> implements Known<T> {
   highest: Ballot | null;
   readonly #learner: Learner<T['state']>;
 

@@ -33,10 +33,10 @@ export interface SweepOptions extends PaceOptions {
   /** Reads a counter that is not in memory. */
   readonly load: (counter: string) => StoredCounter;
   readonly unknownBetween: Counters['unknownBetween'];
-  readonly isCarriedOver: (counter: string) => boolean;
+  readonly isTransferred: (counter: string) => boolean;
   readonly inMemory: (counter: string) => CounterRegister | null;
   /** Has the counter carried over by itself. */
-  readonly carryOver: (counter: string) => void;
+  readonly transfer: (counter: string) => void;
   /** Makes registers durable of counters that are not in memory, then calls `done`. */
   readonly adopt: (adopted: readonly Adopted[], done: () => void) => void;
   /** Calls `run` after the next flush. */
@@ -47,7 +47,7 @@ export interface SweepOptions extends PaceOptions {
 
 /**
  * Carries all counters over into a new epoch, in pages of names and votes. Clients do not wait for it: a counter
- * that is asked for is carried over by itself, at once (src/paxos/carry-over.ts).
+ * that is asked for is carried over by itself, at once (src/paxos/transfer.ts).
  */
 export class Sweep {
   readonly #options: SweepOptions;
@@ -104,7 +104,7 @@ export class Sweep {
     if (message.type === 'sweep') this.#answer(from, message);
     else if (message.after === this.#cursor && this.#until === undefined) {
       this.#pages.set(from, message);
-      if (from === this.#ahead && !message.isCarriedOver) {
+      if (from === this.#ahead && !message.isTransferred) {
         this.#ahead = null;
         this.#isAsked = false;
         this.#ask();
@@ -167,7 +167,7 @@ export class Sweep {
     }
     const { self, before, isVoter } = this.#options.environment;
     const page = this.#page(to, question.after, question.withStates);
-    if (before.includes(self) || (isVoter && page.isCarriedOver)) this.#options.send(to, page);
+    if (before.includes(self) || (isVoter && page.isTransferred)) this.#options.send(to, page);
   }
 
   #page(to: NodeName, after: string, withStates: boolean): Page {
@@ -176,13 +176,13 @@ export class Sweep {
     const { counters, until } = withStates
       ? pageOfStates(store.registers(after || null, pageSize), pageSize, environment.epoch)
       : pageOfVotes(store.votes(after || null, pageSize), pageSize);
-    const isCarriedOver = environment.isVoter && (until === null ? this.isDone : this.includes(until));
+    const isTransferred = environment.isVoter && (until === null ? this.isDone : this.includes(until));
     return {
       type: 'swept',
       epoch: environment.epoch,
       after,
       until,
-      isCarriedOver,
+      isTransferred,
       size: store.size(),
       counters,
     };
@@ -191,7 +191,7 @@ export class Sweep {
   /** Takes the highest vote of each counter, if a majority of the former voters or one that is done has told it. */
   #merge(): void {
     const { self, before } = this.#options.environment;
-    const [ahead = null, done] = [...this.#pages].find(([, page]) => page.isCarriedOver) ?? [];
+    const [ahead = null, done] = [...this.#pages].find(([, page]) => page.isTransferred) ?? [];
     if (done === undefined && !isMajority(before, [...this.#pages.keys()])) return;
     const pages = [...this.#pages.values()];
     // To ask for each state alone takes longer than to wait for the page that has them.
@@ -215,7 +215,7 @@ export class Sweep {
 
   /** `held`: votes that this node has, in the same order. Most are the highest, and need not be read again. */
   #take(highest: readonly SweptCounter[], held: readonly SweptCounter[], until: string | null): void {
-    const { environment, load, unknownBetween, inMemory, carryOver } = this.#options;
+    const { environment, load, unknownBetween, inMemory, transfer } = this.#options;
     const isUnknown =
       held.length > 0 ? () => false : unknownBetween(this.#cursor || null, until, highest.length + 1);
     const start = startOf(environment.epoch);
@@ -237,7 +237,7 @@ export class Sweep {
       if (state === null || former === null) {
         this.#isUnwritten = true;
         this.#missing.push(counter);
-        carryOver(counter);
+        transfer(counter);
         continue;
       }
       const taken = { ballot: vote.ballot, slot: vote.slot, state };
@@ -260,8 +260,8 @@ export class Sweep {
   /** Goes on to the next page once all of this one is carried over, durably. */
   #review(): void {
     if (this.#isStoring) return;
-    const { isCarriedOver, advanced } = this.#options;
-    this.#missing = this.#missing.filter((counter) => !isCarriedOver(counter));
+    const { isTransferred, advanced } = this.#options;
+    this.#missing = this.#missing.filter((counter) => !isTransferred(counter));
     if (this.#missing.length > 0 || this.#until === undefined) return;
     if (this.#isUnwritten) {
       // The store may not have what was carried over in memory. The pages that this node answers are read from there.

@@ -156,7 +156,7 @@ export type CounterEvent =
       readonly vote: string | null;
       readonly chosen: string | null;
       /** The node is a voter of this epoch and has carried the counter over itself. */
-      readonly isCarriedOver: boolean;
+      readonly isTransferred: boolean;
     }
   /** The answer to an increment. A 200 has `value` and `slot`. A 503 has no batch. */
   | {

@@ -144,7 +144,7 @@ export class Tracing {
   }
 
   #sent(entry: Entry, effect: Sent): void {
-    const { to, message, grounds } = effect;
+    const { to, message, traceInfo } = effect;
     const note = (event: CounterEvent) => this.#tracer.note(entry.name, event);
     switch (message.type) {
       case 'promise': {
@@ -193,15 +193,15 @@ export class Tracing {
         });
         break;
       }
-      case 'carryOverReply': {
+      case 'transferReply': {
         if (to === this.#self) break;
         const [vote, chosen] = [nullable(message.vote, voteText), nullable(message.chosen, voteText)];
-        note({ event: 'told', to, vote, chosen, isCarriedOver: message.isCarriedOver });
+        note({ event: 'told', to, vote, chosen, isTransferred: message.isTransferred });
         break;
       }
       default:
         if (message.type === 'submit') {
-          this.#submitted(to, message.command, grounds?.type === 'submit', note);
+          this.#submitted(to, message.command, traceInfo?.type === 'submit', note);
         } else if (to === this.#self || (message.type === 'read' && this.#isNews(message.round)))
           this.#sentToSelf(effect, note);
         else if (message.type === 'learn') note({ event: 'learn', to, vote: voteText(message.chosen) });
@@ -229,26 +229,26 @@ export class Tracing {
     return true;
   }
 
-  /** A role sends to its own node, too. That message stands for all, and has the grounds. */
-  #sentToSelf({ message, grounds }: Sent, note: (event: CounterEvent) => void): void {
+  /** A role sends to its own node, too. That message stands for all, and has the traceInfo. */
+  #sentToSelf({ message, traceInfo }: Sent, note: (event: CounterEvent) => void): void {
     if (message.type === 'prepare') {
       note({ event: 'prepare', ballot: ballotText(message.ballot) });
-    } else if (message.type === 'accept' && grounds?.type === 'accept') {
+    } else if (message.type === 'accept' && traceInfo?.type === 'accept') {
       const { vote } = message;
-      const { promised, commands } = grounds;
-      const base = nullable(grounds.base, idText);
+      const { promised, commands } = traceInfo;
+      const base = nullable(traceInfo.base, idText);
       if (promised !== null) note({ event: 'elected', ballot: ballotText(vote.ballot), promised, base });
       const batches = commands.map((one) => {
         return `${one.origin} ${'amount' in one ? batchText(one) : batchName(one)}`;
       });
       const total = amountText(vote.state.total);
-      const at = vote.state.steps === undefined ? {} : { at: grounds.time };
+      const at = vote.state.steps === undefined ? {} : { at: traceInfo.time };
       note({ event: 'accept', vote: voteText(vote), base, batches, total, ...at });
-    } else if (message.type === 'learn' && grounds?.type === 'chosen') {
-      note({ event: 'chosen', vote: voteText(message.chosen), accepted: grounds.accepted });
-    } else if (message.type === 'read' && grounds?.type === 'read') {
-      const [round, asked] = [numberText(grounds.began), numberText(message.round)];
-      note({ event: 'read begun', round, asked, reads: grounds.reads });
+    } else if (message.type === 'learn' && traceInfo?.type === 'chosen') {
+      note({ event: 'chosen', vote: voteText(message.chosen), accepted: traceInfo.accepted });
+    } else if (message.type === 'read' && traceInfo?.type === 'read') {
+      const [round, asked] = [numberText(traceInfo.began), numberText(message.round)];
+      note({ event: 'read begun', round, asked, reads: traceInfo.reads });
     }
   }
 

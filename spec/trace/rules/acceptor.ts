@@ -10,7 +10,7 @@ import { ballotText } from '../../../src/trace/events.ts';
 import { ballotOf, type Voted, votedOf, votedOrNone } from '../names.ts';
 import { demand } from '../refusal.ts';
 import type { CounterSpec, Site } from '../state.ts';
-import { isCarriedOver, isPrepared } from './disk.ts';
+import { isPrepared, isTransferred } from './disk.ts';
 import type { Rules } from './rule.ts';
 
 export const acceptorRules: Rules<
@@ -91,7 +91,7 @@ export const acceptorRules: Rules<
     reports(spec, site, vote);
     if (chosen !== null) spec.chosenProposal(chosen);
     const { epoch } = spec.epochs.viewOf(line.node);
-    if (line.isCarriedOver) isCarriedOver(spec, vote, epoch);
+    if (line.isTransferred) isTransferred(spec, vote, epoch);
     site.told = { epoch, vote };
   },
 };

@@ -39,7 +39,7 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
     );
     if (promise !== null) isPrepared(spec, promise);
     const epoch = promise === null ? 1 : epochOf(promise);
-    isCarriedOver(spec, vote, epoch);
+    isTransferred(spec, vote, epoch);
     const order = compareVotes(vote, disk.vote);
     demand(order >= 0, 'a vote is replaced by a higher one only', () => `${disk.vote?.name} is durable`);
     if (vote !== null && order > 0) {
@@ -92,7 +92,7 @@ export function isStart(ballot: Ballot): boolean {
 }
 
 /** In its epoch, a node takes part only with a vote at least as high as every vote chosen before. */
-export function isCarriedOver(spec: CounterSpec, vote: Voted | null, epoch: number): void {
+export function isTransferred(spec: CounterSpec, vote: Voted | null, epoch: number): void {
   const before = spec.chosenBefore(epoch);
   demand(
     compareVotes(vote, before) >= 0,

@@ -149,8 +149,8 @@ test('who hears of a higher ballot proposes nothing new, and lets the accept und
   t.deepEqual(proposing.accepted('b', '1.a/2'), [
     'to a: counted as number 2, slot 2',
     'to a: learn 1.a/2 = [a1 a2]',
-    'to b, at leisure: chosen 1.a/2',
-    'to c, at leisure: chosen 1.a/2',
+    'to b, lazily: chosen 1.a/2',
+    'to c, lazily: chosen 1.a/2',
     'to c: submit b1, leader 2.c',
   ]);
   t.false(proposing.proposer.engaged);

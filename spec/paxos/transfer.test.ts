@@ -22,7 +22,7 @@ function inSecondEpoch(isSwept: () => boolean) {
   /** What a hears from itself, as soon as all is durable. */
   const hearItself = (effects: Effects) =>
     effects.flatMap((effect) =>
-      effect.type === 'send' && effect.to === 'a' && effect.message.type === 'carryOverReply'
+      effect.type === 'send' && effect.to === 'a' && effect.message.type === 'transferReply'
         ? replica.receive('a', effect.message)
         : [],
     );
@@ -35,7 +35,7 @@ const types = (effects: Effects) => effects.map((effect) => effect.type === 'sen
 test('a question is answered once this node has gone through all registers, though no other node answers', (t) => {
   let isSwept = false;
   const { world, replica, hearItself } = inSecondEpoch(() => isSwept);
-  t.deepEqual(types(replica.receive('a', { type: 'prepare', ballot: later(1, 'a') })), ['carryOver']);
+  t.deepEqual(types(replica.receive('a', { type: 'prepare', ballot: later(1, 'a') })), ['transfer']);
   isSwept = true;
   world.now = replica.alarm ?? 0;
   t.true(types(hearItself(replica.tick())).includes('promise'));
@@ -47,11 +47,11 @@ test('a vote of this epoch that is carried over promises its ballot', (t) => {
   replica.receive('a', { type: 'prepare', ballot: later(1, 'a') });
   const carried = { ...vote('1.b/1 b1'), ballot: later(5, 'b') };
   const told = {
-    type: 'carryOverReply',
+    type: 'transferReply',
     epoch: 2,
     vote: carried,
     chosen: null,
-    isCarriedOver: true,
+    isTransferred: true,
   } as const;
   const effects = replica.receive('b', told);
   t.deepEqual(replica.register.promise, later(5, 'b'));
@@ -83,11 +83,11 @@ test('a node that had not carried the register over is asked again: it may have 
   // The former voters have ended.
   Object.assign(world, { nodes: ['a', 'd'], before: ['x', 'y', 'z'] });
   replica.receive('d', { type: 'prepare', ballot: later(1, 'd') });
-  const told = { type: 'carryOverReply', epoch: 2, vote: null, chosen: null } as const;
-  replica.receive('d', { ...told, isCarriedOver: false });
+  const told = { type: 'transferReply', epoch: 2, vote: null, chosen: null } as const;
+  replica.receive('d', { ...told, isTransferred: false });
   world.now = replica.alarm ?? 0;
   const asked = replica.tick().flatMap((effect) => (effect.type === 'send' ? [effect.to] : []));
   t.true(asked.includes('d'));
-  replica.receive('d', { ...told, isCarriedOver: true });
+  replica.receive('d', { ...told, isTransferred: true });
   t.deepEqual(replica.register.promise, later(1, 'd'));
 });
