@@ -1,5 +1,5 @@
 import test from 'ava';
-import { nodeEndpoint, normaliseNode, parseNode } from '../src/cluster/addresses.ts';
+import { nodeEndpoint, normalizeNode, parseNode } from '../src/cluster/addresses.ts';
 
 const NORMALISED: readonly (readonly [string, string, string, number])[] = [
   ['10.0.0.1', '10.0.0.1', '10.0.0.1', 7777],
@@ -25,7 +25,7 @@ const NORMALISED: readonly (readonly [string, string, string, number])[] = [
 for (const [text, node, host, port] of NORMALISED) {
   test(`the node at ${text} is ${node}`, (t) => {
     t.deepEqual(parseNode(text), { kind: 'node', node, endpoint: { host, port } });
-    t.is(normaliseNode({ host, port }), node);
+    t.is(normalizeNode({ host, port }), node);
     t.deepEqual(nodeEndpoint(node), { host, port });
     t.deepEqual(parseNode(node), parseNode(text), 'a normalised address is its own normal form');
   });

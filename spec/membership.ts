@@ -1,9 +1,9 @@
 import type { Membership } from '../src/cluster/membership.ts';
 import { firstMembership } from '../src/cluster/membership.ts';
-import type { NodeName } from '../src/paxos/ballot.ts';
+import type { NodeId } from '../src/paxos/ballot.ts';
 
 /** The membership of `self` in a cluster whose nodes are named by their addresses. */
-export function membershipOf(self: NodeName, nodes: readonly NodeName[]): Membership {
+export function membershipOf(self: NodeId, nodes: readonly NodeId[]): Membership {
   const membership = firstMembership(self, self, nodes);
   const voters = nodes.map((node) => ({ address: node, id: node }));
   return { ...membership, configuration: { ...membership.configuration, voters } };

@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import Router from '@koa/router';
 import Koa from 'koa';
-import { normaliseNode } from '../../src/cluster/addresses.ts';
+import { normalizeNode } from '../../src/cluster/addresses.ts';
 import { firstConfiguration } from '../../src/cluster/configuration.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
 import { TICK_MS } from '../../src/limits.ts';
@@ -39,7 +39,7 @@ export async function linked({ up, receive }: LinkedOptions): Promise<Linked> {
       receive: (_, messages) => receive(messages),
       admit: () => null,
       known: () => null,
-      news: () => ({
+      clusterState: () => ({
         configuration: firstConfiguration([self, peer]),
         stores: {},
         moves: {},
@@ -56,16 +56,16 @@ export async function linked({ up, receive }: LinkedOptions): Promise<Linked> {
   server.on('upgrade', links.accept).listen(0, HOST);
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
-  const self = normaliseNode({ host: HOST, port });
+  const self = normalizeNode({ host: HOST, port });
   const clock = setInterval(() => links.tick(), TICK_MS);
   let peer = self;
   return {
     port,
     link(peerPort) {
-      peer = normaliseNode({ host: HOST, port: peerPort });
+      peer = normalizeNode({ host: HOST, port: peerPort });
       const nodes = [self, peer];
       const instance = { incarnation: 1, identity: self, boot: self };
-      links.configure({ self, id: self, place: self, nodes, cluster: nodes, ...instance });
+      links.configure({ self, id: self, initialAddress: self, nodes, cluster: nodes, ...instance });
     },
     send: (messages) => links.send(peer, messages),
     async close() {

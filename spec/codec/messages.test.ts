@@ -224,7 +224,7 @@ test('JSON that is no message about the nodes is malformed, and the error says w
   fc.assert(
     fc.property(
       fc.jsonValue(),
-      memberMessage.filter(({ type }) => type !== 'swept'),
+      memberMessage.filter(({ type }) => type !== 'transferPage'),
       fc.nat(),
       (value, { type, ...rest }, at) => {
         const [key = ''] = Object.keys(rest).slice(at % Object.keys(rest).length);

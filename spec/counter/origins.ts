@@ -1,8 +1,8 @@
 import { type Counted, Origins } from '../../src/counter/state.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 
 /** Builds origins from entries. As in a Map, the last entry of an origin counts. */
-export function originsOf(entries: Iterable<readonly [NodeName, Counted]>): Origins {
+export function originsOf(entries: Iterable<readonly [NodeId, Counted]>): Origins {
   let origins = new Origins();
   for (const [origin, counted] of entries) origins = origins.with(origin, counted);
   return origins;

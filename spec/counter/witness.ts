@@ -1,6 +1,6 @@
 import type { CounterReply } from '../../src/counter/counter.ts';
 import { type CounterState, compareNumbers } from '../../src/counter/state.ts';
-import { compareVotes, type NodeName, type Vote } from '../../src/paxos/ballot.ts';
+import { compareVotes, type NodeId, type Vote } from '../../src/paxos/ballot.ts';
 import { majority } from '../../src/paxos/environment.ts';
 import { idWords } from '../paxos/words.ts';
 import type { Leaving } from '../transcripts/bench.ts';
@@ -20,7 +20,7 @@ export class Witness {
   readonly chosen = new Map<string, Vote<CounterState>>();
   readonly answers = new Map<number, CounterReply>();
   readonly #nodes: number;
-  readonly #accepted = new Map<string, Set<NodeName>>();
+  readonly #accepted = new Map<string, Set<NodeId>>();
   readonly #asked = new Map<number, Asked>();
   #amounts = 0;
   #answered = 0n;
@@ -38,7 +38,7 @@ export class Witness {
     this.#asked.set(request, { amount, after: this.#answered });
   }
 
-  readonly left = (from: NodeName, effect: Leaving): void => {
+  readonly left = (from: NodeId, effect: Leaving): void => {
     if (effect.type === 'reply') this.#answer(effect.request, effect.reply);
     else if (effect.message.type === 'accept') this.#propose(effect.message.vote);
     else if (effect.message.type === 'accepted') this.#accept(from, idWords(effect.message));
@@ -64,7 +64,7 @@ export class Witness {
     for (const chosen of this.chosen.values()) expectCarriedOn(chosen, vote);
   }
 
-  #accept(node: NodeName, name: string): void {
+  #accept(node: NodeId, name: string): void {
     const nodes = this.#accepted.get(name) ?? new Set();
     this.#accepted.set(name, nodes.add(node));
     const vote = this.proposed.get(name);

@@ -23,9 +23,9 @@ function elected(testNode: TestNode, after: number): void {
   testNode.increment('x', 1);
   testNode.quiet();
   testNode.tick(after);
-  for (const from of ['b', 'c']) testNode.loop.receive(from, [promise('x', '1.a')]);
+  for (const from of ['b', 'c']) testNode.core.receive(from, [promise('x', '1.a')]);
   testNode.quiet();
-  testNode.loop.receive('b', [accepted('x', '1.a/1')]);
+  testNode.core.receive('b', [accepted('x', '1.a/1')]);
   testNode.quiet();
 }
 

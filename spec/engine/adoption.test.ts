@@ -2,8 +2,8 @@
 
 import test from 'ava';
 import { NodeEnvironment } from '../../src/cluster/environment.ts';
-import { Counters, EMPTY } from '../../src/engine/cache.ts';
-import { Flushes } from '../../src/engine/group-commit.ts';
+import { Cache, EMPTY } from '../../src/engine/cache.ts';
+import { GroupCommit } from '../../src/engine/group-commit.ts';
 import { synchronizedClock } from '../clock.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 import { chosen } from '../store/samples.ts';
@@ -24,11 +24,11 @@ function holding(...names: string[]) {
     random: () => 0,
     clock: synchronizedClock(),
     isTraced: false,
-    inCompany: () => false,
+    hasConcurrentRequests: () => false,
     minority: 'refuse',
     commitTimeout: 100,
   });
-  const flushes = new Flushes({
+  const flushes = new GroupCommit({
     store,
     delay: (run) => run(),
     flushGroup: Infinity,
@@ -37,7 +37,7 @@ function holding(...names: string[]) {
     },
     failed: () => {},
   });
-  const counters = new Counters(store, environment, () => false, 100);
+  const counters = new Cache(store, environment, () => false, 100);
   const adopt = (counter: string) =>
     counters.adopt([{ counter, former: EMPTY, register: chosen(2) }], flushes, () => {});
   const flush = () => {

@@ -15,7 +15,7 @@ test('with room for one counter, all of them count right, and memory stays bound
       testCluster.quiet();
     }
     testCluster.tick(CHOSEN_FLUSH_AFTER);
-    for (const { loop } of testCluster.nodes.values()) t.is(loop.counters.size, 1, `round ${round}`);
+    for (const { core } of testCluster.nodes.values()) t.is(core.cache.size, 1, `round ${round}`);
   }
   const testNode = testCluster.testNode('b');
   for (const counter of COUNTERS) {
@@ -31,14 +31,14 @@ test('with room for one counter, all of them count right, and memory stays bound
 test('the coldest goes first', (t) => {
   const testNode = new TestNode({ hotCounters: 2 });
   const use = (counter: string, ballot: string) => {
-    testNode.loop.receive('b', [prepare(counter, ballot)]);
+    testNode.core.receive('b', [prepare(counter, ballot)]);
     testNode.quiet();
   };
   use('x', '1.b');
   use('y', '1.b');
   use('x', '2.b');
   use('z', '1.b');
-  t.is(testNode.loop.counters.size, 2);
+  t.is(testNode.core.cache.size, 2);
   const loads: string[] = [];
   const load = testNode.store.load.bind(testNode.store);
   testNode.store.load = (counter) => {
@@ -54,18 +54,18 @@ test('the coldest goes first', (t) => {
 
 test('what is promised, voted and learned survives eviction', (t) => {
   const testNode = new TestNode({ hotCounters: 0 });
-  testNode.loop.receive('b', [accept('hits', '2.b/1', 3)]);
+  testNode.core.receive('b', [accept('hits', '2.b/1', 3)]);
   testNode.quiet();
-  testNode.loop.receive('b', [chosen('hits', '2.b/1')]);
+  testNode.core.receive('b', [chosen('hits', '2.b/1')]);
   testNode.turn();
-  t.is(testNode.loop.counters.size, 1, 'its chosen vote is not written yet');
+  t.is(testNode.core.cache.size, 1, 'its chosen vote is not written yet');
   testNode.quiet();
-  t.is(testNode.loop.counters.size, 0);
+  t.is(testNode.core.cache.size, 0);
   testNode.sent();
-  testNode.loop.receive('c', [prepare('hits', '1.c')]);
+  testNode.core.receive('c', [prepare('hits', '1.c')]);
   testNode.quiet();
   t.deepEqual(testNode.sent(), ['c: hits nack 1.c, promised 2.b']);
-  testNode.loop.receive('c', [prepare('hits', '3.c')]);
+  testNode.core.receive('c', [prepare('hits', '3.c')]);
   testNode.quiet();
   t.deepEqual(testNode.sent(), ['c: hits promise 3.c, vote 2.b/1 = 3 {z#1.1}, chosen 2.b/1 = 3 {z#1.1}']);
 });
@@ -75,16 +75,16 @@ test('with a majority alive, a counter with something under way stays', (t) => {
   testNode.increment('hits', 5);
   testNode.quiet();
   testNode.tick(CHOSEN_FLUSH_AFTER);
-  t.is(testNode.loop.counters.size, 1);
+  t.is(testNode.core.cache.size, 1);
 });
 
 test('without a majority, who is on record can go, and comes back with its number and amount', (t) => {
   const testNode = new TestNode({ hotCounters: 0 });
   for (const counter of COUNTERS) testNode.increment(counter, 5);
   testNode.turn();
-  t.is(testNode.loop.counters.size, COUNTERS.length, 'the records are not durable');
+  t.is(testNode.core.cache.size, COUNTERS.length, 'the records are not durable');
   testNode.finish();
-  t.is(testNode.loop.counters.size, 0);
+  t.is(testNode.core.cache.size, 0);
   t.is(testNode.answers.length, COUNTERS.length);
   testNode.increment('counter-7', 6);
   testNode.increment('counter-7', 1);
@@ -97,7 +97,7 @@ test('without a majority, who is on record can go, and comes back with its numbe
 test('a turn looks at a bounded number of counters to evict', (t) => {
   const testNode = new TestNode({ hotCounters: 0 });
   const many = Array.from({ length: 3 * EVICTIONS_A_TURN }, (_, i) => `counter-${i}`);
-  testNode.loop.receive(
+  testNode.core.receive(
     'b',
     many.map((counter) => prepare(counter, '1.b')),
   );
@@ -105,7 +105,7 @@ test('a turn looks at a bounded number of counters to evict', (t) => {
   testNode.finish();
   const left: number[] = [];
   for (let i = 0; i < 4; i += 1) {
-    left.push(testNode.loop.counters.size);
+    left.push(testNode.core.cache.size);
     testNode.tick(1);
   }
   t.deepEqual(left, [2 * EVICTIONS_A_TURN, EVICTIONS_A_TURN, 0, 0]);
@@ -116,15 +116,15 @@ test('an evicted counter wakes for nothing: else it would go on beside the one t
   former.increment('hits', 5);
   former.quiet();
   const testNode = new TestNode({ disk: former.disk, hotCounters: 0 });
-  testNode.loop.linkUp('b', instanceOn('disk of b'), 'b');
+  testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.tick(1);
   testNode.quiet();
   t.true(testNode.sent().some((frame) => /^b: .*hits prepare 1\.a/.test(frame)));
-  testNode.loop.linkDown('b');
+  testNode.core.linkDown('b');
   testNode.quiet();
-  t.is(testNode.loop.counters.size, 0);
+  t.is(testNode.core.cache.size, 0);
   testNode.sent();
-  testNode.loop.linkUp('b', instanceOn('disk of b'), 'b');
+  testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   for (let i = 0; i < 100; i += 1) {
     testNode.tick(1);
     testNode.quiet();

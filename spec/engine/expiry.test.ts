@@ -3,7 +3,7 @@ import type { Operation } from '../../src/counter/operation.ts';
 import { existsAt } from '../../src/counter/state.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
 import { RECENT_EXPIRY_MS } from '../../src/limits.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { PLAIN } from '../counter/operations.ts';
 import { TestCluster } from './test-cluster.ts';
 
@@ -18,18 +18,18 @@ function expiring() {
     for (const node of cluster.nodes.values()) node.time = time;
   };
   const step = (one: Operation) => {
-    cluster.testNode('a').loop.step('k', one, null, () => {});
+    cluster.testNode('a').core.step('k', one, null, () => {});
     cluster.quiet();
   };
   /** Holds back the matching messages until the returned function is called. */
-  const delay = (matches: (to: NodeName, type: string) => boolean) => {
-    const held: [NodeName, NodeName, PeerMessage][] = [];
+  const delay = (matches: (to: NodeId, type: string) => boolean) => {
+    const held: [NodeId, NodeId, PeerMessage][] = [];
     cluster.isLost = (from, to, message) =>
       matches(to, message.type === 'counter' ? message.message.type : message.type) &&
       held.push([from, to, message]) > 0;
     return () => {
       cluster.isLost = () => false;
-      for (const [from, to, message] of held) cluster.testNode(to).loop.receive(from, [message]);
+      for (const [from, to, message] of held) cluster.testNode(to).core.receive(from, [message]);
       cluster.quiet();
     };
   };
@@ -42,11 +42,11 @@ function expiring() {
 /** Each begins a read of `k` at node `c`, and reports whether the counter exists. */
 const READS: Record<string, (cluster: TestCluster, report: (exists: boolean) => void) => void> = {
   'a read': (cluster, report) =>
-    cluster.testNode('c').loop.read('k', false, (reply) => {
+    cluster.testNode('c').core.read('k', false, (reply) => {
       if (reply.type === 'read') report(reply.vote !== null && existsAt(reply.vote.state, reply.time));
     }),
   'a list': (cluster, report) =>
-    cluster.testNode('c').loop.readPage(null, 10, (reply) => {
+    cluster.testNode('c').core.readPage(null, 10, (reply) => {
       if (reply.type === 'page') report(reply.values.length > 0);
     }),
 };
@@ -76,7 +76,7 @@ for (const [kind, begin] of Object.entries(READS)) {
     at(999);
     const release = delay((_, type) => type === 'accept');
     const leader = cluster.testNode('a');
-    leader.loop.step('k', RENEW, null, () => {});
+    leader.core.step('k', RENEW, null, () => {});
     leader.turn();
     // The leader's disk is slow too, so no node has a durable vote for the renewal.
     const { quiet } = leader;
@@ -120,7 +120,7 @@ test('an expiry is committed once, and not by a list long after it', (t) => {
   const slotAfter = (kind: string) => {
     READS[kind]?.(cluster, (exists) => t.false(exists));
     cluster.quiet();
-    return cluster.testNode('a').loop.counters.chosen('k')?.slot;
+    return cluster.testNode('a').core.cache.chosen('k')?.slot;
   };
   at(1_000 + RECENT_EXPIRY_MS);
   t.deepEqual(['a list', 'a read', 'a read'].map(slotAfter), [1, 2, 2]);
@@ -131,7 +131,7 @@ test("a proposer whose clock isn't synchronized leaves windows alone, and still 
   const leader = cluster.testNode('a');
   const replies: string[] = [];
   const send = (counter: string, step: Operation) => {
-    leader.loop.step(counter, step, null, (reply) => {
+    leader.core.step(counter, step, null, (reply) => {
       replies.push(`${counter}: ${reply.type === 'applied' ? reply.result.value.total : reply.type}`);
     });
     cluster.quiet();
@@ -151,10 +151,10 @@ test("a proposer whose clock isn't synchronized leaves windows alone, and still 
 
   leader.time = 500;
   Object.assign(leader.clock, { isSynchronized: true, hasFailed: false });
-  leader.loop.clockSynchronized();
+  leader.core.clockSynchronized();
   cluster.quiet();
   t.deepEqual(replies.sort(), ['k: 8', 'new: 5']);
-  t.is(leader.loop.counters.chosen('new')?.state.total, 5n);
+  t.is(leader.core.cache.chosen('new')?.state.total, 5n);
 });
 
 test("a local read doesn't judge a TTL by the wall clock of a node that has just started", (t) => {
@@ -164,7 +164,7 @@ test("a local read doesn't judge a TTL by the wall clock of a node that has just
   Object.assign(node.clock, { isSet: false, isSynchronized: false, hasFailed: true });
   const replies: string[] = [];
   for (const counter of ['k', 'other'])
-    node.loop.value(counter, ({ type }) => replies.push(`${counter}: ${type}`));
+    node.core.value(counter, ({ type }) => replies.push(`${counter}: ${type}`));
   cluster.quiet();
   t.deepEqual(replies.sort(), ['k: no time', 'other: read']);
 });
@@ -175,14 +175,14 @@ test('without cluster time, an export still succeeds, and has the stored expiry 
   delay((to) => to === 'c');
   cluster
     .testNode('a')
-    .loop.step('missed', { type: 'set', total: 1n, expiry: TTL, only: [] }, null, () => {});
+    .core.step('missed', { type: 'set', total: 1n, expiry: TTL, only: [] }, null, () => {});
   cluster.quiet();
   cluster.isLost = () => false;
   const node = cluster.testNode('c');
   node.time = 3_600_000;
   Object.assign(node.clock, { isSet: false, isSynchronized: false, hasFailed: true });
   const replies: unknown[] = [];
-  node.loop.readPage(null, 10, (reply) =>
+  node.core.readPage(null, 10, (reply) =>
     replies.push(reply.type === 'page' ? reply.values.map(([, { period }]) => period?.ends) : reply.type),
   );
   cluster.quiet();

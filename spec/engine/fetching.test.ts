@@ -11,14 +11,14 @@ function tells(testNode: TestNode, from: string, chosen: Readonly<Record<string,
     chosen: { ballot: { round: 1, node: 'c' }, slot },
   }));
   const page = { since: 0, until: changes.length, more: false, changes };
-  testNode.loop.receive(from, [{ type: 'changed', identity: `disk of ${from}`, ...page }]);
+  testNode.core.receive(from, [{ type: 'changed', identity: `disk of ${from}`, ...page }]);
   testNode.turn();
 }
 
 /** `from` sends the states that it was asked for. */
 function teaches(testNode: TestNode, from: string, chosen: Readonly<Record<string, number>>): void {
   for (const [counter, slot] of Object.entries(chosen))
-    testNode.loop.receive(from, [learn(counter, `1.c/${slot}`, slot)]);
+    testNode.core.receive(from, [learn(counter, `1.c/${slot}`, slot)]);
   testNode.tick(1);
   testNode.quiet();
 }
@@ -56,7 +56,7 @@ test('if the one that it is fetched from is lost, another is asked at once', (t)
   tells(testNode, 'c', { x: 1, y: 1, z: 1 });
   teaches(testNode, 'b', { y: 1 });
   testNode.sent();
-  testNode.loop.linkDown('b');
+  testNode.core.linkDown('b');
   testNode.turn();
   t.deepEqual(testNode.sent(), ['c: x fetch 1.c/1']);
   teaches(testNode, 'c', { x: 1, z: 1 });

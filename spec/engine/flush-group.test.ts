@@ -4,7 +4,7 @@ import { TestNode } from './test-node.ts';
 
 /** Who asks the test node for so many promises, each of a counter of its own. */
 function ask(testNode: TestNode, ...counters: string[]): void {
-  testNode.loop.receive(
+  testNode.core.receive(
     'b',
     counters.map((counter) => prepare(counter, '1.b')),
   );
@@ -51,7 +51,7 @@ test('… but no longer than its time; and then the one after it does not wait',
 test('a counter counts once, however often it has something to write', (t) => {
   const testNode = after('a', 'b', 'c');
   for (const round of ['2', '3', '4']) {
-    testNode.loop.receive('b', [prepare('d', `${round}.b`)]);
+    testNode.core.receive('b', [prepare('d', `${round}.b`)]);
     testNode.turn();
   }
   t.false(testNode.isWriting);
@@ -97,7 +97,7 @@ test('a stop waits for what gathers', (t) => {
   const testNode = after('a', 'b', 'c');
   ask(testNode, 'd');
   let isSettled = false;
-  testNode.loop.settle(() => {
+  testNode.core.settle(() => {
     isSettled = true;
   });
   t.false(isSettled);

@@ -25,8 +25,8 @@ function restarted(cluster: TestCluster): TestCluster {
 }
 
 function stateOf(cluster: TestCluster, node: string) {
-  const { loop } = cluster.testNode(node);
-  return { ready: readinessOf(loop, '').ready, lists: stalenessOf(loop) === null };
+  const { core } = cluster.testNode(node);
+  return { ready: readinessOf(core, '').ready, lists: stalenessOf(core) === null };
 }
 
 /** Lets only the first page of changes through on each link. */
@@ -45,7 +45,7 @@ test('after a partition heals, a node is ready only once it has every counter th
   cluster.isLost = () => false;
   for (let tick = 0; tick < CATCH_UP_TIMEOUT && !stateOf(cluster, 'b').ready; tick += 1) cluster.tick(1);
   t.deepEqual(stateOf(cluster, 'b'), { ready: true, lists: true });
-  t.is(cluster.testNode('b').loop.registers(null, 2 * MANY).length, MANY);
+  t.is(cluster.testNode('b').core.registers(null, 2 * MANY).length, MANY);
 });
 
 test('changes made after a node reconnects do not delay its readiness', (t) => {

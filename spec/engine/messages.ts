@@ -1,7 +1,7 @@
 /** Messages that a loop may get, about counters. */
 import { apply, type CounterState, zero } from '../../src/counter/state.ts';
 import type { CounterMessage, PeerMessage } from '../../src/engine/ports.ts';
-import type { NodeName, Vote } from '../../src/paxos/ballot.ts';
+import type { NodeId, Vote } from '../../src/paxos/ballot.ts';
 import { ballot } from '../paxos/notes.ts';
 
 export function about(counter: string, message: CounterMessage): PeerMessage {
@@ -9,7 +9,7 @@ export function about(counter: string, message: CounterMessage): PeerMessage {
 }
 
 /** `2.b/3`, with one batch that makes the total. Its origin is in none of the tests, so no node expects that batch. */
-export function voteOf(id: string, total: number, origin: NodeName = 'z'): Vote<CounterState> {
+export function voteOf(id: string, total: number, origin: NodeId = 'z'): Vote<CounterState> {
   const [name = '', slot] = id.split('/');
   const number = { incarnation: 1, sequence: Number(slot) };
   return {

@@ -24,9 +24,9 @@ test('beyond MAX_WAITING clients, one more is refused; when some are answered, t
   t.deepEqual(testNode.answers, [`${MAX_WAITING + 1}: overloaded`, `${MAX_WAITING + 2}: overloaded`]);
   testNode.turn();
   testNode.finish();
-  for (const from of ['b', 'c']) testNode.loop.receive(from, [promise('hits', '1.a')]);
+  for (const from of ['b', 'c']) testNode.core.receive(from, [promise('hits', '1.a')]);
   testNode.turn();
-  for (const from of ['b', 'c']) testNode.loop.receive(from, [accepted('hits', '1.a/1')]);
+  for (const from of ['b', 'c']) testNode.core.receive(from, [accepted('hits', '1.a/1')]);
   testNode.turn();
   t.is(testNode.answers.length, MAX_WAITING + 2);
   t.is(testNode.answers.at(-1), `${MAX_WAITING}: counted ${MAX_WAITING}, slot 1`, 'without what was refused');
@@ -74,14 +74,14 @@ test('counters still count as in flight after their 202, so a node whose peers h
   node.quiet();
   t.deepEqual(tally(node), { recorded: MAX_IN_FLIGHT });
   node.increment('new', 1);
-  node.loop.step('new', bounded(1n), null, ({ type }) => node.answers.push(`step: ${type}`));
-  node.loop.transact('new', [bounded(1n)], ([one]) => node.answers.push(`transaction: ${one?.type}`));
+  node.core.step('new', bounded(1n), null, ({ type }) => node.answers.push(`step: ${type}`));
+  node.core.transact('new', [bounded(1n)], ([one]) => node.answers.push(`transaction: ${one?.type}`));
   node.increment('c0', 1);
   node.read('new');
   t.deepEqual(tally(node), { overloaded: 3 }, 'but not reads, or changes that join a counter in flight');
 
-  node.loop.linkDown('b');
-  node.loop.linkDown('c');
+  node.core.linkDown('b');
+  node.core.linkDown('c');
   node.increment('new', 1);
   while (node.hasWork || node.isWriting) node.quiet();
   t.deepEqual(tally(node), { recorded: 2 }, 'without a majority, increments are still accepted');
@@ -103,7 +103,7 @@ test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 c
   cluster.quiet();
   cluster.tick(20);
   t.deepEqual(tally(node), { recorded: MAX_IN_FLIGHT_SLOW_DISK });
-  const totals = all.map((name) => cluster.testNode('b').loop.counters.chosen(name)?.state.total ?? 0n);
+  const totals = all.map((name) => cluster.testNode('b').core.cache.chosen(name)?.state.total ?? 0n);
   t.deepEqual(
     totals,
     all.map((_, at) => (at < all.length - 100 ? 1n : 0n)),
@@ -115,20 +115,20 @@ test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 c
 
 test('a node whose flush hangs stops taking on counters from its peers, and resumes afterward', (t) => {
   const node = new TestNode().connect();
-  node.loop.receive('b', [prepare('first', '1.b')]);
+  node.core.receive('b', [prepare('first', '1.b')]);
   work(node);
-  node.loop.receive(
+  node.core.receive(
     'b',
     names(MAX_UNFLUSHED).map((name) => prepare(name, '1.b')),
   );
   work(node);
   const command = { origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 1n };
   const more = [prepare('x', '1.b'), about('y', { type: 'submit', leader: null, command })];
-  node.loop.receive('b', more);
-  t.is(node.loop.counters.size, MAX_UNFLUSHED + 1);
+  node.core.receive('b', more);
+  t.is(node.core.cache.size, MAX_UNFLUSHED + 1);
   node.quiet();
   node.frames = [];
-  node.loop.receive('b', more);
+  node.core.receive('b', more);
   node.quiet();
   t.regex(node.sent().join(), /x promise.*y prepare/);
 });
@@ -141,16 +141,16 @@ test('a long inbox is spread over turns, however often links flap, and it has a 
   t.true(inputsDuring(() => node.turn()) <= 5 * INPUTS_PER_TURN);
   work(node);
   for (let flap = 0; flap < 10; flap += 1) {
-    node.loop.linkDown('b');
-    node.loop.linkUp('b', instanceOn('disk of b'), 'b');
+    node.core.linkDown('b');
+    node.core.linkUp('b', instanceOn('disk of b'), 'b');
   }
   t.is(
     inputsDuring(() => work(node)),
     2 * count,
   );
 
-  node.loop.receive('b', Array(MAX_INBOX).fill(accepted('c0', '1.b/1')));
-  node.loop.receive('b', [ask('late', 1)]);
+  node.core.receive('b', Array(MAX_INBOX).fill(accepted('c0', '1.b/1')));
+  node.core.receive('b', [ask('late', 1)]);
   work(node);
   t.false(node.sent().join().includes('late'));
 });
@@ -162,7 +162,7 @@ test('a partitioned node accepts increments for any number of counters in bounde
     node.quiet();
   }
   t.deepEqual(tally(node), { recorded: 6_000 });
-  t.true(node.loop.counters.size <= 2_000, `${node.loop.counters.size} counters in memory`);
+  t.true(node.core.cache.size <= 2_000, `${node.core.cache.size} counters in memory`);
 });
 
 test('turns get shorter while the node is short of CPU', (t) => {

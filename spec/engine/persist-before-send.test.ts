@@ -5,7 +5,7 @@ import { instanceOn, TestNode } from './test-node.ts';
 
 test('a promise leaves when it is durable, and not before', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [prepare('hits', '1.b')]);
+  testNode.core.receive('b', [prepare('hits', '1.b')]);
   testNode.turn();
   t.true(testNode.isWriting);
   t.deepEqual(testNode.sent(), []);
@@ -22,10 +22,10 @@ test('no prepare leaves before its own promise is durable; no vote of its own co
   t.deepEqual(testNode.sent(), []);
   testNode.finish();
   t.deepEqual(testNode.sent(), ['b: hits prepare 1.a', 'c: hits prepare 1.a']);
-  testNode.loop.receive('b', [promise('hits', '1.a')]);
+  testNode.core.receive('b', [promise('hits', '1.a')]);
   testNode.turn();
   t.deepEqual(testNode.sent(), ['b: hits accept 1.a/1 = 5 {a#1.1}']);
-  testNode.loop.receive('b', [accepted('hits', '1.a/1')]);
+  testNode.core.receive('b', [accepted('hits', '1.a/1')]);
   testNode.turn();
   t.deepEqual(testNode.answers, [], 'b and a are a majority, but the vote of a is not durable');
   testNode.finish();
@@ -37,16 +37,16 @@ test('no prepare leaves before its own promise is durable; no vote of its own co
 
 test('one write is under way at a time; all counters of a turn are in one write', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [prepare('x', '1.b'), prepare('y', '1.b')]);
-  testNode.loop.receive('c', [prepare('z', '1.c'), accept('y', '1.c/1', 3)]);
+  testNode.core.receive('b', [prepare('x', '1.b'), prepare('y', '1.b')]);
+  testNode.core.receive('c', [prepare('z', '1.c'), accept('y', '1.c/1', 3)]);
   testNode.turn();
   t.deepEqual(
     testNode.writes.map(({ counters }) => counters.map(({ counter }) => counter)),
     [['x', 'y', 'z']],
   );
-  testNode.loop.receive('b', [prepare('u', '1.b')]);
+  testNode.core.receive('b', [prepare('u', '1.b')]);
   testNode.turn();
-  testNode.loop.receive('b', [prepare('v', '1.b')]);
+  testNode.core.receive('b', [prepare('v', '1.b')]);
   testNode.turn();
   t.is(testNode.writes.length, 1);
   testNode.finish();
@@ -62,9 +62,9 @@ test('one write is under way at a time; all counters of a turn are in one write'
 
 test('what changes while it is written is written again, and waits for that', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [prepare('hits', '1.b')]);
+  testNode.core.receive('b', [prepare('hits', '1.b')]);
   testNode.turn();
-  testNode.loop.receive('b', [accept('hits', '1.b/1', 3)]);
+  testNode.core.receive('b', [accept('hits', '1.b/1', 3)]);
   testNode.turn();
   testNode.finish();
   t.deepEqual(testNode.sent(), ['b: hits promise 1.b, vote none, chosen none']);
@@ -76,9 +76,9 @@ test('what changes while it is written is written again, and waits for that', (t
 
 test('what is asked twice while it is written is answered twice, after it', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [prepare('hits', '1.b')]);
+  testNode.core.receive('b', [prepare('hits', '1.b')]);
   testNode.turn();
-  testNode.loop.receive('b', [prepare('hits', '1.b')]);
+  testNode.core.receive('b', [prepare('hits', '1.b')]);
   testNode.turn();
   t.deepEqual(testNode.sent(), []);
   testNode.finish();
@@ -88,15 +88,15 @@ test('what is asked twice while it is written is answered twice, after it', (t) 
 
 test('a reader is told at once what is durable, and not what is being written', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [accept('hits', '1.b/1', 3)]);
+  testNode.core.receive('b', [accept('hits', '1.b/1', 3)]);
   testNode.turn();
-  testNode.loop.receive('c', [ask('hits', 1)]);
+  testNode.core.receive('c', [ask('hits', 1)]);
   testNode.turn();
   t.deepEqual(testNode.sent(), [
     'c: hits readReply round 1.1: promised none, vote none, chosen none, watermark none',
   ]);
   testNode.finish();
-  testNode.loop.receive('c', [ask('hits', 2)]);
+  testNode.core.receive('c', [ask('hits', 2)]);
   testNode.turn();
   t.deepEqual(testNode.sent(), [
     'b: hits accepted 1.b/1',
@@ -108,20 +108,20 @@ test('a watermark is of a record that is durable', (t) => {
   const testNode = new TestNode();
   testNode.increment('hits', 5);
   testNode.turn();
-  testNode.loop.linkUp('c', instanceOn('disk of c'), 'c');
-  testNode.loop.receive('c', [ask('hits', 1)]);
+  testNode.core.linkUp('c', instanceOn('disk of c'), 'c');
+  testNode.core.receive('c', [ask('hits', 1)]);
   testNode.turn();
   t.regex(testNode.sent().join(), /readReply round 1.1: .*, watermark none/);
   testNode.finish();
   t.deepEqual(testNode.answers, ['1: recorded']);
-  testNode.loop.receive('c', [ask('hits', 2)]);
+  testNode.core.receive('c', [ask('hits', 2)]);
   testNode.turn();
   t.regex(testNode.sent().join(), /readReply round 1.2: .*, watermark #1.1/);
 });
 
 test('one frame per peer and turn', (t) => {
   const testNode = new TestNode().connect();
-  for (const counter of ['x', 'y', 'z']) testNode.loop.receive('b', [accept(counter, '1.b/1', 3)]);
+  for (const counter of ['x', 'y', 'z']) testNode.core.receive('b', [accept(counter, '1.b/1', 3)]);
   testNode.quiet();
   testNode.sent();
   for (const counter of ['x', 'y', 'z']) testNode.increment(counter, 1);
@@ -167,7 +167,7 @@ test('a crash takes back what was not durable, and the next life takes a higher 
 test('a write that fails: nothing that waited for it leaves, and nothing more is served', (t) => {
   const testNode = new TestNode().connect();
   testNode.increment('hits', 5);
-  testNode.loop.receive('b', [prepare('other', '1.b')]);
+  testNode.core.receive('b', [prepare('other', '1.b')]);
   testNode.turn();
   testNode.read('hits');
   testNode.turn();
@@ -178,7 +178,7 @@ test('a write that fails: nothing that waited for it leaves, and nothing more is
   testNode.increment('hits', 5);
   testNode.read('hits');
   t.deepEqual(testNode.answers.slice(2), ['3: failed', '4: failed']);
-  testNode.loop.receive('b', [prepare('third', '1.b')]);
+  testNode.core.receive('b', [prepare('third', '1.b')]);
   testNode.tick(500);
   testNode.quiet();
   t.deepEqual(testNode.sent(), []);
@@ -187,14 +187,14 @@ test('a write that fails: nothing that waited for it leaves, and nothing more is
 
 test('a write that fails: value is what was durable, also for who waited for more', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [learn('hits', '1.b/1', 3)]);
+  testNode.core.receive('b', [learn('hits', '1.b/1', 3)]);
   testNode.turn();
   testNode.tick(CHOSEN_FLUSH_AFTER);
   testNode.finish();
-  testNode.loop.receive('b', [learn('hits', '1.b/2', 4), prepare('other', '1.b')]);
+  testNode.core.receive('b', [learn('hits', '1.b/2', 4), prepare('other', '1.b')]);
   testNode.turn();
   testNode.value('hits');
-  testNode.loop.receive('b', [learn('hits', '1.b/3', 5)]);
+  testNode.core.receive('b', [learn('hits', '1.b/3', 5)]);
   testNode.turn();
   testNode.value('hits');
   t.deepEqual(testNode.answers, []);
@@ -207,7 +207,7 @@ test('a write that fails: value is what was durable, also for who waited for mor
 
 test('a store that cannot be read has failed, as one that cannot be written', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [prepare('hits', '1.b')]);
+  testNode.core.receive('b', [prepare('hits', '1.b')]);
   testNode.turn();
   testNode.store.load = () => {
     throw new Error('a damaged record');
@@ -224,22 +224,22 @@ test('a store that cannot be read has failed, as one that cannot be written', (t
 
 test('settle writes what nothing waited for, and tells when it is durable, or never can be', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [accept('hits', '1.b/1', 3)]);
+  testNode.core.receive('b', [accept('hits', '1.b/1', 3)]);
   testNode.quiet();
   let settled = 0;
-  testNode.loop.settle(() => {
+  testNode.core.settle(() => {
     settled += 1;
   });
   t.is(settled, 1, 'nothing is left to write');
-  testNode.loop.receive('b', [prepare('hits', '2.b')]);
+  testNode.core.receive('b', [prepare('hits', '2.b')]);
   testNode.turn();
-  testNode.loop.settle(() => {
+  testNode.core.settle(() => {
     settled += 1;
   });
   t.is(settled, 1);
   testNode.fail(new Error('no space left'));
   t.is(settled, 2);
-  testNode.loop.settle(() => {
+  testNode.core.settle(() => {
     settled += 1;
   });
   t.is(settled, 3);
@@ -248,18 +248,18 @@ test('settle writes what nothing waited for, and tells when it is durable, or ne
 test('a client is told at the end of a turn, when what other nodes wait for has left', (t) => {
   const testNode = new TestNode().connect();
   let before: string[] = [];
-  testNode.loop.increment('hits', 5n, () => {
+  testNode.core.increment('hits', 5n, () => {
     before = testNode.sent();
   });
   testNode.turn();
   testNode.finish();
-  testNode.loop.receive('b', [promise('hits', '1.a')]);
+  testNode.core.receive('b', [promise('hits', '1.a')]);
   testNode.turn();
   testNode.finish();
   testNode.increment('hits', 7);
   testNode.turn();
   testNode.sent();
-  testNode.loop.receive('b', [accepted('hits', '1.a/1')]);
+  testNode.core.receive('b', [accepted('hits', '1.a/1')]);
   t.deepEqual(before, []);
   testNode.turn();
   t.deepEqual(before, ['b: hits chosen 1.a/1; hits accept 1.a/2 = 12 {a#1.2}']);

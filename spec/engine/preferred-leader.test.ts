@@ -1,14 +1,14 @@
 import test from 'ava';
 import { PREFERRED_LEADER_RESTS, ticks } from '../../src/limits.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { accept } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
 import { instanceOn, TestNode } from './test-node.ts';
 
 /** One of a, b and c; its links to `alive` are up, and nothing of it is left to write or to send. */
-function testNodeOf(self: NodeName, ...alive: NodeName[]): TestNode {
+function testNodeOf(self: NodeId, ...alive: NodeId[]): TestNode {
   const testNode = new TestNode({ self });
-  for (const node of alive) testNode.loop.linkUp(node, instanceOn(`disk of ${node}`), node);
+  for (const node of alive) testNode.core.linkUp(node, instanceOn(`disk of ${node}`), node);
   testNode.quiet();
   testNode.sent();
   return testNode;
@@ -47,7 +47,7 @@ test('the first is the first of those that are alive, which may be this one', (t
 
 test('a live leader stays the leader', (t) => {
   const testNode = testNodeOf('b', 'a', 'c');
-  testNode.loop.receive('c', [accept('x', '3.c/1', 5)]);
+  testNode.core.receive('c', [accept('x', '3.c/1', 5)]);
   testNode.quiet();
   testNode.sent();
   testNode.increment('x', 5);
@@ -82,13 +82,13 @@ test('what was taken alone is left to the first once there is more to do, and st
 
 test('when its leader is suspected, a counter is left to the first as well', (t) => {
   const testNode = testNodeOf('b', 'a', 'c');
-  testNode.loop.receive('c', [accept('x', '3.c/1', 5)]);
+  testNode.core.receive('c', [accept('x', '3.c/1', 5)]);
   testNode.quiet();
   testNode.increment('x', 5);
   testNode.increment('x', 7);
   testNode.turn();
   testNode.sent();
-  testNode.loop.linkDown('c');
+  testNode.core.linkDown('c');
   testNode.quiet();
   t.deepEqual(testNode.sent(), ['a: x submit b#1.1 +12, leader 3.c']);
 });
@@ -136,7 +136,7 @@ test('a first node that does not suspect the leader yet takes its place all the 
   testCluster.quiet();
   testCluster.isLost = (from, to) => from === 'c' || to === 'c';
   const b = testCluster.testNode('b');
-  b.loop.linkDown('c');
+  b.core.linkDown('c');
   for (const amount of [2, 3]) b.increment('x', amount);
   testCluster.quiet();
   t.deepEqual(b.answers, ['1: counted 3, slot 2', '2: counted 6, slot 2']);

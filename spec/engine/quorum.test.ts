@@ -1,14 +1,10 @@
 import test from 'ava';
 import { NodeEnvironment } from '../../src/cluster/environment.ts';
 import { LATE_FOR } from '../../src/limits.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { synchronizedClock } from '../clock.ts';
 
-function environmentOf(
-  self: NodeName,
-  nodes: readonly NodeName[],
-  alive: readonly NodeName[],
-): NodeEnvironment {
+function environmentOf(self: NodeId, nodes: readonly NodeId[], alive: readonly NodeId[]): NodeEnvironment {
   const environment = new NodeEnvironment({
     view: { epoch: 1, self, nodes, leavers: [], before: [], gone: [] },
     incarnation: 1,
@@ -17,7 +13,7 @@ function environmentOf(
     random: () => 0,
     minority: 'accept',
     commitTimeout: 100,
-    inCompany: () => false,
+    hasConcurrentRequests: () => false,
   });
   for (const node of alive) environment.alive.add(node);
   return environment;

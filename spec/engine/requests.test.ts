@@ -28,19 +28,19 @@ test('as many wait as are allowed, each is told its own answer', (t) => {
   const requests = new Requests();
   const told: number[] = [];
   const numbers: number[] = [];
-  t.false(requests.areMany);
+  t.false(requests.hasConcurrent);
   for (let index = 0; index < MAX_WAITING; index += 1) {
     t.true(requests.admits(1));
     numbers.push(requests.add(() => told.push(index)));
   }
   t.false(requests.admits(1));
-  t.true(requests.areMany);
+  t.true(requests.hasConcurrent);
   const order = [...numbers.keys()].sort((a, b) => (a % 7) - (b % 7));
   for (const index of order) requests.answer(numbers[index] ?? 0, UNKNOWN);
   requests.deliver();
   t.deepEqual(told, order);
   t.true(requests.admits(1));
-  t.false(requests.areMany);
+  t.false(requests.hasConcurrent);
 });
 
 test('whoever waits is told of a failure, and nothing after it', (t) => {

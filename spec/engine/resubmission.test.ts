@@ -26,8 +26,8 @@ test('at the start of a life, what is on record is sent again as soon as a major
   testNode.tick(CHOSEN_FLUSH_AFTER);
   testNode.quiet();
   t.deepEqual(submitted(testNode), []);
-  t.is(testNode.loop.counters.size, 0);
-  testNode.loop.linkUp('b', instanceOn('disk of b'), 'b');
+  t.is(testNode.core.cache.size, 0);
+  testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.tick(1);
   testNode.quiet();
   t.is(submitted(testNode).length, 4, 'to b and to c, for each counter');
@@ -35,7 +35,7 @@ test('at the start of a life, what is on record is sent again as soon as a major
 
 test('a counter with records that a client comes for is sent again at once', (t) => {
   const testNode = new TestNode({ disk: diskWithRecords(['x', 'y']) });
-  testNode.loop.linkUp('b', instanceOn('disk of b'), 'b');
+  testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.read('y');
   testNode.turn();
   testNode.finish();
@@ -58,10 +58,10 @@ test('a node that is a majority by itself needs no link for it', (t) => {
 
 test('only so many counters are brought back at once; the next when those are counted', (t) => {
   const testNode = new TestNode({ disk: diskWithRecords(MANY) });
-  testNode.loop.linkUp('b', instanceOn('disk of b'), 'b');
+  testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.tick(5);
   testNode.quiet();
-  t.is(testNode.loop.counters.size, RESUBMITTED_AT_ONCE);
+  t.is(testNode.core.cache.size, RESUBMITTED_AT_ONCE);
 });
 
 test('all of them are counted, once, under their own numbers, and then nothing is on record', (t) => {

@@ -1,22 +1,22 @@
 /** Several loops whose messages arrive and whose writes finish at once, for tests that take many turns. */
 import { invited } from '../../src/cluster/membership.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { MemoryDisk } from '../store/memory-store.ts';
 import { instanceOn, TestNode, type TestNodeOptions } from './test-node.ts';
 
 export class TestCluster {
-  readonly nodes = new Map<NodeName, TestNode>();
+  readonly nodes = new Map<NodeId, TestNode>();
   /** All messages that were sent. One is lost only if `isLost` says so. */
-  readonly sent: { readonly from: NodeName; readonly to: NodeName; readonly message: PeerMessage }[] = [];
-  isLost: (from: NodeName, to: NodeName, message: PeerMessage) => boolean = () => false;
+  readonly sent: { readonly from: NodeId; readonly to: NodeId; readonly message: PeerMessage }[] = [];
+  isLost: (from: NodeId, to: NodeId, message: PeerMessage) => boolean = () => false;
   readonly #links = new Set<string>();
 
   /** `disks`: the disks of earlier starts, by node. */
   constructor(
-    nodes: readonly NodeName[],
+    nodes: readonly NodeId[],
     options: Omit<TestNodeOptions, 'self' | 'nodes' | 'disk'> = {},
-    disks: Readonly<Record<NodeName, MemoryDisk>> = {},
+    disks: Readonly<Record<NodeId, MemoryDisk>> = {},
   ) {
     for (const self of nodes) {
       const disk = disks[self] ?? new MemoryDisk(`disk of ${self}`);
@@ -25,27 +25,27 @@ export class TestCluster {
   }
 
   /** Has `node` decide that these are the nodes from now on. Those that are new have no links yet. */
-  change(node: NodeName, nodes: readonly NodeName[]): void {
-    const { loop } = this.testNode(node);
-    loop.propose({ voters: nodes.map((one) => ({ address: one, id: one })), drained: [] });
+  change(node: NodeId, nodes: readonly NodeId[]): void {
+    const { core } = this.testNode(node);
+    core.propose({ voters: nodes.map((one) => ({ address: one, id: one })), drained: [] });
     this.quiet();
     for (const self of nodes.filter((one) => !this.nodes.has(one))) {
-      const membership = invited(self, self, loop.members.membership);
+      const membership = invited(self, self, core.members.membership);
       this.nodes.set(self, new TestNode({ self, membership, disk: new MemoryDisk(`disk of ${self}`) }));
     }
   }
 
-  testNode(node: NodeName): TestNode {
+  testNode(node: NodeId): TestNode {
     const testNode = this.nodes.get(node);
     if (testNode === undefined) throw new RangeError(`there is no ${node}`);
     return testNode;
   }
 
-  connect(...pairs: (readonly [NodeName, NodeName])[]): void {
+  connect(...pairs: (readonly [NodeId, NodeId])[]): void {
     for (const [a, b] of pairs) {
       this.#links.add([a, b].sort().join(' '));
-      this.testNode(a).loop.linkUp(b, instanceOn(this.testNode(b).disk.identity), b);
-      this.testNode(b).loop.linkUp(a, instanceOn(this.testNode(a).disk.identity), a);
+      this.testNode(a).core.linkUp(b, instanceOn(this.testNode(b).disk.identity), b);
+      this.testNode(b).core.linkUp(a, instanceOn(this.testNode(a).disk.identity), a);
     }
     this.quiet();
   }
@@ -56,16 +56,16 @@ export class TestCluster {
     this.connect(...pairs.filter(([a, b]) => !this.#links.has(`${a} ${b}`)));
   }
 
-  disconnect(a: NodeName, b: NodeName): void {
+  disconnect(a: NodeId, b: NodeId): void {
     this.#links.delete([a, b].sort().join(' '));
-    this.testNode(a).loop.linkDown(b);
-    this.testNode(b).loop.linkDown(a);
+    this.testNode(a).core.linkDown(b);
+    this.testNode(b).core.linkDown(a);
     this.quiet();
   }
 
   tick(times: number): void {
     for (let i = 0; i < times; i += 1) {
-      for (const testNode of this.nodes.values()) testNode.loop.tick();
+      for (const testNode of this.nodes.values()) testNode.core.tick();
       this.quiet();
     }
   }
@@ -85,10 +85,10 @@ export class TestCluster {
     }
   }
 
-  #deliver(from: NodeName, to: NodeName, messages: readonly PeerMessage[]): void {
+  #deliver(from: NodeId, to: NodeId, messages: readonly PeerMessage[]): void {
     this.sent.push(...messages.map((message) => ({ from, to, message })));
     if (!this.#links.has([from, to].sort().join(' '))) return;
     const arriving = messages.filter((message) => !this.isLost(from, to, message));
-    if (arriving.length > 0) this.testNode(to).loop.receive(from, arriving);
+    if (arriving.length > 0) this.testNode(to).core.receive(from, arriving);
   }
 }

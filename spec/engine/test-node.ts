@@ -3,10 +3,10 @@
 import type { Instance } from '../../src/cluster/instance.ts';
 import type { Membership } from '../../src/cluster/membership.ts';
 import type { PeerMessage, StoreWrite } from '../../src/engine/ports.ts';
-import type { LoopReply } from '../../src/engine/requests.ts';
+import type { CoreReply } from '../../src/engine/requests.ts';
 import { FLUSH_GROUP } from '../../src/limits.ts';
-import { Loop } from '../../src/node/core.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import { Core } from '../../src/node/core.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { synchronizedClock } from '../clock.ts';
 import { answerWords, counting } from '../counter/words.ts';
 import { membershipOf } from '../membership.ts';
@@ -17,8 +17,8 @@ import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 export const READ_TIMEOUT = 300;
 
 export interface TestNodeOptions {
-  readonly self?: NodeName;
-  readonly nodes?: readonly NodeName[];
+  readonly self?: NodeId;
+  readonly nodes?: readonly NodeId[];
   /** By default that of a node in the first configuration. */
   readonly membership?: Membership;
   /** The disk of an earlier start. */
@@ -30,7 +30,7 @@ export interface TestNodeOptions {
 }
 
 export interface Frame {
-  readonly to: NodeName;
+  readonly to: NodeId;
   readonly messages: readonly PeerMessage[];
 }
 
@@ -42,7 +42,7 @@ interface UnderWay {
 export class TestNode {
   readonly disk: MemoryDisk;
   readonly store: MemoryStore;
-  readonly loop: Loop;
+  readonly core: Core;
   readonly writes: StoreWrite[] = [];
   readonly failures: Error[] = [];
   readonly answers: string[] = [];
@@ -75,7 +75,7 @@ export class TestNode {
       this.writes.push(written);
       write(written, done);
     };
-    this.loop = new Loop({
+    this.core = new Core({
       membership: this.store.membership ?? options.membership ?? membershipOf(self, nodes),
       store: this.store,
       transport: { send: (to, messages) => this.frames.push({ to, messages }) },
@@ -103,7 +103,7 @@ export class TestNode {
 
   /** Links to all others come up, and nothing of it is left to write or to send. */
   connect(): this {
-    for (const node of ['b', 'c']) this.loop.linkUp(node, instanceOn(`disk of ${node}`), node);
+    for (const node of ['b', 'c']) this.core.linkUp(node, instanceOn(`disk of ${node}`), node);
     this.quiet();
     this.frames = [];
     this.writes.length = 0;
@@ -138,23 +138,23 @@ export class TestNode {
   }
 
   tick(times: number): void {
-    for (let i = 0; i < times; i += 1) this.loop.tick();
+    for (let i = 0; i < times; i += 1) this.core.tick();
   }
 
   /** Asks in the name of a client; `answers` has a line for each answer. */
   increment(counter: string, amount: number | bigint): void {
     const name = this.#name();
-    this.loop.increment(counter, BigInt(amount), (reply) => this.#answer(name, reply));
+    this.core.increment(counter, BigInt(amount), (reply) => this.#answer(name, reply));
   }
 
   read(counter: string, all = false): void {
     const name = this.#name();
-    this.loop.read(counter, all, (reply) => this.#answer(name, reply));
+    this.core.read(counter, all, (reply) => this.#answer(name, reply));
   }
 
   value(counter: string): void {
     const name = this.#name();
-    this.loop.value(counter, (reply) => {
+    this.core.value(counter, (reply) => {
       const shown = reply.type === 'read' ? reply.vote : null;
       const words = shown === null ? 'nothing' : counting.state(shown.state);
       this.answers.push(`${name}: ${reply.type === 'failed' ? 'failed' : words}`);
@@ -168,7 +168,7 @@ export class TestNode {
     return lines;
   }
 
-  #answer(name: string, reply: LoopReply): void {
+  #answer(name: string, reply: CoreReply): void {
     const { type } = reply;
     const words =
       type === 'overloaded' ||

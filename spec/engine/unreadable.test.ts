@@ -11,9 +11,9 @@ function damaged(): never {
 
 test('when another record cannot be read, a value that waits for its flush is answered, and settle ends', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [accept('hits', '2.b/1', 3)]);
+  testNode.core.receive('b', [accept('hits', '2.b/1', 3)]);
   testNode.quiet();
-  testNode.loop.receive('b', [chosen('hits', '2.b/1')]);
+  testNode.core.receive('b', [chosen('hits', '2.b/1')]);
   testNode.turn();
   testNode.store.load = damaged;
   testNode.value('hits');
@@ -21,7 +21,7 @@ test('when another record cannot be read, a value that waits for its flush is an
   testNode.increment('other', 1);
   t.is(testNode.answers.length, 2);
   let isSettled = false;
-  testNode.loop.settle(() => {
+  testNode.core.settle(() => {
     isSettled = true;
   });
   t.true(isSettled);
@@ -29,10 +29,10 @@ test('when another record cannot be read, a value that waits for its flush is an
 
 test('a change that cannot be read after a flush fails the store, not the process', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [accept('hits', '2.b/1', 3)]);
+  testNode.core.receive('b', [accept('hits', '2.b/1', 3)]);
   testNode.turn();
   testNode.store.changes = damaged;
-  testNode.loop.receive('c', [{ type: 'changes', identity: testNode.disk.identity, since: 0 }]);
+  testNode.core.receive('c', [{ type: 'changes', identity: testNode.disk.identity, since: 0 }]);
   testNode.turn();
   t.is(testNode.failures.length, 0);
   t.notThrows(() => testNode.quiet());
@@ -41,7 +41,7 @@ test('a change that cannot be read after a flush fails the store, not the proces
 
 test('a chosen vote that cannot be read fails the store, whether a peer asks for changes or tells of them', (t) => {
   const before = new TestNode().connect();
-  before.loop.receive('b', [learn('hits', '2.b/1', 3)]);
+  before.core.receive('b', [learn('hits', '2.b/1', 3)]);
   before.tick(CHOSEN_FLUSH_AFTER + 1);
   before.quiet();
   const { disk } = before;
@@ -53,7 +53,7 @@ test('a chosen vote that cannot be read fails the store, whether a peer asks for
   ]) {
     const testNode = new TestNode({ disk }).connect();
     testNode.store.chosen = damaged;
-    testNode.loop.receive('c', [message]);
+    testNode.core.receive('c', [message]);
     testNode.turn();
     testNode.quiet();
     t.is(testNode.failures.length, 1, message.type);
@@ -65,10 +65,10 @@ test('and when another peer is asked for what the one that was lost did not send
   const chosen = { ballot: { round: 1, node: 'b' }, slot: 1 };
   const page = { since: 0, until: 1, more: false, changes: [{ counter: 'hits', chosen }] };
   for (const peer of ['b', 'c'])
-    testNode.loop.receive(peer, [{ type: 'changed', identity: `disk of ${peer}`, ...page }]);
+    testNode.core.receive(peer, [{ type: 'changed', identity: `disk of ${peer}`, ...page }]);
   testNode.quiet();
   testNode.store.load = damaged;
-  t.notThrows(() => testNode.loop.linkDown('b'));
+  t.notThrows(() => testNode.core.linkDown('b'));
   t.is(testNode.failures.length, 1);
 });
 
@@ -76,18 +76,25 @@ test('and when another peer is asked for what the one that was lost did not send
 function storingPage(): TestNode {
   const cluster = new TestCluster(['a', 'b', 'c']);
   cluster.connectAll();
-  cluster.isLost = (_, to, { type }) => to === 'd' && type === 'swept';
+  cluster.isLost = (_, to, { type }) => to === 'd' && type === 'transferPage';
   cluster.change('a', ['a', 'b', 'd']);
-  const { membership } = cluster.testNode('d').loop.members;
+  const { membership } = cluster.testNode('d').core.members;
   const testNode = new TestNode({ self: 'd', membership, hotCounters: 0 });
   cluster.nodes.set('d', testNode);
   cluster.connectAll();
   cluster.tick(2);
   const told = { vote: { ballot: { round: 1, node: 'a' }, slot: 1 }, isChosen: true };
-  const page = { type: 'swept', epoch: 2, after: '', until: null, isTransferred: true, size: 2 } as const;
+  const page = {
+    type: 'transferPage',
+    epoch: 2,
+    after: '',
+    until: null,
+    isTransferred: true,
+    size: 2,
+  } as const;
   const apples = { ...told, counter: 'apples', state: zero };
-  testNode.loop.receive('b', [{ ...page, isTransferred: false, counters: [apples] }]);
-  testNode.loop.receive('c', [{ ...page, counters: [apples, { ...told, counter: 'pears', state: null }] }]);
+  testNode.core.receive('b', [{ ...page, isTransferred: false, counters: [apples] }]);
+  testNode.core.receive('c', [{ ...page, counters: [apples, { ...told, counter: 'pears', state: null }] }]);
   testNode.turn();
   return testNode;
 }
@@ -105,8 +112,8 @@ test('a value that cannot be read while a page is stored fails the store, not th
 test('so does a counter of that page that cannot be read after the write', (t) => {
   const testNode = storingPage();
   // Without a majority, the counter does not stay in memory.
-  for (const peer of ['a', 'b']) testNode.loop.linkDown(peer);
-  for (let turn = 0; turn < 3; turn += 1) testNode.loop.tick();
+  for (const peer of ['a', 'b']) testNode.core.linkDown(peer);
+  for (let turn = 0; turn < 3; turn += 1) testNode.core.tick();
   testNode.store.load = damaged;
   t.notThrows(() => testNode.quiet());
   t.is(testNode.failures.length, 1);

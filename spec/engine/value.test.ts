@@ -17,9 +17,9 @@ import { peerWords, READ_TIMEOUT, TestNode } from './test-node.ts';
 /** A loop that has voted for 1.b/1 and knows that it is chosen: 3, or not durable yet. */
 function learned(): TestNode {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [accept('hits', '1.b/1', 3)]);
+  testNode.core.receive('b', [accept('hits', '1.b/1', 3)]);
   testNode.quiet();
-  testNode.loop.receive('b', [chosen('hits', '1.b/1')]);
+  testNode.core.receive('b', [chosen('hits', '1.b/1')]);
   testNode.turn();
   return testNode;
 }
@@ -39,11 +39,11 @@ test('nothing waits for the flush of a chosen: it goes with the next vote of its
   t.is(testNode.disk.counters.get('hits')?.register.chosen?.slot, 1);
 
   const sharing = learned();
-  sharing.loop.receive('b', [prepare('other', '1.b')]);
+  sharing.core.receive('b', [prepare('other', '1.b')]);
   sharing.turn();
   sharing.finish();
   t.is(sharing.disk.counters.get('hits')?.register.chosen, null, 'not with another counter');
-  sharing.loop.receive('b', [accept('hits', '1.b/2', 4)]);
+  sharing.core.receive('b', [accept('hits', '1.b/2', 4)]);
   sharing.turn();
   sharing.finish();
   t.is(sharing.disk.counters.get('hits')?.register.chosen?.slot, 1);
@@ -65,7 +65,7 @@ test('while votes keep the disk busy a chosen waits for the next vote of its cou
   let slot = 0;
   const busyTick = () => {
     slot += 1;
-    testNode.loop.receive('b', [accept('other', `1.b/${slot}`, slot)]);
+    testNode.core.receive('b', [accept('other', `1.b/${slot}`, slot)]);
     testNode.quiet();
     testNode.tick(1);
   };
@@ -82,7 +82,7 @@ test('while votes keep the disk busy a chosen waits for the next vote of its cou
 test('a few ticks in which nobody waits for the disk are not the end of a load', (t) => {
   const testNode = learned();
   for (let tick = 0; tick < 2 * CHOSEN_FLUSH_AFTER; tick += DISK_BUSY_FOR) {
-    testNode.loop.receive('b', [prepare(`other-${tick}`, '1.b')]);
+    testNode.core.receive('b', [prepare(`other-${tick}`, '1.b')]);
     testNode.quiet();
     testNode.tick(DISK_BUSY_FOR);
   }
@@ -94,10 +94,10 @@ test('a few ticks in which nobody waits for the disk are not the end of a load',
 
 test('while nobody waits for the disk, the first chosen vote that is due takes the others with it', (t) => {
   const testNode = new TestNode();
-  testNode.loop.receive('c', [learn('early', '1.c/1', 3)]);
+  testNode.core.receive('c', [learn('early', '1.c/1', 3)]);
   testNode.quiet();
   testNode.tick(CHOSEN_FLUSH_AFTER - 1);
-  testNode.loop.receive('c', [learn('late', '1.c/1', 3)]);
+  testNode.core.receive('c', [learn('late', '1.c/1', 3)]);
   testNode.quiet();
   t.false(testNode.isWriting);
   testNode.tick(1);
@@ -111,7 +111,7 @@ test('while nobody waits for the disk, the first chosen vote that is due takes t
 test('the chosen votes of many counters are not written all at once', (t) => {
   const testNode = new TestNode({ hotCounters: 2 * CHOSEN_A_TICK });
   const counters = Array.from({ length: CHOSEN_A_TICK + 1 }, (_, i) => `counter-${i}`);
-  testNode.loop.receive(
+  testNode.core.receive(
     'c',
     counters.map((counter) => learn(counter, '1.c/1', 3)),
   );
@@ -137,7 +137,7 @@ test('value waits for a chosen vote that is being written, not for one that come
 test('a chosen vote that is learned while another is written is waited for as well', (t) => {
   const testNode = learned();
   testNode.tick(CHOSEN_FLUSH_AFTER);
-  testNode.loop.receive('b', [learn('hits', '1.b/2', 4)]);
+  testNode.core.receive('b', [learn('hits', '1.b/2', 4)]);
   testNode.turn();
   testNode.value('hits');
   testNode.turn();
@@ -152,13 +152,13 @@ test('value never goes down, restart or not', (t) => {
   testNode.value('hits');
   testNode.turn();
   testNode.finish();
-  testNode.loop.receive('b', [learn('hits', '1.b/2', 4)]);
+  testNode.core.receive('b', [learn('hits', '1.b/2', 4)]);
   testNode.turn();
   testNode.store.kill();
   const next = new TestNode({ disk: testNode.disk });
   next.value('hits');
   t.deepEqual(next.answers, ['1: 3 {z#1.1}'], 'what was shown; the other was not');
-  next.loop.receive('b', [chosen('hits', '1.b/1'), learn('hits', '1.a/9', 1)]);
+  next.core.receive('b', [chosen('hits', '1.b/1'), learn('hits', '1.a/9', 1)]);
   next.quiet();
   next.value('hits');
   t.deepEqual(next.answers.slice(1), ['2: 3 {z#1.1}']);
@@ -226,7 +226,7 @@ test('who asks for the value again and again while no majority can be reached ke
 
 test('a vote is not in doubt as long as who proposed it may be about to say that it is chosen', (t) => {
   const testNode = new TestNode().connect();
-  testNode.loop.receive('b', [accept('hits', '1.b/1', 3)]);
+  testNode.core.receive('b', [accept('hits', '1.b/1', 3)]);
   testNode.quiet();
   testNode.sent();
   const asked = () => {
@@ -261,7 +261,7 @@ test('what a life before knew is shown, and read once for who asks next: what ca
   next.turn();
   t.deepEqual(next.answers, ['1: 3 {z#1.1}']);
   t.deepEqual(next.sent(), ['b: hits read round 2.1', 'c: hits read round 2.1']);
-  for (const from of ['b', 'c']) next.loop.receive(from, [answer('hits', 1, 2, '1.b/1', 3)]);
+  for (const from of ['b', 'c']) next.core.receive(from, [answer('hits', 1, 2, '1.b/1', 3)]);
   next.quiet();
   next.value('hits');
   next.quiet();

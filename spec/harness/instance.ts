@@ -4,7 +4,7 @@ import { openSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { Agent } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { exchange, type Target } from '../history/load.ts';
 
 /** The instances run as the user `nobody`. */
@@ -16,7 +16,7 @@ const TIMEOUT_MS = 30_000;
 
 export interface InstanceOptions {
   readonly id: number;
-  readonly address: NodeName;
+  readonly address: NodeId;
   /** The path of its network namespace. */
   readonly namespace: string;
   /** The folder above `challenge`. */
@@ -34,7 +34,7 @@ export interface Usage {
 /** One instance as the challengers run it: known by what it answers on its port, and by its process. */
 export class Instance implements Target {
   readonly id: number;
-  readonly node: NodeName;
+  readonly node: NodeId;
   readonly url: string;
   readonly logFile: string;
   readonly #options: InstanceOptions;
@@ -79,7 +79,7 @@ export class Instance implements Target {
     await this.#until('answers', async () => (await this.ask('/counter/any/value')).status !== null);
   }
 
-  async configure(nodes: readonly NodeName[]): Promise<void> {
+  async configure(nodes: readonly NodeId[]): Promise<void> {
     const { status, body } = await exchange(
       this.#agent,
       `${this.url}/config`,

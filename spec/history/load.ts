@@ -1,12 +1,12 @@
 import { Agent, request } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { begin, type Operation, type Outcome } from './operation.ts';
 import { SeededRandom } from './random.ts';
 
 /** Where clients go. */
 export interface Target {
-  readonly node: NodeName;
+  readonly node: NodeId;
   readonly url: string;
 }
 

@@ -1,9 +1,9 @@
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 
 /** A client's request to a node, and its answer. Times are in milliseconds of one clock. */
 export interface Operation {
   readonly kind: 'increment' | 'read' | 'value';
-  readonly node: NodeName;
+  readonly node: NodeId;
   readonly counter: string;
   readonly amount: bigint;
   readonly start: number;
@@ -14,7 +14,7 @@ export interface Operation {
    */
   outcome: 'pending' | 'lost' | 'counted' | 'recorded' | 'unknown' | 'refused' | 'out of bounds' | 'read';
   value: bigint;
-  unheard: readonly NodeName[];
+  unheard: readonly NodeId[];
 }
 
 export type Outcome = Operation['outcome'];

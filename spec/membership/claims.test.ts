@@ -11,7 +11,7 @@ const helloFrom = (self: string, voters: readonly string[]) =>
       ...instanceOn('a'),
       id: 'a',
       self,
-      place: self,
+      initialAddress: self,
       cluster: [self],
       isVoter: (peer) => voters.includes(peer),
     },

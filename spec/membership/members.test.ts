@@ -50,7 +50,7 @@ for (const nodes of [['a', 'b', 'd'], ['b', 'c', 'd'], ['a', 'b', 'c', 'd', 'e']
     cluster.connectAll();
     cluster.tick(4);
     for (const node of nodes) {
-      const { members } = cluster.testNode(node).loop;
+      const { members } = cluster.testNode(node).core;
       t.deepEqual(
         nodes.filter((one) => members.carriedOver(one) === 1),
         nodes,
@@ -66,7 +66,7 @@ test('a node that misses all news of a change hears of it from the next status o
   cluster.change('a', ['a', 'b', 'c', 'd']);
   cluster.isLost = () => false;
   cluster.tick(STATUS_EVERY + 1);
-  t.is(cluster.testNode('c').loop.members.membership.configuration.epoch, 2);
+  t.is(cluster.testNode('c').core.members.membership.configuration.epoch, 2);
 });
 
 test('a node has carried all over only when its disk says so: the former voters leave then', (t) => {
@@ -76,13 +76,13 @@ test('a node has carried all over only when its disk says so: the former voters 
   let writes = 0;
   node.finish = () => {
     writes += 1;
-    if (node.loop.members.isWhole) t.is(node.disk.membership?.cursor ?? null, null);
+    if (node.core.members.isCaughtUp) t.is(node.disk.membership?.cursor ?? null, null);
     finish();
   };
   cluster.change('a', ['a', 'b', 'd']);
   cluster.connectAll();
   cluster.tick(4);
-  t.true(writes > 1 && node.loop.members.isWhole);
+  t.true(writes > 1 && node.core.members.isCaughtUp);
   t.is(node.disk.membership?.configuration.epoch, 2);
 });
 
@@ -109,17 +109,17 @@ test('a page has the vote that its sender gave itself while it closed the epoch'
   cluster.isLost = (_, to) => to === 'a';
   cluster.change('b', ['a', 'b']);
   cluster.tick(2 * MIN_HEDGE);
-  const { configuration, stores, moves, drained } = cluster.testNode('b').loop.members.membership;
-  node.loop.receive('b', [
+  const { configuration, stores, moves, drained } = cluster.testNode('b').core.members.membership;
+  node.core.receive('b', [
     { type: 'configuration', configuration, stores, moves, drained },
-    { type: 'sweep', epoch: 2, after: '', withStates: false },
+    { type: 'transferRequest', epoch: 2, after: '', withStates: false },
   ]);
   node.turn();
   node.increment('apples', 1);
   node.turn();
   node.quiet();
   const sent = node.frames.flatMap(({ messages }) => messages);
-  t.is(sent.find((message) => message.type === 'swept')?.counters[0]?.vote.slot, 2);
+  t.is(sent.find((message) => message.type === 'transferPage')?.counters[0]?.vote.slot, 2);
 });
 
 test('a node that hears of a later epoch while it stores the decision on the next one does not go back', (t) => {
@@ -129,33 +129,33 @@ test('a node that hears of a later epoch while it stores the decision on the nex
     cluster.change('a', nodes);
     cluster.connectAll();
     cluster.tick(STATUS_EVERY);
-    return cluster.testNode('a').loop.members.membership;
+    return cluster.testNode('a').core.members.membership;
   };
   const second = configurationOf(['a', 'b', 'c', 'd']).configuration;
   const { configuration, stores, moves, drained } = configurationOf(['a', 'b', 'c']);
   const chosen = { ballot: { round: 1, node: 'a' }, slot: 1, state: second };
   const node = cluster.testNode('c');
-  node.loop.receive('a', [
-    { type: 'succession', epoch: 1, message: { type: 'learn', chosen } },
+  node.core.receive('a', [
+    { type: 'nextConfiguration', epoch: 1, message: { type: 'learn', chosen } },
     { type: 'configuration', configuration, stores, moves, drained },
   ]);
   node.quiet();
-  t.is(node.loop.members.membership.configuration.epoch, 3);
+  t.is(node.core.members.membership.configuration.epoch, 3);
 });
 
 test('a voter says that a removed node has drained only when that is durable', (t) => {
   const cluster = counted();
   cluster.isLost = (from, _, { type }) => from === 'c' && type === 'configuration';
-  const first = cluster.testNode('c').loop.members.membership.configuration;
+  const first = cluster.testNode('c').core.members.membership.configuration;
   cluster.change('a', ['a', 'b']);
   cluster.tick(STATUS_EVERY);
   const node = cluster.testNode('a');
-  const { stores, moves } = node.loop.members.membership;
+  const { stores, moves } = node.core.members.membership;
   const isTold = () =>
     node.frames.some(({ messages }) =>
       messages.some((message) => message.type === 'configuration' && message.drained.includes('c')),
     );
-  node.loop.receive('c', [{ type: 'configuration', configuration: first, stores, moves, drained: ['c'] }]);
+  node.core.receive('c', [{ type: 'configuration', configuration: first, stores, moves, drained: ['c'] }]);
   node.turn();
   t.false(isTold());
   node.quiet();

@@ -7,9 +7,9 @@ test('while the nodes change, those that stay serve; a new one is ready when it 
   cluster.connectAll();
   for (let count = 0; count < 100; count += 1) cluster.testNode('a').increment(`counter-${count}`, 1);
   cluster.quiet();
-  const readiness = (node: string) => readinessOf(cluster.testNode(node).loop, '');
+  const readiness = (node: string) => readinessOf(cluster.testNode(node).core, '');
   cluster.change('a', ['a', 'b', 'd']);
-  t.false(cluster.testNode('a').loop.members.isWhole);
+  t.false(cluster.testNode('a').core.members.isCaughtUp);
   t.deepEqual(readiness('a'), {
     ready: true,
     reason: 'ready, 2 of 3 nodes can be reached; the nodes change',

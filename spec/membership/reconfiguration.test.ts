@@ -2,7 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import type { ConfigResult } from '../../src/api/service.ts';
 import { configAnswer } from '../../src/http/answer.ts';
-import { Driver } from '../../src/membership/reconfiguration.ts';
+import { Reconfiguration } from '../../src/membership/reconfiguration.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { cut, machines } from './machines.ts';
 
@@ -15,25 +15,25 @@ async function change(
   act: () => void,
   greet = async () => {},
 ): Promise<ConfigResult> {
-  const { loop } = cluster.testNode('a');
-  const driver = new Driver({
+  const { core } = cluster.testNode('a');
+  const driver = new Reconfiguration({
     links: {
       identify: async (asked) => new Map(asked.map((address) => [address, address])),
       greetings: new Map(),
       inquire: async () => ({ status: 200, hello: undefined, body: JSON.stringify(UNCONFIGURED) }),
     },
     greet,
-    loop: () => loop,
+    core: () => core,
   });
   let outcome: ConfigResult | null = null;
   const asked = driver
-    .change({ addresses, forget: [], epoch: loop.members.membership.configuration.epoch })
+    .change({ addresses, forget: [], epoch: core.members.membership.configuration.epoch })
     .then((told) => {
       outcome = told;
     });
   for (let isDecided = false; outcome === null; ) {
     cluster.tick(1);
-    if (!isDecided && loop.members.membership.configuration.epoch > 1) {
+    if (!isDecided && core.members.membership.configuration.epoch > 1) {
       isDecided = true;
       act();
     }
@@ -55,24 +55,24 @@ test('a change does not wait for a node that goes down meanwhile', async (t) => 
 test('a change that is overtaken while its driver asks the nodes is refused, and is not made later', async (t) => {
   const cluster = new TestCluster(['a', 'b', 'c', 'd']);
   cluster.connectAll();
-  const { loop } = cluster.testNode('b');
+  const { core } = cluster.testNode('b');
   const overtake = async () => {
-    loop.propose({ voters: ['a', 'b', 'c'].map((id) => ({ address: id, id })), drained: [] });
+    core.propose({ voters: ['a', 'b', 'c'].map((id) => ({ address: id, id })), drained: [] });
     cluster.tick(200);
   };
   t.is((await change(cluster, ['a', 'b'], () => {}, overtake)).type, 'conflict');
   cluster.tick(200);
-  t.is(loop.members.membership.configuration.epoch, 2);
+  t.is(core.members.membership.configuration.epoch, 2);
 });
 
 test('a change that comes before the last one is carried over is told the progress, and when to ask again', async (t) => {
   const cluster = new TestCluster(['a', 'b', 'c', 'd']);
   cluster.connectAll();
-  const { loop } = cluster.testNode('a');
-  loop.propose({ voters: [{ address: 'a', id: 'a' }], drained: [] });
+  const { core } = cluster.testNode('a');
+  core.propose({ voters: [{ address: 'a', id: 'a' }], drained: [] });
   cluster.tick(200);
-  Object.defineProperty(loop.members, 'isWhole', { value: false });
-  loop.members.carriedOver = () => 0.5;
+  Object.defineProperty(core.members, 'isWhole', { value: false });
+  core.members.carriedOver = () => 0.5;
   const { status, headers, text } = configAnswer([], await change(cluster, ['a', 'e'], () => {}));
   t.like({ status, headers }, { status: 409, headers: { 'Retry-After': '1' } });
   t.regex(text, /a 50 %/);

@@ -60,7 +60,15 @@ test('a node that is refused while it stores its config acknowledges nothing', a
       queueMicrotask(() => {
         const known = { id: SELF, identity: 'the store before', incarnation: 7, boot: 'a', since: 0 };
         const speaker = { identity: 'of the peer', incarnation: 1, boot: 'b' };
-        listener()?.admit({ ...speaker, cluster: '', id: PEER, place: PEER, from: PEER, to: SELF, known });
+        listener()?.admit({
+          ...speaker,
+          cluster: '',
+          id: PEER,
+          initialAddress: PEER,
+          from: PEER,
+          to: SELF,
+          known,
+        });
         finish();
       }),
   });
@@ -80,7 +88,14 @@ test('a node that the voters took in is not refused by a peer that has missed it
   disk.membership = { ...first, self: 'own', configuration: { ...first.configuration, epoch: 2, voters } };
   const { service, listener } = serviceOn(t, disk);
   await service.resume();
-  const hello = { ...instanceOn('peer'), cluster: '', id: 'peer', place: PEER, from: PEER, to: SELF };
+  const hello = {
+    ...instanceOn('peer'),
+    cluster: '',
+    id: 'peer',
+    initialAddress: PEER,
+    from: PEER,
+    to: SELF,
+  };
   const former = { ...instanceOn('the store before'), id: 'the store before', since: 0 };
   t.is(listener()?.admit({ ...hello, known: former }), null);
   // It runs on an old copy.
@@ -94,7 +109,14 @@ test('a refusal holds if the disk does not take it, and the log says what to do'
   const { service, listener, store, logged } = serviceOn(t, disk);
   store.refuse = () => Promise.reject(new Error('ENOSPC'));
   await service.resume();
-  const hello = { ...instanceOn('peer'), cluster: '', id: 'peer', place: PEER, from: PEER, to: SELF };
+  const hello = {
+    ...instanceOn('peer'),
+    cluster: '',
+    id: 'peer',
+    initialAddress: PEER,
+    from: PEER,
+    to: SELF,
+  };
   const known = { ...instanceOn('the store before'), id: 'own', since: 0 };
   t.is(listener()?.admit({ ...hello, known })?.status, 410);
   await new Promise(setImmediate);
@@ -118,7 +140,7 @@ test('a node that is taken in again goes on with the numbers of its batches', as
     ...instanceOn('peer'),
     cluster: clusterOf(first.cluster),
     id: 'peer',
-    place: PEER,
+    initialAddress: PEER,
     from: PEER,
     to: SELF,
     known,

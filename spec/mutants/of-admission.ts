@@ -21,7 +21,7 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
   {
     name: 'admission: a second process of a node is heard without asking the peers',
     file: 'membership/admission.ts',
-    from: 'if (!twins.isAlone(hello))',
+    from: 'if (!cloneDetector.isAlone(hello))',
     to: 'if (false)',
     test: ['membership/changes.test.ts', 'a copy is refused by a node that is cut off'],
   },

@@ -1,13 +1,13 @@
 import test from 'ava';
 import { ticks } from '../../src/limits.ts';
-import { roomLog } from '../../src/node/disk-monitor.ts';
-import { ServingLog } from '../../src/node/health.ts';
+import { diskMonitor } from '../../src/node/disk-monitor.ts';
+import { HealthLog } from '../../src/node/health.ts';
 import { seldom } from '../../src/observe/seldom.ts';
 
 test('a node says that it does not serve when that lasts, each reason once, and that it serves again', (t) => {
   const lines: string[] = [];
   let readiness = { ready: false, reason: 'no config' };
-  const log = new ServingLog(
+  const log = new HealthLog(
     (level, event, fields) => lines.push(`${level} ${event}: ${fields?.reason}`),
     () => readiness,
   );
@@ -29,7 +29,7 @@ test('a node says that it does not serve when that lasts, each reason once, and 
 test('a disk is called nearly full once, until it has had room again', async (t) => {
   const lines: unknown[] = [];
   const rooms = [10, 0.2, 0.1, null, 0.1, 10, 0.2];
-  const look = roomLog(
+  const look = diskMonitor(
     (level, event, fields) => lines.push([level, event, fields?.free]),
     '/data',
     async () => {

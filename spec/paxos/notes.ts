@@ -1,5 +1,5 @@
 /** A register of notes in the order of their counting, so that the roles are tested without a counter. */
-import type { Ballot, NodeName, Vote } from '../../src/paxos/ballot.ts';
+import type { Ballot, NodeId, Vote } from '../../src/paxos/ballot.ts';
 import type { Effect } from '../../src/paxos/effects.ts';
 import type { Environment, Machine } from '../../src/paxos/environment.ts';
 import type { ReadAnswer } from '../../src/paxos/message.ts';
@@ -8,7 +8,7 @@ import { FIRST_EPOCH } from '../membership.ts';
 import { effectWords, readWords, type Words } from './words.ts';
 
 export interface Note {
-  readonly origin: NodeName;
+  readonly origin: NodeId;
   readonly number: number;
 }
 
@@ -20,7 +20,7 @@ export interface Notes {
   readonly watermark: number;
 }
 
-const covers = (state: readonly Note[], node: NodeName, number: number) =>
+const covers = (state: readonly Note[], node: NodeId, number: number) =>
   state.some((note) => note.origin === node && note.number >= number);
 
 export const notes: Machine<Notes> = {
@@ -78,9 +78,9 @@ export const nothing: ReadAnswer<Notes> = { promised: null, vote: null, chosen: 
 
 export interface World extends Environment {
   now: number;
-  alive: Set<NodeName>;
-  preferredLeader: NodeName;
-  quorum: NodeName[];
+  alive: Set<NodeId>;
+  preferredLeader: NodeId;
+  quorum: NodeId[];
   adaptiveTimeout: number;
   hedge: number;
   /** The next random number, in [0, 1). */
@@ -88,7 +88,7 @@ export interface World extends Environment {
 }
 
 /** The environment of `self` in its first incarnation, with all `nodes` alive. */
-export function worldOf(self: NodeName, ...nodes: NodeName[]): World {
+export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
   let sequence = 0;
   return {
     ...FIRST_EPOCH,

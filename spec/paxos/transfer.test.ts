@@ -8,7 +8,7 @@ import { type Notes, notes, vote, worldOf } from './notes.ts';
 type Effects = readonly Effect<Notes, ReadReply<Notes>>[];
 
 /** A replica at a, in the second epoch. The nodes of the first one were a and b. */
-function inSecondEpoch(isSwept: () => boolean) {
+function inSecondEpoch(isBehindCursor: () => boolean) {
   const world = { ...worldOf('a', 'a'), epoch: 2, before: ['a', 'b'] };
   const register = { promise: null, vote: null, chosen: null };
   const replica = new Replica(
@@ -17,7 +17,7 @@ function inSecondEpoch(isSwept: () => boolean) {
     register,
     () => null,
     () => register,
-    isSwept,
+    isBehindCursor,
   );
   /** What a hears from itself, as soon as all is durable. */
   const hearItself = (effects: Effects) =>
@@ -33,10 +33,10 @@ const later = (round: number, node: string) => ({ round: startOf(2).round + roun
 const types = (effects: Effects) => effects.map((effect) => effect.type === 'send' && effect.message.type);
 
 test('a question is answered once this node has gone through all registers, though no other node answers', (t) => {
-  let isSwept = false;
-  const { world, replica, hearItself } = inSecondEpoch(() => isSwept);
+  let isBehindCursor = false;
+  const { world, replica, hearItself } = inSecondEpoch(() => isBehindCursor);
   t.deepEqual(types(replica.receive('a', { type: 'prepare', ballot: later(1, 'a') })), ['transfer']);
-  isSwept = true;
+  isBehindCursor = true;
   world.now = replica.alarm ?? 0;
   t.true(types(hearItself(replica.tick())).includes('promise'));
   t.is(replica.alarm, null);

@@ -3,7 +3,7 @@ import test, { type ExecutionContext } from 'ava';
 import { outcomeOf } from '../../src/api/reasons.ts';
 import type { Outcome } from '../../src/api/service.ts';
 import { HIGHEST, LOWEST, RESET } from '../../src/counter/operation.ts';
-import type { LoopReply } from '../../src/engine/requests.ts';
+import type { CoreReply } from '../../src/engine/requests.ts';
 import { MAX_WAITING, OPERATIONS_PER_BATCH } from '../../src/limits.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { uuidBorn } from '../counter/born.ts';
@@ -20,19 +20,19 @@ function connected(): TestCluster {
 
 /** Returns a function that pipelines commands to `node` and resolves with their replies. */
 async function clientOf(t: ExecutionContext, cluster: TestCluster, node: string) {
-  const { loop } = cluster.testNode(node);
+  const { core } = cluster.testNode(node);
   const reasons = { addressOf: String, doubts: () => '', refusal: () => null };
-  const outcome = (reply: LoopReply) => outcomeOf(reply, reasons);
+  const outcome = (reply: CoreReply) => outcomeOf(reply, reasons);
   const answer = (done: (one: Outcome) => void) => {
     setImmediate(() => cluster.quiet());
-    return (reply: LoopReply) => done(outcome(reply));
+    return (reply: CoreReply) => done(outcome(reply));
   };
   const { connect } = await serveResp(t, {
-    step: (name, step, key, done) => loop.step(name, step, key, answer(done)),
-    consistentValue: (name, _, done) => loop.read(name, false, answer(done)),
+    step: (name, step, key, done) => core.step(name, step, key, answer(done)),
+    consistentValue: (name, _, done) => core.read(name, false, answer(done)),
     transact(name, steps, done) {
       setImmediate(() => cluster.quiet());
-      loop.transact(name, steps, (all) => done(all.map(outcome)));
+      core.transact(name, steps, (all) => done(all.map(outcome)));
     },
   });
   return async (...lines: string[]) => {
@@ -52,23 +52,23 @@ test('a transaction that exceeds the limit of waiting requests is rejected as a 
   const cluster = connected();
   const send = await clientOf(t, cluster, 'a');
   cluster.isLost = (_from, _to, message) => 'counter' in message && message.counter === 'stuck';
-  for (let i = 1; i < MAX_WAITING; i += 1) cluster.testNode('a').loop.read('stuck', false, () => {});
+  for (let i = 1; i < MAX_WAITING; i += 1) cluster.testNode('a').core.read('stuck', false, () => {});
   t.regex(await send('MULTI', 'INCR k', 'EXPIRE k 60', 'EXEC'), /\*2 -NOREPLICAS .* -NOREPLICAS /);
   t.is(await send('GET k'), '$-1');
 });
 
 test('a batch never splits a transaction, so a timeout cannot either', (t) => {
   const cluster = connected();
-  const { loop } = cluster.testNode('a');
-  for (let i = 1; i < OPERATIONS_PER_BATCH; i += 1) loop.step('k', bounded(1n), null, () => {});
+  const { core } = cluster.testNode('a');
+  for (let i = 1; i < OPERATIONS_PER_BATCH; i += 1) core.step('k', bounded(1n), null, () => {});
   const types: string[] = [];
-  loop.transact('k', [bounded(1n), bounded(1n)], (all) => types.push(...all.map(({ type }) => type)));
+  core.transact('k', [bounded(1n), bounded(1n)], (all) => types.push(...all.map(({ type }) => type)));
   // Only the first batch gets through.
   cluster.isLost = (_from, _to, sent) =>
     sent.type === 'counter' && sent.message.type === 'accept' && sent.message.vote.slot > 1;
   cluster.tick(101);
   t.deepEqual(types, ['operation unknown', 'operation unknown']);
-  t.is(loop.counters.chosen('k')?.state.total, BigInt(OPERATIONS_PER_BATCH - 1));
+  t.is(core.cache.chosen('k')?.state.total, BigInt(OPERATIONS_PER_BATCH - 1));
 });
 
 test('more operations on one key than fit in a batch are rejected, and change nothing', async (t) => {
@@ -118,7 +118,7 @@ test('a node that missed a key still deletes it, before the commands that follow
   cluster.isLost = (_from, to) => to === 'c';
   await a('SET k 7');
   cluster.isLost = () => false;
-  t.is(cluster.testNode('c').loop.counters.chosen('k'), null);
+  t.is(cluster.testNode('c').core.cache.chosen('k'), null);
   t.is(await c('GETDEL k', 'INCR k', 'GETDEL l', 'INCR l', 'GETDEL l'), '$1 7 :1 $-1 :1 $1 1');
 });
 
@@ -126,32 +126,32 @@ test('an operation that arrives during a read is not answered from it', (t) => {
   const cluster = connected();
   const [a, c] = [cluster.testNode('a'), cluster.testNode('c')];
   const before: unknown[] = [];
-  const note = (reply: LoopReply) => before.push(reply.type === 'applied' ? reply.result.before : reply.type);
-  c.loop.step('k', RESET, null, note);
+  const note = (reply: CoreReply) => before.push(reply.type === 'applied' ? reply.result.before : reply.type);
+  c.core.step('k', RESET, null, note);
   // The replies to c's read are delayed until a has created the counter.
   cluster.isLost = (_from, to) => to === 'c';
   cluster.quiet();
   const late = cluster.sent.filter(
     ({ message }) => message.type === 'counter' && message.message.type === 'readReply',
   );
-  a.loop.step('k', bounded(7n), null, () => {});
+  a.core.step('k', bounded(7n), null, () => {});
   cluster.quiet();
   cluster.isLost = () => false;
-  c.loop.step('k', RESET, null, note);
-  for (const { from, message } of late) c.loop.receive(from, [message]);
+  c.core.step('k', RESET, null, note);
+  for (const { from, message } of late) c.core.receive(from, [message]);
   cluster.quiet();
   t.deepEqual(before, [null, 7n]);
 });
 
 test('a no-op whose read gets no majority is rejected, and later operations proceed', (t) => {
   const cluster = connected();
-  const { loop } = cluster.testNode('a');
+  const { core } = cluster.testNode('a');
   const types: string[] = [];
   cluster.isLost = () => true;
-  loop.step('k', RESET, null, ({ type }) => types.push(type));
+  core.step('k', RESET, null, ({ type }) => types.push(type));
   cluster.tick(101);
   cluster.isLost = () => false;
-  loop.step('k', bounded(1n), null, ({ type }) => types.push(type));
+  core.step('k', bounded(1n), null, ({ type }) => types.push(type));
   cluster.quiet();
   t.deepEqual(types, ['operation rejected', 'applied']);
 });

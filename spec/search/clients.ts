@@ -1,6 +1,6 @@
 /** The clients' operations and their answers. `null` stands for one that has not begun. */
 import type { CounterReply } from '../../src/counter/counter.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
 import type { NodeInput } from './node.ts';
 
@@ -14,7 +14,7 @@ export interface Replied {
 }
 
 /** The operations after `self` has handled `input`. Times only order the end of one operation and the begin of another. */
-export function tell(before: Told, self: NodeName, input: NodeInput, replies: readonly Replied[]): Told {
+export function tell(before: Told, self: NodeId, input: NodeInput, replies: readonly Replied[]): Told {
   const asks = input.type === 'increment' || input.type === 'read';
   if (!asks && input.type !== 'crash' && replies.length === 0) return before;
   const told = [...before];

@@ -1,11 +1,11 @@
 import type { CounterMessage } from '../../src/engine/ports.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Setting } from './node.ts';
 
 /** An operation of a client. With `after`, it begins only when that other operation is over. */
 export interface Asked {
   readonly kind: 'increment' | 'read';
-  readonly node: NodeName;
+  readonly node: NodeId;
   readonly after: number | null;
 }
 
@@ -14,7 +14,7 @@ type MessageType = CounterMessage['type'];
 /** A small cluster, and how much may happen to it. */
 export interface Configuration {
   readonly name: string;
-  readonly nodes: readonly NodeName[];
+  readonly nodes: readonly NodeId[];
   readonly setting: Setting;
   /** Each is asked for once, at any time. */
   readonly operations: readonly Asked[];
@@ -22,14 +22,14 @@ export interface Configuration {
   readonly before: number;
   /** The steps that follow them, in the words of a counterexample. */
   readonly script: readonly string[];
-  readonly crashes: { readonly at: readonly NodeName[]; readonly most: number };
+  readonly crashes: { readonly at: readonly NodeId[]; readonly most: number };
   /** How many messages arrive twice. */
   readonly doubles: number;
-  readonly suspicions: { readonly at: readonly NodeName[]; readonly most: number };
+  readonly suspicions: { readonly at: readonly NodeId[]; readonly most: number };
   /** How often something falls due at each node. */
-  readonly alarms: Readonly<Record<NodeName, number>>;
+  readonly alarms: Readonly<Record<NodeId, number>>;
   /** Messages that are always lost, to keep the rest small: of a type, or also from one node to another. */
-  readonly lost: readonly (MessageType | `${MessageType} ${NodeName}>${NodeName}`)[];
+  readonly lost: readonly (MessageType | `${MessageType} ${NodeId}>${NodeId}`)[];
   /** Whether chosen votes are flushed though nothing else is. */
   readonly isLazy: boolean;
   /** How many things happen at the most; Infinity: until nothing can happen. */

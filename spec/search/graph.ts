@@ -6,7 +6,7 @@
  * at the first place that leads to them. An object that is no data and is not made by a constructor throws.
  */
 import { type Counted, Origins } from '../../src/counter/state.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { originsOf } from '../counter/origins.ts';
 
 type Data = null | boolean | number | string | readonly Data[] | { readonly [name: string]: Data };
@@ -111,5 +111,5 @@ function readData(data: Data): unknown {
   if (tag === 's') return new Set(rest.map(readData));
   const entries = rest as unknown as readonly (readonly [Data, Data])[];
   const pairs = entries.map(([key, one]) => [readData(key), readData(one)] as const);
-  return tag === 'm' ? new Map(pairs) : originsOf(pairs as [NodeName, Counted][]);
+  return tag === 'm' ? new Map(pairs) : originsOf(pairs as [NodeId, Counted][]);
 }

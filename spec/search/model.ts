@@ -1,7 +1,7 @@
 /** A state of the search as a state of spec/tla/Quorate.tla: where both take the same steps, they have as many. */
 
 import type { CounterMessage } from '../../src/engine/ports.ts';
-import { compareBallots, compareVotes, type NodeName } from '../../src/paxos/ballot.ts';
+import { compareBallots, compareVotes, type NodeId } from '../../src/paxos/ballot.ts';
 import { type Configuration, configuration } from './configuration.ts';
 import { textOf } from './graph.ts';
 import { increment } from './scenes.ts';
@@ -142,7 +142,7 @@ function inModel({ from, message }: Envelope): string[] {
  * ballot, or a higher chosen vote. No proposer waits for those.
  */
 function firstPromises(envelopes: readonly Envelope[]): string[] {
-  const first = new Map<string, { readonly from: NodeName; readonly message: Promised }>();
+  const first = new Map<string, { readonly from: NodeId; readonly message: Promised }>();
   for (const { from, message } of envelopes) {
     if (message.type !== 'promise' || compareBallots(message.vote?.ballot ?? null, message.ballot) >= 0)
       continue;

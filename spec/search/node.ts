@@ -6,7 +6,7 @@
 import type { CounterEffect, CounterInput, CounterReply } from '../../src/counter/counter.ts';
 import type { Pending } from '../../src/counter/sum-batcher.ts';
 import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
-import { compareBallots, compareVotes, type NodeName } from '../../src/paxos/ballot.ts';
+import { compareBallots, compareVotes, type NodeId } from '../../src/paxos/ballot.ts';
 import { majority } from '../../src/paxos/environment.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import { FIRST_EPOCH } from '../membership.ts';
@@ -14,7 +14,7 @@ import type { Roles } from './shipped.ts';
 
 export interface Setting {
   /** The node that gets batches without a live leader. Null: the origin proposes them itself. */
-  readonly preferredLeader: NodeName | null;
+  readonly preferredLeader: NodeId | null;
   /** Whether a majority is asked for a vote, and the others when it does not answer; else all are. */
   readonly isThrifty: boolean;
   readonly minority: 'accept' | 'refuse';
@@ -29,7 +29,7 @@ export interface Setting {
 }
 
 export type NodeInput =
-  | { readonly type: 'message'; readonly from: NodeName; readonly message: CounterMessage }
+  | { readonly type: 'message'; readonly from: NodeId; readonly message: CounterMessage }
   | { readonly type: 'increment'; readonly request: number; readonly amount: bigint }
   | { readonly type: 'read'; readonly request: number }
   /** The end of a turn, where it is a step of its own. */
@@ -42,14 +42,14 @@ export type NodeInput =
   | { readonly type: 'leisure' }
   /** The node stops, and starts again. No other node learns whether a flush under way happened. */
   | { readonly type: 'crash'; readonly flushed: boolean }
-  | { readonly type: 'suspect'; readonly node: NodeName }
-  | { readonly type: 'trust'; readonly node: NodeName };
+  | { readonly type: 'suspect'; readonly node: NodeId }
+  | { readonly type: 'trust'; readonly node: NodeId };
 
 export interface World {
-  sent(from: NodeName, to: NodeName, message: CounterMessage): void;
+  sent(from: NodeId, to: NodeId, message: CounterMessage): void;
   replied(request: number, reply: CounterReply): void;
   /** The whole register is durable. */
-  durable(node: NodeName, register: CounterRegister): void;
+  durable(node: NodeId, register: CounterRegister): void;
 }
 
 type Leaving = Exclude<CounterEffect, { type: 'persist' | 'observe' }>;
@@ -82,7 +82,7 @@ export class SearchedNode {
   readonly setting: () => Setting;
 
   /** Functions hold the things that are no state of this node, which keeps them out of its text. */
-  constructor(self: NodeName, nodes: readonly NodeName[], roles: Roles, setting: Setting, world: World) {
+  constructor(self: NodeId, nodes: readonly NodeId[], roles: Roles, setting: Setting, world: World) {
     this.roles = () => roles;
     this.world = () => world;
     this.setting = () => setting;
@@ -122,7 +122,7 @@ export class SearchedNode {
     }
   }
 
-  /** Loop.#livenessChanged */
+  /** Core.#livenessChanged */
   #review({ type, node }: NodeInput & { type: 'suspect' | 'trust' }): void {
     const alive = new Set(this.environment.alive);
     if (type === 'trust') alive.add(node);
@@ -131,7 +131,7 @@ export class SearchedNode {
     this.#turn(this.counter.isBusy ? [{ type: 'liveness' }] : []);
   }
 
-  /** Turns.run: a node's messages to itself belong to the same turn. */
+  /** Engine.run: a node's messages to itself belong to the same turn. */
   #turn(inputs: CounterInput[]): void {
     let touched = inputs.length > 0;
     while (touched) {
@@ -192,7 +192,7 @@ export class SearchedNode {
     if (!isKept) throw new InvariantViolation(`${message.type} leaves before what it says is durable`);
   }
 
-  /** Flushes.start */
+  /** GroupCommit.start */
   #start(): void {
     if (this.flush !== null || !this.isNeeded) return;
     this.flush = {
@@ -247,19 +247,19 @@ export class SearchedNode {
   }
 }
 
-function thrifty(self: NodeName, nodes: readonly NodeName[]): NodeName[] {
+function thrifty(self: NodeId, nodes: readonly NodeId[]): NodeId[] {
   const place = nodes.indexOf(self);
   const all = [...nodes.slice(place), ...nodes.slice(0, place)];
   return all.slice(0, majority(nodes.length));
 }
 
-function environmentOf(self: NodeName, nodes: readonly NodeName[], incarnation: number, setting: Setting) {
+function environmentOf(self: NodeId, nodes: readonly NodeId[], incarnation: number, setting: Setting) {
   const alive = new Set(nodes);
   const environment = {
     ...FIRST_EPOCH,
     self,
     nodes,
-    isLinked: (node: NodeName): boolean => alive.has(node),
+    isLinked: (node: NodeId): boolean => alive.has(node),
     incarnation,
     now: 0,
     time: 0,

@@ -1,12 +1,12 @@
 /** Parts that configurations and mutants share. */
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Asked } from './configuration.ts';
 
-export function increment(node: NodeName, after: number | null = null): Asked {
+export function increment(node: NodeId, after: number | null = null): Asked {
   return { kind: 'increment', node, after };
 }
 
-export function read(node: NodeName, after: number | null = null): Asked {
+export function read(node: NodeId, after: number | null = null): Asked {
   return { kind: 'read', node, after };
 }
 

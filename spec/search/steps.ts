@@ -2,7 +2,7 @@
 import type { CounterReply } from '../../src/counter/counter.ts';
 import type { CounterState } from '../../src/counter/state.ts';
 import type { CounterMessage } from '../../src/engine/ports.ts';
-import type { NodeName, Vote } from '../../src/paxos/ballot.ts';
+import type { NodeId, Vote } from '../../src/paxos/ballot.ts';
 import type { Configuration } from './configuration.ts';
 import { read, textOf, write } from './graph.ts';
 import { type NodeInput, SearchedNode, type World } from './node.ts';
@@ -11,8 +11,8 @@ import type { Roles } from './shipped.ts';
 import type { Accepted } from './witness.ts';
 
 export interface Envelope {
-  readonly from: NodeName;
-  readonly to: NodeName;
+  readonly from: NodeId;
+  readonly to: NodeId;
   readonly message: CounterMessage;
 }
 
@@ -22,7 +22,7 @@ export interface Local {
   readonly hasAlarm: boolean;
   readonly isFlushing: boolean;
   readonly isUnwritten: boolean;
-  readonly alive: ReadonlySet<NodeName>;
+  readonly alive: ReadonlySet<NodeId>;
   /** The sum of the durable pending increments at this node. */
   readonly recorded: bigint;
   /** The chosen votes here, in memory and durable, by the names of the votes. */
@@ -55,12 +55,12 @@ export class Steps {
   }
 
   /** The number of the state in which `self` begins. */
-  first(self: NodeName): number {
+  first(self: NodeId): number {
     return this.#intern(this.#fresh(self, NOBODY));
   }
 
   /** The step of `self` in the state of number `before`. `key` is the same for equal inputs. */
-  outcomeOf(self: NodeName, before: number, input: NodeInput, key: string): Outcome {
+  outcomeOf(self: NodeId, before: number, input: NodeInput, key: string): Outcome {
     const name = `${self} ${before} ${key}`;
     const known = this.#outcomes.get(name);
     if (known !== undefined) return known;
@@ -69,7 +69,7 @@ export class Steps {
     return outcome;
   }
 
-  #workOut(self: NodeName, before: number, input: NodeInput): Outcome {
+  #workOut(self: NodeId, before: number, input: NodeInput): Outcome {
     const { lost, setting } = this.#configuration;
     const sent = new Set<number>();
     const replies: { request: number; reply: CounterReply }[] = [];
@@ -98,11 +98,11 @@ export class Steps {
     return { number: this.#outcomes.size, local, sent: [...sent], replies, proposed, accepted, violation };
   }
 
-  #post(from: NodeName, to: NodeName, message: CounterMessage): number {
+  #post(from: NodeId, to: NodeId, message: CounterMessage): number {
     return this.envelopes.numberOf(`${from}${to}${textOf(message)}`, () => ({ from, to, message }));
   }
 
-  #fresh(self: NodeName, world: World): SearchedNode {
+  #fresh(self: NodeId, world: World): SearchedNode {
     const { nodes, setting } = this.#configuration;
     return new SearchedNode(self, nodes, this.#roles, setting, world);
   }

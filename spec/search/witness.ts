@@ -3,13 +3,7 @@
  * left, and the answers to clients. It is a part of a state, since later checks depend on it.
  */
 import type { CounterState } from '../../src/counter/state.ts';
-import {
-  type Ballot,
-  compareBallots,
-  type NodeName,
-  type Vote,
-  type VoteId,
-} from '../../src/paxos/ballot.ts';
+import { type Ballot, compareBallots, type NodeId, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
 import { isWithin } from '../history/digits.ts';
 import { linearizable } from '../history/linearizable.ts';
 import { InvariantViolation } from '../history/operation.ts';
@@ -23,7 +17,7 @@ import { textOf } from './graph.ts';
 /** A vote that was proposed, and the nodes that have accepted it. */
 export interface Witnessed {
   readonly vote: Vote<CounterState>;
-  readonly acceptors: readonly NodeName[];
+  readonly acceptors: readonly NodeId[];
 }
 
 export interface Votes {
@@ -48,7 +42,7 @@ export function ballotName(ballot: Ballot | null): string {
 
 /** It is durable at that node, or was, in one flush with a higher one that took its place. */
 export interface Accepted {
-  readonly node: NodeName;
+  readonly node: NodeId;
   readonly id: VoteId;
 }
 
@@ -119,7 +113,7 @@ export function checkTold(told: Told, { witnessed, chosen, counted }: Votes): vo
 export function checkKept(
   told: Told,
   { counted, witnessed }: Votes,
-  recordedAt: (node: NodeName) => bigint,
+  recordedAt: (node: NodeId) => bigint,
 ): void {
   for (const one of told) {
     if (one?.outcome === 'recorded' && !isWithin(one.amount, counted | recordedAt(one.node)))

@@ -2,12 +2,12 @@
 
 import type { CounterState } from '../../src/counter/state.ts';
 import type { CounterMessage } from '../../src/engine/ports.ts';
-import type { NodeName, Vote } from '../../src/paxos/ballot.ts';
+import type { NodeId, Vote } from '../../src/paxos/ballot.ts';
 import { counting } from '../counter/words.ts';
 import type { NodeInput } from './node.ts';
 import { ballotName, nameOf } from './witness.ts';
 
-export function inputWords(self: NodeName, input: NodeInput): string {
+export function inputWords(self: NodeId, input: NodeInput): string {
   switch (input.type) {
     case 'message':
       return `${self} receives of ${input.from}: ${messageWords(input.message)}`;

@@ -1,5 +1,5 @@
 /** The states of a small cluster, and what can happen in each. */
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import { isOver, type Told, tell, textOfTold } from './clients.ts';
 import type { Configuration } from './configuration.ts';
@@ -233,7 +233,7 @@ export class SearchedWorld {
     }
   }
 
-  #indexOf(node: NodeName): number {
+  #indexOf(node: NodeId): number {
     return this.configuration.nodes.indexOf(node);
   }
 }

@@ -1,4 +1,4 @@
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { type Drawn, FAULTS_FOR } from './plan.ts';
 import type { Step } from './steps.ts';
@@ -37,7 +37,7 @@ export function drawChanges(random: SeededRandom): Drawn {
 }
 
 /** A node counts by itself before any other one has met it. It may be removed meanwhile. */
-function unmet(random: SeededRandom, nodes: readonly NodeName[]): Step {
+function unmet(random: SeededRandom, nodes: readonly NodeId[]): Step {
   const node = random.pick(nodes);
   const others = nodes.filter((other) => other !== node);
   const ways = others.flatMap((other) => [[node, other] as const, [other, node] as const]);
@@ -47,8 +47,8 @@ function unmet(random: SeededRandom, nodes: readonly NodeName[]): Step {
 /** Each change starts from the list that the last one asked for, although that one may have failed. */
 function* changes(
   random: SeededRandom,
-  nodes: readonly NodeName[],
-  spares: readonly NodeName[],
+  nodes: readonly NodeId[],
+  spares: readonly NodeId[],
 ): Generator<Step> {
   let wanted = nodes;
   let used = 0;

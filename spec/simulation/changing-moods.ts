@@ -1,4 +1,4 @@
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { COUNTER } from './moods.ts';
 import { type Drawn, FAULTS_FOR } from './plan.ts';
@@ -8,7 +8,7 @@ import { named } from './swarm.ts';
 /** Clients ask `nodes` all the time, so that something is under way whatever happens. */
 function* busy(
   random: SeededRandom,
-  nodes: readonly NodeName[],
+  nodes: readonly NodeId[],
   [from, to]: readonly [number, number],
   pause: number,
   increments: number,
@@ -52,7 +52,7 @@ export function drawUninformed(random: SeededRandom): Drawn {
 }
 
 /** Soon after `at`, maybe just when the next configuration is flushed. */
-function* crashes(random: SeededRandom, node: NodeName, at: number): Generator<Step> {
+function* crashes(random: SeededRandom, node: NodeId, at: number): Generator<Step> {
   const moment = random.pick(['begins a flush', 'ends a flush', null] as const);
   const stops = { at: at + random.between(5, 900), for: random.pick([5, 50, 500]) };
   if (moment === null) yield { ...stops, kind: 'crash', nodes: [node] };

@@ -4,9 +4,9 @@ import { type Key, resultKept } from '../../src/counter/keys.ts';
 import type { Expiry, OperationResult, Operation as Step } from '../../src/counter/operation.ts';
 import { Origins } from '../../src/counter/state.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
-import type { LoopReply } from '../../src/engine/requests.ts';
+import type { CoreReply } from '../../src/engine/requests.ts';
 import { MAX_WINDOW_MS } from '../../src/limits.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { PageReply } from '../../src/sync/page-reader.ts';
 import { keyBorn } from '../counter/born.ts';
 import { describe, type Operation } from '../history/operation.ts';
@@ -38,14 +38,14 @@ const PAGE = 100;
 
 /** A list that a driver was asked for. */
 interface Asked {
-  readonly driver: NodeName;
+  readonly driver: NodeId;
   readonly epoch: number;
-  readonly nodes: readonly NodeName[];
+  readonly nodes: readonly NodeId[];
 }
 
 export interface ClusterOptions extends Pick<HostOptions, 'minority' | 'hotCounters' | 'pageSize'> {
   /** These are not started, or not told of the cluster, before their step `configure`. */
-  readonly late: ReadonlySet<NodeName>;
+  readonly late: ReadonlySet<NodeId>;
   /** Consistent reads ask for all counters at once, as an export does. */
   readonly readsPages?: boolean;
 }
@@ -54,11 +54,11 @@ export interface ClusterOptions extends Pick<HostOptions, 'minority' | 'hotCount
 export class Cluster {
   readonly network: Network;
   readonly #world: World;
-  readonly #hosts = new Map<NodeName, Host>();
-  readonly #late: Set<NodeName>;
+  readonly #hosts = new Map<NodeId, Host>();
+  readonly #late: Set<NodeId>;
   readonly #asked: Asked[] = [];
   /** The machines that took the places of those that have lost their disks. */
-  readonly #replaced = new Map<NodeName, Host>();
+  readonly #replaced = new Map<NodeId, Host>();
   /** For each request with a key: the repeat that its client sends if it is not served. */
   readonly #repeats = new Map<Operation, () => void>();
   readonly #repeated = new Set<Operation>();
@@ -92,12 +92,12 @@ export class Cluster {
   }
 
   /** The voters that have not lost their disk: the others are kept out for good. */
-  get members(): readonly NodeName[] {
+  get members(): readonly NodeId[] {
     return this.voters.filter((node) => !this.host(node).isWiped);
   }
 
   /** The nodes of the latest configuration. */
-  get voters(): readonly NodeName[] {
+  get voters(): readonly NodeId[] {
     const { nodes, history } = this.#world;
     return history.latest?.voters.flatMap(({ id }) => id ?? []) ?? nodes;
   }
@@ -115,7 +115,7 @@ export class Cluster {
    * Lets `driver` ask for other nodes. The history shows the result. With `forgets`, it gives up the removed nodes that
    * do not run.
    */
-  change(driver: NodeName, voters: readonly NodeName[], forgets: boolean): void {
+  change(driver: NodeId, voters: readonly NodeId[], forgets: boolean): void {
     const { history } = this.#world;
     const host = this.host(driver);
     // The driver asks each machine for its store.
@@ -125,26 +125,26 @@ export class Cluster {
     const asked = { driver, epoch: this.epoch, nodes: members.map(({ id }) => id) };
     if (this.#askedNow.some(({ nodes }) => String(nodes) !== String(asked.nodes))) history.strike('rivals');
     this.#asked.push(asked);
-    host.run(host.life, ({ loop }) => {
-      const { configuration, stores } = loop.members.membership;
+    host.run(host.life, ({ core }) => {
+      const { configuration, stores } = core.members.membership;
       const former = [...configuration.leavers, ...configuration.voters].map((one) => nameOf(one, stores));
-      const isLost = (node: NodeName) => this.#hosts.get(node)?.life === null && !asked.nodes.includes(node);
+      const isLost = (node: NodeId) => this.#hosts.get(node)?.life === null && !asked.nodes.includes(node);
       const change = { voters: members, drained: forgets ? former.filter(isLost) : [] };
       if (formerNode(configuration, change) !== null) return;
       for (const node of change.drained) history.forgotten.add(node);
       // It may have heard of a later epoch than any node is in.
       this.#asked.push({ ...asked, epoch: configuration.epoch });
-      loop.propose(change);
+      core.propose(change);
     });
   }
 
   /** A voter of the first epoch may have no id: then it is the first machine that had the address. */
-  #nodesOf(members: readonly Member[]): NodeName[] {
+  #nodesOf(members: readonly Member[]): NodeId[] {
     return members.flatMap(({ id, address }) => id ?? this.#nodesAt(address).slice(0, 1));
   }
 
   /** The nodes of its epoch that a reader names, and all that are in none of its lists. */
-  #unheard(reader: NodeName, named: readonly string[]): NodeName[] {
+  #unheard(reader: NodeId, named: readonly string[]): NodeId[] {
     const { nodes, history } = this.#world;
     const configuration = history.configuration(this.host(reader).epoch);
     const listed =
@@ -154,7 +154,7 @@ export class Cluster {
   }
 
   /** The nodes that a name can mean: an id, or the address of a node that was never met. */
-  #nodesAt(name: string): NodeName[] {
+  #nodesAt(name: string): NodeId[] {
     const found = [...this.#hosts.values()].filter(({ node, address }) => node === name || address === name);
     return found.map(({ node }) => node);
   }
@@ -192,7 +192,7 @@ export class Cluster {
   }
 
   /** The node gets its config, or can be told of the cluster from now on. */
-  configure(node: NodeName): void {
+  configure(node: NodeId): void {
     this.#late.delete(node);
     this.host(node).start();
   }
@@ -201,7 +201,7 @@ export class Cluster {
   #invite(): void {
     for (const host of this.#hosts.values()) {
       if (!host.isAwake) continue;
-      const news = host.life?.loop.members.membership;
+      const news = host.life?.core.members.membership;
       for (const { id } of news?.configuration.voters ?? []) {
         if (id === null || news === undefined || this.#late.has(id)) continue;
         if (!this.network.reaches(host.node, id)) continue;
@@ -215,7 +215,7 @@ export class Cluster {
     return this.#hosts.values();
   }
 
-  host(node: NodeName): Host {
+  host(node: NodeId): Host {
     const host = this.#hosts.get(node);
     if (host === undefined) throw new RangeError(`there is no ${node}`);
     return host;
@@ -225,12 +225,12 @@ export class Cluster {
    * `node` loses its disk, if the cluster is made for that fault: a majority stays, and the others know the store. They
    * cannot miss a store that they never heard of. The node's pending increments are lost with the disk.
    */
-  wipe(node: NodeName): void {
+  wipe(node: NodeId): void {
     const { history } = this.#world;
     const host = this.host(node);
     const nodes = this.voters;
     const before = this.#nodesOf(history.latest?.before ?? []);
-    const isLeft = (all: readonly NodeName[]) =>
+    const isLeft = (all: readonly NodeId[]) =>
       all.length === 0 ||
       2 * all.filter((other) => other !== node && this.#holdsData(other)).length > all.length;
     const isKnown = nodes.every((other) => {
@@ -249,7 +249,7 @@ export class Cluster {
   }
 
   /** Some are listed but were never told, and have nothing that could be carried over. */
-  #holdsData(node: NodeName): boolean {
+  #holdsData(node: NodeId): boolean {
     const { isWiped, disk } = this.host(node);
     return !isWiped && disk.membership !== null;
   }
@@ -265,16 +265,16 @@ export class Cluster {
   }
 
   /** `again`: where the client asks next if it is not served; as a new increment, or with the key of the first one. */
-  increment(node: NodeName, counter: string, again: NodeName | null): void {
+  increment(node: NodeId, counter: string, again: NodeId | null): void {
     const amount = this.#world.history.nextAmount(counter);
     const bounds = this.isHealed || !this.#world.areBounded ? null : boundsOf(amount);
     const key = again === null || bounds === null ? null : keyOf(amount, this.#world.agenda.now);
-    const ask = ({ loop }: Life, answer: (reply: LoopReply) => void) => {
-      if (bounds === null) loop.increment(counter, amount, answer);
+    const ask = ({ core }: Life, answer: (reply: CoreReply) => void) => {
+      if (bounds === null) core.increment(counter, amount, answer);
       else if (key !== null || placeOf(amount) % 3 !== 0)
-        loop.step(counter, operationOf(amount, bounds), key, answer);
+        core.step(counter, operationOf(amount, bounds), key, answer);
       else
-        loop.transact(counter, [READ, operationOf(amount, bounds), READ], (replies) =>
+        core.transact(counter, [READ, operationOf(amount, bounds), READ], (replies) =>
           answer(atomic(replies)),
         );
     };
@@ -294,8 +294,8 @@ export class Cluster {
   /** The client asks another node with the same key. That answer is the outcome of both requests. */
   #repeat(
     operation: Operation,
-    node: NodeName,
-    ask: (life: Life, answer: (reply: LoopReply) => void) => void,
+    node: NodeId,
+    ask: (life: Life, answer: (reply: CoreReply) => void) => void,
   ): void {
     const host = this.host(node);
     this.#world.history.strike('repeated with a key');
@@ -305,18 +305,18 @@ export class Cluster {
     else host.run(host.life, (life) => ask(life, this.#answering(operation, node)));
   }
 
-  read(node: NodeName, counter: string, all: boolean): void {
-    this.#operate('read', node, counter, 0n, null, ({ loop }, operation) => {
+  read(node: NodeId, counter: string, all: boolean): void {
+    this.#operate('read', node, counter, 0n, null, ({ core }, operation) => {
       const answer = this.#answering(operation);
-      if (all || !this.#readsPages) loop.read(counter, all, answer);
+      if (all || !this.#readsPages) core.read(counter, all, answer);
       else
-        loop.readPage(null, PAGE, (reply) => answer(reply.type === 'page' ? readOf(reply, counter) : reply));
+        core.readPage(null, PAGE, (reply) => answer(reply.type === 'page' ? readOf(reply, counter) : reply));
     });
   }
 
-  value(node: NodeName, counter: string): void {
+  value(node: NodeId, counter: string): void {
     this.#operate('value', node, counter, 0n, null, (life, operation) =>
-      life.loop.value(counter, (reply) => {
+      life.core.value(counter, (reply) => {
         if (this.host(node).life !== life) return;
         const { epoch } = this.host(node);
         if (reply.type === 'read' && reply.vote === null) this.#world.history.isNew(node, counter, epoch);
@@ -328,7 +328,7 @@ export class Cluster {
 
   #operate(
     kind: Operation['kind'],
-    node: NodeName,
+    node: NodeId,
     counter: string,
     amount: bigint,
     again: (() => void) | null,
@@ -344,7 +344,7 @@ export class Cluster {
   }
 
   /** Takes answers until the process that was asked has ended. */
-  #answering(operation: Operation, node = operation.node): (reply: LoopReply) => void {
+  #answering(operation: Operation, node = operation.node): (reply: CoreReply) => void {
     const host = this.host(node);
     const { life } = host;
     return (reply) => {
@@ -352,7 +352,7 @@ export class Cluster {
     };
   }
 
-  #told(operation: Operation, reply: LoopReply): void {
+  #told(operation: Operation, reply: CoreReply): void {
     switch (reply.type) {
       case 'counted':
         operation.value = reply.value;
@@ -441,11 +441,11 @@ export class Cluster {
       agenda.after(TRIES_AGAIN_AFTER, () => !this.isHealed && again());
   }
 
-  #disks(): Map<NodeName, MemoryDisk> {
+  #disks(): Map<NodeId, MemoryDisk> {
     return new Map([...this.#hosts].map(([node, { disk }]) => [node, disk]));
   }
 
-  #send(from: Host, life: Life, to: NodeName, messages: readonly PeerMessage[]): void {
+  #send(from: Host, life: Life, to: NodeId, messages: readonly PeerMessage[]): void {
     for (const message of messages) {
       // Something may have happened to it in the midst of the frame.
       if (from.life !== life) return;
@@ -476,8 +476,8 @@ const ADD = { type: 'add', min: 0n, saturates: false, limits: [] } as const;
 const READ: Step = { ...ADD, amount: 0n, max: null, expiry: null, only: ['existing'] };
 
 /** Checks the replies to a change between two reads in one transaction, and returns that of the change. */
-function atomic(replies: readonly LoopReply[]): LoopReply {
-  const [first, change, last] = replies as [LoopReply, LoopReply, LoopReply];
+function atomic(replies: readonly CoreReply[]): CoreReply {
+  const [first, change, last] = replies as [CoreReply, CoreReply, CoreReply];
   const isAtomic =
     first.type === 'applied' && change.type === 'applied' && last.type === 'applied'
       ? first.result.before === change.result.before && last.result.value.total === change.result.value.total
@@ -523,7 +523,7 @@ function operationOf(amount: bigint, bounds: NonNullable<ReturnType<typeof bound
 }
 
 /** The reply that a read of `counter` alone would have got. */
-function readOf({ values, unheard }: PageReply & { readonly type: 'page' }, counter: string): LoopReply {
+function readOf({ values, unheard }: PageReply & { readonly type: 'page' }, counter: string): CoreReply {
   const total = values.find(([name]) => name === counter)?.[1].total;
   const state = { total: total ?? 0n, origins: new Origins() };
   const vote = total === undefined ? null : { ballot: { round: 0, node: '' }, slot: 0, state };

@@ -1,4 +1,4 @@
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { isWithin } from '../history/digits.ts';
 import { describe, InvariantViolation, type Operation } from '../history/operation.ts';
 import type { Cluster } from './cluster.ts';
@@ -53,7 +53,7 @@ function isCounted({ history }: World, { counter, amount }: Operation): boolean 
 
 /** A node that was just added starts a moment later. */
 function awaitMembers(world: World, cluster: Cluster): void {
-  const isRunning = (node: NodeName) => cluster.host(node).life !== null;
+  const isRunning = (node: NodeId) => cluster.host(node).life !== null;
   passes(world, SETTLES_IN, () => cluster.members.every(isRunning) && cluster.network.isSettled);
 }
 

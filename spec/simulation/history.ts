@@ -1,7 +1,7 @@
 import type { Configuration } from '../../src/cluster/configuration.ts';
 import type { CounterState } from '../../src/counter/state.ts';
 import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
-import { compareVotes, epochOf, type NodeName, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
+import { compareVotes, epochOf, type NodeId, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
 import { Violation } from './violation.ts';
 
@@ -11,7 +11,7 @@ export class History {
   /** Increments that were answered 202. */
   readonly recorded: Operation[] = [];
   /** Nodes that operators asked to give up. */
-  readonly forgotten = new Set<NodeName>();
+  readonly forgotten = new Set<NodeId>();
   /** How often each fault struck, for faults that depend on the nodes' actions. */
   readonly struck = new Map<string, number>();
   /** Chosen votes per counter. */
@@ -21,7 +21,7 @@ export class History {
   readonly #configurations = new Map<number, Configuration>();
   readonly #chosen = new Map<string, Vote<CounterState>>();
   readonly #proposed = new Map<string, Vote<CounterState>>();
-  readonly #accepted = new Map<string, Set<NodeName>>();
+  readonly #accepted = new Map<string, Set<NodeId>>();
   /** The last vote on each disk, by node and counter. */
   readonly #stored = new Map<string, VoteId>();
   readonly #increments = new Map<string, number>();
@@ -56,12 +56,12 @@ export class History {
   }
 
   /** Whether an operator gave `node` up, and that was decided. */
-  isGivenUp(node: NodeName): boolean {
+  isGivenUp(node: NodeId): boolean {
     return this.forgotten.has(node) && this.latest?.gone.includes(node) === true;
   }
 
   /** From now on, the increments that `node` has answered 202 may be lost. */
-  release(node: NodeName): void {
+  release(node: NodeId): void {
     for (const operation of this.recorded)
       if (operation.node === node && operation.outcome === 'recorded') operation.outcome = 'unknown';
   }
@@ -77,20 +77,20 @@ export class History {
     this.struck.set(fault, (this.struck.get(fault) ?? 0) + 1);
   }
 
-  begin(kind: Operation['kind'], node: NodeName, counter: string, amount: bigint, start: number): Operation {
+  begin(kind: Operation['kind'], node: NodeId, counter: string, amount: bigint, start: number): Operation {
     const operation = begin({ kind, node, counter, amount, start });
     this.operations.push(operation);
     return operation;
   }
 
   /** A message that leaves `from`: a vote that is accepted is durable there. */
-  sent(from: NodeName, counter: string, message: CounterMessage): void {
+  sent(from: NodeId, counter: string, message: CounterMessage): void {
     if (message.type === 'accept') this.#propose(counter, message.vote);
     else if (message.type === 'accepted') this.accepted(from, counter, message);
   }
 
   /** Notes that `node` has this register on its disk. */
-  stored(node: NodeName, counter: string, { promise, vote, chosen }: CounterRegister): void {
+  stored(node: NodeId, counter: string, { promise, vote, chosen }: CounterRegister): void {
     // A vote of an earlier epoch was carried over: the node has not accepted it.
     if (vote !== null && promise !== null && epochOf(promise) === epochOf(vote.ballot)) {
       this.#stored.set(`${node} ${counter}`, vote);
@@ -108,7 +108,7 @@ export class History {
   }
 
   /** `node` says 0: nothing may have been chosen before its epoch, since it has carried that over. */
-  isNew(node: NodeName, counter: string, epoch: number): void {
+  isNew(node: NodeId, counter: string, epoch: number): void {
     const former = this.chosen.get(counter)?.find(({ ballot }) => epochOf(ballot) < epoch);
     if (former !== undefined)
       throw new Violation(
@@ -142,7 +142,7 @@ export class History {
   }
 
   /** `from` holds that vote, durably. */
-  accepted(from: NodeName, counter: string, id: VoteId): void {
+  accepted(from: NodeId, counter: string, id: VoteId): void {
     const key = nameOf(counter, id);
     const acceptors = this.#accepted.get(key) ?? new Set();
     this.#accepted.set(key, acceptors);

@@ -1,10 +1,10 @@
 import { type ClockMessage, ClusterClock } from '../../src/cluster/clocks.ts';
 import type { Address, Configuration } from '../../src/cluster/configuration.ts';
-import { firstMembership, invited, type News } from '../../src/cluster/membership.ts';
+import { type ClusterState, firstMembership, invited } from '../../src/cluster/membership.ts';
 import type { StoreWrite, Transport } from '../../src/engine/ports.ts';
 import { FLUSH_GROUP_MS, INPUTS_PER_TURN, TICK_MS, ticks } from '../../src/limits.ts';
-import { Loop, type LoopOptions } from '../../src/node/core.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import { Core, type CoreOptions } from '../../src/node/core.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { synchronizedClock } from '../clock.ts';
 import type { Operation } from '../history/operation.ts';
 import type { SeededRandom } from '../history/random.ts';
@@ -14,7 +14,7 @@ import type { World } from './world.ts';
 
 /** One run of the process: from a start to a crash. */
 export interface Life {
-  readonly loop: Loop;
+  readonly core: Core;
   readonly store: MemoryStore;
   /** Null unless the world has wall clocks. */
   readonly clock: ClusterClock | null;
@@ -29,9 +29,9 @@ export type DiskFault = 'write error' | 'full' | 'unreadable';
 /** An action of a node at which a fault can be made to strike. */
 export type Moment = `sends ${string}` | 'begins a flush' | 'ends a flush';
 
-export interface HostOptions extends Pick<LoopOptions, 'minority' | 'hotCounters' | 'pageSize'> {
-  readonly send: (host: Host, life: Life, ...message: Parameters<LoopOptions['transport']['send']>) => void;
-  readonly sendClock: (host: Host, to: NodeName, message: ClockMessage) => void;
+export interface HostOptions extends Pick<CoreOptions, 'minority' | 'hotCounters' | 'pageSize'> {
+  readonly send: (host: Host, life: Life, ...message: Parameters<CoreOptions['transport']['send']>) => void;
+  readonly sendClock: (host: Host, to: NodeId, message: ClockMessage) => void;
   /** The process ended, with these operations of clients under way. */
   readonly ended: (operations: Iterable<Operation>) => void;
   /** The node has stored how far it has caught up with its peers. */
@@ -49,11 +49,11 @@ const READ_TIMEOUT = ticks(3_000);
 export const EPOCH = 1_700_000_000_000;
 
 /** Where a node is reached, if the nodes are told apart by more than their addresses. */
-const addressOf = (node: NodeName): Address => `host of ${node}`;
+const addressOf = (node: NodeId): Address => `host of ${node}`;
 
 /** The machine of one node: its process, its clock and its disk, with their faults. */
 export class Host {
-  readonly node: NodeName;
+  readonly node: NodeId;
   /** A machine that replaces a lost disk takes the address of the former one. */
   address: Address;
   disk: MemoryDisk;
@@ -76,7 +76,7 @@ export class Host {
   #ambush: { readonly moment: Moment; readonly spring: () => void } | null = null;
   readonly #world: World;
   readonly #options: HostOptions;
-  readonly #dice: { readonly disk: SeededRandom; readonly loop: SeededRandom };
+  readonly #dice: { readonly disk: SeededRandom; readonly core: SeededRandom };
   /** The actions that wait, in order, while the node is paused or slow. */
   #mailbox: (() => void)[] = [];
   #isWorking = false;
@@ -84,12 +84,12 @@ export class Host {
   #suspendedFor = 0;
   #suspendedAt: number | null = null;
 
-  constructor(node: NodeName, world: World, options: HostOptions) {
+  constructor(node: NodeId, world: World, options: HostOptions) {
     this.node = node;
     this.address = world.areStrangers ? addressOf(node) : node;
     this.#world = world;
     this.#options = options;
-    this.#dice = { disk: world.die(`disk of ${node}`), loop: world.die(`loop of ${node}`) };
+    this.#dice = { disk: world.die(`disk of ${node}`), core: world.die(`loop of ${node}`) };
     // Runs have few counters: some never wait for others, some for a second one.
     this.#flushGroup = world.die(`flushes of ${node}`).pick([2, Infinity]);
     // Runs have short inboxes, so only a tiny limit spreads one over several turns.
@@ -132,12 +132,12 @@ export class Host {
     const transport: Transport = { send: (to, messages) => this.#send(current(), to, messages) };
     const tracing = this.#world.tracing?.(this.node, store);
     const clock = this.#world.hasWallClocks === true ? this.#clusterClock(current) : null;
-    const loop = new Loop({
+    const core = new Core({
       membership,
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(transport) ?? transport,
       tracing,
-      random: this.#dice.loop.next,
+      random: this.#dice.core.next,
       clock: clock ?? synchronizedClock(() => Math.floor(this.#world.agenda.now * this.clockRate)),
       schedule: (run) => this.#world.agenda.after(0, () => this.run(current(), run)),
       delay: (run) => this.#world.agenda.after(FLUSH_GROUP_MS, () => this.run(current(), run)),
@@ -156,7 +156,7 @@ export class Host {
       ...this.#options,
     });
     this.epoch = membership.configuration.epoch;
-    this.life = { loop, store, clock, operations: new Set(), doubtful: null, hasFailed: false };
+    this.life = { core, store, clock, operations: new Set(), doubtful: null, hasFailed: false };
     this.#world.journal?.note(`${this.node} starts, incarnation ${store.incarnation}`);
     this.#options.changed(this, false);
   }
@@ -177,7 +177,7 @@ export class Host {
   }
 
   /** Another node tells this machine of the cluster that it belongs to now. */
-  join(news: News): void {
+  join(news: ClusterState): void {
     if (this.disk.membership !== null || this.isWiped) return;
     this.#world.journal?.note(`${this.node} is told of epoch ${news.configuration.epoch}`);
     this.disk.membership = invited(this.node, this.address, news);
@@ -214,9 +214,9 @@ export class Host {
       monotonic: () => (this.#suspendedAt ?? agenda.now) - this.#suspendedFor,
       self: () => this.node,
       voters: () => nodes,
-      linked: () => current()?.loop.alive ?? new Set(),
+      linked: () => current()?.core.alive ?? new Set(),
       send: (to, message) => this.#options.sendClock(this, to, message),
-      synchronized: () => current()?.loop.clockSynchronized(),
+      synchronized: () => current()?.core.clockSynchronized(),
       failed: () => {},
       wrong: () => {},
     });
@@ -233,7 +233,7 @@ export class Host {
 
   /** The clock jumps. */
   jump(count: number): void {
-    for (let i = 0; i < count && this.isAwake; i += 1) this.life?.loop.tick();
+    for (let i = 0; i < count && this.isAwake; i += 1) this.life?.core.tick();
   }
 
   /** When the node comes to `moment` next, `spring` happens right there, once. */
@@ -286,7 +286,7 @@ export class Host {
     });
   }
 
-  #send(life: Life | null, ...message: Parameters<LoopOptions['transport']['send']>): void {
+  #send(life: Life | null, ...message: Parameters<CoreOptions['transport']['send']>): void {
     if (life !== null && !life.hasFailed) this.#options.send(this, life, ...message);
   }
 
@@ -340,7 +340,7 @@ export class Host {
   #clock(first: number): void {
     this.#world.agenda.after(first, () => {
       if (this.life !== null && !this.isPaused && this.#mailbox.length === 0) {
-        this.life.loop.tick();
+        this.life.core.tick();
         this.life?.clock?.tick();
       }
       this.#clock(TICK_MS / this.clockRate);

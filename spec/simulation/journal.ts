@@ -1,6 +1,6 @@
 import type { CounterState } from '../../src/counter/state.ts';
 import type { CounterMessage, PeerMessage } from '../../src/engine/ports.ts';
-import type { Ballot, NodeName, VoteId } from '../../src/paxos/ballot.ts';
+import type { Ballot, NodeId, VoteId } from '../../src/paxos/ballot.ts';
 import { counting } from '../counter/words.ts';
 import type { Agenda } from './agenda.ts';
 
@@ -19,7 +19,7 @@ export class Journal {
     this.lines.push(`${this.#agenda.now.toFixed(1).padStart(9)} ms  ${text}`);
   }
 
-  arrived(from: NodeName, to: NodeName, message: PeerMessage): void {
+  arrived(from: NodeId, to: NodeId, message: PeerMessage): void {
     if (this.#withMessages && message.type === 'counter')
       this.note(`  ${to} <- ${from}: ${message.counter}: ${describeMessage(message.message)}`);
     else if (this.#withMessages && message.type !== 'status')

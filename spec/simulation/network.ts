@@ -1,7 +1,7 @@
 import type { ClockMessage } from '../../src/cluster/clocks.ts';
 import { type Instance, objection } from '../../src/cluster/instance.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
@@ -25,12 +25,12 @@ const NOTICES_IN = 600;
 /** The links between all nodes. Messages are lost, doubled, delayed and overtaken, each direction by itself. */
 export class Network {
   readonly #world: World;
-  readonly #ways = new Map<NodeName, Map<NodeName, Way>>();
+  readonly #ways = new Map<NodeId, Map<NodeId, Way>>();
 
-  constructor(world: World, hosts: ReadonlyMap<NodeName, Host>) {
+  constructor(world: World, hosts: ReadonlyMap<NodeId, Host>) {
     this.#world = world;
     for (const from of hosts.values()) {
-      const ways = new Map<NodeName, Way>();
+      const ways = new Map<NodeId, Way>();
       this.#ways.set(from.node, ways);
       for (const to of hosts.values()) {
         const random = world.die(`${from.node} > ${to.node}`);
@@ -39,14 +39,14 @@ export class Network {
     }
   }
 
-  cut(from: NodeName, to: NodeName, isCut: boolean): void {
+  cut(from: NodeId, to: NodeId, isCut: boolean): void {
     const way = this.#way(from, to);
     if (way.isCut !== isCut) this.#world.journal?.note(`${from} > ${to} is ${isCut ? 'cut' : 'mended'}`);
     way.isCut = isCut;
     this.#review(way);
   }
 
-  slow(from: NodeName, to: NodeName, slowness: number): void {
+  slow(from: NodeId, to: NodeId, slowness: number): void {
     this.#way(from, to).slowness = slowness;
   }
 
@@ -72,28 +72,28 @@ export class Network {
   }
 
   /** Whether a machine can be asked something, without a link. */
-  reaches(from: NodeName, to: NodeName): boolean {
+  reaches(from: NodeId, to: NodeId): boolean {
     return from !== to && this.#both(this.#way(from, to)).every(({ isCut }) => !isCut);
   }
 
   /** Whether `from` has a link to send this message on. To an address at which it knows no node there is none. */
-  isUp(from: NodeName, to: NodeName): boolean {
+  isUp(from: NodeId, to: NodeId): boolean {
     return this.#ways.get(from)?.get(to)?.isUp === true;
   }
 
-  carry(from: NodeName, to: NodeName, message: PeerMessage): void {
+  carry(from: NodeId, to: NodeId, message: PeerMessage): void {
     const way = this.#way(from, to);
     const { disk } = way.to;
     this.#transmit(way, () => {
       // The message reaches any later life of the receiver, but only on the same store.
       if (way.to.disk !== disk) return;
       this.#world.journal?.arrived(from, to, message);
-      way.to.run(way.to.life, ({ loop }) => loop.receive(from, [message]));
+      way.to.run(way.to.life, ({ core }) => core.receive(from, [message]));
     });
   }
 
   /** Probes are numbered per process, and like the connection they use, they don't outlive either end. */
-  carryClock(from: NodeName, to: NodeName, message: ClockMessage): void {
+  carryClock(from: NodeId, to: NodeId, message: ClockMessage): void {
     const way = this.#way(from, to);
     const [sender, receiver] = [way.from.life, way.to.life];
     if (!way.isUp) return;
@@ -132,8 +132,8 @@ export class Network {
       one.isUp = true;
       // The instance of the store that was admitted: a slow node hears of it late, when there may be another.
       const instance = instanceOf(one.to);
-      one.from.run(one.from.life, ({ loop, clock }) => {
-        loop.linkUp(one.to.node, instance, one.to.address);
+      one.from.run(one.from.life, ({ core, clock }) => {
+        core.linkUp(one.to.node, instance, one.to.address);
         clock?.peersChanged();
       });
     }
@@ -143,8 +143,8 @@ export class Network {
     if (!way.isUp) return;
     for (const one of this.#both(way)) {
       one.isUp = false;
-      one.from.run(one.from.life, ({ loop, clock }) => {
-        loop.linkDown(one.to.node);
+      one.from.run(one.from.life, ({ core, clock }) => {
+        core.linkDown(one.to.node);
         clock?.peersChanged();
       });
     }
@@ -152,7 +152,7 @@ export class Network {
 
   #admit(way: Way): boolean {
     return this.#both(way).every(({ from, to }) => {
-      const known = from.life?.loop.instanceOf(to.node) ?? null;
+      const known = from.life?.core.instanceOf(to.node) ?? null;
       return objection(known, instanceOf(to)) === null;
     });
   }
@@ -169,7 +169,7 @@ export class Network {
     return [...this.#ways.values()].flatMap((ways) => [...ways.values()]);
   }
 
-  #way(from: NodeName, to: NodeName): Way {
+  #way(from: NodeId, to: NodeId): Way {
     const way = this.#ways.get(from)?.get(to);
     if (way === undefined) throw new RangeError(`there is no way from ${from} to ${to}`);
     return way;

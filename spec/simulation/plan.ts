@@ -1,4 +1,4 @@
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { drawChanges } from './changes.ts';
 import { drawRemovedOrigins, drawRivals, drawUninformed } from './changing-moods.ts';
@@ -17,9 +17,9 @@ import { type Climate, die } from './world.ts';
 /** Describes one run. `seed` decides the random numbers of the network, the disks and the loops. */
 export interface Plan extends Omit<ClusterOptions, 'late'> {
   readonly seed: number;
-  readonly nodes: readonly NodeName[];
+  readonly nodes: readonly NodeId[];
   /** Machines that can become nodes of the cluster. */
-  readonly spares?: readonly NodeName[];
+  readonly spares?: readonly NodeId[];
   /** The nodes have only the addresses of each other at first, as after POST /config. */
   readonly areStrangers?: boolean;
   readonly counters: readonly string[];

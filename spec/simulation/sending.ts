@@ -1,10 +1,10 @@
 import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { History } from './history.ts';
 
 /** A message about one counter at the moment in which it leaves, with the sender's state. */
 export interface Sending {
-  readonly from: NodeName;
+  readonly from: NodeId;
   readonly counter: string;
   readonly message: CounterMessage;
   /** The register on the disk of `from`; null if it has none for this counter. */

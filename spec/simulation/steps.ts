@@ -1,4 +1,4 @@
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Agenda } from './agenda.ts';
 import type { Cluster } from './cluster.ts';
 import type { DiskFault, Moment } from './host.ts';
@@ -10,50 +10,50 @@ export type Step = { readonly at: number } & (Operate | Fault);
 type Operate =
   | {
       readonly kind: 'increment';
-      readonly node: NodeName;
+      readonly node: NodeId;
       readonly counter: string;
-      readonly again: NodeName | null;
+      readonly again: NodeId | null;
     }
-  | { readonly kind: 'read'; readonly node: NodeName; readonly counter: string; readonly all: boolean }
-  | { readonly kind: 'value'; readonly node: NodeName; readonly counter: string }
+  | { readonly kind: 'read'; readonly node: NodeId; readonly counter: string; readonly all: boolean }
+  | { readonly kind: 'value'; readonly node: NodeId; readonly counter: string }
   /** The node was started without a config; here it comes. A machine that is no node yet can be told of the cluster now. */
-  | { readonly kind: 'configure'; readonly node: NodeName }
-  | { readonly kind: 'jump'; readonly node: NodeName; readonly ticks: number }
-  | { readonly kind: 'wipe'; readonly node: NodeName }
+  | { readonly kind: 'configure'; readonly node: NodeId }
+  | { readonly kind: 'jump'; readonly node: NodeId; readonly ticks: number }
+  | { readonly kind: 'wipe'; readonly node: NodeId }
   /** An operator asks `node` for other nodes. `forgets`: and gives up the removed ones that do not run. */
   | {
       readonly kind: 'change';
-      readonly node: NodeName;
-      readonly voters: readonly NodeName[];
+      readonly node: NodeId;
+      readonly voters: readonly NodeId[];
       readonly forgets: boolean;
     };
 
 /** A fault ends after `for` milliseconds, or when all faults stop. */
 type Fault = { readonly for: number } & (
-  | { readonly kind: 'crash'; readonly nodes: readonly NodeName[] }
-  | { readonly kind: 'pause'; readonly node: NodeName }
-  | { readonly kind: 'slow process'; readonly node: NodeName; readonly takes: number }
-  | { readonly kind: 'clock'; readonly node: NodeName; readonly rate: number }
+  | { readonly kind: 'crash'; readonly nodes: readonly NodeId[] }
+  | { readonly kind: 'pause'; readonly node: NodeId }
+  | { readonly kind: 'slow process'; readonly node: NodeId; readonly takes: number }
+  | { readonly kind: 'clock'; readonly node: NodeId; readonly rate: number }
   /** The wall clock steps by `by` milliseconds, and back at the end. */
-  | { readonly kind: 'wall clock'; readonly node: NodeName; readonly by: number }
+  | { readonly kind: 'wall clock'; readonly node: NodeId; readonly by: number }
   /** The wall clock gains `rate` milliseconds per millisecond, and is stepped back at the end. */
-  | { readonly kind: 'drift'; readonly node: NodeName; readonly rate: number }
-  | { readonly kind: 'suspend'; readonly node: NodeName }
-  | { readonly kind: 'disk'; readonly node: NodeName; readonly fault: DiskFault }
-  | { readonly kind: 'slow disk'; readonly node: NodeName; readonly times: number }
+  | { readonly kind: 'drift'; readonly node: NodeId; readonly rate: number }
+  | { readonly kind: 'suspend'; readonly node: NodeId }
+  | { readonly kind: 'disk'; readonly node: NodeId; readonly fault: DiskFault }
+  | { readonly kind: 'slow disk'; readonly node: NodeId; readonly times: number }
   | { readonly kind: 'cut'; readonly ways: readonly Way[] }
   | { readonly kind: 'slow link'; readonly ways: readonly Way[]; readonly takes: number }
   | { readonly kind: 'weather'; readonly climate: Climate }
   /** At its next `moment`, the node crashes or pauses, or nothing is heard any more of it, or by it. */
   | {
       readonly kind: 'ambush';
-      readonly node: NodeName;
+      readonly node: NodeId;
       readonly moment: Moment;
       readonly with: 'crash' | 'silence' | 'deafness' | 'pause';
     }
 );
 
-type Way = readonly [from: NodeName, to: NodeName];
+type Way = readonly [from: NodeId, to: NodeId];
 
 export function perform(step: Step, cluster: Cluster, world: World): void {
   if (step.kind !== 'increment' && step.kind !== 'read' && step.kind !== 'value')

@@ -1,4 +1,4 @@
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { type Drawn, FAULTS_FOR } from './plan.ts';
 import type { Step } from './steps.ts';
@@ -37,7 +37,7 @@ export function drawSwarm(random: SeededRandom): Drawn {
 }
 
 /** The traits of a node for the whole run: its clock, its disk, and when it gets its config. */
-function* disposition(random: SeededRandom, node: NodeName): Generator<Step> {
+function* disposition(random: SeededRandom, node: NodeId): Generator<Step> {
   const of = { at: 0, node, for: FAULTS_FOR };
   if (random.chance(0.2)) yield { ...of, kind: 'clock', rate: random.pick([0.3, 0.9, 1.1, 3]) };
   if (random.chance(0.1)) yield { ...of, kind: 'slow disk', times: random.pick([0.1, 5, 20]) };
@@ -46,7 +46,7 @@ function* disposition(random: SeededRandom, node: NodeName): Generator<Step> {
 
 function* operations(
   random: SeededRandom,
-  nodes: readonly NodeName[],
+  nodes: readonly NodeId[],
   counters: readonly string[],
 ): Generator<Step> {
   const pace = random.pick([20, 80, 300]);
@@ -63,7 +63,7 @@ function* operations(
   }
 }
 
-type DrawFault = (random: SeededRandom, nodes: readonly NodeName[], at: number) => Step[];
+type DrawFault = (random: SeededRandom, nodes: readonly NodeId[], at: number) => Step[];
 
 const lasting = (random: SeededRandom) => random.between(50, 2_500);
 
@@ -106,7 +106,7 @@ export const FAULTS: readonly DrawFault[] = [
 ];
 
 /** Between one and the others, between two halves, or between two; both ways, or one of them. */
-function drawWays(random: SeededRandom, nodes: readonly NodeName[]): (readonly [NodeName, NodeName])[] {
+function drawWays(random: SeededRandom, nodes: readonly NodeId[]): (readonly [NodeId, NodeId])[] {
   const one = random.pick(nodes);
   const some = random.pick([[one], nodes.filter(() => random.chance(0.5))]);
   const others = random.chance(0.3)
@@ -122,7 +122,7 @@ function drawWays(random: SeededRandom, nodes: readonly NodeName[]): (readonly [
 /** A fault at a moment in which a node's memory, its messages and its disk differ. */
 export function drawAmbush(
   random: SeededRandom,
-  nodes: readonly NodeName[],
+  nodes: readonly NodeId[],
   at: number,
 ): Step & { kind: 'ambush' } {
   return {

@@ -2,9 +2,9 @@
 
 import { NOTHING, type Operation, type Value, valueAt } from '../../src/counter/operation.ts';
 import { valueIn } from '../../src/counter/state.ts';
-import type { LoopReply } from '../../src/engine/requests.ts';
+import type { CoreReply } from '../../src/engine/requests.ts';
 import { CLOCK_PROBE_MS, MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { PLAIN } from '../counter/operations.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { Agenda } from './agenda.ts';
@@ -23,7 +23,7 @@ const FAULTS_FOR = 12_000;
 const HOUR = 3_600_000;
 
 interface TimePlan {
-  readonly nodes: readonly NodeName[];
+  readonly nodes: readonly NodeId[];
   readonly delay: number;
   /** Milliseconds by which a window may end early, and a node's time may be off. */
   readonly tolerance: number;
@@ -52,7 +52,7 @@ function drawTimePlan(random: SeededRandom): TimePlan {
 }
 
 /** One sequence of faults for each clock that may be wrong at a time, on disjoint sets of nodes. */
-function* clockFaults(random: SeededRandom, nodes: readonly NodeName[], isSubtle: boolean): Generator<Step> {
+function* clockFaults(random: SeededRandom, nodes: readonly NodeId[], isSubtle: boolean): Generator<Step> {
   const minority = Math.floor((nodes.length - 1) / 2);
   const suspends = random.chance(0.4);
   // A clock that is behind by just the length of a suspend would confirm the suspended node's time: two wrong clocks.
@@ -126,8 +126,8 @@ class Clients {
 
   read(host: Host): void {
     const found = this.#reader();
-    host.run(host.life, ({ loop }) =>
-      loop.read('lock', false, (reply) => {
+    host.run(host.life, ({ core }) =>
+      core.read('lock', false, (reply) => {
         if (reply.type === 'read')
           found(reply.vote ? valueAt(valueIn(reply.vote.state), reply.time) : NOTHING);
       }),
@@ -136,8 +136,8 @@ class Clients {
 
   list(host: Host): void {
     const found = this.#reader();
-    host.run(host.life, ({ loop }) =>
-      loop.readPage(null, 10, (reply) => {
+    host.run(host.life, ({ core }) =>
+      core.readPage(null, 10, (reply) => {
         if (reply.type === 'page') found(new Map(reply.values).get('lock') ?? NOTHING);
       }),
     );
@@ -155,13 +155,13 @@ class Clients {
     kindOf: (value: Value) => Observed['kind'],
   ): void {
     const start = this.#agenda.now;
-    const done = (reply: LoopReply) => {
+    const done = (reply: CoreReply) => {
       if (reply.type !== 'applied') return;
       const { type, value } = reply.result;
       if (type === 'counted') this.#observe(counter, start, kindOf(value), value);
       else this.#observe(counter, start, value.exists ? 'found' : 'missed', value);
     };
-    host.run(host.life, ({ loop }) => loop.step(counter, operation, null, done));
+    host.run(host.life, ({ core }) => core.step(counter, operation, null, done));
   }
 
   #observe(counter: string, start: number, kind: Observed['kind'], { total }: Value): void {

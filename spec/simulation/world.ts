@@ -1,5 +1,5 @@
 import type { Store } from '../../src/engine/ports.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Tracing } from '../../src/trace/recorder.ts';
 import { SeededRandom } from '../history/random.ts';
 import type { Agenda } from './agenda.ts';
@@ -18,9 +18,9 @@ export interface Climate {
 
 /** The state that the parts of one simulated cluster share. */
 export interface World {
-  readonly nodes: readonly NodeName[];
+  readonly nodes: readonly NodeId[];
   /** Machines that belong to no cluster yet. */
-  readonly spares: readonly NodeName[];
+  readonly spares: readonly NodeId[];
   /** The nodes have only the addresses of each other at first. */
   readonly areStrangers: boolean;
   /** Some of the increments have a bound. */
@@ -31,7 +31,7 @@ export interface World {
   readonly history: History;
   readonly journal: Journal | null;
   /** Makes the tracing of each life, if the nodes are traced. */
-  readonly tracing?: ((node: NodeName, store: Store) => Tracing) | undefined;
+  readonly tracing?: ((node: NodeId, store: Store) => Tracing) | undefined;
   climate: Climate;
   /** A die for one purpose, so that a run that leaves out a fault throws the others as before. */
   die(purpose: string): SeededRandom;

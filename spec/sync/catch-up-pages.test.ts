@@ -19,8 +19,8 @@ const MANY = Array.from({ length: 2 * CHANGES_A_PAGE + 10 }, (_, i) => `counter-
 /** `a` and `c` learn a chosen vote of each of them, which nobody tells `b`. */
 function learnMany(testCluster: TestCluster): void {
   for (const counter of MANY) {
-    testCluster.testNode('a').loop.receive('c', [learn(counter, '1.c/1', 3)]);
-    testCluster.testNode('c').loop.receive('a', [learn(counter, '1.c/1', 3)]);
+    testCluster.testNode('a').core.receive('c', [learn(counter, '1.c/1', 3)]);
+    testCluster.testNode('c').core.receive('a', [learn(counter, '1.c/1', 3)]);
   }
   testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
   testCluster.sent.length = 0;
@@ -110,8 +110,7 @@ function behindKnownChanges(lostLinks = ['a', 'c']): TestCluster {
   return testCluster;
 }
 
-const totalAtB = (testCluster: TestCluster) =>
-  testCluster.testNode('b').loop.counters.chosen('7')?.state.total;
+const totalAtB = (testCluster: TestCluster) => testCluster.testNode('b').core.cache.chosen('7')?.state.total;
 
 test('while clients count, pages without news are turned with pauses, and a value is refreshed when it is read', (t) => {
   // It keeps its majority, and so stays in service.
@@ -126,7 +125,7 @@ test('while clients count, pages without news are turned with pauses, and a valu
   count(1);
   testCluster.connectAll();
   count(3 * KNOWN_CHANGES_PAUSE);
-  const pages = (b.loop.instanceOf('a')?.since ?? 0) / CHANGES_A_PAGE;
+  const pages = (b.core.instanceOf('a')?.since ?? 0) / CHANGES_A_PAGE;
   t.true(pages >= 2 && pages <= 6, `${pages}`);
   t.is(totalAtB(testCluster), 1n);
   b.value('7');
@@ -173,7 +172,7 @@ test('a page that was asked for twice is followed by one question, not two', (t)
   const page = (since: number) =>
     ({ type: 'changed', identity: 'disk of b', since, until: since + 1, more: true, changes: [] }) as const;
   node.frames.length = 0;
-  node.loop.receive('b', [page(0), page(1), page(0), page(1)]);
+  node.core.receive('b', [page(0), page(1), page(0), page(1)]);
   node.quiet();
   const sent = node.frames.flatMap(({ messages }) => messages);
   t.deepEqual(

@@ -18,7 +18,7 @@ const MANY = Array.from({ length: 2 * CHANGES_A_PAGE + 10 }, (_, i) => `counter-
 function behind(counters: readonly string[]): TestCluster {
   const testCluster = new TestCluster(['a', 'b', 'c']);
   const testNode = testCluster.testNode('a');
-  for (const counter of counters) testNode.loop.receive('c', [learn(counter, '1.c/1', 3)]);
+  for (const counter of counters) testNode.core.receive('c', [learn(counter, '1.c/1', 3)]);
   testNode.quiet();
   testNode.tick(CHOSEN_FLUSH_AFTER);
   testNode.quiet();
@@ -35,7 +35,7 @@ const isOfA = (line: string) => /^a changed|^b changes/.test(line);
 
 /** `b` asks it what changed since the beginning. */
 function ask(testNode: TestNode): void {
-  testNode.loop.receive('b', [{ type: 'changes', identity: 'disk of a', since: 0 }]);
+  testNode.core.receive('b', [{ type: 'changes', identity: 'disk of a', since: 0 }]);
   testNode.turn();
 }
 
@@ -63,7 +63,7 @@ test('the cost is that of what changed since the last time', (t) => {
   testCluster.connect(['a', 'b']);
   testCluster.tick(CHOSEN_FLUSH_AFTER);
   testCluster.disconnect('a', 'b');
-  testCluster.testNode('a').loop.receive('c', [learn('counter-7', '1.c/2', 4), learn('new', '1.c/1', 3)]);
+  testCluster.testNode('a').core.receive('c', [learn('counter-7', '1.c/2', 4), learn('new', '1.c/1', 3)]);
   testCluster.tick(CHOSEN_FLUSH_AFTER);
   testCluster.sent.length = 0;
   testCluster.connect(['a', 'b']);
@@ -90,24 +90,24 @@ test('how far it has caught up survives a restart, never before the chosen do', 
   );
   t.true(atLast >= chosen && chosen >= 0);
   const next = new TestNode({ self: 'b', disk });
-  next.loop.linkUp('a', instanceOn('disk of a'), 'a');
+  next.core.linkUp('a', instanceOn('disk of a'), 'a');
   next.turn();
   t.deepEqual(next.sent(), ['a: configuration; changes since 3']);
 });
 
 test('nor if it moves on while an earlier memory waits for the flush under way', (t) => {
   const testNode = new TestNode();
-  testNode.loop.linkUp('b', instanceOn('disk of b'), 'b');
+  testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.turn();
-  testNode.loop.linkUp('c', instanceOn('disk of c'), 'c');
+  testNode.core.linkUp('c', instanceOn('disk of c'), 'c');
   testNode.turn();
   t.true(testNode.isWriting);
   const chosen = { ballot: { round: 1, node: 'b' }, slot: 1 };
   const changes = [{ counter: 'hits', chosen }];
-  testNode.loop.receive('b', [learn('hits', '1.b/1', 3)]);
+  testNode.core.receive('b', [learn('hits', '1.b/1', 3)]);
   testNode.turn();
   const page = { since: 0, until: 1, more: false, changes };
-  testNode.loop.receive('b', [{ type: 'changed', identity: 'disk of b', ...page }]);
+  testNode.core.receive('b', [{ type: 'changed', identity: 'disk of b', ...page }]);
   testNode.turn();
   testNode.quiet();
   t.is(testNode.disk.membership?.peers.b?.since, 0);
@@ -123,20 +123,20 @@ test('nor while chosen wait for the next vote of their counter, since the disk i
   // Somebody waits for the disk all the time.
   let ticks = 0;
   const busyTick = () => {
-    testNode.loop.receive('b', [prepare(`other-${ticks}`, '1.b')]);
+    testNode.core.receive('b', [prepare(`other-${ticks}`, '1.b')]);
     testNode.tick(1);
     testNode.quiet();
     ticks += 1;
   };
   // What is remembered waits from here on; what it is in the end, from later on.
-  testNode.loop.receive('b', [{ type: 'changed', identity, since: 0, until: 1, more: false, changes: [] }]);
+  testNode.core.receive('b', [{ type: 'changed', identity, since: 0, until: 1, more: false, changes: [] }]);
   testNode.turn();
   while (ticks < CHOSEN_FLUSH_LATEST / 2) busyTick();
-  testNode.loop.receive('b', [learn('hits', '1.b/1', 3)]);
+  testNode.core.receive('b', [learn('hits', '1.b/1', 3)]);
   testNode.turn();
   const chosen = { ballot: { round: 1, node: 'b' }, slot: 1 };
   const page = { since: 1, until: 2, more: false, changes: [{ counter: 'hits', chosen }] };
-  testNode.loop.receive('b', [{ type: 'changed', identity, ...page }]);
+  testNode.core.receive('b', [{ type: 'changed', identity, ...page }]);
   testNode.turn();
   const isRemembered = () => testNode.disk.membership?.peers.b?.since === 2;
   const isLearned = () => (testNode.disk.counters.get('hits')?.register.chosen ?? null) !== null;
@@ -153,7 +153,7 @@ test('nor while chosen wait for the next vote of their counter, since the disk i
 test('an answer to a question of an earlier life, which knew more, moves nothing', (t) => {
   const testNode = new TestNode().connect();
   const page = { since: 3, until: 5, more: false, changes: [] };
-  testNode.loop.receive('b', [{ type: 'changed', identity: 'disk of b', ...page }]);
+  testNode.core.receive('b', [{ type: 'changed', identity: 'disk of b', ...page }]);
   testNode.tick(CHOSEN_FLUSH_AFTER + 1);
   testNode.quiet();
   t.is(testNode.disk.membership?.peers.b?.since, 0);
@@ -161,9 +161,9 @@ test('an answer to a question of an earlier life, which knew more, moves nothing
 
 test('a store of another identity has lost its disk: that peer is asked from the start, and told so durably', (t) => {
   const testNode = new TestNode();
-  testNode.loop.linkUp('b', instanceOn('first disk of b'), 'b');
+  testNode.core.linkUp('b', instanceOn('first disk of b'), 'b');
   testNode.turn();
-  t.is(testNode.loop.instanceOf('b')?.identity, 'first disk of b');
+  t.is(testNode.core.instanceOf('b')?.identity, 'first disk of b');
   testNode.finish();
   t.deepEqual(testNode.disk.membership?.peers.b, { ...instanceOn('first disk of b'), since: 0 });
   const changed: PeerMessage = {
@@ -174,12 +174,12 @@ test('a store of another identity has lost its disk: that peer is asked from the
     more: false,
     changes: [],
   };
-  testNode.loop.receive('b', [changed]);
+  testNode.core.receive('b', [changed]);
   testNode.tick(CHOSEN_FLUSH_AFTER);
   testNode.quiet();
   t.is(testNode.disk.membership?.peers.b?.since, 9);
   testNode.sent();
-  testNode.loop.linkUp('b', instanceOn('second disk of b'), 'b');
+  testNode.core.linkUp('b', instanceOn('second disk of b'), 'b');
   testNode.turn();
   t.deepEqual(testNode.sent(), ['b: configuration; changes since 0']);
   t.true(testNode.isWriting, 'at once');
@@ -189,10 +189,10 @@ test('who asks about another store than this one is told from the start', (t) =>
   const testCluster = behind(['x', 'y']);
   const testNode = testCluster.testNode('a');
   testNode.sent();
-  testNode.loop.receive('b', [{ type: 'changes', identity: 'a former disk of a', since: 2 }]);
+  testNode.core.receive('b', [{ type: 'changes', identity: 'a former disk of a', since: 2 }]);
   testNode.turn();
   t.deepEqual(testNode.sent(), ['b: changed until 2: 2']);
-  testNode.loop.receive('b', [{ type: 'changes', identity: 'disk of a', since: 2 }]);
+  testNode.core.receive('b', [{ type: 'changes', identity: 'disk of a', since: 2 }]);
   testNode.turn();
   t.deepEqual(testNode.sent(), ['b: changed until 2: 0']);
 });
@@ -217,13 +217,13 @@ test('a page whose states do not come is not done: after a while it is asked for
 
 test('what leaves the chosen as it was is no change', (t) => {
   const testNode = new TestNode();
-  testNode.loop.receive('b', [prepare('x', '1.b')]);
+  testNode.core.receive('b', [prepare('x', '1.b')]);
   testNode.quiet();
   t.is(testNode.store.lastChange(), 0);
-  testNode.loop.receive('c', [learn('x', '1.c/1', 3), prepare('x', '2.b')]);
+  testNode.core.receive('c', [learn('x', '1.c/1', 3), prepare('x', '2.b')]);
   testNode.quiet();
   t.is(testNode.store.lastChange(), 1);
-  testNode.loop.receive('b', [prepare('x', '3.b')]);
+  testNode.core.receive('b', [prepare('x', '3.b')]);
   testNode.quiet();
   t.is(testNode.store.lastChange(), 1);
 });
@@ -231,7 +231,7 @@ test('what leaves the chosen as it was is no change', (t) => {
 test('who was cut off is told all chosen votes that are known, when they are durable, and so among the changes', (t) => {
   const testNode = new TestNode();
   testNode.connect();
-  testNode.loop.receive('c', [learn('x', '1.c/1', 3)]);
+  testNode.core.receive('c', [learn('x', '1.c/1', 3)]);
   testNode.turn();
   t.false(testNode.isWriting, 'nothing waits for it');
   ask(testNode);
@@ -246,14 +246,14 @@ test('who was cut off is told all chosen votes that are known, when they are dur
 test('when a node is lost, all chosen are written soon: what it would have told the others is here, perhaps', (t) => {
   const testNode = new TestNode().connect();
   const busyTick = (tick: number) => {
-    testNode.loop.receive('b', [prepare(`other-${tick}`, '1.b')]);
+    testNode.core.receive('b', [prepare(`other-${tick}`, '1.b')]);
     testNode.quiet();
     testNode.tick(1);
   };
   ask(testNode);
-  testNode.loop.receive('c', [learn('x', '1.c/1', 3)]);
+  testNode.core.receive('c', [learn('x', '1.c/1', 3)]);
   busyTick(0);
-  testNode.loop.linkDown('c');
+  testNode.core.linkDown('c');
   for (let tick = 1; tick < CHOSEN_FLUSH_AFTER; tick += 1) busyTick(tick);
   t.is(known(testNode), 0);
   busyTick(CHOSEN_FLUSH_AFTER);
@@ -265,19 +265,19 @@ test('who asks now and then is told the chosen votes that are durable, and nothi
   const testNode = new TestNode().connect();
   ask(testNode);
   t.deepEqual(testNode.sent(), ['b: changed until 0: 0']);
-  testNode.loop.receive('c', [learn('x', '1.c/1', 3)]);
+  testNode.core.receive('c', [learn('x', '1.c/1', 3)]);
   testNode.turn();
   ask(testNode);
   t.false(testNode.isWriting);
   t.deepEqual(testNode.sent(), ['b: changed until 0: 0']);
-  testNode.loop.linkUp('b', instanceOn('disk of b'), 'b');
+  testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   ask(testNode);
   t.true(testNode.isWriting, 'its link is another one');
 });
 
 /** The ticks until `b` knows what was chosen while its links were up, and nobody told it. */
 function ticksUntilTold(testCluster: TestCluster): number {
-  testCluster.testNode('a').loop.receive('c', [learn('hits', '1.c/1', 3)]);
+  testCluster.testNode('a').core.receive('c', [learn('hits', '1.c/1', 3)]);
   for (let tick = 1; ; tick += 1) {
     testCluster.tick(1);
     if (known(testCluster.testNode('b')) > 0) return tick;
@@ -287,11 +287,11 @@ function ticksUntilTold(testCluster: TestCluster): number {
 test('a page of changes tells the chosen votes of the moment, durable or not', (t) => {
   const testNode = new TestNode().connect();
   ask(testNode);
-  testNode.loop.receive('c', [learn('x', '1.c/1', 3)]);
+  testNode.core.receive('c', [learn('x', '1.c/1', 3)]);
   testNode.tick(CHOSEN_FLUSH_AFTER + 1);
   testNode.quiet();
   testNode.sent();
-  testNode.loop.receive('c', [learn('x', '1.c/2', 4)]);
+  testNode.core.receive('c', [learn('x', '1.c/2', 4)]);
   testNode.tick(CHOSEN_FLUSH_AFTER + 1);
   t.true(testNode.isWriting);
   ask(testNode);
@@ -323,17 +323,17 @@ test('a change that is overtaken by another of its counter is told once, under i
     testNode.turn();
     testNode.tick(CHOSEN_FLUSH_AFTER + 1);
     testNode.quiet();
-    testNode.loop.receive('b', [{ type: 'changes', identity: 'disk of a', since }]);
+    testNode.core.receive('b', [{ type: 'changes', identity: 'disk of a', since }]);
     testNode.quiet();
     return testNode.sent();
   };
-  testNode.loop.receive('c', [learn('x', '1.c/2', 4)]);
+  testNode.core.receive('c', [learn('x', '1.c/2', 4)]);
   t.deepEqual(tell(0), ['b: changed until 3: 2']);
   t.deepEqual(numbers(testNode), [
     [2, 'y', 1],
     [3, 'x', 2],
   ]);
-  testNode.loop.receive('c', [learn('x', '1.c/3', 5)]);
+  testNode.core.receive('c', [learn('x', '1.c/3', 5)]);
   t.deepEqual(tell(3), ['b: changed until 4: 1']);
 });
 

@@ -9,7 +9,7 @@ import {
   SWEEP_REPEATS_AFTER,
   TICK_MS,
 } from '../../src/limits.ts';
-import { SweepPace } from '../../src/sync/transfer-pace.ts';
+import { TransferPace } from '../../src/sync/transfer-pace.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
 /** Three nodes with so many counters. */
@@ -24,16 +24,18 @@ function holding(counters: number, pageSize = 1): TestCluster {
 test('a node asks no more others for a page than it needs, and all of them if they do not answer', (t) => {
   const cluster = holding(3, 10);
   cluster.sent.length = 0;
-  cluster.isLost = (from, to, { type }) => from === 'a' && to === 'c' && type === 'sweep';
+  cluster.isLost = (from, to, { type }) => from === 'a' && to === 'c' && type === 'transferRequest';
   cluster.change('a', ['a', 'b', 'c', 'd']);
   cluster.tick(1);
   const asked = () =>
-    cluster.sent.flatMap(({ from, to, message }) => (from === 'a' && message.type === 'sweep' ? [to] : []));
+    cluster.sent.flatMap(({ from, to, message }) =>
+      from === 'a' && message.type === 'transferRequest' ? [to] : [],
+    );
   t.deepEqual(asked(), ['c']);
-  t.false(cluster.testNode('a').loop.members.isWhole);
+  t.false(cluster.testNode('a').core.members.isCaughtUp);
   cluster.tick(SWEEP_REPEATS_AFTER);
   t.true(asked().includes('b'));
-  t.true(cluster.testNode('a').loop.members.isWhole);
+  t.true(cluster.testNode('a').core.members.isCaughtUp);
 });
 
 for (const leader of ['a', 'b', 'c']) {
@@ -43,11 +45,11 @@ for (const leader of ['a', 'b', 'c']) {
     cluster.testNode(leader).increment('apples', 1);
     cluster.tick(CHOSEN_FLUSH_AFTER + 2);
     // The old nodes stay behind, so each tells only what it has itself.
-    cluster.isLost = (_, to, { type }) => type === 'swept' && to !== 'd';
+    cluster.isLost = (_, to, { type }) => type === 'transferPage' && to !== 'd';
     cluster.change('a', ['a', 'b', 'c', 'd']);
     cluster.connectAll();
     cluster.tick(4);
-    t.true(cluster.testNode('d').loop.members.isWhole);
+    t.true(cluster.testNode('d').core.members.isCaughtUp);
     t.is(cluster.testNode('d').disk.counters.get('apples')?.register.vote?.state.total, 1n);
     t.false(cluster.sent.some(({ from, message }) => from === 'd' && message.type === 'counter'));
   });
@@ -61,7 +63,7 @@ test('a node that stays pauses between pages only while clients count', (t) => {
     cluster.quiet();
     cluster.change('a', ['a', 'b']);
     let ticks = 0;
-    for (; ticks < 1_000 && !cluster.testNode('a').loop.members.isWhole; ticks += 1) {
+    for (; ticks < 1_000 && !cluster.testNode('a').core.members.isCaughtUp; ticks += 1) {
       if (isInUse) cluster.testNode('b').increment('0', 1);
       cluster.tick(1);
     }
@@ -79,7 +81,7 @@ test('while clients count, the nodes that stay leave the time to a new node', (t
   cluster.quiet();
   cluster.change('a', ['a', 'b', 'd']);
   cluster.connectAll();
-  const carriedOver = (node: string) => cluster.testNode(node).loop.members.carriedOver(node);
+  const carriedOver = (node: string) => cluster.testNode(node).core.members.carriedOver(node);
   const countUntilWhole = (node: string) => {
     for (let ticks = 0; ticks < 2_000 && carriedOver(node) < 1; ticks += 1) {
       cluster.testNode('b').increment('0', 1);
@@ -105,12 +107,12 @@ for (const [nodes, expected] of [
 ] as const) {
   test(`a, b, c become ${nodes.join(', ')}: the new node asks those for whom clients wait least`, (t) => {
     const cluster = holding(3);
-    cluster.isLost = (_, to, { type }) => type === 'swept' && to !== 'd';
+    cluster.isLost = (_, to, { type }) => type === 'transferPage' && to !== 'd';
     cluster.change('a', nodes);
     cluster.connectAll();
     cluster.tick(1);
     const asked = cluster.sent.flatMap(({ from, to, message }) =>
-      from === 'd' && message.type === 'sweep' && message.after === ''
+      from === 'd' && message.type === 'transferRequest' && message.after === ''
         ? [message.withStates ? `${to} with states` : to]
         : [],
     );
@@ -124,11 +126,11 @@ test('a new node does not go on asking a node for states that lacks them', (t) =
   for (let at = 0; at < 100; at += 1) cluster.testNode('a').increment(`${at}`, 1);
   cluster.tick(2 * CHOSEN_FLUSH_AFTER);
   // `c` stays behind.
-  cluster.isLost = (_, to, { type }) => type === 'changed' || (type === 'swept' && to !== 'd');
+  cluster.isLost = (_, to, { type }) => type === 'changed' || (type === 'transferPage' && to !== 'd');
   cluster.change('a', ['a', 'b', 'c', 'd']);
   cluster.connectAll();
   cluster.tick(SWEEP_REPEATS_AFTER / 2);
-  t.true(cluster.testNode('d').loop.members.isWhole);
+  t.true(cluster.testNode('d').core.members.isCaughtUp);
   const alone = cluster.sent.flatMap(({ from, message }) =>
     from === 'd' && message.type === 'counter' ? [message.counter] : [],
   );
@@ -137,7 +139,7 @@ test('a new node does not go on asking a node for states that lacks them', (t) =
 
 test('while clients count, a new node keeps its rate, and makes up for a short delay', (t) => {
   let [isInUse, time] = [true, 0];
-  const pace = new SweepPace({ isInUse: () => isInUse, isNewNodeBehind: () => true }, time);
+  const pace = new TransferPace({ isInUse: () => isInUse, isNewNodeBehind: () => true }, time);
   /** Each page takes 25 ms. */
   const expectPages = (end: number, ofMilliseconds: number) => {
     let pages = 0;
@@ -161,13 +163,13 @@ test('the first pages after a change are small, and grow up to their limits', (t
   cluster.change('a', ['b']);
   cluster.connectAll();
   cluster.tick(SWEEP_REPEATS_AFTER);
-  t.true(cluster.testNode('b').loop.members.isWhole);
+  t.true(cluster.testNode('b').core.members.isCaughtUp);
   const sizes = cluster.sent.flatMap(({ message }) =>
-    message.type === 'swept' ? [message.counters.length / PAGES_GROW_BY] : [],
+    message.type === 'transferPage' ? [message.counters.length / PAGES_GROW_BY] : [],
   );
   t.deepEqual(sizes, [1, 2, 3, 3]);
 
-  const pace = new SweepPace({ isInUse: () => true, isNewNodeBehind: () => true }, 0);
+  const pace = new TransferPace({ isInUse: () => true, isNewNodeBehind: () => true }, 0);
   for (let page = 0; page < COUNTERS_A_NEW_PAGE / PAGES_GROW_BY; page += 1) pace.nextPageSize(true);
   t.deepEqual([pace.nextPageSize(true), pace.nextPageSize(false)], [COUNTERS_A_NEW_PAGE, COUNTERS_A_PAGE]);
 });
@@ -176,7 +178,7 @@ test('without clients, a new node takes page after page within one tick, each in
   const cluster = holding(20);
   cluster.change('a', ['a', 'b', 'd']);
   cluster.tick(CHOSEN_FLUSH_AFTER);
-  const { loop, store } = cluster.testNode('d');
+  const { core, store } = cluster.testNode('d');
   const [write, bulk]: [typeof store.write, string[]] = [store.write.bind(store), []];
   store.write = (records, done) => {
     if (records.isBulk) bulk.push(...records.counters.map(({ counter }) => counter));
@@ -184,6 +186,6 @@ test('without clients, a new node takes page after page within one tick, each in
   };
   cluster.connectAll();
   cluster.tick(1);
-  t.true(loop.members.isWhole);
+  t.true(core.members.isCaughtUp);
   t.is(bulk.length, 20);
 });

@@ -26,7 +26,7 @@ for (const [title, state] of Object.entries(LARGE)) {
     const found = Array.from({ length: COUNTERS_A_PAGE }, (_, at) => ({ counter: `${at}`, register }));
     const page = pageOfStates(found, COUNTERS_A_PAGE, 2);
     const { length } = encodeOne({
-      type: 'swept',
+      type: 'transferPage',
       epoch: 2,
       after: '',
       isTransferred: true,

@@ -1,4 +1,4 @@
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { ballotText, type CounterEvent } from '../../src/trace/events.ts';
 import type { Accounts } from './accounts/account.ts';
 import { originAccounts } from './accounts/origin.ts';
@@ -52,7 +52,7 @@ export interface Summary {
 
 interface Traced {
   readonly spec: CounterSpec;
-  readonly last: Map<NodeName, string[]>;
+  readonly last: Map<NodeId, string[]>;
 }
 
 /** Replays a merged trace, counter by counter, until there is an event that no action allows. */
@@ -168,7 +168,7 @@ function isAboutCounter(line: Line): line is CounterLine {
   return line.counter !== undefined;
 }
 
-function remember({ last }: Traced, node: NodeName, text: string): void {
+function remember({ last }: Traced, node: NodeId, text: string): void {
   const events = last.get(node) ?? [];
   events.push(text);
   if (events.length > LAST_EVENTS) events.shift();

@@ -1,22 +1,22 @@
-import { epochOf, type NodeName, type VoteId } from '../../src/paxos/ballot.ts';
+import { epochOf, type NodeId, type VoteId } from '../../src/paxos/ballot.ts';
 import { majority } from '../../src/paxos/environment.ts';
 import type { EpochText } from '../../src/trace/events.ts';
 import { demand } from './refusal.ts';
 
 /** Which nodes there are in which epoch, and in which epoch each node is, at one moment of the merged traces. */
 export class Epochs {
-  readonly #views = new Map<NodeName, EpochText>();
+  readonly #views = new Map<NodeId, EpochText>();
   /** Each epoch as the first node sees it that has handled a counter in it. */
   readonly #known = new Map<number, EpochText>();
   /** The nodes that have handled a counter in the first epoch, in which nodes learn each other's names. */
-  readonly #first = new Set<NodeName>();
+  readonly #first = new Set<NodeId>();
 
-  enter(node: NodeName, view: EpochText): void {
+  enter(node: NodeId, view: EpochText): void {
     this.#views.set(node, view);
   }
 
   /** `node` handles a counter: its view of the epoch has to match that of the others. */
-  confirm(node: NodeName): void {
+  confirm(node: NodeId): void {
     const view = this.viewOf(node);
     const known = this.#known.get(view.epoch) ?? view;
     this.#known.set(view.epoch, known);
@@ -33,7 +33,7 @@ export class Epochs {
     );
   }
 
-  viewOf(node: NodeName): EpochText {
+  viewOf(node: NodeId): EpochText {
     const view = this.#views.get(node);
     demand(view !== undefined, 'it is one of the nodes', () => `${node} is none`);
     return view;
@@ -44,13 +44,13 @@ export class Epochs {
     return majority(this.#known.get(epochOf(ballot))?.nodes.length ?? 0);
   }
 
-  isVoter(node: NodeName, { ballot }: Pick<VoteId, 'ballot'>): boolean {
+  isVoter(node: NodeId, { ballot }: Pick<VoteId, 'ballot'>): boolean {
     const epoch = epochOf(ballot);
     return epoch === 1 || this.#known.get(epoch)?.nodes.includes(node) === true;
   }
 
   /** The nodes that had drained, or were given up, before the epoch of `vote`. */
-  goneIn({ ballot }: Pick<VoteId, 'ballot'>): readonly NodeName[] {
+  goneIn({ ballot }: Pick<VoteId, 'ballot'>): readonly NodeId[] {
     return this.#known.get(epochOf(ballot))?.gone ?? [];
   }
 }

@@ -1,5 +1,5 @@
 /** Forges traces, to test that the checker notices. */
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import { type Line, parse } from './line.ts';
 import type { Recorded } from './simulated.ts';
 
@@ -8,7 +8,7 @@ export type Event = Line['event'];
 export type Forged = Line & { vote?: unknown; total?: unknown } & Record<string, unknown>;
 
 /** Changes a trace. Returns true if it found something to change. */
-export type Corruption = (lines: Forged[], node: NodeName, all: ReadonlyMap<NodeName, Forged[]>) => boolean;
+export type Corruption = (lines: Forged[], node: NodeId, all: ReadonlyMap<NodeId, Forged[]>) => boolean;
 
 /** The guard is the one that has to refuse it. */
 export type Case = readonly [title: string, corrupt: Corruption, guard: RegExp];

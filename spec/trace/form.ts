@@ -1,10 +1,10 @@
 /** The form of the lines of a trace: fields of the right kind, and names as `src/trace/events.ts` writes them. */
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { TraceEvent } from '../../src/trace/events.ts';
 import type { Line } from './line.ts';
 import { demand } from './refusal.ts';
 
-type Form = (value: unknown, nodes: readonly NodeName[]) => boolean;
+type Form = (value: unknown, nodes: readonly NodeId[]) => boolean;
 type Fields = Readonly<Record<string, Form>>;
 
 const text: Form = (value) => typeof value === 'string' && value !== '';
@@ -110,7 +110,7 @@ const FORMS: {
 const OWN: readonly string[] = ['started', 'ended', 'failed', 'link up', 'link down', 'entered'];
 
 /** `nodes`: those that any trace has named. */
-export function isWellFormed(line: Line, nodes: readonly NodeName[]): void {
+export function isWellFormed(line: Line, nodes: readonly NodeId[]): void {
   const fields = fieldsOf(line);
   demand(fields !== null, 'well formed', () => `${line.event} is no event`);
   demand(

@@ -1,10 +1,10 @@
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { CounterEvent, TraceEvent } from '../../src/trace/events.ts';
 import type { Refusal } from './refusal.ts';
 
 /** The node of an event, its life, the event's number in that life, and its Lamport clock. */
 interface Head {
-  readonly node: NodeName;
+  readonly node: NodeId;
   readonly incarnation: number;
   readonly number: number;
   readonly clock: number;

@@ -1,5 +1,5 @@
 /** Checks that a node's trace is complete: numbers without gaps, lives that begin and end. */
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { EpochText } from '../../src/trace/events.ts';
 import { isWellFormed } from './form.ts';
 import type { Line, Placed } from './line.ts';
@@ -10,17 +10,17 @@ interface Life {
   number: number;
   clock: number;
   hasEnded: boolean;
-  nodes: readonly NodeName[];
+  nodes: readonly NodeId[];
   readonly store: string;
-  readonly peersUp: Set<NodeName>;
+  readonly peersUp: Set<NodeId>;
   /** The node began anew, with other nodes. Changes of links meanwhile were not traced. */
   isAnew: boolean;
 }
 
 export class Lives {
-  readonly #lives = new Map<NodeName, Life>();
+  readonly #lives = new Map<NodeId, Life>();
   /** All nodes that any trace has named. */
-  #names: readonly NodeName[] = [];
+  #names: readonly NodeId[] = [];
   #crashes = 0;
 
   /** Lives that were cut off. */
@@ -106,7 +106,7 @@ export class Lives {
     }
   }
 
-  #name(nodes: readonly NodeName[]): void {
+  #name(nodes: readonly NodeId[]): void {
     const isNew = nodes.some((node) => !this.#names.includes(node));
     if (isNew) this.#names = [...new Set([...this.#names, ...nodes])];
   }
@@ -135,12 +135,12 @@ export class Lives {
     if (before !== undefined && !before.hasEnded) this.#crashes += 1;
     const { nodes, store } = line;
     this.#name([node, ...nodes]);
-    const life = { incarnation, number, clock, hasEnded: false, nodes, store, peersUp: new Set<NodeName>() };
+    const life = { incarnation, number, clock, hasEnded: false, nodes, store, peersUp: new Set<NodeId>() };
     this.#lives.set(node, { ...life, isAnew: false });
   }
 }
 
-function namesIn(line: EpochText): readonly NodeName[] {
+function namesIn(line: EpochText): readonly NodeId[] {
   const lists: readonly unknown[] = [line.nodes, line.leavers, line.before, line.gone];
   return lists.flatMap((list) => (Array.isArray(list) ? list.map(String) : []));
 }

@@ -2,7 +2,7 @@
 import { nameOf } from '../../src/cluster/configuration.ts';
 import { firstMembership } from '../../src/cluster/membership.ts';
 import type { Store } from '../../src/engine/ports.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { TraceEvent } from '../../src/trace/events.ts';
 import { Tracing } from '../../src/trace/recorder.ts';
 import { drawPlan, type Plan } from '../simulation/plan.ts';
@@ -10,7 +10,7 @@ import { run } from '../simulation/run.ts';
 import { traceOf } from './read.ts';
 
 /** The lines of each node, as its file would have them. */
-export type Recorded = ReadonlyMap<NodeName, string[]>;
+export type Recorded = ReadonlyMap<NodeId, string[]>;
 
 /** One clock for all nodes is a logical clock, too: it grows with every event, so no cause has a later one than its effect. */
 export function recordSeed(seed: number, change: (plan: Plan) => Plan = (plan) => plan): Recorded {
@@ -18,10 +18,10 @@ export function recordSeed(seed: number, change: (plan: Plan) => Plan = (plan) =
 }
 
 export function record(plan: Plan): Recorded {
-  const lines = new Map<NodeName, string[]>(plan.nodes.map((node) => [node, []]));
-  const after = new Map<NodeName, string>();
+  const lines = new Map<NodeId, string[]>(plan.nodes.map((node) => [node, []]));
+  const after = new Map<NodeId, string>();
   let clock = 0;
-  const tracing = (node: NodeName, { incarnation, identity, membership }: Store) => {
+  const tracing = (node: NodeId, { incarnation, identity, membership }: Store) => {
     if (!lines.has(node)) lines.set(node, []);
     let number = 0;
     const note = (counter: string | null, event: TraceEvent) => {

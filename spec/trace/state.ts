@@ -15,7 +15,7 @@ import {
   compareVotes,
   epochOf,
   highestVote,
-  type NodeName,
+  type NodeId,
   type VoteId,
 } from '../../src/paxos/ballot.ts';
 import { type Account, openAccount } from './accounts/account.ts';
@@ -30,9 +30,9 @@ export interface Proposal extends VoteId {
   /** Null if its base is forgotten. */
   readonly state: CounterState | null;
   /** The nodes that hold it, durably. */
-  readonly acceptors: Set<NodeName>;
+  readonly acceptors: Set<NodeId>;
   /** The nodes that have told its proposer so. */
-  readonly accepted: Set<NodeName>;
+  readonly accepted: Set<NodeId>;
   isChosen: boolean;
 }
 
@@ -49,7 +49,7 @@ export interface Disk {
 export interface Leading {
   readonly ballot: Ballot;
   /** The vote that each acceptor has reported. */
-  readonly promises: Map<NodeName, Voted | null>;
+  readonly promises: Map<NodeId, Voted | null>;
   isElected: boolean;
   /** The last proposal, or the base. */
   latest: Voted | null;
@@ -79,12 +79,12 @@ export interface Round {
   /** The highest chosen vote when the round began. */
   readonly floor: VoteId | null;
   /** The last batch that each node had answered 202 when the round began. */
-  readonly recorded: ReadonlyMap<NodeName, BatchNumber>;
+  readonly recorded: ReadonlyMap<NodeId, BatchNumber>;
 }
 
 /** The counter at one node. */
 export interface Site {
-  readonly node: NodeName;
+  readonly node: NodeId;
   life: number;
   disk: Disk;
   /** Handed to the store, and not known to be durable. */
@@ -137,16 +137,16 @@ const KEYED = 512;
 
 export class CounterSpec {
   readonly epochs: Epochs;
-  readonly sites = new Map<NodeName, Site>();
+  readonly sites = new Map<NodeId, Site>();
   readonly proposals = new Map<string, Proposal>();
   /** The highest chosen vote. */
   chosen: Proposal | null = null;
-  readonly #counted = new Map<NodeName, CountedBatch[]>();
+  readonly #counted = new Map<NodeId, CountedBatch[]>();
   readonly #keyed = new Map<string, Operation>();
   #hasForgottenKeys = false;
-  readonly #steps = new Map<NodeName, (AppliedBatch & { slot: number })[]>();
+  readonly #steps = new Map<NodeId, (AppliedBatch & { slot: number })[]>();
   /** The highest number that was ever counted of each node: a state forgets those that are gone. */
-  readonly #last = new Map<NodeName, BatchNumber>();
+  readonly #last = new Map<NodeId, BatchNumber>();
   /** By epoch. */
   readonly #chosenIn = new Map<number, VoteId>();
   /** Proposals at or below it may be forgotten. */
@@ -161,7 +161,7 @@ export class CounterSpec {
     return highestVote([...this.#chosenIn].map(([its, vote]) => (its < epoch ? vote : null)));
   }
 
-  site(node: NodeName): Site {
+  site(node: NodeId): Site {
     const known = this.sites.get(node);
     if (known !== undefined) return known;
     const site: Site = {
@@ -222,7 +222,7 @@ export class CounterSpec {
   }
 
   /** `node` holds it durably. A vote that a majority holds is chosen. */
-  hold(node: NodeName, vote: Voted): void {
+  hold(node: NodeId, vote: Voted): void {
     const proposal = this.proposal(vote);
     if (proposal === null || !this.epochs.isVoter(node, vote)) return;
     proposal.acceptors.add(node);
@@ -241,13 +241,13 @@ export class CounterSpec {
   }
 
   /** Whether a chosen state counts the batch of `origin` with that number. */
-  isCounted(origin: NodeName, number: BatchNumber): boolean {
+  isCounted(origin: NodeId, number: BatchNumber): boolean {
     const last = this.#last.get(origin);
     return last !== undefined && compareNumbers(number, last) <= 0;
   }
 
   /** Null: it is not counted, or that was forgotten. */
-  counted(origin: NodeName, number: BatchNumber): CountedBatch | null {
+  counted(origin: NodeId, number: BatchNumber): CountedBatch | null {
     const batches = this.#counted.get(origin) ?? [];
     return batches.find((batch) => compareNumbers(batch.number, number) === 0) ?? null;
   }
@@ -271,7 +271,7 @@ export class CounterSpec {
 
   /** Null: it was forgotten. */
   operationsApplied(
-    origin: NodeName,
+    origin: NodeId,
     number: BatchNumber,
   ): (AppliedBatch & { readonly slot: number }) | null | 'never' {
     const batches = this.#steps.get(origin) ?? [];
@@ -336,7 +336,7 @@ function isTaken(state: CounterState, { origin, number }: Omit<OperationBatch, '
 }
 
 /** Chosen states form a chain: the higher counts all that the lower counts. */
-function carriesOn(lower: Proposal, higher: Proposal, gone: readonly NodeName[]): void {
+function carriesOn(lower: Proposal, higher: Proposal, gone: readonly NodeId[]): void {
   const [before, after] = [lower.state, higher.state];
   if (before === null || after === null) return;
   const isCounted = [...before.origins].every(

@@ -2,7 +2,7 @@
 import { Counter, type CounterEffect, type CounterInput } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
 import type { Pending } from '../../src/counter/sum-batcher.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Message, Register } from '../../src/paxos/message.ts';
 import { answerWords, counting, pendingWords } from '../counter/words.ts';
 import { type World, worldOf } from '../paxos/notes.ts';
@@ -11,8 +11,8 @@ import { ballotWords, messageWords, voteWords } from '../paxos/words.ts';
 export type Leaving = Exclude<CounterEffect, { type: 'persist' | 'observe' }>;
 
 export interface InFlight {
-  readonly from: NodeName;
-  readonly to: NodeName;
+  readonly from: NodeId;
+  readonly to: NodeId;
   readonly message: Message<CounterShape>;
 }
 
@@ -35,7 +35,7 @@ export interface BenchOptions {
   readonly minority: 'accept' | 'refuse';
   readonly note: (line: string) => void;
   /** Hears of every message that leaves a node, and of every answer. */
-  readonly left?: (from: NodeName, effect: Leaving) => void;
+  readonly left?: (from: NodeId, effect: Leaving) => void;
 }
 
 /** Ticks. */
@@ -43,14 +43,14 @@ const COMMIT_TIMEOUT = 100;
 const READ_TIMEOUT = 300;
 
 export class Bench {
-  readonly nodes: readonly NodeName[];
+  readonly nodes: readonly NodeId[];
   inFlight: InFlight[] = [];
   readonly #options: BenchOptions;
-  readonly #hosts = new Map<NodeName, Host>();
+  readonly #hosts = new Map<NodeId, Host>();
   readonly #cuts = new Set<string>();
   #requests = 0;
 
-  constructor(nodes: readonly NodeName[], options: BenchOptions) {
+  constructor(nodes: readonly NodeId[], options: BenchOptions) {
     this.nodes = nodes;
     this.#options = options;
     const register = { promise: null, vote: null, chosen: null };
@@ -60,7 +60,7 @@ export class Bench {
     }
   }
 
-  isRunning(node: NodeName): boolean {
+  isRunning(node: NodeId): boolean {
     return this.#host(node).life !== null;
   }
 
@@ -70,7 +70,7 @@ export class Bench {
   }
 
   /** Increments that arrive in one turn. */
-  increment(node: NodeName, amounts: readonly bigint[]): void {
+  increment(node: NodeId, amounts: readonly bigint[]): void {
     const inputs = amounts.map((amount): CounterInput => {
       this.#requests += 1;
       return { type: 'increment', request: this.#requests, amount };
@@ -78,13 +78,13 @@ export class Bench {
     this.#run(node, ...inputs);
   }
 
-  read(node: NodeName, all: boolean): void {
+  read(node: NodeId, all: boolean): void {
     this.#requests += 1;
     const deadline = this.#life(node).world.now + READ_TIMEOUT;
     this.#run(node, { type: 'read', request: this.#requests, all, deadline });
   }
 
-  flush(node: NodeName): void {
+  flush(node: NodeId): void {
     const life = this.#life(node);
     const { register, pending } = life.counter;
     this.#hosts.set(node, { ...this.#host(node), register, pending });
@@ -128,24 +128,24 @@ export class Bench {
   }
 
   /** Both suspect each other, and the messages under way between them are lost. */
-  cut(a: NodeName, b: NodeName): void {
+  cut(a: NodeId, b: NodeId): void {
     this.#cuts.add([a, b].sort().join(' '));
     this.drop(this.inFlight.filter(({ from, to }) => this.#isCut(from, to)));
     this.#reviewLiveness();
   }
 
-  mend(a: NodeName, b: NodeName): void {
+  mend(a: NodeId, b: NodeId): void {
     this.#cuts.delete([a, b].sort().join(' '));
     this.#reviewLiveness();
   }
 
-  crash(node: NodeName): void {
+  crash(node: NodeId): void {
     this.#hosts.set(node, { ...this.#host(node), life: null });
     this.#reviewLiveness();
   }
 
   /** Starts a new life from the durable state of the last one. */
-  restart(node: NodeName): void {
+  restart(node: NodeId): void {
     const { register, pending, incarnation } = this.#host(node);
     const world = Object.assign(worldOf(node, ...this.nodes), {
       incarnation: incarnation + 1,
@@ -159,7 +159,7 @@ export class Bench {
     this.#reviewLiveness(node);
   }
 
-  show(node: NodeName): string {
+  show(node: NodeId): string {
     const { counter } = this.#life(node);
     const { promise, vote, chosen } = counter.register;
     const votes = [vote, chosen].map((each) => voteWords(each, counting));
@@ -173,7 +173,7 @@ export class Bench {
     this.inFlight = this.inFlight.filter((message) => !gone.has(message));
   }
 
-  #run(node: NodeName, ...inputs: CounterInput[]): void {
+  #run(node: NodeId, ...inputs: CounterInput[]): void {
     const { counter } = this.#life(node);
     const inbox = [...inputs];
     for (;;) {
@@ -185,7 +185,7 @@ export class Bench {
   }
 
   /** Returns the node's messages to itself. */
-  #take(node: NodeName, effect: CounterEffect): CounterInput[] {
+  #take(node: NodeId, effect: CounterEffect): CounterInput[] {
     const life = this.#life(node);
     if (effect.type === 'observe') return [];
     if (effect.type === 'persist') {
@@ -197,7 +197,7 @@ export class Bench {
     return [];
   }
 
-  #carryOut(from: NodeName, effect: Leaving): CounterInput[] {
+  #carryOut(from: NodeId, effect: Leaving): CounterInput[] {
     const { note, left } = this.#options;
     left?.(from, effect);
     if (effect.type === 'reply') {
@@ -213,7 +213,7 @@ export class Bench {
   }
 
   /** Updates which nodes are alive: a link that is cut, or closed by a crash, is suspicion at once. */
-  #reviewLiveness(restarted: NodeName | null = null): void {
+  #reviewLiveness(restarted: NodeId | null = null): void {
     for (const [node, { life }] of this.#hosts) {
       if (life === null) continue;
       const alive = this.nodes.filter(
@@ -226,17 +226,17 @@ export class Bench {
     }
   }
 
-  #isCut(a: NodeName, b: NodeName): boolean {
+  #isCut(a: NodeId, b: NodeId): boolean {
     return this.#cuts.has([a, b].sort().join(' '));
   }
 
-  #life(node: NodeName): Life {
+  #life(node: NodeId): Life {
     const { life } = this.#host(node);
     if (life === null) throw new Error(`${node} is down`);
     return life;
   }
 
-  #host(node: NodeName): Host {
+  #host(node: NodeId): Host {
     const host = this.#hosts.get(node);
     if (host === undefined) throw new RangeError(`there is no ${node}`);
     return host;

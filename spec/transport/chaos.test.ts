@@ -101,7 +101,14 @@ test('whatever is cut and when: nothing breaks, and when it ends all are linked 
   const names = nodes.map(({ node }) => node);
   for (const { links, node } of nodes) {
     const instance = { incarnation: 1, identity: node, boot: node };
-    links.configure({ self: node, id: node, place: node, nodes: names, cluster: names, ...instance });
+    links.configure({
+      self: node,
+      id: node,
+      initialAddress: node,
+      nodes: names,
+      cluster: names,
+      ...instance,
+    });
   }
   let downs = 0;
   await fc.assert(

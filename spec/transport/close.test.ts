@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import test from 'ava';
-import { normaliseNode } from '../../src/cluster/addresses.ts';
+import { normalizeNode } from '../../src/cluster/addresses.ts';
 import { GOSSIP_AFTER_MS, ticks } from '../../src/limits.ts';
 import { downs, link, numbered, portOf, startNode, tick, turn, until } from './nodes.ts';
 import { call, helloOf } from './raw.ts';
@@ -42,7 +42,7 @@ test.serial('close() leaves nothing of a dial that is under way, nor of a tellin
     sockets.push(socket);
   });
   const a = await startNode('127.0.0.1');
-  const b = normaliseNode({ host: '127.0.0.2', port: portOf(silent) });
+  const b = normalizeNode({ host: '127.0.0.2', port: portOf(silent) });
   a.configure([a.node, b]);
   tick(1, a);
   await until(() => sockets.length === 1);

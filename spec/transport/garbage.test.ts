@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test from 'ava';
 import fc from 'fast-check';
-import { nodeEndpoint, normaliseNode } from '../../src/cluster/addresses.ts';
+import { nodeEndpoint, normalizeNode } from '../../src/cluster/addresses.ts';
 import { beat } from '../../src/codec/frame.ts';
 import { encodeFrame } from '../../src/codec/messages.ts';
 import { SentNames } from '../../src/codec/name-table.ts';
@@ -148,7 +148,7 @@ for (const [what, reply] of replies) {
     server.listen(0, '127.0.0.2');
     await once(server, 'listening');
     const a = await startNode('127.0.0.1');
-    const peer = normaliseNode({ host: '127.0.0.2', port: portOf(server) });
+    const peer = normalizeNode({ host: '127.0.0.2', port: portOf(server) });
     t.is(nodeEndpoint(peer).port, portOf(server));
     a.configure([a.node, peer]);
     let turns = 0;

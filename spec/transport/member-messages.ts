@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import type { Configuration, Member } from '../../src/cluster/configuration.ts';
 import type { MemberMessage } from '../../src/engine/ports.ts';
-import type { SuccessionMessage } from '../../src/membership/next-configuration.ts';
-import type { NodeName, Vote, VoteId } from '../../src/paxos/ballot.ts';
+import type { NextConfigurationMessage } from '../../src/membership/next-configuration.ts';
+import type { NodeId, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import { state, voteId } from '../codec/arbitraries.ts';
 
 /** Complete: a type of message that is missing in such a table does not compile. */
@@ -19,7 +19,7 @@ function oneOf<M extends { readonly type: string }>(table: Table<M>): fc.Arbitra
 const natural = fc.oneof(fc.nat(300), fc.maxSafeNat());
 const epoch = fc.integer({ min: 1, max: 2 ** 21 });
 const address = fc.constantFrom('10.0.0.1', '10.0.0.2:7778', 'fd00::1', '[fd00::1]:80');
-const id: fc.Arbitrary<NodeName> = fc.oneof(fc.uuid(), address);
+const id: fc.Arbitrary<NodeId> = fc.oneof(fc.uuid(), address);
 const member: fc.Arbitrary<Member> = fc.record({ address, id: fc.option(id) });
 const members = fc.array(member, { maxLength: 5 });
 const configuration: fc.Arbitrary<Configuration> = fc.record({
@@ -40,7 +40,7 @@ const vote: fc.Arbitrary<Vote<Configuration | null>> = fc.record({
 });
 const watermark = fc.constant(null);
 
-const succession: Table<SuccessionMessage> = {
+const succession: Table<NextConfigurationMessage> = {
   prepare: fc.record({ ballot }),
   promise: fc.record({ ballot, vote: fc.option(vote), chosen: fc.option(vote) }),
   accept: fc.record({ vote }),
@@ -81,9 +81,9 @@ export const memberMessage = oneOf<MemberMessage>({
     drained: fc.array(id),
   }),
   status: fc.record({ epoch, carriedOver: fc.double({ min: 0, max: 1, noNaN: true }).map(Math.abs) }),
-  succession: fc.record({ epoch, message: oneOf(succession) }),
-  sweep: fc.record({ epoch, after: fc.oneof(counter, fc.constant('')), withStates: fc.boolean() }),
-  swept: fc.record({
+  nextConfiguration: fc.record({ epoch, message: oneOf(succession) }),
+  transferRequest: fc.record({ epoch, after: fc.oneof(counter, fc.constant('')), withStates: fc.boolean() }),
+  transferPage: fc.record({
     epoch,
     after: fc.oneof(counter, fc.constant('')),
     until: fc.option(counter),

@@ -5,22 +5,22 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import Router from '@koa/router';
 import Koa from 'koa';
-import { normaliseNode } from '../../src/cluster/addresses.ts';
+import { normalizeNode } from '../../src/cluster/addresses.ts';
 import { type Configuration, firstConfiguration } from '../../src/cluster/configuration.ts';
 import type { Instance, RememberedInstance } from '../../src/cluster/instance.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
 import { Clients, UNLIMITED } from '../../src/net/connection-limits.ts';
 import { Door } from '../../src/net/listener.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Invitation } from '../../src/transport/gossip.ts';
 import { GONE, type Hello, type LinkSettings } from '../../src/transport/hello.ts';
 import { createLinks, type Links } from '../../src/transport/links.ts';
 
 export type Happening =
-  | { readonly kind: 'up'; readonly peer: NodeName; readonly hello: Hello }
-  | { readonly kind: 'down'; readonly peer: NodeName; readonly reason: string }
-  | { readonly kind: 'receive'; readonly peer: NodeName; readonly messages: readonly PeerMessage[] };
+  | { readonly kind: 'up'; readonly peer: NodeId; readonly hello: Hello }
+  | { readonly kind: 'down'; readonly peer: NodeId; readonly reason: string }
+  | { readonly kind: 'receive'; readonly peer: NodeId; readonly messages: readonly PeerMessage[] };
 
 export interface Logged {
   readonly level: string;
@@ -29,7 +29,7 @@ export interface Logged {
 }
 
 export interface TestNode {
-  readonly node: NodeName;
+  readonly node: NodeId;
   readonly links: Links;
   readonly server: Server;
   readonly happened: Happening[];
@@ -42,8 +42,8 @@ export interface TestNode {
   /** Replace it to refuse. */
   admit: (hello: Hello) => string | null;
   /** Replace it to remember peers. */
-  known: (peer: NodeName) => RememberedInstance | null;
-  configure(nodes: readonly NodeName[], other?: Partial<LinkSettings>): void;
+  known: (peer: NodeId) => RememberedInstance | null;
+  configure(nodes: readonly NodeId[], other?: Partial<LinkSettings>): void;
   /** Cuts all connections that it has accepted. */
   cut(): void;
   /** As if the process were gone: its connections are cut, its server no longer listens. */
@@ -78,7 +78,7 @@ export async function startNode(
         return reason === null ? null : { status: GONE, reason };
       },
       known: (peer) => started.known(peer),
-      news: () => ({
+      clusterState: () => ({
         configuration: started.configuration,
         stores: {},
         moves: {},
@@ -115,7 +115,7 @@ export async function startNode(
   server.on('upgrade', links.accept);
   server.listen(0, host);
   await once(server, 'listening');
-  const node = normaliseNode({ host, port: portOf(server) });
+  const node = normalizeNode({ host, port: portOf(server) });
   const started: TestNode = {
     node,
     links,
@@ -131,7 +131,7 @@ export async function startNode(
       const settings = {
         self: node,
         id: other.self ?? node,
-        place: node,
+        initialAddress: node,
         nodes,
         cluster: nodes,
         ...instanceAt(node),
@@ -154,7 +154,7 @@ export async function startNode(
   return started;
 }
 
-export function instanceAt(node: NodeName): Instance {
+export function instanceAt(node: NodeId): Instance {
   return { identity: `store of ${node}`, incarnation: 1, boot: `boot of ${node}` };
 }
 

@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import { connect, createServer as createNetServer, type Server as NetServer, type Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
-import { nodeEndpoint, normaliseNode } from '../../src/cluster/addresses.ts';
+import { nodeEndpoint, normalizeNode } from '../../src/cluster/addresses.ts';
 import { FrameDecoder, fillHeader, HEADER_BYTES } from '../../src/codec/frame.ts';
 import { MAX_FRAME_BYTES } from '../../src/limits.ts';
-import type { NodeName } from '../../src/paxos/ballot.ts';
+import type { NodeId } from '../../src/paxos/ballot.ts';
 import {
   decodeHello,
   encodeHello,
@@ -18,12 +18,16 @@ import {
 import { instanceAt, portOf } from './nodes.ts';
 
 export function helloOf(
-  from: NodeName,
-  to: NodeName,
-  nodes: readonly NodeName[],
+  from: NodeId,
+  to: NodeId,
+  nodes: readonly NodeId[],
   other: Partial<Hello> = {},
 ): string {
-  const said = hello({ self: from, id: from, place: from, cluster: nodes, ...instanceAt(from) }, to, null);
+  const said = hello(
+    { self: from, id: from, initialAddress: from, cluster: nodes, ...instanceAt(from) },
+    to,
+    null,
+  );
   return encodeHello({ ...said, ...other });
 }
 
@@ -39,7 +43,7 @@ export interface Call {
 }
 
 /** Dials as a node does, with that hello. Rejects if the connection is cut instead of an answer. */
-export async function call(to: NodeName, fromHost: string, hello: string): Promise<Call> {
+export async function call(to: NodeId, fromHost: string, hello: string): Promise<Call> {
   const { host, port } = nodeEndpoint(to);
   const sent = request({
     host,
@@ -75,7 +79,7 @@ export function collect(input: Readable, payloads: Buffer[]): void {
 }
 
 export interface RawServer {
-  readonly node: NodeName;
+  readonly node: NodeId;
   close(): void;
 }
 
@@ -103,7 +107,7 @@ export async function serve(
   server.listen(0, host);
   await once(server, 'listening');
   return {
-    node: normaliseNode({ host, port: portOf(server) }),
+    node: normalizeNode({ host, port: portOf(server) }),
     close() {
       server.close();
       server.closeAllConnections();
@@ -116,7 +120,7 @@ export async function serve(
 export function welcome(
   { headers }: IncomingMessage,
   socket: Duplex,
-  nodes: readonly NodeName[],
+  nodes: readonly NodeId[],
   { other = {}, early = Buffer.alloc(0) }: { readonly other?: Partial<Hello>; readonly early?: Buffer } = {},
 ): void {
   const said = decodeHello(headers[HELLO_FIELD]);
@@ -127,7 +131,7 @@ export function welcome(
 }
 
 export interface Cable {
-  readonly node: NodeName;
+  readonly node: NodeId;
   readonly sockets: ReadonlySet<Socket>;
   target: { readonly host: string; readonly port: number };
   /** Forwards nothing any more, not even the end of a connection: as if the cable were cut. */
@@ -157,7 +161,7 @@ export async function startProxy(host: string): Promise<Cable & RawServer> {
   server.listen(0, host);
   await once(server, 'listening');
   const proxy: Cable & RawServer = {
-    node: normaliseNode({ host, port: portOf(server) }),
+    node: normalizeNode({ host, port: portOf(server) }),
     sockets,
     target: { host, port: 1 },
     cut(direction) {

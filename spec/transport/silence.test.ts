@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test from 'ava';
-import { nodeEndpoint, normaliseNode } from '../../src/cluster/addresses.ts';
+import { nodeEndpoint, normalizeNode } from '../../src/cluster/addresses.ts';
 import { BEAT_MS, DIAL_TIMEOUT_MS, SUSPECT_MS, ticks } from '../../src/limits.ts';
 import { paceOf } from '../../src/transport/pace.ts';
 import {
@@ -142,7 +142,7 @@ test('who accepts connections and never answers is dialed again, after DIAL_TIME
   silent.listen(0, '127.0.0.2');
   await once(silent, 'listening');
   const a = await startNode('127.0.0.1');
-  a.configure([a.node, normaliseNode({ host: '127.0.0.2', port: portOf(silent) })]);
+  a.configure([a.node, normalizeNode({ host: '127.0.0.2', port: portOf(silent) })]);
   tick(1, a);
   // Three quarters of what the pause has grown to, as the injected random is a half.
   for (const [tries, pause] of [2, 3, 6, 12, 15, 15].entries()) {

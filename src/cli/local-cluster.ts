@@ -9,9 +9,9 @@ import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { count as inDigits } from '../../dashboard/format.ts';
 import { Model } from '../../dashboard/model.ts';
-import { DEFAULT_PORT, hostAndPort, nodeEndpoint, normaliseNode } from '../cluster/addresses.ts';
+import { DEFAULT_PORT, hostAndPort, nodeEndpoint, normalizeNode } from '../cluster/addresses.ts';
 import { NODE_FLAGS } from '../limits.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import { createInquiries, type Inquire } from '../transport/inquiry.ts';
 import { onStop } from './signals.ts';
 
@@ -23,7 +23,7 @@ export interface ClusterOptions {
 
 interface Member {
   readonly id: string;
-  readonly node: NodeName;
+  readonly node: NodeId;
   readonly url: string;
   readonly process: ChildProcess;
   readonly ended: Promise<unknown>;
@@ -71,7 +71,7 @@ export async function runCluster({ nodes: count, data }: ClusterOptions): Promis
 }
 
 /** Nodes find each other by their addresses, so kept data need the same addresses again. */
-async function addresses(count: number, data: string | undefined): Promise<NodeName[]> {
+async function addresses(count: number, data: string | undefined): Promise<NodeId[]> {
   if (data === undefined) return freeAddresses(count);
   await mkdir(data, { recursive: true });
   const file = join(data, 'cluster.json');
@@ -90,10 +90,10 @@ async function addresses(count: number, data: string | undefined): Promise<NodeN
 }
 
 /** Ports from 7777 on if all are free, otherwise any free ones. */
-async function freeAddresses(count: number): Promise<NodeName[]> {
+async function freeAddresses(count: number): Promise<NodeId[]> {
   const wanted = Array.from({ length: count }, (_, index) => DEFAULT_PORT + index);
   const ports = (await reserve(wanted).catch(() => null)) ?? (await reserve(wanted.map(() => 0)));
-  return ports.map((port) => normaliseNode({ host: HOST, port }));
+  return ports.map((port) => normalizeNode({ host: HOST, port }));
 }
 
 async function reserve(ports: readonly number[]): Promise<number[]> {
@@ -121,7 +121,7 @@ function nodeCommand(script: string): readonly [string, ...string[]] {
   return [loader, '--inhibit-cache', '--library-path', lib, join(lib, 'node')];
 }
 
-function spawnMember(id: string, name: NodeName, data: string): Member {
+function spawnMember(id: string, name: NodeId, data: string): Member {
   const address = hostAndPort(nodeEndpoint(name));
   const [, script = ''] = process.argv;
   const [command, ...loaded] = nodeCommand(script);
@@ -146,7 +146,7 @@ function spawnMember(id: string, name: NodeName, data: string): Member {
 }
 
 /** Also sends the config to a member that listens but has none. */
-async function stateOf(member: Member, nodes: readonly NodeName[], inquire: Inquire): Promise<string> {
+async function stateOf(member: Member, nodes: readonly NodeId[], inquire: Inquire): Promise<string> {
   if (member.stage === 'listening') {
     const told = await inquire(member.node, '/config', { json: { actors: nodes } });
     if (told?.status === 200) member.stage = 'configured';

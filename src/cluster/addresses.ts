@@ -1,7 +1,7 @@
 /** Parses and normalises the addresses of nodes, as POST /config lists them. */
 import { isIPv6 } from 'node:net';
 import ipaddr from 'ipaddr.js';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { Address } from './configuration.ts';
 
 /** The port of an address that names none. */
 export const DEFAULT_PORT = 7777;
@@ -13,7 +13,7 @@ interface Endpoint {
 }
 
 type ParsedNode =
-  | { readonly kind: 'node'; readonly node: NodeName; readonly endpoint: Endpoint }
+  | { readonly kind: 'node'; readonly node: Address; readonly endpoint: Endpoint }
   /** `reason` continues a sentence that begins with the address: "1.2.3 is not an IP address …". */
   | { readonly kind: 'invalid'; readonly reason: string };
 
@@ -48,7 +48,7 @@ export function parseNode(text: string): ParsedNode {
 }
 
 /** The normalised address of an endpoint: without the port if that is the default. */
-export function normaliseNode({ host, port }: Endpoint): NodeName {
+export function normalizeNode({ host, port }: Endpoint): Address {
   return port === DEFAULT_PORT ? host : hostAndPort({ host, port });
 }
 
@@ -58,14 +58,14 @@ export function hostAndPort({ host, port }: Endpoint): string {
 }
 
 /** The endpoint of a normalised address. */
-export function nodeEndpoint(node: NodeName): Endpoint {
+export function nodeEndpoint(node: Address): Endpoint {
   const parsed = parseNode(node);
   if (parsed.kind === 'invalid') throw new TypeError(`${JSON.stringify(node)} ${parsed.reason}`);
   return parsed.endpoint;
 }
 
 function nodeAt(endpoint: Endpoint): ParsedNode {
-  return { kind: 'node', node: normaliseNode(endpoint), endpoint };
+  return { kind: 'node', node: normalizeNode(endpoint), endpoint };
 }
 
 function invalid(reason: string): ParsedNode {

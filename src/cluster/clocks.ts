@@ -9,7 +9,7 @@
  * majority is certainly behind. Every majority contains a correct clock, so a minority can't pull it away from the correct time.
  */
 import { CLOCK_PROBE_MS, CLOCK_STEP_MS, MAX_CLOCK_SKEW_MS, UNSCALED_NODES } from '../limits.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 
 /** Times are whole milliseconds since 1970. */
@@ -30,12 +30,12 @@ export interface ClusterClockOptions {
   readonly wall: () => number;
   /** Milliseconds since an arbitrary origin. It never steps, but may stop while the machine is suspended. */
   readonly monotonic: () => number;
-  readonly self: () => NodeName;
+  readonly self: () => NodeId;
   /** Empty while this node has no configuration. */
-  readonly voters: () => readonly NodeName[];
+  readonly voters: () => readonly NodeId[];
   /** The peers with an open link. */
-  readonly linked: () => ReadonlySet<NodeName>;
-  readonly send: (to: NodeName, message: ClockMessage) => void;
+  readonly linked: () => ReadonlySet<NodeId>;
+  readonly send: (to: NodeId, message: ClockMessage) => void;
   /** Called whenever `isSynchronized` becomes true. */
   readonly synchronized: () => void;
   /** Called whenever `hasFailed` becomes true. */
@@ -68,7 +68,7 @@ interface Round {
   readonly quorum: number;
   readonly ownWall: Interval;
   /** The peers' samples, shortest round trip first. */
-  readonly samples: Map<NodeName, Sample>;
+  readonly samples: Map<NodeId, Sample>;
 }
 
 /** What the loop needs of the clock. */
@@ -152,7 +152,7 @@ export class ClusterClock {
     this.#startRound();
   }
 
-  receive(from: NodeName, message: ClockMessage): void {
+  receive(from: NodeId, message: ClockMessage): void {
     const { wall, monotonic, send } = this.#options;
     this.#detectStep();
     if (message.type === 'probe') {
@@ -198,7 +198,7 @@ export class ClusterClock {
   }
 
   /** The voters that this node has a link to, and itself if it is one. */
-  #reachable(): NodeName[] {
+  #reachable(): NodeId[] {
     const { voters, self, linked } = this.#options;
     const peers = linked();
     return voters().filter((node) => node === self() || peers.has(node));

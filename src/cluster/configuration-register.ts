@@ -1,9 +1,9 @@
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { Machine } from '../paxos/environment.ts';
 import type { Configuration } from './configuration.ts';
 
 /** The next configuration of a cluster as a replicated register. It is written once. */
-export interface SuccessionShape {
+export interface ConfigurationTypes {
   /** Null until a configuration is proposed. */
   readonly state: Configuration | null;
   readonly command: Proposal;
@@ -13,12 +13,12 @@ export interface SuccessionShape {
 }
 
 export interface Proposal {
-  readonly origin: NodeName;
+  readonly origin: NodeId;
   readonly configuration: Configuration;
 }
 
 /** The first proposal stays. A proposer that finds a vote proposes that configuration, not its own. */
-export const successionMachine: Machine<SuccessionShape> = {
+export const configurationMachine: Machine<ConfigurationTypes> = {
   zero: null,
   apply: (state, { configuration }) => state ?? configuration,
   needsTime: () => false,

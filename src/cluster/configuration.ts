@@ -1,5 +1,5 @@
 /** The numbered configurations of a cluster (docs/protocol.md, "Changing the nodes"). */
-import { interned, type NodeName } from '../paxos/ballot.ts';
+import { interned, type NodeId } from '../paxos/ballot.ts';
 
 /** Where a node is reached, as POST /config lists it: `10.0.0.1` or `10.0.0.1:7778`. */
 export type Address = string;
@@ -8,7 +8,7 @@ export type Address = string;
 export interface Member {
   readonly address: Address;
   /** Null in the first configuration, whose addresses are posted before any node has been heard there. */
-  readonly id: NodeName | null;
+  readonly id: NodeId | null;
 }
 
 /** The nodes of one epoch. The voters of each epoch decide on the next configuration, once. */
@@ -19,26 +19,26 @@ export interface Configuration {
   /** Removed nodes that may still have pending increments. */
   readonly leavers: readonly Member[];
   /** Removed nodes whose increments are all counted, or given up. */
-  readonly gone: readonly NodeName[];
+  readonly gone: readonly NodeId[];
   /** The voters of the epoch before. */
   readonly before: readonly Member[];
 }
 
 /** The ids of all nodes that have taken the first list at each of its addresses, as far as this node has heard. */
-export type Stores = Readonly<Record<Address, readonly NodeName[]>>;
+export type Stores = Readonly<Record<Address, readonly NodeId[]>>;
 
 /** Where nodes are reached that have moved since they were listed. The report of the latest start counts. */
-export type Moves = Readonly<Record<NodeName, { readonly address: Address; readonly incarnation: number }>>;
+export type Moves = Readonly<Record<NodeId, { readonly address: Address; readonly incarnation: number }>>;
 
 /** A configuration as the roles see it: nodes by name. */
 export interface View {
   readonly epoch: number;
-  readonly self: NodeName;
-  readonly nodes: readonly NodeName[];
-  readonly leavers: readonly NodeName[];
-  readonly drained?: readonly NodeName[];
-  readonly before: readonly NodeName[];
-  readonly gone: readonly NodeName[];
+  readonly self: NodeId;
+  readonly nodes: readonly NodeId[];
+  readonly leavers: readonly NodeId[];
+  readonly drained?: readonly NodeId[];
+  readonly before: readonly NodeId[];
+  readonly gone: readonly NodeId[];
 }
 
 export function firstConfiguration(addresses: readonly Address[]): Configuration {
@@ -47,21 +47,21 @@ export function firstConfiguration(addresses: readonly Address[]): Configuration
 }
 
 /** The id of a member: its own, or that of the one node that was heard of at its address. Null if there is none. */
-export function idOf({ address, id }: Member, stores: Stores): NodeName | null {
+export function idOf({ address, id }: Member, stores: Stores): NodeId | null {
   const [store, ...others] = stores[address] ?? [];
   return id ?? (store === undefined || others.length > 0 ? null : store);
 }
 
 /** The id of a member. If it has none, its address stands for it: no node has that name, so nothing counts. */
-export function nameOf(member: Member, stores: Stores): NodeName {
+export function nameOf(member: Member, stores: Stores): NodeId {
   return idOf(member, stores) ?? member.address;
 }
 
 export function viewOf(
-  self: NodeName,
+  self: NodeId,
   configuration: Configuration,
   stores: Stores,
-  drained: readonly NodeName[] = [],
+  drained: readonly NodeId[] = [],
 ): View {
   const names = (members: readonly Member[]) => members.map((member) => interned(nameOf(member, stores)));
   const { epoch, voters, leavers, before, gone } = configuration;
@@ -81,7 +81,7 @@ export interface NodeChange {
   /** By address, with the ids of the nodes that were found there. */
   readonly voters: readonly Member[];
   /** Nodes whose pending increments are all counted, and nodes that the operator gives up. */
-  readonly drained: readonly NodeName[];
+  readonly drained: readonly NodeId[];
 }
 
 /** A listed node that was removed before. Its increments may be counted already, so it never comes back. */
@@ -133,7 +133,7 @@ export function isAwaited(
 }
 
 /** Returns `stores` with the node `id` at `address`; null if `stores` has it already. */
-export function withStore(stores: Stores, address: Address, id: NodeName): Stores | null {
+export function withStore(stores: Stores, address: Address, id: NodeId): Stores | null {
   const known = stores[address] ?? [];
   return known.includes(id) ? null : { ...stores, [address]: [...known, id].sort() };
 }

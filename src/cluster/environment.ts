@@ -9,7 +9,7 @@ import {
   PREFERRED_LEADER_RESTS,
   RETRIES_PER_TICK,
 } from '../limits.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { Observation } from '../paxos/effects.ts';
 import { type Environment, majority, type Random } from '../paxos/environment.ts';
 import type { ClusterTime } from './clocks.ts';
@@ -26,32 +26,32 @@ export interface NodeEnvironmentOptions extends Minority {
   /** False if the cluster may never count what this node records. Then `minority` is `refuse`. */
   readonly isAdmitted?: () => boolean;
   /** Whether several requests wait at this node. */
-  readonly inCompany: () => boolean;
+  readonly hasConcurrentRequests: () => boolean;
 }
 
 /** The environment that all roles at one node share. */
 export class NodeEnvironment implements Environment, Minority {
-  readonly self: NodeName;
+  readonly self: NodeId;
   readonly incarnation: number;
   readonly random: Random;
   readonly isTraced: boolean;
   readonly commitTimeout: number;
-  readonly alive = new Set<NodeName>();
+  readonly alive = new Set<NodeId>();
   now = 0;
   isVoter = false;
   /** How many counters have work in flight. The loop updates it every turn. */
   inFlight = 0;
   readonly #adaptiveTimeout = new AdaptiveTimeout();
   readonly #options: NodeEnvironmentOptions;
-  readonly #restUntil = new Map<NodeName, number>();
-  readonly #lateUntil = new Map<NodeName, number>();
+  readonly #restUntil = new Map<NodeId, number>();
+  readonly #lateUntil = new Map<NodeId, number>();
   /** All nodes that this node has a link to, whatever their role in the present epoch. */
-  readonly #linked = new Set<NodeName>();
+  readonly #linked = new Set<NodeId>();
   #view: View;
   /** The other voters, starting after this one in the list. So different leaders ask different nodes. */
-  #others: readonly NodeName[] = [];
+  #others: readonly NodeId[] = [];
   /** The quorum while no node is late. */
-  #usualQuorum: readonly NodeName[] = [];
+  #usualQuorum: readonly NodeId[] = [];
   #sequence: number;
 
   constructor(options: NodeEnvironmentOptions) {
@@ -71,47 +71,47 @@ export class NodeEnvironment implements Environment, Minority {
     return this.#view.epoch;
   }
 
-  get nodes(): readonly NodeName[] {
+  get nodes(): readonly NodeId[] {
     return this.#view.nodes;
   }
 
-  get leavers(): readonly NodeName[] {
+  get leavers(): readonly NodeId[] {
     return this.#view.leavers;
   }
 
-  get drained(): readonly NodeName[] {
+  get drained(): readonly NodeId[] {
     return this.#view.drained ?? [];
   }
 
-  get before(): readonly NodeName[] {
+  get before(): readonly NodeId[] {
     return this.#view.before;
   }
 
-  get gone(): readonly NodeName[] {
+  get gone(): readonly NodeId[] {
     return this.#view.gone;
   }
 
   /** Takes the nodes of another epoch, or names that were not known before. */
   enter(view: View): void {
     this.#view = view;
-    const place = view.nodes.indexOf(this.self);
-    this.isVoter = place >= 0;
-    this.#others = [...view.nodes.slice(place + 1), ...view.nodes.slice(0, Math.max(0, place))];
+    const index = view.nodes.indexOf(this.self);
+    this.isVoter = index >= 0;
+    this.#others = [...view.nodes.slice(index + 1), ...view.nodes.slice(0, Math.max(0, index))];
     this.#usualQuorum = this.#quorumOf(new Map());
     this.#review();
   }
 
-  linkUp(node: NodeName): void {
+  linkUp(node: NodeId): void {
     this.#linked.add(node);
     this.#review();
   }
 
-  linkDown(node: NodeName): void {
+  linkDown(node: NodeId): void {
     this.#linked.delete(node);
     this.#review();
   }
 
-  isLinked(node: NodeName): boolean {
+  isLinked(node: NodeId): boolean {
     return node === this.self || this.#linked.has(node);
   }
 
@@ -147,17 +147,17 @@ export class NodeEnvironment implements Environment, Minority {
   }
 
   /** Whether several requests wait for an answer here. */
-  get inCompany(): boolean {
-    return this.#options.inCompany();
+  get hasConcurrentRequests(): boolean {
+    return this.#options.hasConcurrentRequests();
   }
 
   /**
    * A single request is fastest if this node leads. Many requests are cheapest if one node leads all
    * counters: its accepts share frames and flushes, and so do the votes for them.
    */
-  get preferredLeader(): NodeName {
-    if (!this.inCompany && this.isVoter) return this.self;
-    const isAwake = (node: NodeName) => this.alive.has(node) && (this.#restUntil.get(node) ?? 0) <= this.now;
+  get preferredLeader(): NodeId {
+    if (!this.hasConcurrentRequests && this.isVoter) return this.self;
+    const isAwake = (node: NodeId) => this.alive.has(node) && (this.#restUntil.get(node) ?? 0) <= this.now;
     return this.nodes.find(isAwake) ?? (this.isVoter ? this.self : (this.nodes[0] ?? this.self));
   }
 
@@ -175,13 +175,13 @@ export class NodeEnvironment implements Environment, Minority {
   }
 
   /** All nodes while one is suspected. One more than a majority if this node's own disk is late. */
-  get quorum(): readonly NodeName[] {
+  get quorum(): readonly NodeId[] {
     if (this.alive.size < this.nodes.length) return this.nodes;
     for (const [node, until] of this.#lateUntil) if (until <= this.now) this.#lateUntil.delete(node);
     return this.#lateUntil.size === 0 ? this.#usualQuorum : this.#quorumOf(this.#lateUntil);
   }
 
-  #quorumOf(late: ReadonlyMap<NodeName, number>): readonly NodeName[] {
+  #quorumOf(late: ReadonlyMap<NodeId, number>): readonly NodeId[] {
     const others = this.#others.toSorted((a, b) => Number(late.has(a)) - Number(late.has(b)));
     const most = majority(this.nodes.length) - (late.has(this.self) ? 0 : 1);
     return [this.self, ...others.slice(0, most)];

@@ -1,4 +1,4 @@
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 
 /** Identifies a node's store and process. Peers remember it, to notice that a node has lost its promises. */
 export interface Instance {
@@ -12,7 +12,7 @@ export interface Instance {
 
 /** An instance with the id of its node. */
 export interface NodeInstance extends Instance {
-  readonly id: NodeName;
+  readonly id: NodeId;
 }
 
 /** An instance as a peer remembers it. */

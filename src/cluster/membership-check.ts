@@ -1,4 +1,4 @@
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { Address } from './configuration.ts';
 import { type Membership, membersOf } from './membership.ts';
 
@@ -8,11 +8,11 @@ export const REMOVED =
 
 /** A node as it introduces itself. */
 interface Speaker {
-  readonly id: NodeName;
+  readonly id: NodeId;
   /** Where it is reached. */
   readonly from: Address;
   /** Where it was listed first. */
-  readonly place: Address;
+  readonly initialAddress: Address;
 }
 
 /**
@@ -20,10 +20,13 @@ interface Speaker {
  * sentence that begins with its address. In the first epoch nodes are compared by the address at which they took the
  * list, wherever they are now (spec/tla/membership, Moved.tla). Later the configuration has their ids.
  */
-export function stranger(membership: Membership, { id, from, place }: Speaker): string | null {
+export function checkMembership(
+  membership: Membership,
+  { id, from, initialAddress }: Speaker,
+): string | null {
   const { configuration, stores } = membership;
   if (configuration.epoch === 1) {
-    const others = (stores[place] ?? []).filter((store) => store !== id);
+    const others = (stores[initialAddress] ?? []).filter((store) => store !== id);
     return others.length === 0 ? null : lost(others.join(' and '), id);
   }
   const { voters, leavers, before } = membersOf(membership);
@@ -34,7 +37,7 @@ export function stranger(membership: Membership, { id, from, place }: Speaker): 
   return known === undefined ? null : lost(known.name, id);
 }
 
-function lost(had: string, has: NodeName): string {
+function lost(had: string, has: NodeId): string {
   return (
     'has lost its store: its data directory was emptied or replaced ' +
     `(it had store ${had}, now it has ${has})`

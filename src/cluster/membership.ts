@@ -1,4 +1,4 @@
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { Register } from '../paxos/message.ts';
 import {
   type Address,
@@ -8,8 +8,8 @@ import {
   type Member,
   nameOf,
 } from './configuration.ts';
-import type { SuccessionShape } from './configuration-register.ts';
-import { type Facts, NO_FACTS } from './gossip-state.ts';
+import type { ConfigurationTypes } from './configuration-register.ts';
+import { type GossipState, NO_GOSSIP } from './gossip-state.ts';
 import type { Instance } from './instance.ts';
 
 /** What this node remembers of a peer. */
@@ -19,20 +19,20 @@ export interface PeerMemory extends Instance {
 }
 
 /** The durable data of a node that belong to no counter. */
-export interface Membership extends Facts {
-  readonly self: NodeName;
+export interface Membership extends GossipState {
+  readonly self: NodeId;
   /** Where this node is reached now. */
   readonly address: Address;
   /** The address at which this node was listed first. Peers tell by it whether another store was there before. */
-  readonly place: Address;
+  readonly initialAddress: Address;
   /** The first list of the cluster. It tells clusters apart. */
   readonly cluster: readonly Address[];
   readonly configuration: Configuration;
   /** The register in which the voters of this epoch decide on the next configuration. */
-  readonly next: Register<SuccessionShape>;
+  readonly next: Register<ConfigurationTypes>;
   /** This node has carried over all counters up to this name, in byte order. Null: all of them. */
   readonly cursor: string | null;
-  readonly peers: Readonly<Record<NodeName, PeerMemory>>;
+  readonly peers: Readonly<Record<NodeId, PeerMemory>>;
   /** This node was removed, and all its increments are counted. It has nothing to do any more. */
   readonly hasLeft: boolean;
 }
@@ -40,15 +40,15 @@ export interface Membership extends Facts {
 export const NOTHING_DECIDED: Membership['next'] = { promise: null, vote: null, chosen: null };
 
 /** The membership of a node that was just given its first list. */
-export function firstMembership(self: NodeName, address: Address, addresses: readonly Address[]): Membership {
+export function firstMembership(self: NodeId, address: Address, addresses: readonly Address[]): Membership {
   const configuration = firstConfiguration(addresses);
   return {
     self,
     address,
-    place: address,
+    initialAddress: address,
     cluster: addresses,
     configuration,
-    ...NO_FACTS,
+    ...NO_GOSSIP,
     stores: { [address]: [self] },
     next: NOTHING_DECIDED,
     cursor: null,
@@ -58,16 +58,16 @@ export function firstMembership(self: NodeName, address: Address, addresses: rea
 }
 
 /** The state of the cluster, as its nodes tell it to a new node. */
-export type News = Facts & Pick<Membership, 'cluster' | 'configuration'>;
+export type ClusterState = GossipState & Pick<Membership, 'cluster' | 'configuration'>;
 
 /** The membership of a node that another one has told of the cluster. It has no counters yet. */
-export function invited(self: NodeName, address: Address, news: News): Membership {
-  const { cluster, configuration, stores, moves, drained } = news;
+export function invited(self: NodeId, address: Address, state: ClusterState): Membership {
+  const { cluster, configuration, stores, moves, drained } = state;
   const cursor = configuration.epoch === 1 ? null : '';
   return {
     self,
     address,
-    place: address,
+    initialAddress: address,
     cluster,
     configuration,
     stores,
@@ -89,9 +89,9 @@ export function relocated(membership: Membership, address: Address, incarnation:
 
 /** A member of the present configuration as it is known now. */
 export interface KnownNode {
-  readonly name: NodeName;
+  readonly name: NodeId;
   /** Null if no node was heard of at its address, or more than one. */
-  readonly id: NodeName | null;
+  readonly id: NodeId | null;
   /** Where it is reached. */
   readonly address: Address;
   /** Where it was listed. */
@@ -113,7 +113,7 @@ export function membersOf({
   return { voters: voters.map(known), leavers: leavers.map(known), before: before.map(known) };
 }
 
-export function memberNamed(membership: Membership, name: NodeName): KnownNode | null {
+export function memberNamed(membership: Membership, name: NodeId): KnownNode | null {
   const { voters, leavers, before } = membersOf(membership);
   return [...voters, ...leavers, ...before].find((member) => member.name === name) ?? null;
 }
@@ -128,7 +128,7 @@ export function addressesOf(membership: Membership): readonly Address[] {
  * The name of the node that a hello to `address` is about: `id`, if the cluster knows that id. Returns null if `id` is
  * null and several nodes belong to the address, because the first one lost its disk.
  */
-export function nameAt(membership: Membership, address: Address, id: NodeName | null): NodeName | null {
+export function nameAt(membership: Membership, address: Address, id: NodeId | null): NodeId | null {
   if (id !== null && (memberNamed(membership, id) !== null || membership.configuration.gone.includes(id)))
     return id;
   const { voters, leavers, before } = membersOf(membership);
@@ -138,13 +138,13 @@ export function nameAt(membership: Membership, address: Address, id: NodeName | 
 }
 
 /** Whether `news` is of the cluster of this node: it has the same first list, and knows this node or awaits it. */
-export function isOwnCluster({ self, place, cluster }: Membership, news: News): boolean {
-  if (cluster.length !== news.cluster.length || !cluster.every((one) => news.cluster.includes(one)))
+export function isOwnCluster({ self, initialAddress, cluster }: Membership, state: ClusterState): boolean {
+  if (cluster.length !== state.cluster.length || !cluster.every((one) => state.cluster.includes(one)))
     return false;
-  const { voters, leavers, before } = membersOf(news);
-  const isAwaited = (name: NodeName) => name === place && news.stores[place] === undefined;
+  const { voters, leavers, before } = membersOf(state);
+  const isAwaited = (name: NodeId) => name === initialAddress && state.stores[initialAddress] === undefined;
   const names = [...voters, ...leavers, ...before].map(({ name }) => name);
-  return [...names, ...news.configuration.gone].some((name) => name === self || isAwaited(name));
+  return [...names, ...state.configuration.gone].some((name) => name === self || isAwaited(name));
 }
 
 /** Whether a node never knew a majority of its first list. Then no increment was counted with its help. */

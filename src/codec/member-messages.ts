@@ -8,8 +8,8 @@ import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-names.ts';
 import { decodeCounter, decodeState, decodeVoteId, encodeState, encodeVoteId } from './protocol.ts';
 
-type Swept = Extract<MemberMessage, { readonly type: 'swept' }>;
-type SweptCounter = Swept['counters'][number];
+type TransferPage = Extract<MemberMessage, { readonly type: 'transferPage' }>;
+type TransferredCounter = TransferPage['counters'][number];
 
 /** Rare and with many parts, so that JSON serves best: all messages but those below. */
 const AS_JSON = 35;
@@ -33,7 +33,7 @@ function about<T extends string, F extends z.ZodRawShape>(type: T, fields: F) {
 }
 
 /** Messages of the register in which the next configuration is decided. */
-const succession = z.discriminatedUnion('type', [
+const nextConfiguration = z.discriminatedUnion('type', [
   about('prepare', { ballot }),
   about('promise', { ballot, vote: vote.nullable(), chosen: vote.nullable() }),
   about('accept', { vote }),
@@ -70,25 +70,25 @@ const schema = z.discriminatedUnion('type', [
     ...factsSchema.shape,
   }),
   about('status', { epoch, carriedOver: z.number().min(0).max(1) }),
-  about('succession', { epoch, message: succession }),
+  about('nextConfiguration', { epoch, message: nextConfiguration }),
 ]);
 
 export function encodeMember(to: ByteWriter, message: MemberMessage, nodes: NodeNames): void {
   switch (message.type) {
-    case 'sweep':
+    case 'transferRequest':
       to.natural(SWEEP);
       to.natural(message.epoch);
       to.text(message.after);
       to.natural(message.withStates ? 1 : 0);
       return;
-    case 'swept':
+    case 'transferPage':
       to.natural(SWEPT);
       to.natural(message.epoch);
       to.text(message.after);
       to.optional(message.until, (name) => to.text(name));
       to.natural(message.isTransferred ? 1 : 0);
       to.natural(message.size);
-      to.list(message.counters, (counter) => encodeSwept(to, counter, nodes));
+      to.list(message.counters, (counter) => encodeTransferred(to, counter, nodes));
       return;
     default:
       to.natural(AS_JSON);
@@ -97,9 +97,9 @@ export function encodeMember(to: ByteWriter, message: MemberMessage, nodes: Node
 }
 
 /** Counters go by name: a page would push the busy ones out of the link's name table. */
-function encodeSwept(
+function encodeTransferred(
   to: ByteWriter,
-  { counter, vote, state, isChosen }: SweptCounter,
+  { counter, vote, state, isChosen }: TransferredCounter,
   nodes: NodeNames,
 ): void {
   to.text(counter);
@@ -114,27 +114,27 @@ export function decodeMember(code: number, from: ByteReader, nodes: NodeNames): 
       return parseJson(schema, 'message about the nodes', from.text('message about the nodes'));
     case SWEEP:
       return {
-        type: 'sweep',
+        type: 'transferRequest',
         epoch: from.natural('epoch'),
         after: decodeStart(from),
         withStates: from.choice(2, 'whether states are wanted') === 1,
       };
     case SWEPT:
       return {
-        type: 'swept',
+        type: 'transferPage',
         epoch: from.natural('epoch'),
         after: decodeStart(from),
         until: from.optional('end of a page', () => decodeCounter(from)),
         isTransferred: from.choice(2, 'whether a page is carried over') === 1,
         size: from.natural('number of counters'),
-        counters: from.list('counters of a page', () => decodeSwept(from, nodes)),
+        counters: from.list('counters of a page', () => decodeTransferred(from, nodes)),
       };
     default:
       throw new MalformedError('code of a message', 'a known one', code);
   }
 }
 
-function decodeSwept(from: ByteReader, nodes: NodeNames): SweptCounter {
+function decodeTransferred(from: ByteReader, nodes: NodeNames): TransferredCounter {
   const counter = decodeCounter(from);
   const vote = decodeVoteId(from, nodes);
   const flags = from.choice(4, 'flags of a counter');

@@ -5,7 +5,7 @@
  */
 
 import { MAX_NAME_BYTES, MAX_NUMBERED_NAME, NUMBERED_NODES, NUMBERS } from '../limits.ts';
-import { interned, type NodeName } from '../paxos/ballot.ts';
+import { interned, type NodeId } from '../paxos/ballot.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-names.ts';
@@ -77,7 +77,7 @@ export class NodeTable implements NodeNames {
   readonly #sent = new SentNames(NUMBERED_NODES);
   readonly #received = new ReceivedNames('number of a node', NUMBERED_NODES);
 
-  encode(to: ByteWriter, node: NodeName): void {
+  encode(to: ByteWriter, node: NodeId): void {
     const known = this.#sent.of(node);
     if (known !== undefined) {
       to.natural(FIRST + known);
@@ -89,7 +89,7 @@ export class NodeTable implements NodeNames {
     to.text(node);
   }
 
-  decode(from: ByteReader, what: string): NodeName {
+  decode(from: ByteReader, what: string): NodeId {
     const place = from.natural(what);
     if (place >= FIRST) return this.#received.name(place - FIRST);
     const number = place === NEW ? from.natural('number of a node') : null;

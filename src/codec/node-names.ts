@@ -1,11 +1,11 @@
 import { MAX_NAME_BYTES } from '../limits.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 
 /** Encodes the names of nodes. */
 export interface NodeNames {
-  encode(to: ByteWriter, node: NodeName): void;
-  decode(from: ByteReader, what: string): NodeName;
+  encode(to: ByteWriter, node: NodeId): void;
+  decode(from: ByteReader, what: string): NodeId;
 }
 
 /** Written in place of a node's number when its name follows. */

@@ -1,7 +1,7 @@
 /** Encodes ballots, votes and batches, for records and messages. Decoders throw a MalformedError. */
 import { type Batch, type Counted, type CounterState, Origins } from '../counter/state.ts';
 import { MAX_NAME_BYTES, MAX_NODES } from '../limits.ts';
-import type { Ballot, NodeName, Vote, VoteId } from '../paxos/ballot.ts';
+import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-names.ts';
@@ -73,7 +73,7 @@ export function decodeState(from: ByteReader, nodes: NodeNames): CounterState {
   const length = size % WITH_OPERATIONS;
   if (length > MAX_NODES || size >= 2 * WITH_OPERATIONS)
     throw new MalformedError('origins of a state', `at most ${MAX_NODES}`, size);
-  const origins = new Array<NodeName>(length);
+  const origins = new Array<NodeId>(length);
   const counted = new Array<Counted>(length);
   for (let at = 0; at < length; at += 1) {
     const origin = nodes.decode(from, 'origin of a state');

@@ -1,5 +1,5 @@
 import { MAX_ADAPTIVE_TIMEOUT } from '../limits.ts';
-import { type Ballot, type NodeName, roundInEpoch } from '../paxos/ballot.ts';
+import { type Ballot, type NodeId, roundInEpoch } from '../paxos/ballot.ts';
 import { type Release, send } from '../paxos/effects.ts';
 import { backoff, type Environment } from '../paxos/environment.ts';
 import type { Command } from './state.ts';
@@ -14,9 +14,9 @@ export interface ReplicaHere {
 /** Where a sealed batch is, on its way to a leader. */
 export interface Delivery {
   /** The preferred leader that got the batch; null if the replica at this node got it. */
-  leftTo: NodeName | null;
+  leftTo: NodeId | null;
   /** The node that has until `resendAt` to answer. Null if none has got the batch, or it was late. */
-  awaited: NodeName | null;
+  awaited: NodeId | null;
   resendAt: number;
   tries: number;
 }

@@ -1,4 +1,4 @@
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { BatchNumber } from './state.ts';
 
 /**
@@ -8,7 +8,7 @@ import type { BatchNumber } from './state.ts';
 export class StolenIdentity extends Error {
   override readonly name = 'StolenIdentity';
 
-  constructor(self: NodeName, counted: BatchNumber, last: BatchNumber) {
+  constructor(self: NodeId, counted: BatchNumber, last: BatchNumber) {
     const [found, own] = [counted, last].map(({ incarnation, sequence }) => `${incarnation}.${sequence}`);
     super(
       `the cluster has counted batch ${found} of ${self}, but this node has sent none after ${own}: ` +

@@ -1,4 +1,4 @@
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import { type Effect, joined, observe, persist, reply, send } from '../paxos/effects.ts';
 import { type Environment, earlier, majorityAlive } from '../paxos/environment.ts';
 import { type Delivery, type ReplicaHere, submit } from './delivery.ts';
@@ -181,7 +181,7 @@ export class SumBatcher {
    * A consistent read at `reader` waits for this node's pending increments. If this node has no majority, the
    * reader may have one, and gets them.
    */
-  push(reader: NodeName): SumEffect[] {
+  push(reader: NodeId): SumEffect[] {
     const effects = this.liveness();
     const batch = this.#underWay;
     if (batch === null || majorityAlive(this.#environment)) return effects;

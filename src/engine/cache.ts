@@ -4,7 +4,7 @@ import type { Minority } from '../counter/sum-batcher.ts';
 import { DOUBT_AFTER, EVICTIONS_A_TURN, INPUTS_PER_TURN } from '../limits.ts';
 import { compareVotes, epochOf } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
-import type { Flushes } from './group-commit.ts';
+import type { GroupCommit } from './group-commit.ts';
 import type {
   Adopted,
   Chosen,
@@ -52,7 +52,7 @@ export interface Entry {
   /** The store has got changes that are not durable yet. */
   isFlushing: boolean;
   /** The last tick in which something waited for a change of this counter. */
-  hurriedAt: number;
+  urgentAt: number;
 }
 
 /** A counter that the store has never held. */
@@ -71,11 +71,11 @@ function isBetween(name: string, after: string | null, until: string | null): bo
 }
 
 /** The counters in memory. They are loaded on demand, and evicted when idle and rarely used. */
-export class Counters {
+export class Cache {
   readonly #store: Store;
   readonly #environment: Environment & Minority;
-  readonly #isSwept: (counter: string) => boolean;
-  readonly #most: number;
+  readonly #isBehindCursor: (counter: string) => boolean;
+  readonly #capacity: number;
   /** The registers that `adopt` is writing, in the order of names. */
   #adopting: readonly (CounterWrite & StoredCounter)[] = [];
   /** Those of them that were loaded meanwhile. */
@@ -89,17 +89,17 @@ export class Counters {
   /** Counters loaded since the last call of `evict`. */
   #loaded = 0;
 
-  /** `isSwept`: whether this node has carried over all counters up to this one. */
+  /** `isBehindCursor`: whether this node has carried over all counters up to this one. */
   constructor(
     store: Store,
     environment: Environment & Minority,
-    isSwept: (counter: string) => boolean,
-    most: number,
+    isBehindCursor: (counter: string) => boolean,
+    capacity: number,
   ) {
     this.#store = store;
     this.#environment = environment;
-    this.#isSwept = isSwept;
-    this.#most = most;
+    this.#isBehindCursor = isBehindCursor;
+    this.#capacity = capacity;
   }
 
   get size(): number {
@@ -151,7 +151,7 @@ export class Counters {
         register,
         pending,
         () => entry.durable,
-        () => this.#isSwept(name),
+        () => this.#isBehindCursor(name),
       ),
       durable,
       written,
@@ -166,7 +166,7 @@ export class Counters {
       recordsAreUnwritten: false,
       registerIsUnwritten: false,
       isFlushing: false,
-      hurriedAt: -Infinity,
+      urgentAt: -Infinity,
       alarmAt: null,
     };
     this.#entries.set(name, entry);
@@ -243,7 +243,7 @@ export class Counters {
     if (entry !== null) return entry.counter.isTransferred;
     const { epoch } = this.#environment;
     const { promise } = this.load(name).register;
-    return epoch === 1 || this.#isSwept(name) || (promise !== null && epochOf(promise) === epoch);
+    return epoch === 1 || this.#isBehindCursor(name) || (promise !== null && epochOf(promise) === epoch);
   }
 
   /** Whether a register of the counter is being written that another node has sent. */
@@ -261,19 +261,19 @@ export class Counters {
    * Stores registers that another node has sent, of counters that are not in memory, in the order of names. Call it
    * again only after `done`.
    */
-  adopt(adopted: readonly Adopted[], flushes: Flushes, done: () => void): void {
+  adopt(adopted: readonly Adopted[], groupCommit: GroupCommit, done: () => void): void {
     if (this.#adopting.length > 0) throw new Error('a page is being adopted');
     const [unknown, known]: [CounterWrite[], CounterWrite[]] = [[], []];
     this.#adopting = adopted.map(({ counter, register, former }) => {
       const { change: previousChange, pending } = former;
       // Peers have heard of the earlier chosen vote. The counters that a new node is given are no news to them.
       const isNews = previousChange > 0 && compareVotes(register.chosen, former.register.chosen) > 0;
-      const change = isNews ? flushes.nextChange() : previousChange;
+      const change = isNews ? groupCommit.nextChange() : previousChange;
       const write = { counter, register, change, previousChange, pending };
       (former === EMPTY ? unknown : known).push(write);
       return write;
     });
-    flushes.adopt(unknown, known, () => {
+    groupCommit.adopt(unknown, known, () => {
       // This node answers read rounds from `durable`, which still has the vote from before the page.
       for (const entry of this.#loadedMeanwhile.splice(0)) {
         const { register } = this.#adopted(entry.name) ?? EMPTY;
@@ -299,7 +299,7 @@ export class Counters {
     if (entry === null) return true;
     if (entry.counter.isBusy) return false;
     const { vote, chosen } = entry.counter.register;
-    const isLate = this.#environment.now >= entry.hurriedAt + DOUBT_AFTER;
+    const isLate = this.#environment.now >= entry.urgentAt + DOUBT_AFTER;
     return !entry.isConfirmed || (isLate && compareVotes(vote, chosen) > 0);
   }
 
@@ -320,10 +320,10 @@ export class Counters {
    * Evicts idle counters. One that was used since the last look has a second chance (Corbató, A Paging
    * Experiment with the Multics System, 1968). An unwritten one is flushed first, and goes next time.
    */
-  evict(alarms: { forget(entry: Entry): void }, flushes: { hurry(entry: Entry): void }): void {
+  evict(alarms: { forget(entry: Entry): void }, groupCommit: { flushNow(entry: Entry): void }): void {
     let looks = Math.min(
       EVICTIONS_A_TURN + 2 * Math.min(this.#loaded, INPUTS_PER_TURN),
-      this.#entries.size - this.#most,
+      this.#entries.size - this.#capacity,
     );
     this.#loaded = 0;
     if (looks <= 0) return;
@@ -332,7 +332,7 @@ export class Counters {
       this.#entries.delete(name);
       const stays = entry.isHot || entry.isFlushing || entry.queued > 0 || entry.counter.isPinned;
       entry.isHot = false;
-      if (!stays) flushes.hurry(entry);
+      if (!stays) groupCommit.flushNow(entry);
       if (!stays && entry.unwritten === 'nothing') {
         alarms.forget(entry);
         this.setInFlight(entry, false);

@@ -1,19 +1,19 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { CounterInput } from '../counter/counter.ts';
 import { INPUTS_PER_TURN, MIN_INPUTS_PER_TURN, SLOW_TURN_MS } from '../limits.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { Tracing } from '../trace/recorder.ts';
 import { Alarms } from './alarms.ts';
-import type { Counters, Entry } from './cache.ts';
-import { Flushes, type FlushesOptions, type Leaving } from './group-commit.ts';
+import type { Cache, Entry } from './cache.ts';
+import { GroupCommit, type GroupCommitOptions, type OutputEffect } from './group-commit.ts';
 import { Outgoing } from './outgoing.ts';
 import type { PeerMessage, Schedule, Transport } from './ports.ts';
 import type { Requests } from './requests.ts';
 import { UnreadableStore } from './store-errors.ts';
 
-interface TurnsOptions extends Pick<FlushesOptions, 'store' | 'delay' | 'flushGroup'> {
+interface EngineOptions extends Pick<GroupCommitOptions, 'store' | 'delay' | 'flushGroup'> {
   readonly environment: NodeEnvironment;
-  readonly counters: Counters;
+  readonly cache: Cache;
   readonly requests: Requests;
   readonly transport: Transport;
   readonly schedule: Schedule;
@@ -32,11 +32,11 @@ interface Queued {
  * Steps the counters: inbox → step → persist → send → reply. Inputs that arrive together are one turn, with one frame
  * per peer and one write. A long inbox is spread over several turns.
  */
-export class Turns {
-  readonly flushes: Flushes;
+export class Engine {
+  readonly groupCommit: GroupCommit;
   /** The last tick in which a counter took a step. */
   steppedAt = -Infinity;
-  readonly #options: TurnsOptions;
+  readonly #options: EngineOptions;
   readonly #outgoing: Outgoing;
   readonly #alarms = new Alarms<Entry>();
   #inbox: Queued[] = [];
@@ -47,15 +47,15 @@ export class Turns {
   #isScheduled = false;
   #failure: Error | null = null;
 
-  constructor(options: TurnsOptions) {
+  constructor(options: EngineOptions) {
     this.#options = options;
     this.#budget = options.inputsPerTurn ?? INPUTS_PER_TURN;
     this.#outgoing = new Outgoing(options.transport);
-    this.flushes = new Flushes({
+    this.groupCommit = new GroupCommit({
       ...options,
       release: (held) => {
         for (const one of held) {
-          if ('effect' in one) this.#carryOut(one.entry, one.effect);
+          if ('effect' in one) this.#execute(one.entry, one.effect);
           else if ('run' in one) one.run();
           else one.show();
         }
@@ -82,31 +82,31 @@ export class Turns {
       entry.isLivenessQueued = true;
     }
     entry.queued += 1;
-    this.#options.counters.setInFlight(entry, true);
+    this.#options.cache.setInFlight(entry, true);
     this.#inbox.push({ entry, input });
   }
 
   /** Another epoch has begun. Its counters hear that before all messages that wait, which are of the former voters. */
   enterEpoch(): void {
-    const { counters } = this.#options;
+    const { cache } = this.#options;
     const waiting = this.#inbox;
     this.#inbox = [];
-    for (const entry of counters.all()) this.put(entry, { type: 'epoch' });
+    for (const entry of cache.all()) this.put(entry, { type: 'epoch' });
     this.#inbox = this.#inbox.concat(waiting);
   }
 
-  send(to: NodeName, message: PeerMessage): void {
+  send(to: NodeId, message: PeerMessage): void {
     this.#outgoing.put(to, message, false);
   }
 
   /** The counter, from the store if it is not in memory. */
   load(counter: string): Entry {
-    const { counters } = this.#options;
-    const hot = counters.hot(counter);
+    const { cache } = this.#options;
+    const hot = cache.hot(counter);
     if (hot !== null) return hot;
-    const isAdopting = counters.isAdopting(counter);
-    const entry = counters.get(counter);
-    if (isAdopting) this.flushes.persist(entry, 'register', 'now');
+    const isAdopting = cache.isAdopting(counter);
+    const entry = cache.get(counter);
+    if (isAdopting) this.groupCommit.persist(entry, 'register', 'now');
     // The store had pending increments. Send them again.
     if (entry.counter.isBusy) this.put(entry, { type: 'liveness' });
     return entry;
@@ -141,8 +141,8 @@ export class Turns {
 
   run(): void {
     if (this.#failure !== null) return;
-    const { environment, counters, requests, tracing } = this.#options;
-    environment.inFlight = counters.inFlight;
+    const { environment, cache, requests, tracing } = this.#options;
+    environment.inFlight = cache.inFlight;
     const began = this.#inbox.length > MIN_INPUTS_PER_TURN ? environment.time : null;
     const postponed = this.#takeExcess();
     this.#drain();
@@ -153,8 +153,8 @@ export class Turns {
     tracing?.turn();
     this.#outgoing.send('urgent');
     if (began !== null) this.#adaptBudget(environment.time - began);
-    counters.evict(this.#alarms, this.flushes);
-    this.flushes.start();
+    cache.evict(this.#alarms, this.groupCommit);
+    this.groupCommit.start();
     requests.deliver();
   }
 
@@ -177,7 +177,7 @@ export class Turns {
 
   /** Handles the inbox, and the messages that this node sends itself as a result. */
   #drain(): void {
-    const { environment, counters } = this.#options;
+    const { environment, cache } = this.#options;
     while (this.#inbox.length > 0 || this.#touched.length > 0) {
       this.steppedAt = environment.now;
       const inbox = this.#inbox;
@@ -199,26 +199,26 @@ export class Turns {
           const { alarm } = entry.counter;
           if (alarm !== null) this.#alarms.set(entry, Math.max(alarm, environment.now + 1));
         }
-        if (entry.queued === 0 && !entry.counter.isBusy) counters.setInFlight(entry, false);
+        if (entry.queued === 0 && !entry.counter.isBusy) cache.setInFlight(entry, false);
       }
     }
   }
 
   #step(entry: Entry, input: CounterInput): void {
-    const { environment, counters, tracing } = this.#options;
+    const { environment, cache, tracing } = this.#options;
     const effects = entry.counter.step(input);
     tracing?.stepped(entry);
     for (const effect of effects) {
       if (effect.type === 'persist') {
-        if (effect.what === 'register') counters.confirm(entry);
-        this.flushes.persist(entry, effect.what, effect.when);
+        if (effect.what === 'register') cache.confirm(entry);
+        this.groupCommit.persist(entry, effect.what, effect.when);
       } else if (effect.type === 'observe') environment.observed(effect.observation);
-      else if (effect.release !== 'after flush' || !this.flushes.hold(entry, { entry, effect }))
-        this.#carryOut(entry, effect);
+      else if (effect.release !== 'after flush' || !this.groupCommit.hold(entry, { entry, effect }))
+        this.#execute(entry, effect);
     }
   }
 
-  #carryOut(entry: Entry, effect: Leaving): void {
+  #execute(entry: Entry, effect: OutputEffect): void {
     if (this.#failure !== null) return;
     const { environment, requests, tracing } = this.#options;
     tracing?.left(entry, effect);
@@ -255,6 +255,6 @@ export class Turns {
     this.#inbox = [];
     this.#outgoing.clear();
     this.#options.requests.interrupt(error);
-    this.flushes.abandon();
+    this.groupCommit.abandon();
   }
 }

@@ -11,9 +11,9 @@ import type { Entry } from './cache.ts';
 import type { CounterWrite, Delay, Store, StoreWrite } from './ports.ts';
 
 /** A message or a reply. */
-export type Leaving = Exclude<CounterEffect, { type: 'persist' | 'observe' }>;
+export type OutputEffect = Exclude<CounterEffect, { type: 'persist' | 'observe' }>;
 type Held =
-  | { readonly entry: Entry; readonly effect: Leaving }
+  | { readonly entry: Entry; readonly effect: OutputEffect }
   /** Called when the flush is durable. */
   | { readonly run: () => void }
   /** The same, but also called if the store fails: then it finds the former content. */
@@ -40,7 +40,7 @@ const emptyFlush = (): Flush => ({
   gathering: 'not',
 });
 
-export interface FlushesOptions {
+export interface GroupCommitOptions {
   readonly store: Store;
   readonly delay: Delay;
   /** The number of counters that makes a flush worth waiting for. Infinity means no flush waits. */
@@ -54,8 +54,8 @@ export interface FlushesOptions {
  * the store in one write and one flush. The effect leaves when that is durable. One flush runs at a time. A
  * change that no effect waits for goes with the next vote of its counter, or after a while.
  */
-export class Flushes {
-  readonly #options: FlushesOptions;
+export class GroupCommit {
+  readonly #options: GroupCommitOptions;
   /** The number of counters in the last flush. */
   #lastSize = 0;
   #now = 0;
@@ -71,14 +71,14 @@ export class Flushes {
   #membership: Membership | null = null;
   #membershipSince = Infinity;
   /** A membership that has to wait for the chosen votes of tick `at`: it says that this node knows them. */
-  #ripening: { readonly membership: Membership; readonly at: number } | null = null;
+  #deferredMembership: { readonly membership: Membership; readonly at: number } | null = null;
   /** The last tick in which something waited for the disk. */
-  #hurriedAt = -Infinity;
+  #urgentAt = -Infinity;
   #lastChange: number;
   #hasFailed = false;
   #idle: (() => void)[] = [];
 
-  constructor(options: FlushesOptions) {
+  constructor(options: GroupCommitOptions) {
     this.#options = options;
     this.#lastChange = options.store.lastChange();
   }
@@ -101,8 +101,8 @@ export class Flushes {
     if (what === 'register') entry.registerIsUnwritten = true;
     else entry.recordsAreUnwritten = true;
     if (when === 'now') {
-      this.#hurriedAt = this.#now;
-      entry.hurriedAt = this.#now;
+      this.#urgentAt = this.#now;
+      entry.urgentAt = this.#now;
       this.#joinNext(entry);
     } else if (entry.unwritten === 'nothing') {
       entry.unwritten = 'later';
@@ -133,47 +133,47 @@ export class Flushes {
     this.#next.isNeeded = true;
   }
 
-  remember(membership: Membership, when: 'now' | 'later'): void {
+  persistMembership(membership: Membership, when: 'now' | 'later'): void {
     this.#membership = membership;
     this.#membershipSince = Math.min(this.#membershipSince, this.#now);
-    if (when === 'now') this.hurryAll();
+    if (when === 'now') this.flushAllNow();
   }
 
   /** Writes changes that nothing has waited for when they are old enough. Call it once per tick. */
   tick(now: number): void {
-    const isBusy = now - this.#hurriedAt <= DISK_BUSY_FOR;
+    const isBusy = now - this.#urgentAt <= DISK_BUSY_FOR;
     const due = now - (isBusy ? CHOSEN_FLUSH_LATEST : CHOSEN_FLUSH_AFTER);
     this.#now = now;
-    let room = CHOSEN_A_TICK;
+    let budget = CHOSEN_A_TICK;
     const [oldest = Infinity] = this.#later.values();
     // If nothing else needs the disk, one flush takes all of them, not only those that are due.
     const latest = isBusy || oldest > due ? due : now;
     for (const [entry, since] of this.#later) {
-      if (since > latest || room-- === 0) break;
-      this.hurry(entry);
+      if (since > latest || budget-- === 0) break;
+      this.flushNow(entry);
     }
-    this.#ripen(due);
+    this.#flushDeferredMembership(due);
   }
 
   /**
    * Writes the membership after the chosen votes that it depends on. It does not hurry those: with many
    * counters, that would be one flush of thousands.
    */
-  #ripen(due: number): void {
-    if (this.#ripening === null && this.#membership !== null && this.#membershipSince <= due) {
-      this.#ripening = { membership: this.#membership, at: this.#now };
+  #flushDeferredMembership(due: number): void {
+    if (this.#deferredMembership === null && this.#membership !== null && this.#membershipSince <= due) {
+      this.#deferredMembership = { membership: this.#membership, at: this.#now };
       this.#membership = null;
       this.#membershipSince = Infinity;
     }
     const [oldest = Infinity] = this.#later.values();
-    if (this.#ripening === null || oldest <= this.#ripening.at) return;
-    this.#next.membership = this.#ripening.membership;
+    if (this.#deferredMembership === null || oldest <= this.#deferredMembership.at) return;
+    this.#next.membership = this.#deferredMembership.membership;
     this.#next.isNeeded = true;
-    this.#ripening = null;
+    this.#deferredMembership = null;
   }
 
   /** Something waits for the unwritten changes of `entry` now. */
-  hurry(entry: Entry): void {
+  flushNow(entry: Entry): void {
     if (entry.unwritten !== 'nothing') this.#joinNext(entry);
   }
 
@@ -186,22 +186,22 @@ export class Flushes {
   }
 
   /** Puts all unwritten changes into the next flush. */
-  hurryAll(): void {
-    for (const entry of [...this.#later.keys()]) this.hurry(entry);
-    const latest = this.#membership ?? this.#ripening?.membership;
+  flushAllNow(): void {
+    for (const entry of [...this.#later.keys()]) this.flushNow(entry);
+    const latest = this.#membership ?? this.#deferredMembership?.membership;
     if (latest === undefined) return;
     this.#next.membership = latest;
     this.#next.isNeeded = true;
     this.#membership = null;
     this.#membershipSince = Infinity;
-    this.#ripening = null;
+    this.#deferredMembership = null;
   }
 
   /** Stops for good, because the store has failed. Requests for `value` still get the durable value. */
   abandon(): void {
     this.#hasFailed = true;
     showAll(this.#next.held.splice(0));
-    this.#tellIdle();
+    this.#notifyIdle();
   }
 
   /** Calls `done` when everything is durable, or the store has failed. */
@@ -220,7 +220,7 @@ export class Flushes {
 
   /** Calls `run` when all present changes are durable. */
   after(run: () => void): void {
-    this.hurryAll();
+    this.flushAllNow();
     const flush = this.#isUnwritten() ? this.#next : (this.#bulk ?? this.#running);
     if (flush === null) run();
     else flush.held.push({ run });
@@ -257,7 +257,7 @@ export class Flushes {
         entry.durable = entry.written;
       }
       release(flush.held);
-      if (this.isIdle) this.#tellIdle();
+      if (this.isIdle) this.#notifyIdle();
     });
   }
 
@@ -279,10 +279,10 @@ export class Flushes {
   #isUnwritten(): boolean {
     const { entries, adopted, membership } = this.#next;
     if (entries.length > 0 || adopted.length > 0 || membership !== null) return true;
-    return this.#later.size > 0 || this.#membership !== null || this.#ripening !== null;
+    return this.#later.size > 0 || this.#membership !== null || this.#deferredMembership !== null;
   }
 
-  #tellIdle(): void {
+  #notifyIdle(): void {
     for (const done of this.#idle.splice(0)) done();
   }
 

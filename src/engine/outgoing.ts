@@ -1,4 +1,4 @@
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { PeerMessage, Transport } from './ports.ts';
 
 /** The messages of the next frame to one peer. */
@@ -10,14 +10,14 @@ interface Frame {
 /** The messages to other nodes, in order. Each peer gets one frame per turn. */
 export class Outgoing {
   readonly #transport: Transport;
-  readonly #frames = new Map<NodeName, Frame>();
+  readonly #frames = new Map<NodeId, Frame>();
 
   constructor(transport: Transport) {
     this.#transport = transport;
   }
 
   /** Queues a message. One that `canWait` leaves with the next urgent one, or with the next `send('all')`. */
-  put(to: NodeName, message: PeerMessage, canWait: boolean): void {
+  put(to: NodeId, message: PeerMessage, canWait: boolean): void {
     const frame = this.#frameTo(to);
     frame.messages.push(message);
     frame.canWait &&= canWait;
@@ -37,7 +37,7 @@ export class Outgoing {
     this.#frames.clear();
   }
 
-  #frameTo(to: NodeName): Frame {
+  #frameTo(to: NodeId): Frame {
     const known = this.#frames.get(to);
     if (known !== undefined) return known;
     const frame = { messages: [], canWait: true };

@@ -1,7 +1,7 @@
 import { MAX_IN_FLIGHT, MAX_IN_FLIGHT_SLOW_DISK, MAX_INBOX, MAX_UNFLUSHED } from '../limits.ts';
 import { type Environment, majorityAlive } from '../paxos/environment.ts';
-import type { Counters } from './cache.ts';
-import type { Turns } from './engine.ts';
+import type { Cache } from './cache.ts';
+import type { Engine } from './engine.ts';
 import type { CounterMessage } from './ports.ts';
 
 /**
@@ -10,13 +10,13 @@ import type { CounterMessage } from './ports.ts';
  */
 export class Overload {
   readonly #environment: Environment;
-  readonly #counters: Counters;
-  readonly #turns: Turns;
+  readonly #cache: Cache;
+  readonly #engine: Engine;
 
-  constructor(environment: Environment, counters: Counters, turns: Turns) {
+  constructor(environment: Environment, cache: Cache, engine: Engine) {
     this.#environment = environment;
-    this.#counters = counters;
-    this.#turns = turns;
+    this.#cache = cache;
+    this.#engine = engine;
   }
 
   /**
@@ -24,15 +24,15 @@ export class Overload {
    * a recorded increment doesn't retry then, and its counter can leave memory.
    */
   rejects(counter: string): boolean {
-    const { flushes } = this.#turns;
-    const limit = flushes.isSlow ? MAX_IN_FLIGHT_SLOW_DISK : MAX_IN_FLIGHT;
-    if (this.#counters.inFlight < limit && flushes.backlog < MAX_UNFLUSHED) return false;
-    return this.#counters.peek(counter)?.isInFlight !== true && majorityAlive(this.#environment);
+    const { groupCommit } = this.#engine;
+    const limit = groupCommit.isSlow ? MAX_IN_FLIGHT_SLOW_DISK : MAX_IN_FLIGHT;
+    if (this.#cache.inFlight < limit && groupCommit.backlog < MAX_UNFLUSHED) return false;
+    return this.#cache.peek(counter)?.isInFlight !== true && majorityAlive(this.#environment);
   }
 
   /** Whether the inbox is so long that all counter messages of a frame are dropped. */
   get isInboxFull(): boolean {
-    return this.#turns.backlog >= MAX_INBOX;
+    return this.#engine.backlog >= MAX_INBOX;
   }
 
   /**
@@ -41,8 +41,8 @@ export class Overload {
    */
   drops(counter: string, { type }: CounterMessage): boolean {
     if (type === 'submit') return this.rejects(counter);
-    if (this.#turns.flushes.backlog < MAX_UNFLUSHED) return false;
+    if (this.#engine.groupCommit.backlog < MAX_UNFLUSHED) return false;
     const writes = type === 'prepare' || type === 'accept' || type === 'chosen' || type === 'learn';
-    return writes && this.#counters.peek(counter) === null;
+    return writes && this.#cache.peek(counter) === null;
   }
 }

@@ -1,15 +1,15 @@
 /** The interfaces that the runtime uses. Each has an implementation for production and one for simulation. */
 
-import type { Configuration } from '../cluster/configuration.ts';
-import type { Facts } from '../cluster/gossip-state.ts';
+import type { Address, Configuration } from '../cluster/configuration.ts';
+import type { GossipState } from '../cluster/gossip-state.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { CounterShape } from '../counter/machine.ts';
 import type { Pending } from '../counter/sum-batcher.ts';
-import type { SuccessionMessage } from '../membership/next-configuration.ts';
-import type { NodeName, VoteId } from '../paxos/ballot.ts';
+import type { NextConfigurationMessage } from '../membership/next-configuration.ts';
+import type { NodeId, VoteId } from '../paxos/ballot.ts';
 import type { Message, Register } from '../paxos/message.ts';
 import type { PageMessage } from '../sync/page-reader.ts';
-import type { SweptCounter } from '../sync/transfer-page.ts';
+import type { TransferredCounter } from '../sync/transfer-page.ts';
 
 export type { Pending, RecordedBatch } from '../counter/sum-batcher.ts';
 
@@ -114,27 +114,27 @@ export interface NodeStore extends Store {
 export interface StoreRefusal {
   /** The cluster knows later data of this very store. Only a new store can join in its place. */
   readonly isOldCopy?: boolean | undefined;
-  readonly by: NodeName;
+  readonly by: Address;
   readonly reason: string;
 }
 
 /** A message about the nodes of the cluster. */
 export type MemberMessage =
   /** The sender's configuration, and its facts about the nodes. */
-  | ({ readonly type: 'configuration'; readonly configuration: Configuration } & Facts)
+  | ({ readonly type: 'configuration'; readonly configuration: Configuration } & GossipState)
   /** How far the sender has come in its epoch: from 0 to 1. */
   | { readonly type: 'status'; readonly epoch: number; readonly carriedOver: number }
-  | { readonly type: 'succession'; readonly epoch: number; readonly message: SuccessionMessage }
+  | { readonly type: 'nextConfiguration'; readonly epoch: number; readonly message: NextConfigurationMessage }
   /** Asks for the votes of the counters after the name `after`, with their states or without. */
   | {
-      readonly type: 'sweep';
+      readonly type: 'transferRequest';
       readonly epoch: number;
       readonly after: string;
       readonly withStates: boolean;
     }
   /** The answer, up to the name `until`; null if no counter follows. */
   | {
-      readonly type: 'swept';
+      readonly type: 'transferPage';
       readonly epoch: number;
       readonly after: string;
       readonly until: string | null;
@@ -142,7 +142,7 @@ export type MemberMessage =
       readonly isTransferred: boolean;
       /** About how many counters the sender has. */
       readonly size: number;
-      readonly counters: readonly SweptCounter[];
+      readonly counters: readonly TransferredCounter[];
     };
 
 /** A message between two nodes: about one counter, many counters or the nodes, or to catch up. */
@@ -166,7 +166,7 @@ export type PeerMessage =
 
 export interface Transport {
   /** Sends `messages` in one frame. They are lost if the link to `to` is down or its outbox overflows. */
-  send(to: NodeName, messages: readonly PeerMessage[]): void;
+  send(to: NodeId, messages: readonly PeerMessage[]): void;
 }
 /** Calls `run` once, after all input that can be read now has been handed over. */
 export type Schedule = (run: () => void) => void;

@@ -2,7 +2,7 @@ import type { Address } from '../cluster/configuration.ts';
 import type { CounterReply } from '../counter/counter.ts';
 import { MAX_WAITING } from '../limits.ts';
 
-export type LoopReply =
+export type CoreReply =
   | CounterReply
   | { readonly type: 'overloaded' }
   /** The request depends on the time, and this node's clock is not synchronized. */
@@ -14,7 +14,7 @@ export type LoopReply =
   | { readonly type: 'interrupted'; readonly error: Error };
 
 /** Gets the reply to one request. */
-export type Done = (reply: LoopReply) => void;
+export type Done = (reply: CoreReply) => void;
 
 interface PendingRequest {
   readonly request: number;
@@ -30,14 +30,14 @@ export class Requests {
   #waiting: (PendingRequest | null)[] = new Array<null>(64).fill(null);
   #count = 0;
   #last = 0;
-  #answered: { readonly done: Done; readonly reply: LoopReply }[] = [];
+  #answered: { readonly done: Done; readonly reply: CoreReply }[] = [];
 
   /** Whether `count` more requests stay within MAX_WAITING. */
   admits(count: number): boolean {
     return this.#count + count <= MAX_WAITING;
   }
 
-  get areMany(): boolean {
+  get hasConcurrent(): boolean {
     return this.#count > 1;
   }
 
@@ -46,17 +46,17 @@ export class Requests {
     if (2 * this.#count >= this.#waiting.length) this.#grow();
     // A request that waits for long keeps its place. Skip it.
     do this.#last += 1;
-    while (this.#waiting[this.#placeOf(this.#last)] !== null);
-    this.#waiting[this.#placeOf(this.#last)] = { request: this.#last, done };
+    while (this.#waiting[this.#indexOf(this.#last)] !== null);
+    this.#waiting[this.#indexOf(this.#last)] = { request: this.#last, done };
     this.#count += 1;
     return this.#last;
   }
 
-  answer(request: number, reply: LoopReply): void {
-    const place = this.#placeOf(request);
-    const waiting = this.#waiting[place];
+  answer(request: number, reply: CoreReply): void {
+    const index = this.#indexOf(request);
+    const waiting = this.#waiting[index];
     if (waiting?.request !== request) return;
-    this.#waiting[place] = null;
+    this.#waiting[index] = null;
     this.#count -= 1;
     this.#answered.push({ done: waiting.done, reply });
   }
@@ -76,7 +76,7 @@ export class Requests {
     this.deliver();
   }
 
-  #placeOf(request: number): number {
+  #indexOf(request: number): number {
     return request & (this.#waiting.length - 1);
   }
 
@@ -84,7 +84,7 @@ export class Requests {
     const former = this.#waiting;
     this.#waiting = new Array<null>(2 * former.length).fill(null);
     for (const waiting of former) {
-      if (waiting !== null) this.#waiting[this.#placeOf(waiting.request)] = waiting;
+      if (waiting !== null) this.#waiting[this.#indexOf(waiting.request)] = waiting;
     }
   }
 }

@@ -14,7 +14,7 @@ export class Resubmission {
   #hasMajority = false;
   /** The last counter of the current pass; null at its start, undefined if there is no pass. */
   #after: string | null | undefined;
-  #underWay: Entry[] = [];
+  #inFlight: Entry[] = [];
 
   constructor(store: Store, environment: Environment, load: (counter: string) => Entry) {
     this.#store = store;
@@ -27,18 +27,18 @@ export class Resubmission {
     this.#hasMajority = majorityAlive(this.#environment);
     if (!this.#hasMajority || had) return;
     // Counters that were under way when the majority was lost may have been evicted since.
-    this.#underWay = [];
+    this.#inFlight = [];
     this.#after = null;
   }
 
   tick(): void {
     if (this.#environment.now === 1) this.livenessChanged();
     if (this.#after === undefined || !this.#hasMajority) return;
-    this.#underWay = this.#underWay.filter(({ counter }) => counter.pending !== null);
-    const room = RESUBMITTED_AT_ONCE - this.#underWay.length;
-    if (room <= 0) return;
-    const counters = this.#store.allPending(this.#after, room);
+    this.#inFlight = this.#inFlight.filter(({ counter }) => counter.pending !== null);
+    const capacity = RESUBMITTED_AT_ONCE - this.#inFlight.length;
+    if (capacity <= 0) return;
+    const counters = this.#store.allPending(this.#after, capacity);
     this.#after = counters.at(-1);
-    for (const counter of counters) this.#underWay.push(this.#load(counter));
+    for (const counter of counters) this.#inFlight.push(this.#load(counter));
   }
 }

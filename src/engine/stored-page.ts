@@ -2,7 +2,7 @@ import type { ClusterTime } from '../cluster/clocks.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { counts, valueIn, zero } from '../counter/state.ts';
-import { compareVotes, type NodeName } from '../paxos/ballot.ts';
+import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import type { Store, StoredCounter } from './ports.ts';
 
 /** The durable part of a counter at one node. */
@@ -48,7 +48,7 @@ export function storedPage(
  */
 export function valuesAlone(
   counters: ReadonlyMap<string, Stored>,
-  self: NodeName,
+  self: NodeId,
   { now, isSet }: Pick<ClusterTime, 'now' | 'isSet'>,
 ): (readonly [counter: string, value: Value])[] {
   return [...counters].flatMap(

@@ -3,16 +3,16 @@ import { type CounterState, hasTtl } from '../counter/state.ts';
 import type { Vote } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Tracing } from '../trace/recorder.ts';
-import type { Counters } from './cache.ts';
-import type { Turns } from './engine.ts';
+import type { Cache } from './cache.ts';
+import type { Engine } from './engine.ts';
 import { Repairs } from './repairs.ts';
 import type { Done } from './requests.ts';
 
 interface ValuesOptions {
   readonly environment: Pick<Environment, 'epoch'> & { readonly isVoter: boolean };
   readonly clock: ClusterTime;
-  readonly counters: Counters;
-  readonly turns: Turns;
+  readonly cache: Cache;
+  readonly engine: Engine;
   readonly tracing: Tracing | undefined;
   /** Reads the counter consistently. */
   readonly read: (counter: string, done: Done) => void;
@@ -25,7 +25,7 @@ export class Values {
 
   constructor(options: ValuesOptions) {
     this.#options = options;
-    this.#repairs = new Repairs(options.counters, options.read);
+    this.#repairs = new Repairs(options.cache, options.read);
   }
 
   /**
@@ -34,11 +34,11 @@ export class Values {
    * round refreshes it for later clients.
    */
   show(counter: string, done: Done): void {
-    const { environment, turns, read } = this.#options;
+    const { environment, engine, read } = this.#options;
     // A removed node hears of no increments any more. The read refuses, and names the voters.
     if (
       environment.epoch > 1 &&
-      (!environment.isVoter || turns.attempt(() => this.#isUnknown(counter)) === true)
+      (!environment.isVoter || engine.attempt(() => this.#isUnknown(counter)) === true)
     ) {
       // The vote that the read has found is flushed first, too.
       read(counter, (reply) => (reply.type === 'read' ? this.#showKnown(counter, done) : done(reply)));
@@ -46,48 +46,47 @@ export class Values {
   }
 
   #showKnown(counter: string, done: Done): void {
-    const { clock, counters, turns, tracing, read } = this.#options;
+    const { clock, cache, engine, tracing, read } = this.#options;
     // Taken before any wait for a flush, during which the TTL may be renewed.
     const { now: time, isSet } = clock;
-    const tell = (vote: Vote<CounterState> | null) => {
+    const respond = (vote: Vote<CounterState> | null) => {
       // Right after a start there is only the local wall clock, which may be wrong.
       if (!isSet && hasTtl(vote?.state)) return read(counter, done);
       tracing?.shown(counter, vote);
       done({ type: 'read', vote, time, isSynchronized: isSet, unheard: [], began: null });
     };
-    const isAdopting = counters.isAdopting(counter);
-    const entry = isAdopting ? turns.attempt(() => turns.load(counter)) : counters.peek(counter);
+    const isAdopting = cache.isAdopting(counter);
+    const entry = isAdopting ? engine.attempt(() => engine.load(counter)) : cache.peek(counter);
     if (entry === null) {
       // The register of a page that is being stored is not durable, so it must not be shown.
-      const stored = isAdopting ? null : turns.attempt(() => counters.load(counter));
+      const stored = isAdopting ? null : engine.attempt(() => cache.load(counter));
       if (stored !== null) {
-        tell(stored.register.chosen);
+        respond(stored.register.chosen);
         this.#repairs.shown(counter);
-      } else if (turns.failure !== null) done({ type: 'failed', error: turns.failure });
+      } else if (engine.failure !== null) done({ type: 'failed', error: engine.failure });
       return;
     }
     this.#repairs.shown(counter);
     const show = () => {
       const { chosen } = entry.durable.register;
-      const isLost = turns.failure !== null && chosen === null && entry.counter.chosen !== null;
+      const isLost = engine.failure !== null && chosen === null && entry.counter.chosen !== null;
       // The store failed before it had the first chosen vote. To answer 0 would be wrong.
-      if (isLost) done({ type: 'failed', error: turns.failure });
-      else tell(chosen);
+      if (isLost) done({ type: 'failed', error: engine.failure });
+      else respond(chosen);
     };
-    const isDurable = turns.failure !== null || entry.counter.chosen === entry.durable.register.chosen;
-    if (!isDurable) turns.flushes.hurry(entry);
-    if (isDurable || !turns.flushes.hold(entry, { show })) show();
-    else turns.schedule();
+    const isDurable = engine.failure !== null || entry.counter.chosen === entry.durable.register.chosen;
+    if (!isDurable) engine.groupCommit.flushNow(entry);
+    if (isDurable || !engine.groupCommit.hold(entry, { show })) show();
+    else engine.schedule();
   }
 
   /** Whether a vote of an earlier epoch may be chosen, though this node knows no chosen one: then it has to ask. */
   #isUnknown(counter: string): boolean {
-    const { counters, turns } = this.#options;
+    const { cache, engine } = this.#options;
     // A store that has failed will not get the chosen vote that `value` would wait for.
-    const isWritten =
-      counters.peek(counter)?.durable.register.chosen !== null && !counters.isAdopting(counter);
-    if (turns.failure !== null && !isWritten) return true;
-    if (counters.chosen(counter) !== null) return false;
-    return !counters.isTransferred(counter) || counters.register(counter).vote !== null;
+    const isWritten = cache.peek(counter)?.durable.register.chosen !== null && !cache.isAdopting(counter);
+    if (engine.failure !== null && !isWritten) return true;
+    if (cache.chosen(counter) !== null) return false;
+    return !cache.isTransferred(counter) || cache.register(counter).vote !== null;
   }
 }

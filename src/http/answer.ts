@@ -6,7 +6,7 @@ import type { ConfigResult, CounterService, Outcome, Readiness, Unavailable } fr
 import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { valueIn } from '../counter/state.ts';
 import { LINGER_MS } from '../limits.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import { typeOf } from './problems.ts';
 
 export type Headers = Readonly<Record<string, string>>;
@@ -180,7 +180,7 @@ export function outcomeAnswer(
   }
 }
 
-export function configAnswer(nodes: readonly NodeName[], outcome: ConfigResult): Answer {
+export function configAnswer(nodes: readonly NodeId[], outcome: ConfigResult): Answer {
   switch (outcome.type) {
     case 'configured': {
       const { self, changed, note } = outcome;
@@ -222,7 +222,7 @@ export function readinessAnswer({ ready, reason }: Readiness): Answer {
 }
 
 /** `value`: of the counter right after the change that is answered. */
-export function countedAnswer(name: string, self: NodeName | null, value: bigint, slot: number): Answer {
+export function countedAnswer(name: string, self: NodeId | null, value: bigint, slot: number): Answer {
   const headers: Headers = {
     'Counter-Slot': `${slot}`,
     'Counter-Consistency': 'linearizable',
@@ -263,7 +263,7 @@ export function refusal({ reason, isIsolated }: Unavailable, headers: Headers): 
   return isIsolated ? { ...answer, closes: true } : answer;
 }
 
-function byNode(self: NodeName | null): Headers {
+function byNode(self: NodeId | null): Headers {
   return self === null ? {} : { 'Counter-Node': self };
 }
 

@@ -4,7 +4,7 @@ import { quote } from '../api/quote.ts';
 import type { ConfigRequest, CounterService } from '../api/service.ts';
 import { parseNode } from '../cluster/addresses.ts';
 import { MAX_CONFIG_BODY, MAX_NODES } from '../limits.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import { configAnswer, respond } from './answer.ts';
 import { readBody, textOf } from './body.ts';
 import { HttpProblem } from './errors.ts';
@@ -22,7 +22,7 @@ const Config = z.object(
         error: ({ input }) =>
           input === undefined ? 'is missing' : `is not a list of addresses but ${kindOf(input)}`,
       })
-      .transform((entries, context): readonly NodeName[] => {
+      .transform((entries, context): readonly NodeId[] => {
         const { nodes, faults } = readNodes(entries);
         for (const { path, message } of faults)
           context.issues.push({ code: 'custom', input: entries, path, message });
@@ -42,9 +42,9 @@ interface Fault {
   readonly message: string;
 }
 
-function readNodes(entries: readonly unknown[]): { readonly nodes: NodeName[]; readonly faults: Fault[] } {
+function readNodes(entries: readonly unknown[]): { readonly nodes: NodeId[]; readonly faults: Fault[] } {
   const faults: Fault[] = [];
-  const first = new Map<NodeName, { readonly index: number; readonly entry: string }>();
+  const first = new Map<NodeId, { readonly index: number; readonly entry: string }>();
   if (entries.length === 0) faults.push({ path: [], message: 'is empty; a cluster has at least one node' });
   if (entries.length > MAX_NODES) {
     faults.push({

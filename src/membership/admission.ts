@@ -3,7 +3,7 @@
 import type { Address } from '../cluster/configuration.ts';
 import { type Instance, objection, staleness } from '../cluster/instance.ts';
 import { addressesOf, type Membership, memberNamed, membersOf } from '../cluster/membership.ts';
-import { REMOVED, stranger } from '../cluster/membership-check.ts';
+import { checkMembership, REMOVED } from '../cluster/membership-check.ts';
 import type { NodeStore, StoreRefusal } from '../engine/ports.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -11,7 +11,7 @@ import type { Settings } from '../settings.ts';
 import type { GreetingResult } from '../transport/greeting.ts';
 import { clusterOf, FOREIGN, GONE, type Hello, type Refusal, TOO_EARLY } from '../transport/hello.ts';
 import { Claims } from './claims.ts';
-import type { Twins } from './clone-detection.ts';
+import type { CloneDetector } from './clone-detection.ts';
 import { holdsVotes, logGivenUp } from './store-contents.ts';
 
 const DISK_ADVICE =
@@ -26,7 +26,7 @@ interface AdmissionOptions {
   readonly log: Log;
   /** Null before this node has a config. */
   readonly membership: () => Membership | null;
-  readonly twins: Pick<Twins, 'known' | 'isAlone'>;
+  readonly cloneDetector: Pick<CloneDetector, 'known' | 'isAlone'>;
   /** Called at the hello of a removed node that does not know of its removal. */
   readonly removed: (hello: Hello) => void;
   /** A node of the cluster says hello from another address than before. */
@@ -90,7 +90,7 @@ export class Admission {
    */
   judge(hello: Hello): Refusal | null {
     if (this.#refusal !== null) return { status: GONE, reason: this.#refusal.reason };
-    const { twins, instance, membership, moved, removed, store } = this.#options;
+    const { cloneDetector, instance, membership, moved, removed, store } = this.#options;
     const { from, id } = hello;
     const present = membership();
     const isOther = present !== null && hello.cluster !== clusterOf(present.cluster);
@@ -100,20 +100,20 @@ export class Admission {
       const reason = `${present.address} holds counters of another cluster, of ${nodes.join(', ')}`;
       return { status: FOREIGN, reason };
     }
-    const isStranger = present === null ? null : stranger(present, hello);
+    const mismatch = present === null ? null : checkMembership(present, hello);
     const peer = present === null ? null : memberNamed(present, id);
     const listed = present === null ? this.#addresses : addressesOf(present);
     // The cluster may have grown since its first list. A start script still posts that one.
     const isSameList = hello.cluster === clusterOf(this.#addresses ?? present?.cluster ?? []);
-    if (isStranger === null && peer === null && listed?.includes(from) === false && !isSameList) return null;
-    if (isStranger === REMOVED) removed(hello);
-    const theirs = isStranger ?? objection(twins.known(id), hello);
+    if (mismatch === null && peer === null && listed?.includes(from) === false && !isSameList) return null;
+    if (mismatch === REMOVED) removed(hello);
+    const theirs = mismatch ?? objection(cloneDetector.known(id), hello);
     if (theirs !== null) return { status: GONE, reason: `${from} ${theirs}` };
     const ours = this.#isAboutAnother(hello)
       ? null
       : (objection(hello.known, instance) ?? this.#staleness(hello));
     if (ours !== null) return { status: GONE, reason: this.#refuse(hello, ours) };
-    if (!twins.isAlone(hello))
+    if (!cloneDetector.isAlone(hello))
       return {
         status: TOO_EARLY,
         reason: `another process with the store of ${from} may still be connected`,
@@ -131,8 +131,8 @@ export class Admission {
     if (present === null || known === null || known.id === present.self) return false;
     const { epoch, voters, leavers } = present.configuration;
     const isListed = [...voters, ...leavers].some(({ id }) => id === present.self);
-    const haveMet = this.#options.twins.known(peer) !== null;
-    return present.place !== to || haveMet || (epoch > 1 && isListed);
+    const haveMet = this.#options.cloneDetector.known(peer) !== null;
+    return present.initialAddress !== to || haveMet || (epoch > 1 && isListed);
   }
 
   #staleness({ from, known }: Hello): string | null {

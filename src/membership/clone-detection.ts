@@ -6,17 +6,17 @@ import type { Address } from '../cluster/configuration.ts';
 import type { Instance, RememberedInstance } from '../cluster/instance.ts';
 import type { PeerMemory } from '../cluster/membership.ts';
 import { MAX_WITNESSES, WITNESS_WITHIN_MS } from '../limits.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { Hello } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import { NONCE_PATH } from '../transport/peer-routes.ts';
-import { askPeer, type PeerQuestion, type Testimony, testimonySchema } from '../transport/questions.ts';
+import { askPeer, type CloneReport, cloneReportSchema, type PeerQuestion } from '../transport/questions.ts';
 
-interface TwinsOptions {
+interface CloneDetectorOptions {
   readonly links: () => Pick<Links, 'alive' | 'inquire' | 'drop'>;
   /** The last process of a node that had a link to this one. */
-  readonly remembered: (id: NodeName) => PeerMemory | null;
-  readonly addressOf: (id: NodeName) => Address;
+  readonly remembered: (id: NodeId) => PeerMemory | null;
+  readonly addressOf: (id: NodeId) => Address;
   /** The sender of `hello` had to wait, and has no twin. */
   readonly cleared: (hello: Hello) => void;
 }
@@ -24,24 +24,24 @@ interface TwinsOptions {
 interface Check {
   /** The latest hello of the process that is checked. */
   hello: Hello;
-  result: Testimony['other'] | 'asking';
+  result: CloneReport['other'] | 'asking';
 }
 
-export class Twins {
-  readonly #options: TwinsOptions;
+export class CloneDetector {
+  readonly #options: CloneDetectorOptions;
   /** The last process of each node, as witnesses have reported it. */
-  readonly #told = new Map<NodeName, PeerMemory>();
-  readonly #checks = new Map<NodeName, Check>();
+  readonly #reported = new Map<NodeId, PeerMemory>();
+  readonly #checks = new Map<NodeId, Check>();
 
-  constructor(options: TwinsOptions) {
+  constructor(options: CloneDetectorOptions) {
     this.#options = options;
   }
 
   /** The latest process and the latest change of a node, as far as this node or one of its witnesses knows. */
-  known(id: NodeName): RememberedInstance | null {
+  known(id: NodeId): RememberedInstance | null {
     const own = this.#options.remembered(id);
     if (own === null) return null;
-    const known = { ...merged(own, this.#told.get(id)), id };
+    const known = { ...merged(own, this.#reported.get(id)), id };
     const check = this.#checks.get(id);
     return check?.result === 'running' ? { ...known, twin: check.hello.boot } : known;
   }
@@ -67,14 +67,14 @@ export class Twins {
     if (check?.result !== 'none') return;
     // If this is the former process again, the new one has to be checked anew.
     this.#checks.delete(hello.id);
-    if (check.hello.boot === hello.boot) void this.#askWitnesses(hello, true);
+    if (check.hello.boot === hello.boot) void this.#askPeers(hello, true);
   }
 
-  async testify({
+  async answerCheck({
     id,
     instance,
     isLinked,
-  }: Omit<PeerQuestion & { type: 'witness' }, 'type'>): Promise<Testimony> {
+  }: Omit<PeerQuestion & { type: 'cloneCheck' }, 'type'>): Promise<CloneReport> {
     const { links, addressOf, remembered } = this.#options;
     if (isLinked) {
       this.#learn(id, { ...instance, since: 0 });
@@ -93,8 +93,8 @@ export class Twins {
     const { id } = hello;
     this.#checks.set(id, check);
     const [own, others] = await Promise.all([
-      this.testify({ id, instance: hello, isLinked: false }),
-      this.#askWitnesses(hello, false),
+      this.answerCheck({ id, instance: hello, isLinked: false }),
+      this.#askPeers(hello, false),
     ]);
     for (const { known } of others) if (known !== null) this.#learn(id, known);
     const said = [own, ...others].map(({ other }) => other);
@@ -102,31 +102,34 @@ export class Twins {
     if (check.result === 'none') this.#options.cleared(check.hello);
   }
 
-  async #askWitnesses({ id, identity, incarnation, boot }: Hello, isLinked: boolean): Promise<Testimony[]> {
+  async #askPeers({ id, identity, incarnation, boot }: Hello, isLinked: boolean): Promise<CloneReport[]> {
     const { links, addressOf } = this.#options;
     const instance: Instance = { identity, incarnation, boot };
-    const question = { type: 'witness', id, instance, isLinked } as const;
-    const witnesses = [...links().alive()].filter((peer) => peer !== id).slice(0, MAX_WITNESSES);
+    const question = { type: 'cloneCheck', id, instance, isLinked } as const;
+    const peers = [...links().alive()].filter((peer) => peer !== id).slice(0, MAX_WITNESSES);
     const answers = await Promise.all(
-      witnesses.map((peer) =>
-        askPeer(links().inquire, addressOf(peer), question, testimonySchema, WITNESS_WITHIN_MS),
+      peers.map((peer) =>
+        askPeer(links().inquire, addressOf(peer), question, cloneReportSchema, WITNESS_WITHIN_MS),
       ),
     );
     return answers.filter((answer) => answer !== null);
   }
 
-  #hasOtherLink(id: NodeName, boot: string): boolean {
+  #hasOtherLink(id: NodeId, boot: string): boolean {
     const { links, remembered } = this.#options;
     return links().alive().has(id) && remembered(id)?.boot !== boot;
   }
 
-  #learn(id: NodeName, told: PeerMemory): void {
+  #learn(id: NodeId, reported: PeerMemory): void {
     const own = this.#options.remembered(id);
-    if (own !== null) this.#told.set(id, merged(this.#told.get(id) ?? own, told));
+    if (own !== null) this.#reported.set(id, merged(this.#reported.get(id) ?? own, reported));
   }
 }
 
-function merged(own: PeerMemory, told: PeerMemory | undefined): PeerMemory {
-  if (told?.identity !== own.identity) return own;
-  return { ...(told.incarnation > own.incarnation ? told : own), since: Math.max(own.since, told.since) };
+function merged(own: PeerMemory, reported: PeerMemory | undefined): PeerMemory {
+  if (reported?.identity !== own.identity) return own;
+  return {
+    ...(reported.incarnation > own.incarnation ? reported : own),
+    since: Math.max(own.since, reported.since),
+  };
 }

@@ -9,20 +9,20 @@ import {
   viewOf,
 } from '../cluster/configuration.ts';
 import type { NodeEnvironment } from '../cluster/environment.ts';
-import { type Facts, NO_FACTS, withFacts } from '../cluster/gossip-state.ts';
+import { type GossipState, mergeGossip, NO_GOSSIP } from '../cluster/gossip-state.ts';
 import { type Membership, NOTHING_DECIDED } from '../cluster/membership.ts';
 import type { MemberMessage } from '../engine/ports.ts';
 import { STATUS_EVERY } from '../limits.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
-import { Sweep, type SweepMessage, type SweepOptions } from '../sync/state-transfer.ts';
-import { Succession } from './next-configuration.ts';
+import { StateTransfer, type StateTransferOptions, type TransferMessage } from '../sync/state-transfer.ts';
+import { NextConfiguration } from './next-configuration.ts';
 
 interface MembersOptions
-  extends Omit<SweepOptions, 'environment' | 'cursor' | 'send' | 'advanced' | 'isNewNodeBehind'> {
+  extends Omit<StateTransferOptions, 'environment' | 'cursor' | 'send' | 'advanced' | 'isNewNodeBehind'> {
   readonly membership: Membership;
   readonly environment: NodeEnvironment;
-  readonly send: (to: NodeName, message: MemberMessage) => void;
+  readonly send: (to: NodeId, message: MemberMessage) => void;
   /** Makes `membership` durable, not before the chosen votes that were learned earlier. */
   readonly remember: (membership: Membership, when: 'now' | 'later') => void;
   /** Calls `run` when every membership that was remembered with `now` is durable. */
@@ -48,24 +48,24 @@ interface Status {
 export class Members {
   readonly #options: MembersOptions;
   #membership: Membership;
-  #succession: Succession;
-  #sweep: Sweep;
-  readonly #statuses = new Map<NodeName, Status>();
+  #next: NextConfiguration;
+  #transfer: StateTransfer;
+  readonly #statuses = new Map<NodeId, Status>();
   /** The nodes that know that this one has drained. */
-  readonly #confirmed = new Set<NodeName>();
+  readonly #confirmed = new Set<NodeId>();
   /** The drained leavers that this node has stored. It names only those to others: a leaver that is named may end. */
-  #drained: readonly NodeName[];
+  #drained: readonly NodeId[];
   #isClosing = false;
-  #isWhole: boolean;
-  #tellAt = 0;
+  #isCaughtUp: boolean;
+  #statusDueAt = 0;
 
   constructor(options: MembersOptions) {
     this.#options = options;
     this.#membership = options.membership;
     this.#drained = options.membership.drained;
-    this.#isWhole = options.membership.cursor === null;
-    this.#succession = this.#newSuccession();
-    this.#sweep = this.#newSweep();
+    this.#isCaughtUp = options.membership.cursor === null;
+    this.#next = this.#newNextConfiguration();
+    this.#transfer = this.#newTransfer();
   }
 
   get membership(): Membership {
@@ -78,21 +78,21 @@ export class Members {
   }
 
   /** Whether this node durably holds every vote that was chosen in earlier epochs, or a higher one. */
-  get isWhole(): boolean {
-    return this.#isWhole;
+  get isCaughtUp(): boolean {
+    return this.#isCaughtUp;
   }
 
   /** Whether the sweep of this epoch has passed the counter. */
-  isSwept(counter: string): boolean {
-    return this.#sweep.includes(counter);
+  isBehindCursor(counter: string): boolean {
+    return this.#transfer.includes(counter);
   }
 
   /** How far each node is known to have come in this epoch. */
-  carriedOver(node: NodeName): number {
+  carriedOver(node: NodeId): number {
     if (this.#isClosing) return 0;
     const { self, epoch } = this.#options.environment;
     if (epoch === 1) return 1;
-    if (node === self) return this.#isWhole ? 1 : this.#sweep.progress;
+    if (node === self) return this.#isCaughtUp ? 1 : this.#transfer.progress;
     const status = this.#statuses.get(node);
     return status?.epoch === epoch ? status.carriedOver : 0;
   }
@@ -106,69 +106,69 @@ export class Members {
     const { configuration, stores, drained } = this.#membership;
     if (formerNode(configuration, change) !== null) throw new RangeError('a removed node cannot come back');
     const all = { ...change, drained: [...new Set([...drained, ...change.drained])] };
-    this.#succession.propose(nextConfiguration(configuration, stores, all));
+    this.#next.propose(nextConfiguration(configuration, stores, all));
   }
 
   giveUp(): void {
-    this.#succession.giveUp();
+    this.#next.giveUp();
   }
 
   /** `place`: the address at which `node` was listed first. */
-  linkUp(node: NodeName, place: Address): void {
+  linkUp(node: NodeId, initialAddress: Address): void {
     const { configuration, stores } = this.#membership;
-    if (isAwaited(configuration, stores, place)) this.#know({ ...NO_FACTS, stores: { [place]: [node] } });
-    this.#options.send(node, this.#news);
-    this.#tellAt = 0;
-    this.#sweep.linkUp();
-    this.#succession.livenessChanged();
+    if (isAwaited(configuration, stores, initialAddress))
+      this.#know({ ...NO_GOSSIP, stores: { [initialAddress]: [node] } });
+    this.#options.send(node, this.#gossip);
+    this.#statusDueAt = 0;
+    this.#transfer.linkUp();
+    this.#next.livenessChanged();
   }
 
   /** `node` is reached at another address since its start with that `incarnation`. */
-  moved(node: NodeName, address: Address, incarnation: number): void {
-    this.#know({ ...NO_FACTS, moves: { [node]: { address, incarnation } } });
+  moved(node: NodeId, address: Address, incarnation: number): void {
+    this.#know({ ...NO_GOSSIP, moves: { [node]: { address, incarnation } } });
   }
 
   linkDown(): void {
-    this.#succession.livenessChanged();
+    this.#next.livenessChanged();
   }
 
-  receive(from: NodeName, message: MemberMessage): void {
+  receive(from: NodeId, message: MemberMessage): void {
     switch (message.type) {
       case 'configuration':
         this.#hear(message);
         if (message.drained.includes(this.#membership.self)) this.#confirmed.add(from);
         if (message.configuration.epoch < this.#options.environment.epoch)
-          this.#options.send(from, this.#news);
+          this.#options.send(from, this.#gossip);
         else if (message.drained.includes(from) && this.#options.environment.isVoter)
-          this.#options.whenDurable(() => this.#options.send(from, this.#news));
+          this.#options.whenDurable(() => this.#options.send(from, this.#gossip));
         break;
       case 'status':
         this.#statuses.set(from, message);
         // A node of a later epoch answers with its configuration.
-        if (message.epoch !== this.#options.environment.epoch) this.#options.send(from, this.#news);
+        if (message.epoch !== this.#options.environment.epoch) this.#options.send(from, this.#gossip);
         break;
-      case 'succession':
-        if (message.epoch === this.#options.environment.epoch)
-          this.#succession.receive(from, message.message);
+      case 'nextConfiguration':
+        if (message.epoch === this.#options.environment.epoch) this.#next.receive(from, message.message);
         break;
       default:
-        this.#sweep.receive(from, message);
+        this.#transfer.receive(from, message);
     }
   }
 
   tick(): void {
     const { environment } = this.#options;
     if (this.#isClosing) return;
-    this.#succession.tick();
-    this.#sweep.tick();
-    if (environment.epoch === 1 || environment.now < this.#tellAt) return;
-    this.#tellAt = environment.now + STATUS_EVERY;
+    this.#next.tick();
+    this.#transfer.tick();
+    if (environment.epoch === 1 || environment.now < this.#statusDueAt) return;
+    this.#statusDueAt = environment.now + STATUS_EVERY;
     const { self, epoch } = environment;
     this.#toAll({ type: 'status', epoch, carriedOver: this.carriedOver(self) });
     this.#drain();
   }
 
-  get #news(): MemberMessage {
+  get #gossip(): MemberMessage {
     const { configuration, stores, moves } = this.#membership;
     return { type: 'configuration', configuration, stores, moves, drained: this.#drained };
   }
@@ -182,12 +182,12 @@ export class Members {
     const { self, nodes, leavers, gone, before } = environment;
     const isLeaver = leavers.includes(self);
     if (isLeaver ? hasPending() : !gone.includes(self)) return;
-    if (isLeaver && !this.#membership.drained.includes(self)) this.#know({ ...NO_FACTS, drained: [self] });
+    if (isLeaver && !this.#membership.drained.includes(self)) this.#know({ ...NO_GOSSIP, drained: [self] });
     const unaware = isLeaver ? nodes.filter((node) => !this.#confirmed.has(node)) : [];
-    for (const node of unaware) this.#options.send(node, this.#news);
+    for (const node of unaware) this.#options.send(node, this.#gossip);
     const isNeeded = isLeaver || before.includes(self);
-    const whole = nodes.filter((node) => this.carriedOver(node) === 1 && !unaware.includes(node));
-    if (!isNeeded || whole.length >= majority(nodes.length)) this.#end();
+    const caughtUp = nodes.filter((node) => this.carriedOver(node) === 1 && !unaware.includes(node));
+    if (!isNeeded || caughtUp.length >= majority(nodes.length)) this.#end();
   }
 
   #end(): void {
@@ -196,30 +196,30 @@ export class Members {
     this.#options.whenDurable(() => this.#options.left());
   }
 
-  #hear({ configuration, ...facts }: MemberMessage & { readonly type: 'configuration' }): void {
-    if (configuration.epoch > this.#membership.configuration.epoch) this.#enter(configuration, facts);
-    else this.#know(facts);
+  #hear({ configuration, ...gossip }: MemberMessage & { readonly type: 'configuration' }): void {
+    if (configuration.epoch > this.#membership.configuration.epoch) this.#enter(configuration, gossip);
+    else this.#know(gossip);
   }
 
   /** Stores the facts that another node has sent, and passes new ones on. */
-  #know(told: Facts): void {
-    const news = withFacts(this.#membership, told);
-    if (news === null) return;
-    this.#update(news, 'now');
+  #know(received: GossipState): void {
+    const merged = mergeGossip(this.#membership, received);
+    if (merged === null) return;
+    this.#update(merged, 'now');
     if (!this.#isClosing) {
       this.#options.environment.enter(this.#view);
       this.#options.entered(false);
     }
     this.#options.whenDurable(() => {
-      this.#drained = news.drained;
-      this.#toAll(this.#news);
+      this.#drained = merged.drained;
+      this.#toAll(this.#gossip);
     });
   }
 
   /** Closes the present epoch: no ballot of it is accepted any more once `configuration` is durable. */
-  #enter(configuration: Configuration, facts: Facts): void {
+  #enter(configuration: Configuration, gossip: GossipState): void {
     this.#isClosing = true;
-    this.#know(facts);
+    this.#know(gossip);
     this.#update({ configuration, next: NOTHING_DECIDED, cursor: '' }, 'now');
     this.#options.whenDurable(() => {
       if (this.#membership.configuration !== configuration) return;
@@ -227,12 +227,12 @@ export class Members {
       // The other nodes may have been faster.
       for (const [node, { epoch }] of this.#statuses)
         if (epoch < configuration.epoch) this.#statuses.delete(node);
-      this.#tellAt = 0;
-      this.#isWhole = false;
+      this.#statusDueAt = 0;
+      this.#isCaughtUp = false;
       this.#options.environment.enter(this.#view);
-      this.#succession = this.#newSuccession();
-      this.#sweep = this.#newSweep();
-      this.#toAll(this.#news);
+      this.#next = this.#newNextConfiguration();
+      this.#transfer = this.#newTransfer();
+      this.#toAll(this.#gossip);
       this.#options.entered(true);
     });
   }
@@ -253,14 +253,14 @@ export class Members {
     this.#options.remember(this.#membership, when);
   }
 
-  #newSuccession(): Succession {
+  #newNextConfiguration(): NextConfiguration {
     const { environment, send, whenDurable } = this.#options;
     const { epoch } = environment;
-    return new Succession(
+    return new NextConfiguration(
       {
         environment,
-        isWhole: () => this.isWhole,
-        send: (to, message) => send(to, { type: 'succession', epoch, message }),
+        isCaughtUp: () => this.isCaughtUp,
+        send: (to, message) => send(to, { type: 'nextConfiguration', epoch, message }),
         persist: (next, run) => {
           // Its epoch is over.
           if (this.#isClosing) return;
@@ -272,14 +272,14 @@ export class Members {
         decided: (configuration) => {
           // This node may have heard of it, or of a later one, while the decision was being stored.
           if (configuration.epoch > this.#membership.configuration.epoch)
-            this.#enter(configuration, NO_FACTS);
+            this.#enter(configuration, NO_GOSSIP);
         },
       },
       this.#membership.next,
     );
   }
 
-  #newSweep(): Sweep {
+  #newTransfer(): StateTransfer {
     const { environment, ...options } = this.#options;
     const { cursor } = this.#membership;
     const { epoch } = environment;
@@ -289,13 +289,13 @@ export class Members {
       if (to !== null) return;
       this.#options.whenDurable(() => {
         if (environment.epoch !== epoch) return;
-        this.#isWhole = true;
-        this.#tellAt = 0;
+        this.#isCaughtUp = true;
+        this.#statusDueAt = 0;
       });
     };
-    const send = (to: NodeName, message: SweepMessage) => options.send(to, message);
-    const isBehind = (node: NodeName) => !environment.before.includes(node) && this.carriedOver(node) < 1;
+    const send = (to: NodeId, message: TransferMessage) => options.send(to, message);
+    const isBehind = (node: NodeId) => !environment.before.includes(node) && this.carriedOver(node) < 1;
     const isNewNodeBehind = () => [...environment.alive].some(isBehind);
-    return new Sweep({ ...options, environment, cursor, send, advanced, isNewNodeBehind });
+    return new StateTransfer({ ...options, environment, cursor, send, advanced, isNewNodeBehind });
   }
 }

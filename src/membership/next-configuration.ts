@@ -1,41 +1,41 @@
 import type { Configuration } from '../cluster/configuration.ts';
-import { type SuccessionShape, successionMachine } from '../cluster/configuration-register.ts';
+import { type ConfigurationTypes, configurationMachine } from '../cluster/configuration-register.ts';
 import { NOTHING_DECIDED } from '../cluster/membership.ts';
 import { SUCCESSION_DOUBT_AFTER, SUCCESSION_REPEATS_AFTER } from '../limits.ts';
-import { compareVotes, type NodeName } from '../paxos/ballot.ts';
+import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import type { Effect } from '../paxos/effects.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Message, Register } from '../paxos/message.ts';
 import type { ReadReply } from '../paxos/reader.ts';
 import { Replica } from '../paxos/replica.ts';
 
-export type SuccessionMessage = Message<SuccessionShape>;
+export type NextConfigurationMessage = Message<ConfigurationTypes>;
 
-interface SuccessionOptions {
+interface NextConfigurationOptions {
   readonly environment: Environment;
   /** Whether this node has carried over all counters. Only then it promises and votes here. */
-  readonly isWhole: () => boolean;
-  readonly send: (to: NodeName, message: SuccessionMessage) => void;
+  readonly isCaughtUp: () => boolean;
+  readonly send: (to: NodeId, message: NextConfigurationMessage) => void;
   /** Makes `register` durable, then calls `run`. */
-  readonly persist: (register: Register<SuccessionShape>, run: () => void) => void;
+  readonly persist: (register: Register<ConfigurationTypes>, run: () => void) => void;
   readonly decided: (configuration: Configuration) => void;
 }
 
 /** The voters of one epoch decide on the next configuration (docs/protocol.md, "Changing the nodes"). */
-export class Succession {
-  readonly #options: SuccessionOptions;
-  readonly #replica: Replica<SuccessionShape>;
-  #durable: Register<SuccessionShape>;
+export class NextConfiguration {
+  readonly #options: NextConfigurationOptions;
+  readonly #replica: Replica<ConfigurationTypes>;
+  #durable: Register<ConfigurationTypes>;
   #proposed: Configuration | null = null;
   /** The tick at which this node proposes again, or takes up a proposal that another node has left behind. */
   #wakeAt = Infinity;
   #isDecided = false;
 
-  constructor(options: SuccessionOptions, register: Register<SuccessionShape> = NOTHING_DECIDED) {
+  constructor(options: NextConfigurationOptions, register: Register<ConfigurationTypes> = NOTHING_DECIDED) {
     this.#options = options;
     this.#durable = register;
-    this.#replica = new Replica<SuccessionShape>(
-      successionMachine,
+    this.#replica = new Replica<ConfigurationTypes>(
+      configurationMachine,
       options.environment,
       register,
       () => null,
@@ -54,9 +54,9 @@ export class Succession {
     this.#proposed = null;
   }
 
-  receive(from: NodeName, message: SuccessionMessage): void {
+  receive(from: NodeId, message: NextConfigurationMessage): void {
     const isVote = message.type === 'prepare' || message.type === 'accept';
-    if (isVote && !this.#options.isWhole()) return;
+    if (isVote && !this.#options.isCaughtUp()) return;
     if (message.type !== 'counted' && message.type !== 'flushPending')
       this.#carryOut(this.#replica.receive(from, message));
   }
@@ -85,16 +85,16 @@ export class Succession {
   }
 
   #submit(): void {
-    const { environment, isWhole } = this.#options;
+    const { environment, isCaughtUp } = this.#options;
     if (this.#proposed === null || this.#isDecided) return;
     this.#wakeAt = environment.now + SUCCESSION_REPEATS_AFTER;
-    if (!isWhole()) return;
+    if (!isCaughtUp()) return;
     const command = { origin: environment.self, configuration: this.#proposed };
     this.receive(environment.self, { type: 'submit', leader: null, command });
   }
 
   /** All effects of a step wait until the register is durable. A change is rare, and need not be fast. */
-  #carryOut(effects: readonly Effect<SuccessionShape, ReadReply<SuccessionShape>>[]): void {
+  #carryOut(effects: readonly Effect<ConfigurationTypes, ReadReply<ConfigurationTypes>>[]): void {
     const leave = () => {
       for (const effect of effects) {
         if (effect.type !== 'send') continue;

@@ -4,21 +4,21 @@ import type { ConfigResult } from '../api/service.ts';
 import type { Address, Member } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
 import { MAX_WITNESSES, WITNESS_WITHIN_MS } from '../limits.ts';
-import type { Loop } from '../node/core.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { Core } from '../node/core.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { GreetingResult } from '../transport/greeting.ts';
 import { FORBIDDEN } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
-import { askPeer, type Standing, standingSchema } from '../transport/questions.ts';
+import { askPeer, type JoinStatus, joinStatusSchema } from '../transport/questions.ts';
 
-export interface RollCallOptions {
+export interface ProbeOptions {
   readonly links: Pick<Links, 'identify' | 'greetings' | 'inquire'>;
   /** Says hello to `addresses`. The answers are in `links.greetings`. */
   readonly greet: (addresses: readonly Address[]) => Promise<unknown>;
 }
 
 /** Which nodes are at the listed addresses. */
-export interface Attendance {
+export interface ProbeResult {
   readonly members: readonly Member[];
   /** How many of the nodes answered. */
   readonly heard: number;
@@ -33,16 +33,16 @@ export interface Attendance {
 }
 
 /** Finds the node at each address. Nodes with a link are not asked. */
-export async function callRoll(
-  { links, greet }: RollCallOptions,
-  loop: Loop,
+export async function probe(
+  { links, greet }: ProbeOptions,
+  core: Core,
   addresses: readonly Address[],
-): Promise<Attendance | ConfigResult> {
-  const { membership } = loop.members;
+): Promise<ProbeResult | ConfigResult> {
+  const { membership } = core.members;
   const { self, address: own } = membership;
   const { voters } = membersOf(membership);
   const present = new Map(voters.map((voter) => [voter.address, voter]));
-  const isKnown = (address: Address) => address === own || loop.alive.has(present.get(address)?.name ?? '');
+  const isKnown = (address: Address) => address === own || core.alive.has(present.get(address)?.name ?? '');
   const others = addresses.filter((address) => !isKnown(address));
   const [ids] = await Promise.all([links.identify(others), greet(others)]);
   const isSameList = isSame([...present.keys()], addresses);
@@ -66,13 +66,13 @@ export async function callRoll(
     if (said === 'admitted' && (isVoter || voter?.id === null)) continue;
     if (!isVoter) newcomers.push(address);
     if (said === 'unconfigured' || (isSameList && voter?.id === null)) continue;
-    const standing = await askPeer(
+    const status = await askPeer(
       links.inquire,
       address,
-      { type: 'standing', reservedBy: null },
-      standingSchema,
+      { type: 'joinStatus', reservedBy: null },
+      joinStatusSchema,
     );
-    const refusal = isVoter ? againstVoter(address, standing) : againstNewcomer(address, standing);
+    const refusal = isVoter ? againstVoter(address, status) : againstNewcomer(address, status);
     if (refusal !== null) return refusal;
   }
   const awaited = others.filter((address) => ids.has(address));
@@ -87,41 +87,41 @@ export async function callRoll(
 
 /** The latest epoch among this node and some of the listed ones. A node that was away hears of a change only on a link. */
 export async function latestEpoch(
-  { links }: RollCallOptions,
-  { members, alive }: Loop,
-  { awaited }: Attendance,
+  { links }: ProbeOptions,
+  { members, alive }: Core,
+  { awaited }: ProbeResult,
 ): Promise<number> {
   const { self } = members.membership;
   const linked = membersOf(members.membership).voters.filter(({ name }) => name !== self && alive.has(name));
   const asked = [...new Set([...linked.map(({ address }) => address), ...awaited])].slice(0, MAX_WITNESSES);
-  const question = { type: 'standing', reservedBy: null } as const;
-  const standings = await Promise.all(
-    asked.map((address) => askPeer(links.inquire, address, question, standingSchema, WITNESS_WITHIN_MS)),
+  const question = { type: 'joinStatus', reservedBy: null } as const;
+  const statuses = await Promise.all(
+    asked.map((address) => askPeer(links.inquire, address, question, joinStatusSchema, WITNESS_WITHIN_MS)),
   );
-  return Math.max(members.membership.configuration.epoch, ...standings.map((one) => one?.epoch ?? 0));
+  return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
 }
 
 /** Keeps the newcomers from voting under another list (spec/tla/membership, Newcomer.tla). Null if all can join. */
 export async function reserve(
-  { links }: RollCallOptions,
+  { links }: ProbeOptions,
   newcomers: readonly Address[],
   reservedBy: Address,
 ): Promise<ConfigResult | null> {
   const refusals = await Promise.all(
     newcomers.map(async (address) => {
-      const standing = await askPeer(
+      const status = await askPeer(
         links.inquire,
         address,
-        { type: 'standing', reservedBy },
-        standingSchema,
+        { type: 'joinStatus', reservedBy },
+        joinStatusSchema,
       );
-      return againstNewcomer(address, standing);
+      return againstNewcomer(address, status);
     }),
   );
   return refusals.find((refusal) => refusal !== null) ?? null;
 }
 
-function isRemoved(membership: Membership, id: NodeName): boolean {
+function isRemoved(membership: Membership, id: NodeId): boolean {
   return (
     membership.configuration.gone.includes(id) || membersOf(membership).leavers.some((one) => one.id === id)
   );
@@ -132,16 +132,16 @@ function silence(address: Address, said: GreetingResult | undefined): string {
   return `${address} does not answer: start a node there first`;
 }
 
-function againstVoter(address: Address, standing: Standing | null): ConfigResult | null {
-  if (standing?.isOldCopy) return unfit(address, 'runs on an old copy of its data');
-  const own = standing?.address ?? address;
+function againstVoter(address: Address, status: JoinStatus | null): ConfigResult | null {
+  if (status?.isOldCopy) return unfit(address, 'runs on an old copy of its data');
+  const own = status?.address ?? address;
   if (own === address) return null;
   const advice = `list it so, or restart it with --advertise ${address}`;
   return conflict(`${address} is the node that goes by ${own}: ${advice}; nothing was changed`);
 }
 
-function againstNewcomer(address: Address, standing: Standing | null): ConfigResult | null {
-  if (standing !== null) return standing.obstacle === null ? null : unfit(address, standing.obstacle);
+function againstNewcomer(address: Address, status: JoinStatus | null): ConfigResult | null {
+  if (status !== null) return status.obstacle === null ? null : unfit(address, status.obstacle);
   return unavailable(`${address} did not respond; nothing was changed`);
 }
 

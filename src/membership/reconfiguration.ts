@@ -6,22 +6,22 @@ import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import type { Address, Member, NodeChange } from '../cluster/configuration.ts';
 import { type KnownNode, membersOf } from '../cluster/membership.ts';
 import { CARRIED_OVER_WITHIN_MS, DECIDED_WITHIN_MS, DRIVER_POLL_MS, GOSSIP_PAUSE_MS } from '../limits.ts';
-import type { Loop } from '../node/core.ts';
+import type { Core } from '../node/core.ts';
 import { majority } from '../paxos/environment.ts';
 import {
-  type Attendance,
-  callRoll,
   conflict,
   isSame,
   latestEpoch,
-  type RollCallOptions,
+  type ProbeOptions,
+  type ProbeResult,
+  probe,
   reserve,
 } from './probe.ts';
 import { handOn, STILL_CHANGING } from './relay.ts';
 
-interface DriverOptions extends RollCallOptions {
+interface ReconfigurationOptions extends ProbeOptions {
   /** Null if this node has left the cluster meanwhile. */
-  readonly loop: () => Loop | null;
+  readonly core: () => Core | null;
 }
 
 const CHANGING =
@@ -30,29 +30,29 @@ const CHANGING =
 const MISSED =
   'this node has missed a change of the nodes: see GET /config at another node; nothing was changed';
 
-export class Driver {
-  readonly #options: DriverOptions;
+export class Reconfiguration {
+  readonly #options: ReconfigurationOptions;
 
-  constructor(options: DriverOptions) {
+  constructor(options: ReconfigurationOptions) {
     this.#options = options;
   }
 
   async change(request: ConfigRequest): Promise<ConfigResult> {
-    const loop = this.#options.loop();
-    if (loop === null) return unavailable('this node has left the cluster');
-    const { membership } = loop.members;
+    const core = this.#options.core();
+    if (core === null) return unavailable('this node has left the cluster');
+    const { membership } = core.members;
     const { epoch } = membership.configuration;
     const { voters, leavers } = membersOf(membership);
     if (request.epoch !== null && request.epoch !== epoch)
       return conflict(`the epoch is ${epoch}, not ${request.epoch}; nothing was changed`);
     const isVoter = voters.some(({ name }) => name === membership.self);
-    if (!isVoter || !loop.members.isWhole) {
-      const reached = voters.filter(({ name }) => loop.alive.has(name));
-      const to = wholeVoters(loop)[0] ?? (isVoter ? undefined : reached[0]);
+    if (!isVoter || !core.members.isCaughtUp) {
+      const reached = voters.filter(({ name }) => core.alive.has(name));
+      const to = caughtUpVoters(core)[0] ?? (isVoter ? undefined : reached[0]);
       if (to !== undefined) return handOn(this.#options.links.inquire, to.address, request);
       if (!isVoter) return unavailable(`this node was removed from the cluster; ask ${listOf(voters)}`);
     }
-    const found = await callRoll(this.#options, loop, request.addresses);
+    const found = await probe(this.#options, core, request.addresses);
     if ('type' in found) return found;
     const { forget } = request;
     const isListed = ({ id, address }: KnownNode) =>
@@ -67,20 +67,20 @@ export class Driver {
       if (request.epoch === null && remaining < majority(voters.length))
         return unconfirmed(remaining, voters.length, epoch);
       const drained = forgotten.map(({ name }) => name);
-      const refusal = await this.#decide(loop, epoch, found, { voters: found.members, drained });
+      const refusal = await this.#decide(core, epoch, found, { voters: found.members, drained });
       if (refusal !== null) return refusal;
-    } else if ((await latestEpoch(this.#options, loop, found)) > epoch)
+    } else if ((await latestEpoch(this.#options, core, found)) > epoch)
       return { type: 'conflict', reason: MISSED, isPassing: true };
     const isFirst = epoch === 1 && !changed && !found.hasMoved;
-    if (isFirst || (await this.#transfer(loop, found)))
+    if (isFirst || (await this.#transfer(core, found)))
       return { type: 'configured', self: membership.address, changed, note };
     return { type: 'changing', reason: note === undefined ? CHANGING : `${CHANGING}; ${note}` };
   }
 
   /** Whether the awaited nodes hold all counters in time, and all others that can be reached. */
-  async #transfer(loop: Loop, { awaited }: Attendance): Promise<boolean> {
-    const missing = () => awaited.filter((address) => !isAlive(loop, address));
-    const isDone = () => isTransferred(loop) && missing().length === 0;
+  async #transfer(core: Core, { awaited }: ProbeResult): Promise<boolean> {
+    const missing = () => awaited.filter((address) => !isAlive(core, address));
+    const isDone = () => isTransferred(core) && missing().length === 0;
     for (let waited = 0; waited < CARRIED_OVER_WITHIN_MS; waited += GOSSIP_PAUSE_MS) {
       if (await until(isDone, GOSSIP_PAUSE_MS)) return true;
       // A node that has moved may not have known its address at the first hello. No other node dials it there.
@@ -90,18 +90,18 @@ export class Driver {
   }
 
   /** Why there cannot be a change now; null if there can. */
-  #refusal(loop: Loop, { members, heard }: Attendance): ConfigResult | null {
-    const { membership } = loop.members;
-    if (loop.alive.size < majority(membership.configuration.voters.length))
+  #refusal(core: Core, { members, heard }: ProbeResult): ConfigResult | null {
+    const { membership } = core.members;
+    if (core.alive.size < majority(membership.configuration.voters.length))
       return unavailable(
         `no majority of the present nodes can be reached; nothing was changed; ${SEE_RECOVERY}`,
       );
     if (heard < majority(members.length))
       return unavailable('no majority of the listed nodes answers; nothing was changed');
     const { voters } = membersOf(membership);
-    if (loop.members.isWhole && wholeVoters(loop).length >= majority(voters.length)) return null;
+    if (core.members.isCaughtUp && caughtUpVoters(core).length >= majority(voters.length)) return null;
     const shares = voters.map(
-      ({ name, address }) => `${address} ${Math.floor(100 * loop.members.carriedOver(name))} %`,
+      ({ name, address }) => `${address} ${Math.floor(100 * core.members.carriedOver(name))} %`,
     );
     return {
       type: 'conflict',
@@ -112,25 +112,25 @@ export class Driver {
 
   /** Asks the voters of `epoch` to decide. Returns null if they took this change. */
   async #decide(
-    loop: Loop,
+    core: Core,
     epoch: number,
-    found: Attendance,
+    found: ProbeResult,
     change: NodeChange,
   ): Promise<ConfigResult | null> {
     // Another change can be decided during each question. A proposal after that would undo it.
-    const isDecided = () => loop.members.membership.configuration.epoch > epoch;
-    const { address } = loop.members.membership;
+    const isDecided = () => core.members.membership.configuration.epoch > epoch;
+    const { address } = core.members.membership;
     if (!isDecided()) {
-      const refusal = this.#refusal(loop, found) ?? (await reserve(this.#options, found.newcomers, address));
+      const refusal = this.#refusal(core, found) ?? (await reserve(this.#options, found.newcomers, address));
       if (refusal !== null && !isDecided()) return refusal;
     }
-    if (!isDecided()) loop.propose(change);
+    if (!isDecided()) core.propose(change);
     if (!(await until(isDecided, DECIDED_WITHIN_MS))) {
-      loop.members.giveUp();
+      core.members.giveUp();
       const reason = 'the present nodes did not decide in time; the change may still happen, or not';
       return { type: 'undecided', reason: `${reason}: GET /config tells` };
     }
-    const { voters, leavers } = membersOf(loop.members.membership);
+    const { voters, leavers } = membersOf(core.members.membership);
     const areForgotten = !leavers.some(({ name }) => change.drained.includes(name));
     if (areForgotten && isSame(idsOf(voters), idsOf(change.voters))) return null;
     return conflict(`another change was decided first: the nodes are ${listOf(voters)}`);
@@ -156,19 +156,19 @@ function listOf(members: readonly Member[]): string {
 }
 
 /** The voters that can be reached and hold all counters. */
-function wholeVoters({ members, alive }: Loop): KnownNode[] {
+function caughtUpVoters({ members, alive }: Core): KnownNode[] {
   return membersOf(members.membership).voters.filter(
     ({ name }) => alive.has(name) && members.carriedOver(name) === 1,
   );
 }
 
-function isAlive({ members, alive }: Loop, address: Address): boolean {
+function isAlive({ members, alive }: Core, address: Address): boolean {
   const voter = membersOf(members.membership).voters.find((member) => member.address === address);
   return voter !== undefined && alive.has(voter.name);
 }
 
 /** Whether all voters that can be reached hold all counters, and a majority at least. */
-function isTransferred({ members, alive }: Loop): boolean {
+function isTransferred({ members, alive }: Core): boolean {
   const { voters } = membersOf(members.membership);
   const reached = voters.filter(({ name }) => alive.has(name));
   return (

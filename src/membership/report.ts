@@ -3,41 +3,41 @@ import { SEE_RECOVERY } from '../api/reasons.ts';
 import type { ConfigReport, Readiness } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
-import type { Loop } from '../node/core.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { Core } from '../node/core.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 
 /** Tracks since when each node has been reachable or unreachable. */
 export class Reachability {
   readonly #startedAt = new Date();
-  readonly #since = new Map<NodeName, Date>();
-  readonly #redis = new Map<NodeName, Address | undefined>();
+  readonly #since = new Map<NodeId, Date>();
+  readonly #redis = new Map<NodeId, Address | undefined>();
 
-  up(node: NodeName): void {
+  up(node: NodeId): void {
     this.#since.set(node, new Date());
   }
 
   /** Where the node serves clients of Redis, if it does. */
-  servesRedis(node: NodeName, address: Address | undefined): void {
+  servesRedis(node: NodeId, address: Address | undefined): void {
     this.#redis.set(node, address);
   }
 
-  down(node: NodeName): void {
+  down(node: NodeId): void {
     this.#since.set(node, new Date());
   }
 
-  since(node: NodeName): Date {
+  since(node: NodeId): Date {
     return this.#since.get(node) ?? this.#startedAt;
   }
 
-  redis(node: NodeName): Address | undefined {
+  redis(node: NodeId): Address | undefined {
     return this.#redis.get(node);
   }
 }
 
 export function reportOf(
   membership: Membership | null,
-  loop: Loop | null,
+  core: Core | null,
   reachability: Reachability,
 ): ConfigReport {
   if (membership === null) return { actors: [], epoch: 0, nodes: [], leavers: [] };
@@ -47,9 +47,9 @@ export function reportOf(
     actors: voters.map(({ address }) => address),
     epoch: configuration.epoch,
     nodes: voters.map(({ address, name: id }) => {
-      const node = { address, id, carriedOver: loop?.members.carriedOver(id) ?? 0 };
+      const node = { address, id, carriedOver: core?.members.carriedOver(id) ?? 0 };
       const since = reachability.since(id).toISOString();
-      const isReached = loop?.alive.has(id) ?? false;
+      const isReached = core?.alive.has(id) ?? false;
       const redis = reachability.redis(id);
       if (isReached && redis !== undefined) return { ...node, reachableSince: since, redis };
       return isReached ? { ...node, reachableSince: since } : { ...node, unreachableSince: since };
@@ -60,7 +60,7 @@ export function reportOf(
 
 const CATCHING_UP = 'this node is catching up on changes that it may have missed';
 
-export function readinessOf({ members, alive, freshness }: Loop, doubts: string): Readiness {
+export function readinessOf({ members, alive, freshness }: Core, doubts: string): Readiness {
   const { self } = members.membership;
   const { voters, before } = membersOf(members.membership);
   if (!voters.some(({ name }) => name === self)) {
@@ -72,7 +72,7 @@ export function readinessOf({ members, alive, freshness }: Loop, doubts: string)
     return { ready: false, reason: `no majority, ${reached}${doubts}; ${SEE_RECOVERY}` };
   // A `recovering` node is ready: if a whole cluster restarts, clients must be sent somewhere.
   if (freshness === 'behind') return { ready: false, reason: CATCHING_UP };
-  if (members.isWhole) return { ready: true, reason: `ready, ${reached}` };
+  if (members.isCaughtUp) return { ready: true, reason: `ready, ${reached}` };
   // All nodes carry counters over then. If each said that it is not ready, clients would be sent to none.
   if (before.some(({ name }) => name === self))
     return { ready: true, reason: `ready, ${reached}; the nodes change` };
@@ -81,9 +81,9 @@ export function readinessOf({ members, alive, freshness }: Loop, doubts: string)
 }
 
 /** Why a list of this node's counters could lack some of them, or have old values. Null if there is no such reason. */
-export function stalenessOf(loop: Loop): string | null {
-  if (loop.hasMajority && loop.freshness === 'current' && loop.members.isWhole) return null;
-  const { ready, reason } = readinessOf(loop, '');
+export function stalenessOf(core: Core): string | null {
+  if (core.hasMajority && core.freshness === 'current' && core.members.isCaughtUp) return null;
+  const { ready, reason } = readinessOf(core, '');
   if (!ready) return reason;
-  return loop.freshness === 'current' ? null : CATCHING_UP;
+  return core.freshness === 'current' ? null : CATCHING_UP;
 }

@@ -3,7 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { nodeEndpoint, normaliseNode } from '../cluster/addresses.ts';
+import { nodeEndpoint, normalizeNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance } from '../cluster/instance.ts';
 import { addressesOf, type Membership } from '../cluster/membership.ts';
@@ -75,7 +75,7 @@ export async function locate(
   if (found.length > 0) return membership.address;
   for (const peer of addressesOf(membership)) {
     const host = peer === membership.address ? null : await addressTowards(peer);
-    if (host !== null) return normaliseNode({ host, port: listen.port });
+    if (host !== null) return normalizeNode({ host, port: listen.port });
   }
   return membership.address;
 }
@@ -103,9 +103,9 @@ export function linkSettingsOf(
   instance: Instance,
   { redis }: Pick<Settings, 'redis'>,
 ): LinkSettings {
-  const { self: id, address: self, place, cluster } = membership;
-  const own = { self, id, place, nodes: addressesOf(membership), cluster, ...instance };
+  const { self: id, address: self, initialAddress, cluster } = membership;
+  const own = { self, id, initialAddress, nodes: addressesOf(membership), cluster, ...instance };
   if (redis === undefined || redis.port === 0) return own;
   const { host } = ['::', '0.0.0.0'].includes(redis.host) ? nodeEndpoint(self) : redis;
-  return { ...own, redis: normaliseNode({ host, port: redis.port }) };
+  return { ...own, redis: normalizeNode({ host, port: redis.port }) };
 }

@@ -3,7 +3,7 @@ import { counts, zero } from '../counter/state.ts';
 import type { Store } from '../engine/ports.ts';
 import { COUNTERS_A_PAGE } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 
 const GIVEN_UP_ADVICE =
   'This node answered them 202, and will not send them any more. The cluster may have counted them before.';
@@ -20,7 +20,7 @@ export function holdsVotes(store: Store): boolean {
 }
 
 /** Logs the pending increments of a node that is out for good, per counter. */
-export function logGivenUp(store: Store, self: NodeName, log: Log): void {
+export function logGivenUp(store: Store, self: NodeId, log: Log): void {
   for (let page = store.allPending(null, COUNTERS_A_PAGE); page.length > 0; ) {
     for (const counter of page) {
       const { pending, register } = store.load(counter) ?? {};

@@ -4,30 +4,30 @@ import { storeFailed, unavailable } from '../api/reasons.ts';
 import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import {
+  type ClusterState,
   firstMembership,
   invited,
   isOwnCluster,
   isUnmet,
   type Membership,
   membersOf,
-  type News,
 } from '../cluster/membership.ts';
 import { REMOVED } from '../cluster/membership-check.ts';
 import type { NodeStore } from '../engine/ports.ts';
 import { DECIDED_WITHIN_MS } from '../limits.ts';
 import { isSame } from '../membership/probe.ts';
-import { Driver } from '../membership/reconfiguration.ts';
+import { Reconfiguration } from '../membership/reconfiguration.ts';
 import { relay } from '../membership/relay.ts';
 import { identify } from '../membership/self-discovery.ts';
 import { holdsVotes } from '../membership/store-contents.ts';
 import type { Invitation } from '../transport/gossip.ts';
 import { FOREIGN, type Refusal } from '../transport/hello.ts';
-import type { Standing } from '../transport/questions.ts';
+import type { JoinStatus } from '../transport/questions.ts';
 import type { ClusterNode, ClusterNodeOptions } from './cluster-node.ts';
 
 const HAS_CONFIG: Refusal = { status: 200, reason: 'this node has a config' };
 
-export class Setup {
+export class Bootstrap {
   readonly #node: () => ClusterNode;
   readonly #store: NodeStore;
   readonly #options: Pick<ClusterNodeOptions, 'settings' | 'listening'>;
@@ -66,8 +66,8 @@ export class Setup {
 
   /** Why this node has a config but takes no part, though no peer refuses it. Null if that is not so. */
   get dormancy(): string | null {
-    const { loop, membership, admission } = this.#node();
-    if (loop !== null || membership === null || admission.refusal !== null) return null;
+    const { core, membership, admission } = this.#node();
+    if (core !== null || membership === null || admission.refusal !== null) return null;
     if (membership.hasLeft) return `this node ${REMOVED}`;
     return admission.isForgiven ? null : 'this node is starting, and finds out its address';
   }
@@ -79,34 +79,34 @@ export class Setup {
 
   /** Another node tells this one its configuration. This node may be new to it, or have missed a change. */
   async invited(invitation: Invitation): Promise<Refusal> {
-    const { loop, id } = this.#node();
-    if (loop === null || !isOwnCluster(loop.members.membership, invitation))
+    const { core, id } = this.#node();
+    if (core === null || !isOwnCluster(core.members.membership, invitation))
       return this.#inTurn(() => this.#invited(invitation));
     const { configuration, stores, moves, drained } = invitation;
-    if (configuration.epoch > loop.members.membership.configuration.epoch)
-      loop.receive(id, [{ type: 'configuration', configuration, stores, moves, drained }]);
+    if (configuration.epoch > core.members.membership.configuration.epoch)
+      core.receive(id, [{ type: 'configuration', configuration, stores, moves, drained }]);
     return HAS_CONFIG;
   }
 
   /** Tells the driver of a change whether this store can join its cluster. */
-  async standing(reservedBy: Address | null): Promise<Standing> {
-    const { loop, admission } = this.#node();
+  async joinStatus(reservedBy: Address | null): Promise<JoinStatus> {
+    const { core, admission } = this.#node();
     const obstacle = this.#obstacle();
     if (reservedBy !== null && obstacle === null) {
       this.#reserved = { by: reservedBy, until: performance.now() + DECIDED_WITHIN_MS };
-      if (loop !== null) await admission.reserve(reservedBy);
+      if (core !== null) await admission.reserve(reservedBy);
     }
-    const address = loop?.members.membership.address ?? null;
-    const epoch = loop?.members.membership.configuration.epoch ?? 0;
+    const address = core?.members.membership.address ?? null;
+    const epoch = core?.members.membership.configuration.epoch ?? 0;
     return { address, obstacle, isOldCopy: admission.refusal?.isOldCopy === true, epoch };
   }
 
   /** Why this store cannot be a newcomer. Its votes would be taken for those of the cluster. */
   #obstacle(): string | null {
-    const { loop, admission } = this.#node();
+    const { core, admission } = this.#node();
     if (admission.refusal?.isOldCopy) return 'runs on an old copy of its data';
-    if (loop !== null && !isUnmet(loop.members.membership)) {
-      const nodes = membersOf(loop.members.membership).voters.map(({ address }) => address);
+    if (core !== null && !isUnmet(core.members.membership)) {
+      const nodes = membersOf(core.members.membership).voters.map(({ address }) => address);
       return `belongs to another cluster, of ${nodes.join(', ')}`;
     }
     return holdsVotes(this.#store) ? 'holds counters that were counted outside this cluster' : null;
@@ -155,40 +155,40 @@ export class Setup {
    * Then it holds no vote, and never had a majority of its list.
    */
   #isFree(addresses: readonly Address[]): boolean {
-    const { loop } = this.#node();
-    if (loop === null) return true;
-    const { membership } = loop.members;
+    const { core } = this.#node();
+    if (core === null) return true;
+    const { membership } = core.members;
     return !isSame(membership.cluster, addresses) && isUnmet(membership) && !holdsVotes(this.#store);
   }
 
   #change(request: ConfigRequest): Promise<ConfigResult> {
     const node = this.#node();
-    const driver = new Driver({
+    const reconfiguration = new Reconfiguration({
       links: node.links,
       greet: async (addresses) => {
         if (node.membership !== null) await node.greet(node.membership, addresses);
       },
-      loop: () => node.loop,
+      core: () => node.core,
     });
-    return driver.change(request);
+    return reconfiguration.change(request);
   }
 
-  async #invited({ address, ...news }: Invitation): Promise<Refusal> {
+  async #invited({ address, ...state }: Invitation): Promise<Refusal> {
     const node = this.#node();
-    const { epoch, voters } = news.configuration;
+    const { epoch, voters } = state.configuration;
     if (this.dormancy !== null) return HAS_CONFIG;
-    if (node.loop !== null && (epoch === 1 || !isUnmet(node.loop.members.membership))) return HAS_CONFIG;
+    if (node.core !== null && (epoch === 1 || !isUnmet(node.core.members.membership))) return HAS_CONFIG;
     if (epoch > 1 && !voters.some(({ id }) => id === this.#store.identity))
       return { status: 409, reason: `${address} is another node in that config` };
     const { refusal } = node.admission;
     if (refusal?.isOldCopy) return { status: 409, reason: refusal.reason };
-    const obstacle = epoch === 1 || wasMember(node.membership, news) ? null : this.#obstacle();
+    const obstacle = epoch === 1 || wasMember(node.membership, state) ? null : this.#obstacle();
     if (obstacle !== null) return { status: 409, reason: `${address} ${obstacle}` };
     if (epoch > 1) await node.admission.forgive();
     const outcome =
       epoch === 1
-        ? await this.#configure({ addresses: news.cluster, forget: [], epoch: null })
-        : await this.#take(invited(this.#store.identity, address, news));
+        ? await this.#configure({ addresses: state.cluster, forget: [], epoch: null })
+        : await this.#take(invited(this.#store.identity, address, state));
     if (outcome.type === 'configured') return { status: 200, reason: 'configured' };
     return { status: outcome.type === 'unavailable' ? 503 : 409, reason: outcome.reason };
   }
@@ -203,10 +203,11 @@ export class Setup {
 }
 
 /** Whether the votes of this store were given in the cluster that `news` is of. */
-function wasMember(membership: Membership | null, news: News): boolean {
-  if (membership === null || !isOwnCluster(membership, news)) return false;
+function wasMember(membership: Membership | null, state: ClusterState): boolean {
+  if (membership === null || !isOwnCluster(membership, state)) return false;
   return (
-    membership.configuration.epoch > 1 || news.stores[membership.place]?.includes(membership.self) === true
+    membership.configuration.epoch > 1 ||
+    state.stores[membership.initialAddress]?.includes(membership.self) === true
   );
 }
 

@@ -16,12 +16,12 @@ import {
 import type { NodeStore } from '../engine/ports.ts';
 import { FLUSH_GROUP, FLUSH_GROUP_MS, ticks } from '../limits.ts';
 import { Admission, doubts } from '../membership/admission.ts';
-import { Twins } from '../membership/clone-detection.ts';
+import { CloneDetector } from '../membership/clone-detection.ts';
 import { Reachability, readinessOf } from '../membership/report.ts';
 import { isHere, linkSettingsOf, locate } from '../membership/self-discovery.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
 import type { TraceFile } from '../trace/file.ts';
 import { Tracing } from '../trace/recorder.ts';
@@ -29,7 +29,7 @@ import { INVITATION_PATH } from '../transport/gossip.ts';
 import type { Hello, LinkSettings } from '../transport/hello.ts';
 import type { Links, LinksListener } from '../transport/links.ts';
 import type { Asked } from '../transport/questions.ts';
-import { Loop } from './core.ts';
+import { Core } from './core.ts';
 
 const WRONG_CLOCK =
   'Windows and TTLs follow cluster time and are not affected. Correct this clock, for example with NTP; a step is safe.';
@@ -57,13 +57,13 @@ export interface ClusterNodeOptions {
 export class ClusterNode {
   readonly links: Links;
   readonly admission: Admission;
-  readonly twins: Twins;
+  readonly cloneDetector: CloneDetector;
   readonly reachability = new Reachability();
   readonly clock: ClusterClock;
   readonly #options: ClusterNodeOptions;
   readonly #instance: Instance;
   #membership: Membership | null = null;
-  #loop: Loop | null = null;
+  #core: Core | null = null;
   #failure: Error | null = null;
   /** The last sequence number of the earlier loops of this process. */
   #lastSequence = 0;
@@ -78,14 +78,14 @@ export class ClusterNode {
     this.#options = options;
     const { identity, incarnation } = options.store;
     this.#instance = { identity, incarnation, boot: options.boot };
-    const news = () => {
+    const clusterState = () => {
       if (this.#membership === null) throw new Error('there is no config to tell');
       const { cluster, configuration, stores, moves, drained } = this.#membership;
       return { cluster, configuration, stores, moves, drained };
     };
-    this.twins = new Twins({
+    this.cloneDetector = new CloneDetector({
       links: () => this.links,
-      remembered: (peer) => this.#loop?.instanceOf(peer) ?? this.#membership?.peers[peer] ?? null,
+      remembered: (peer) => this.#core?.instanceOf(peer) ?? this.#membership?.peers[peer] ?? null,
       addressOf: (peer) => this.addressOf(peer),
       cleared: (hello) => this.#isStopping || this.admission.judge(hello),
     });
@@ -94,9 +94,9 @@ export class ClusterNode {
       instance: this.#instance,
       durability: options.settings.durability,
       membership: () => this.#membership,
-      twins: this.twins,
+      cloneDetector: this.cloneDetector,
       removed: ({ from }) =>
-        void this.links.inquire(from, INVITATION_PATH, { json: { ...news(), address: from } }),
+        void this.links.inquire(from, INVITATION_PATH, { json: { ...clusterState(), address: from } }),
       moved: (hello) => void this.#moved(hello),
       refused: (reason) => this.#leave(reason),
     });
@@ -106,30 +106,30 @@ export class ClusterNode {
         this.reachability.up(peer);
         this.reachability.servesRedis(peer, hello.redis);
         this.clock.peersChanged();
-        this.#loop?.linkUp(peer, hello, hello.place);
-        this.twins.linkUp(hello);
+        this.#core?.linkUp(peer, hello, hello.initialAddress);
+        this.cloneDetector.linkUp(hello);
       },
       down: (peer) => {
         this.reachability.down(peer);
         this.clock.peersChanged();
-        this.#loop?.linkDown(peer);
+        this.#core?.linkDown(peer);
       },
-      receive: (from, messages) => this.#loop?.receive(from, messages),
+      receive: (from, messages) => this.#core?.receive(from, messages),
       receiveClock: (from, message) => this.clock.receive(from, message),
       admit: (hello) => this.admission.judge(hello),
       known: (address, id) => {
         const name = this.#membership === null ? null : nameAt(this.#membership, address, id);
-        return name === null ? null : this.twins.known(name);
+        return name === null ? null : this.cloneDetector.known(name);
       },
-      news,
+      clusterState,
       asked: options.asked,
       invited: options.invited,
     });
   }
 
   /** Null while this node has no config, or is refused. */
-  get loop(): Loop | null {
-    return this.#loop;
+  get core(): Core | null {
+    return this.#core;
   }
 
   get membership(): Membership | null {
@@ -141,7 +141,7 @@ export class ClusterNode {
   }
 
   /** The id of this node, which is the identity of its store. */
-  get id(): NodeName {
+  get id(): NodeId {
     return this.#options.store.identity;
   }
 
@@ -153,7 +153,7 @@ export class ClusterNode {
   /** Null if this node has no loop. */
   get readiness(): Readiness | null {
     if (this.#isStopping) return { ready: false, reason: 'this node is stopping' };
-    return this.#loop === null ? null : readinessOf(this.#loop, this.doubts);
+    return this.#core === null ? null : readinessOf(this.#core, this.doubts);
   }
 
   /** Takes part again if the store has a config. Rejects if another process serves as this node. */
@@ -182,7 +182,7 @@ export class ClusterNode {
   /** Finds this node's address and takes part again, if the address was not known before the node listened. */
   async locate(): Promise<void> {
     const membership = this.#membership;
-    if (membership === null || this.#loop !== null || membership.hasLeft) return;
+    if (membership === null || this.#core !== null || membership.hasLeft) return;
     const { log, settings, listening } = this.#options;
     const { advertise = null } = settings;
     const address = await locate(membership, { advertise, listen: listening(), ask: this.links.whoAmI });
@@ -198,8 +198,8 @@ export class ClusterNode {
 
   /** Takes part with another membership. Resolves with an error if the store fails. */
   async replace(membership: Membership): Promise<Error | null> {
-    const former = this.#loop;
-    this.#loop = null;
+    const former = this.#core;
+    this.#core = null;
     if (former !== null) await new Promise<void>((resolve) => former.settle(resolve));
     former?.abandon(LIST_CHANGED);
     this.#lastSequence = former?.lastSequence ?? this.#lastSequence;
@@ -220,14 +220,14 @@ export class ClusterNode {
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.links.close();
-    const loop = this.#loop;
-    if (loop !== null) await new Promise<void>((resolve) => loop.settle(resolve));
+    const core = this.#core;
+    if (core !== null) await new Promise<void>((resolve) => core.settle(resolve));
     this.#hasSettled = true;
     this.#endTrace();
   }
 
   /** People name nodes by their addresses. */
-  addressOf(node: NodeName): Address {
+  addressOf(node: NodeId): Address {
     return this.#membership === null ? node : (memberNamed(this.#membership, node)?.address ?? node);
   }
 
@@ -241,7 +241,7 @@ export class ClusterNode {
         this.#membership === null ? [] : membersOf(this.#membership).voters.map(({ name }) => name),
       linked: () => this.links.alive(),
       send: (to, message) => this.links.sendClock(to, message),
-      synchronized: () => this.#loop?.clockSynchronized(),
+      synchronized: () => this.#core?.clockSynchronized(),
       failed: (reason) => log('warn', 'no cluster time', { reason, advice: NO_CLUSTER_TIME }),
       wrong: (offset) => {
         const reason = `it is ${(Math.abs(offset) / 1_000).toFixed(1)} s ${offset > 0 ? 'ahead of' : 'behind'} cluster time`;
@@ -257,7 +257,7 @@ export class ClusterNode {
     const tracer = trace?.begin(self, membership.address, nodes, this.#instance.identity) ?? null;
     const tracing = tracer === null ? undefined : new Tracing(tracer, self);
     this.#endTrace = () => tracer?.end();
-    this.#loop = new Loop({
+    this.#core = new Core({
       membership,
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(this.links) ?? this.links,
@@ -314,15 +314,15 @@ export class ClusterNode {
     this.#verifying.delete(from);
     if (found.get(from) !== id) return;
     this.#options.log('info', 'node moved', { peer: from, store: id });
-    this.#loop?.members.moved(id, from, incarnation);
+    this.#core?.members.moved(id, from, incarnation);
   }
 
   /** Stops taking part in the cluster. */
   #leave(reason: string): void {
-    const loop = this.#loop;
-    this.#loop = null;
-    this.#lastSequence = loop?.lastSequence ?? this.#lastSequence;
-    loop?.abandon(new Error(reason));
+    const core = this.#core;
+    this.#core = null;
+    this.#lastSequence = core?.lastSequence ?? this.#lastSequence;
+    core?.abandon(new Error(reason));
     this.links.leave('this node is refused');
     this.#endTrace();
   }

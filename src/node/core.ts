@@ -6,27 +6,27 @@ import type { CounterInput } from '../counter/counter.ts';
 import type { Key } from '../counter/keys.ts';
 import { type Operation, setsExpiry } from '../counter/operation.ts';
 import { dependsOnTime } from '../counter/state.ts';
-import { Counters } from '../engine/cache.ts';
-import { Turns } from '../engine/engine.ts';
+import { Cache } from '../engine/cache.ts';
+import { Engine } from '../engine/engine.ts';
 import { readExpiring } from '../engine/expiring-read.ts';
-import type { FlushesOptions } from '../engine/group-commit.ts';
+import type { GroupCommitOptions } from '../engine/group-commit.ts';
 import { Overload } from '../engine/overload.ts';
 import type { NamedRegister, PeerMessage, Schedule, Store, Transport } from '../engine/ports.ts';
-import { type Done, type LoopReply, Requests } from '../engine/requests.ts';
+import { type CoreReply, type Done, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
 import { readable } from '../engine/store-errors.ts';
 import { Values } from '../engine/values.ts';
 import { HOT_COUNTERS, NOTIFY_INTERVAL, OPERATIONS_PER_BATCH } from '../limits.ts';
 import { Members } from '../membership/members.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import { CatchUp, type Freshness } from '../sync/catch-up.ts';
 import { PageReader, type PageReply } from '../sync/page-reader.ts';
 import type { Tracing } from '../trace/recorder.ts';
 
-export interface LoopOptions
-  extends Pick<FlushesOptions, 'store' | 'delay' | 'flushGroup'>,
-    Omit<NodeEnvironmentOptions, 'incarnation' | 'inCompany' | 'isTraced' | 'view'> {
+export interface CoreOptions
+  extends Pick<GroupCommitOptions, 'store' | 'delay' | 'flushGroup'>,
+    Omit<NodeEnvironmentOptions, 'incarnation' | 'hasConcurrentRequests' | 'isTraced' | 'view'> {
   readonly membership: Membership;
   readonly transport: Transport;
   readonly schedule: Schedule;
@@ -44,18 +44,18 @@ export interface LoopOptions
   readonly tracing?: Tracing | undefined;
 }
 
-const NO_TIME: LoopReply = { type: 'no time' };
+const NO_TIME: CoreReply = { type: 'no time' };
 
 /**
  * All counters of a node, and what keeps them in step with the other nodes (docs/how-it-works.md, "The loop").
  * `turns.ts` has the loop itself.
  */
-export class Loop {
-  readonly #options: LoopOptions;
+export class Core {
+  readonly #options: CoreOptions;
   readonly #environment: NodeEnvironment;
   readonly #store: Store;
-  readonly #counters: Counters;
-  readonly #turns: Turns;
+  readonly #cache: Cache;
+  readonly #engine: Engine;
   readonly #overload: Overload;
   readonly #members: Members;
   readonly #catchUp: CatchUp;
@@ -64,9 +64,9 @@ export class Loop {
   readonly #pages: PageReader;
   readonly #requests = new Requests();
   /** Messages that came while a later configuration was being stored. */
-  #deferred: { readonly from: NodeName; readonly messages: readonly PeerMessage[] }[] = [];
+  #deferred: { readonly from: NodeId; readonly messages: readonly PeerMessage[] }[] = [];
 
-  constructor(options: LoopOptions) {
+  constructor(options: CoreOptions) {
     const { membership } = options;
     const store = readable(options.store);
     this.#options = options;
@@ -76,68 +76,67 @@ export class Loop {
       view: viewOf(membership.self, membership.configuration, membership.stores, membership.drained),
       incarnation: store.incarnation,
       isTraced: options.tracing !== undefined,
-      inCompany: () => this.#requests.areMany,
+      hasConcurrentRequests: () => this.#requests.hasConcurrent,
     });
-    const isSwept = (counter: string) => this.#members.isSwept(counter);
-    this.#counters = new Counters(store, this.#environment, isSwept, options.hotCounters ?? HOT_COUNTERS);
-    this.#turns = new Turns({
+    const isBehindCursor = (counter: string) => this.#members.isBehindCursor(counter);
+    this.#cache = new Cache(store, this.#environment, isBehindCursor, options.hotCounters ?? HOT_COUNTERS);
+    this.#engine = new Engine({
       ...options,
       store,
       environment: this.#environment,
-      counters: this.#counters,
+      cache: this.#cache,
       requests: this.#requests,
       failed: (error) => {
         this.#pages.interrupt(error);
         options.failed(error);
       },
     });
-    this.#overload = new Overload(this.#environment, this.#counters, this.#turns);
-    const { flushes } = this.#turns;
+    this.#overload = new Overload(this.#environment, this.#cache, this.#engine);
+    const { groupCommit } = this.#engine;
     const shared = {
       store,
       environment: this.#environment,
-      turns: this.#turns,
-      send: (to: NodeName, message: PeerMessage) => this.#turns.send(to, message),
-      whenDurable: (run: () => void) => flushes.after(() => this.#turns.attempt(run)),
-      isWhole: () => this.#members.isWhole,
-      isInUse: () => this.#environment.now - this.#turns.steppedAt <= NOTIFY_INTERVAL,
+      engine: this.#engine,
+      send: (to: NodeId, message: PeerMessage) => this.#engine.send(to, message),
+      whenDurable: (run: () => void) => groupCommit.after(() => this.#engine.attempt(run)),
+      isCaughtUp: () => this.#members.isCaughtUp,
+      isInUse: () => this.#environment.now - this.#engine.steppedAt <= NOTIFY_INTERVAL,
       read: (counter: string, done: Done) => this.read(counter, false, done),
     };
     this.#members = new Members({
       ...shared,
       membership,
-      remember: (changed, when) => flushes.remember(changed, when),
+      remember: (changed, when) => groupCommit.persistMembership(changed, when),
       entered: (isNewEpoch) => this.#entered(isNewEpoch),
       hasPending: () =>
-        store.allPending(null, 1).length > 0 ||
-        this.#counters.all().some(({ counter }) => counter.isCounting),
+        store.allPending(null, 1).length > 0 || this.#cache.all().some(({ counter }) => counter.isCounting),
       left: () => options.left?.(),
       pageSize: options.pageSize,
-      load: (counter) => this.#counters.load(counter),
-      unknownBetween: (after, until, limit) => this.#counters.unknownBetween(after, until, limit),
-      isTransferred: (counter) => this.#counters.isTransferred(counter),
-      inMemory: (counter) => this.#counters.peek(counter)?.counter.register ?? null,
-      transfer: (counter) => this.#turns.put(this.#turns.load(counter), { type: 'transfer' }),
-      afterFlush: (run) => flushes.afterNext(() => this.#turns.attempt(run)),
-      adopt: (registers, done) => this.#counters.adopt(registers, flushes, () => this.#turns.attempt(done)),
+      load: (counter) => this.#cache.load(counter),
+      unknownBetween: (after, until, limit) => this.#cache.unknownBetween(after, until, limit),
+      isTransferred: (counter) => this.#cache.isTransferred(counter),
+      inMemory: (counter) => this.#cache.peek(counter)?.counter.register ?? null,
+      transfer: (counter) => this.#engine.put(this.#engine.load(counter), { type: 'transfer' }),
+      afterFlush: (run) => groupCommit.afterNext(() => this.#engine.attempt(run)),
+      adopt: (registers, done) => this.#cache.adopt(registers, groupCommit, () => this.#engine.attempt(done)),
     });
     this.#catchUp = new CatchUp({
       ...shared,
       peers: membership.peers,
       isNew: membership.cursor !== null && Object.keys(membership.peers).length === 0,
       remember: (peers, when) => this.#members.rememberPeers(peers, when),
-      hurry: () => flushes.hurryAll(),
-      doubt: () => this.#counters.doubtAll(),
+      flushAllNow: () => groupCommit.flushAllNow(),
+      doubt: () => this.#cache.doubtAll(),
       notice: (from, counter, { ballot, slot }) => {
         const message = { type: 'chosen', ballot, slot } as const;
-        this.#turns.put(this.#counters.get(counter), { type: 'message', from, message });
+        this.#engine.put(this.#cache.get(counter), { type: 'message', from, message });
       },
-      chosen: (counter) => this.#counters.chosen(counter),
+      chosen: (counter) => this.#cache.chosen(counter),
     });
     this.#values = new Values({
       ...shared,
       clock: options.clock,
-      counters: this.#counters,
+      cache: this.#cache,
       tracing: options.tracing,
     });
     this.#pages = new PageReader({
@@ -145,13 +144,13 @@ export class Loop {
       ...shared,
       readState: (counter, done) =>
         this.#readRound(counter, false, this.#environment.now + options.readTimeout, done),
-      load: (counter) => this.#counters.peek(counter)?.durable ?? store.load(counter),
+      load: (counter) => this.#cache.peek(counter)?.durable ?? store.load(counter),
       later: (run) => {
-        this.#turns.schedule();
-        options.schedule(() => this.#turns.attempt(run));
+        this.#engine.schedule();
+        options.schedule(() => this.#engine.attempt(run));
       },
     });
-    this.#resubmission = new Resubmission(store, this.#environment, (counter) => this.#turns.load(counter));
+    this.#resubmission = new Resubmission(store, this.#environment, (counter) => this.#engine.load(counter));
     options.tracing?.entered(this.#environment);
   }
 
@@ -160,7 +159,7 @@ export class Loop {
     return this.#environment.lastSequence;
   }
 
-  get alive(): ReadonlySet<NodeName> {
+  get alive(): ReadonlySet<NodeId> {
     return this.#environment.alive;
   }
 
@@ -174,26 +173,26 @@ export class Loop {
     return this.#catchUp.freshness;
   }
 
-  instanceOf(node: NodeName): PeerMemory | null {
+  instanceOf(node: NodeId): PeerMemory | null {
     return this.#catchUp.instanceOf(node);
   }
 
-  get members(): Pick<Members, 'membership' | 'carriedOver' | 'isWhole' | 'giveUp' | 'moved'> {
+  get members(): Pick<Members, 'membership' | 'carriedOver' | 'isCaughtUp' | 'giveUp' | 'moved'> {
     return this.#members;
   }
 
   /** Asks the voters to decide on the next configuration. `entered` reports the result. */
   propose(change: NodeChange): void {
     this.#members.propose(change);
-    this.#turns.schedule();
+    this.#engine.schedule();
   }
 
-  get counters(): Pick<Counters, 'size' | 'led' | 'chosen'> {
-    return this.#counters;
+  get cache(): Pick<Cache, 'size' | 'led' | 'chosen'> {
+    return this.#cache;
   }
 
   increment(counter: string, amount: bigint, done: Done): void {
-    this.#request(counter, this.#changeRefusal(counter), done, (request) => ({
+    this.#request(counter, this.#writeRejection(counter), done, (request) => ({
       type: 'increment',
       request,
       amount,
@@ -201,8 +200,8 @@ export class Loop {
   }
 
   step(counter: string, step: Operation, key: Key | null, done: Done): void {
-    const refusal = this.#lacksTime(counter, [step]) ? NO_TIME : this.#changeRefusal(counter);
-    this.#request(counter, refusal, done, (request) => ({ type: 'step', request, step, key }));
+    const rejection = this.#lacksTime(counter, [step]) ? NO_TIME : this.#writeRejection(counter);
+    this.#request(counter, rejection, done, (request) => ({ type: 'step', request, step, key }));
   }
 
   /**
@@ -212,18 +211,18 @@ export class Loop {
   transact(
     counter: string,
     steps: readonly Operation[],
-    done: (replies: readonly LoopReply[]) => void,
+    done: (replies: readonly CoreReply[]) => void,
   ): void {
     if (steps.length === 0 || steps.length > OPERATIONS_PER_BATCH)
       throw new RangeError(
         `a transaction needs 1 to ${OPERATIONS_PER_BATCH} operations, not ${steps.length}`,
       );
-    const refusal = this.#lacksTime(counter, steps) ? NO_TIME : this.#changeRefusal(counter, steps.length);
-    if (refusal !== null) {
-      done(steps.map(() => refusal));
+    const rejection = this.#lacksTime(counter, steps) ? NO_TIME : this.#writeRejection(counter, steps.length);
+    if (rejection !== null) {
+      done(steps.map(() => rejection));
       return;
     }
-    const replies = new Array<LoopReply>(steps.length);
+    const replies = new Array<CoreReply>(steps.length);
     let missing = steps.length;
     const requests = steps.map((step, at) => {
       const request = this.#requests.add((reply) => {
@@ -246,33 +245,33 @@ export class Loop {
 
   /** Reads the counters after the name `after`, at most `limit`, each as consistently as `read` does. */
   readPage(after: string | null, limit: number, done: (reply: PageReply) => void): void {
-    const refusal = this.#refusal();
-    if (refusal === null) this.#pages.read(after, limit, done);
-    else done(refusal);
+    const rejection = this.#rejection();
+    if (rejection === null) this.#pages.read(after, limit, done);
+    else done(rejection);
   }
 
   /** At most `limit` counters that start with `prefix` and follow `after`, in byte order, from memory or the store. */
   registers(after: string | null, limit: number, prefix = ''): NamedRegister[] {
-    return this.#counters.page(after, limit, prefix);
+    return this.#cache.page(after, limit, prefix);
   }
 
   value(counter: string, done: Done): void {
     this.#values.show(counter, done);
   }
 
-  receive(from: NodeName, messages: readonly PeerMessage[]): void {
-    if (this.#turns.failure !== null) return;
+  receive(from: NodeId, messages: readonly PeerMessage[]): void {
+    if (this.#engine.failure !== null) return;
     if (this.#members.isClosing) {
       this.#deferred.push({ from, messages });
       return;
     }
     const { isInboxFull } = this.#overload;
-    this.#turns.attempt(() => {
+    this.#engine.attempt(() => {
       for (const message of messages) {
         if (message.type === 'counter') {
           if (isInboxFull || this.#overload.drops(message.counter, message.message)) continue;
           const input = { type: 'message', from, message: message.message } as const;
-          this.#turns.put(this.#turns.load(message.counter), input);
+          this.#engine.put(this.#engine.load(message.counter), input);
         } else if (message.type === 'changes' || message.type === 'changed')
           this.#catchUp.receive(from, message);
         else if (message.type === 'readPage' || message.type === 'readPageReply')
@@ -286,23 +285,23 @@ export class Loop {
         }
       }
     });
-    this.#turns.schedule();
+    this.#engine.schedule();
   }
 
   /** `place`: the address at which `node` was listed first. */
-  linkUp(node: NodeName, instance: Instance, place: Address): void {
+  linkUp(node: NodeId, instance: Instance, initialAddress: Address): void {
     this.#options.tracing?.link('link up', node);
     this.#environment.linkUp(node);
-    this.#members.linkUp(node, place);
+    this.#members.linkUp(node, initialAddress);
     this.#catchUp.linkUp(node, instance);
     this.#livenessChanged();
   }
 
-  linkDown(node: NodeName): void {
+  linkDown(node: NodeId): void {
     this.#options.tracing?.link('link down', node);
     const hadMajority = this.hasMajority;
     this.#environment.linkDown(node);
-    this.#turns.attempt(() => {
+    this.#engine.attempt(() => {
       this.#catchUp.linkDown(node, hadMajority);
       this.#members.linkDown();
     });
@@ -316,60 +315,60 @@ export class Loop {
 
   /** Advances the clock of all timeouts. Call it every TICK_MS. */
   tick(): void {
-    if (this.#turns.failure !== null) return;
+    if (this.#engine.failure !== null) return;
     this.#environment.now += 1;
-    this.#turns.wake();
-    this.#turns.attempt(() => {
+    this.#engine.wake();
+    this.#engine.attempt(() => {
       this.#members.tick();
       this.#resubmission.tick();
       this.#catchUp.tick();
       this.#pages.tick();
     });
-    this.#turns.flushes.tick(this.#environment.now);
-    this.#turns.finish();
+    this.#engine.groupCommit.tick(this.#environment.now);
+    this.#engine.finish();
   }
 
   /** Makes everything durable, then calls `done`. Also calls it if the store has failed. */
   settle(done: () => void): void {
-    const { flushes } = this.#turns;
-    while (this.#turns.backlog > 0 && this.#turns.failure === null) this.#turns.run();
-    flushes.hurryAll();
-    this.#turns.finish();
-    flushes.whenIdle(done);
+    const { groupCommit } = this.#engine;
+    while (this.#engine.backlog > 0 && this.#engine.failure === null) this.#engine.run();
+    groupCommit.flushAllNow();
+    this.#engine.finish();
+    groupCommit.whenIdle(done);
   }
 
   #readRound(counter: string, all: boolean, deadline: number, done: Done): void {
-    this.#request(counter, this.#refusal(), done, (request) => ({ type: 'read', request, all, deadline }));
+    this.#request(counter, this.#rejection(), done, (request) => ({ type: 'read', request, all, deadline }));
   }
 
   #request(
     counter: string,
-    refusal: LoopReply | null,
+    rejection: CoreReply | null,
     done: Done,
     input: (request: number) => CounterInput,
   ): void {
-    if (refusal !== null) {
-      done(refusal);
+    if (rejection !== null) {
+      done(rejection);
       return;
     }
     this.#enqueue(counter, input(this.#requests.add(done)));
   }
 
   #enqueue(counter: string, input: CounterInput): void {
-    this.#turns.attempt(() => this.#turns.put(this.#turns.load(counter), input));
-    this.#turns.schedule();
+    this.#engine.attempt(() => this.#engine.put(this.#engine.load(counter), input));
+    this.#engine.schedule();
   }
 
   /** Whether `steps` need the time and the clock has failed. During a short outage they wait for it instead. */
   #lacksTime(counter: string, steps: readonly Operation[]): boolean {
     if (!this.#options.clock.hasFailed) return false;
-    const chosen = this.#turns.attempt(() => this.#counters.chosen(counter));
+    const chosen = this.#engine.attempt(() => this.#cache.chosen(counter));
     return steps.some(setsExpiry) || dependsOnTime(chosen?.state);
   }
 
   /** Why this node takes no requests now; null if it does. */
-  #refusal(requests = 1): Extract<LoopReply, { type: 'failed' | 'overloaded' | 'removed' }> | null {
-    if (this.#turns.failure !== null) return { type: 'failed', error: this.#turns.failure };
+  #rejection(requests = 1): Extract<CoreReply, { type: 'failed' | 'overloaded' | 'removed' }> | null {
+    if (this.#engine.failure !== null) return { type: 'failed', error: this.#engine.failure };
     if (!this.#requests.admits(requests)) return { type: 'overloaded' };
     if (this.#environment.isVoter) return null;
     const { voters } = this.#members.membership.configuration;
@@ -377,28 +376,28 @@ export class Loop {
   }
 
   /** Unlike a read, a change can outlive its request, so it is also subject to load shedding. */
-  #changeRefusal(counter: string, requests = 1): LoopReply | null {
-    return this.#refusal(requests) ?? (this.#overload.rejects(counter) ? { type: 'overloaded' } : null);
+  #writeRejection(counter: string, requests = 1): CoreReply | null {
+    return this.#rejection(requests) ?? (this.#overload.rejects(counter) ? { type: 'overloaded' } : null);
   }
 
   #entered(isNewEpoch: boolean): void {
     this.#options.entered?.(this.#members.membership);
     this.#options.tracing?.entered(this.#environment);
-    if (isNewEpoch) this.#turns.enterEpoch();
+    if (isNewEpoch) this.#engine.enterEpoch();
     this.#livenessChanged();
     for (const { from, messages } of this.#deferred.splice(0)) this.receive(from, messages);
   }
 
   #livenessChanged(): void {
-    if (this.#turns.failure !== null) return;
-    for (const entry of this.#counters.busy()) this.#turns.put(entry, { type: 'liveness' });
+    if (this.#engine.failure !== null) return;
+    for (const entry of this.#cache.busy()) this.#engine.put(entry, { type: 'liveness' });
     this.#resubmission.livenessChanged();
-    this.#turns.schedule();
+    this.#engine.schedule();
   }
 
   /** Stops at once: nothing is sent or written any more. Requests under way get `error`. */
   abandon(error: Error): void {
-    this.#turns.abandon(error);
+    this.#engine.abandon(error);
     this.#pages.interrupt(error);
   }
 }

@@ -4,7 +4,7 @@ import type { Log } from '../observe/log.ts';
 const ADVICE = 'Free some space, or move the data to a larger disk. A node whose disk is full ends.';
 
 /** Returns a function that checks the disk, and warns when little room is left. `free`: null if that is unknown. */
-export function roomLog(log: Log, directory: string, free: () => Promise<number | null>) {
+export function diskMonitor(log: Log, directory: string, free: () => Promise<number | null>) {
   let isLow = false;
   return async (): Promise<void> => {
     const bytes = await free().catch(() => null);

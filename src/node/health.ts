@@ -8,7 +8,7 @@ const EVERY = ticks(1_000);
 const LOOKS_UNTIL_WARNING = 3;
 
 /** Logs that this node does not serve, and why, and that it serves again. */
-export class ServingLog {
+export class HealthLog {
   readonly #log: Log;
   readonly #readiness: () => Readiness;
   #ticks = 0;
@@ -16,7 +16,7 @@ export class ServingLog {
   /** Checks in a row with the same result. */
   #looks = 0;
   /** The readiness that was logged last. */
-  #told: Readiness | null = null;
+  #logged: Readiness | null = null;
 
   constructor(log: Log, readiness: () => Readiness) {
     this.#log = log;
@@ -30,9 +30,9 @@ export class ServingLog {
     const isSame = this.#found?.ready === ready && (ready || this.#found.reason === reason);
     this.#looks = isSame ? this.#looks + 1 : 1;
     this.#found = { ready, reason };
-    const isTold = this.#told?.ready === ready && (ready || this.#told.reason === reason);
-    if (isTold || (!ready && this.#looks < LOOKS_UNTIL_WARNING)) return;
-    this.#told = this.#found;
+    const isLogged = this.#logged?.ready === ready && (ready || this.#logged.reason === reason);
+    if (isLogged || (!ready && this.#looks < LOOKS_UNTIL_WARNING)) return;
+    this.#logged = this.#found;
     if (ready) this.#log('info', 'ready', { reason });
     else
       this.#log('warn', 'not ready', { reason, advice: 'See which nodes this one reaches: quorate status' });

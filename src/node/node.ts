@@ -33,7 +33,7 @@ import { TraceFile } from '../trace/file.ts';
 import { createInquiries } from '../transport/inquiry.ts';
 import { createLinks } from '../transport/links.ts';
 import { ID_PATH } from '../transport/peer-routes.ts';
-import { roomLog } from './disk-monitor.ts';
+import { diskMonitor } from './disk-monitor.ts';
 import { Service } from './service.ts';
 
 const BUG_ADVICE = 'The node goes on. This is a bug: please report this line.';
@@ -161,7 +161,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   }
   const clock = setInterval(() => service.tick(), TICK_MS);
   const dismissals = setInterval(() => redis?.dismiss(), DISMISS_EVERY_MS);
-  const room = roomLog(log, directory, () => freeBytes(directory));
+  const room = diskMonitor(log, directory, () => freeBytes(directory));
   void room();
   const looks = setInterval(room, ROOM_EVERY_MS);
   const { identity, incarnation } = store;

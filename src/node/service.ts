@@ -29,7 +29,7 @@ import type {
 import type { Address } from '../cluster/configuration.ts';
 import { existsAt, hasTtl, totalAt } from '../counter/state.ts';
 import type { NodeStore } from '../engine/ports.ts';
-import type { LoopReply } from '../engine/requests.ts';
+import type { CoreReply } from '../engine/requests.ts';
 import { storedPage, valuesAlone } from '../engine/stored-page.ts';
 import { ISOLATION_GRACE, PENDING_LOOKED_AT, STATS_MAX_AGE_MS } from '../limits.ts';
 import { reportOf, stalenessOf } from '../membership/report.ts';
@@ -37,10 +37,10 @@ import { logGivenUp } from '../membership/store-contents.ts';
 import { explain } from '../observe/explain.ts';
 import type { PageReply } from '../sync/page-reader.ts';
 import type { Links } from '../transport/links.ts';
-import { Setup } from './bootstrap.ts';
+import { Bootstrap } from './bootstrap.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
-import type { Loop } from './core.ts';
-import { ServingLog } from './health.ts';
+import type { Core } from './core.ts';
+import { HealthLog } from './health.ts';
 import { Watches } from './watches.ts';
 
 type Done = (outcome: Outcome) => void;
@@ -49,7 +49,7 @@ const UNCONFIGURED = 'this node is not configured yet: POST /config {"actors": [
 
 export class Service implements CounterService {
   readonly #node: ClusterNode;
-  readonly #setup: Setup;
+  readonly #bootstrap: Bootstrap;
   readonly #store: NodeStore;
   readonly #reasons: Reasons;
   readonly #watches = new Watches((counter, done) => {
@@ -64,25 +64,25 @@ export class Service implements CounterService {
   #stats: NodeStats = { counters: 0, led: 0, pending: 0 };
   #statsAt = -Infinity;
   /** Null while this node stops. */
-  #serving: ServingLog | null;
+  #health: HealthLog | null;
 
   constructor(options: Omit<ClusterNodeOptions, 'invited' | 'asked'>) {
     this.#store = options.store;
-    this.#setup = new Setup(() => this.#node, options);
+    this.#bootstrap = new Bootstrap(() => this.#node, options);
     this.#node = new ClusterNode({
       ...options,
-      invited: (invitation) => this.#setup.invited(invitation),
+      invited: (invitation) => this.#bootstrap.invited(invitation),
       asked: (question) =>
-        question.type === 'witness'
-          ? this.#node.twins.testify(question)
-          : this.#setup.standing(question.reservedBy),
+        question.type === 'cloneCheck'
+          ? this.#node.cloneDetector.answerCheck(question)
+          : this.#bootstrap.joinStatus(question.reservedBy),
       left: () => {
         logGivenUp(options.store, this.#node.id, options.log);
         // The operator may still wait for this node's answer to the change that removed it.
-        void this.#setup.idle.then(options.left);
+        void this.#bootstrap.idle.then(options.left);
       },
     });
-    this.#serving = new ServingLog(options.log, () => this.readiness());
+    this.#health = new HealthLog(options.log, () => this.readiness());
     this.#reasons = {
       addressOf: (node) => this.#node.addressOf(node),
       doubts: () => this.#node.doubts,
@@ -105,18 +105,18 @@ export class Service implements CounterService {
 
   /** To be called when the server listens. */
   listens(): Promise<void> {
-    return this.#setup.locate();
+    return this.#bootstrap.locate();
   }
 
   /** Call this every TICK_MS. */
   tick(): void {
-    this.#node.loop?.tick();
-    this.#isolatedFor = this.#node.loop?.hasMajority ? 0 : this.#isolatedFor + 1;
+    this.#node.core?.tick();
+    this.#isolatedFor = this.#node.core?.hasMajority ? 0 : this.#isolatedFor + 1;
     this.#watches.tick();
     this.links.tick();
     this.#node.clock.tick();
     this.#node.admission.claims.tick();
-    this.#serving?.tick();
+    this.#health?.tick();
   }
 
   get now(): number {
@@ -124,26 +124,26 @@ export class Service implements CounterService {
   }
 
   increment(counter: string, amount: bigint, done: Done): void {
-    this.#ask(done, (loop, told) => loop.increment(counter, amount, told));
+    this.#ask(done, (core, told) => core.increment(counter, amount, told));
   }
 
   step(counter: string, step: Operation, key: Key | null, done: Done): void {
-    this.#ask(done, (loop, told) => loop.step(counter, step, key, told));
+    this.#ask(done, (core, told) => core.step(counter, step, key, told));
   }
 
   transact(counter: string, steps: readonly Operation[], done: (outcomes: readonly Outcome[]) => void): void {
-    const { loop } = this.#node;
-    if (loop === null) done(steps.map(() => isolated(this.#absence)));
+    const { core } = this.#node;
+    if (core === null) done(steps.map(() => isolated(this.#absence)));
     else
-      loop.transact(counter, steps, (replies) => done(replies.map((one) => outcomeOf(one, this.#reasons))));
+      core.transact(counter, steps, (replies) => done(replies.map((one) => outcomeOf(one, this.#reasons))));
   }
 
   value(counter: string, done: Done): void {
-    this.#ask(done, (loop, told) => loop.value(counter, told));
+    this.#ask(done, (core, told) => core.value(counter, told));
   }
 
   consistentValue(counter: string, { all }: { readonly all: boolean }, done: Done): void {
-    this.#ask(done, (loop, told) => loop.read(counter, all, told));
+    this.#ask(done, (core, told) => core.read(counter, all, told));
   }
 
   watch(counter: string, watcher: Watcher): () => void {
@@ -151,12 +151,12 @@ export class Service implements CounterService {
   }
 
   list(after: string | null, limit: number, prefix = '', allowsStale = false): ListOutcome {
-    const { loop } = this.#node;
-    if (loop === null) return isolated(this.#absence);
-    const staleness = allowsStale ? null : stalenessOf(loop);
-    if (staleness !== null) return loop.hasMajority ? unavailable(staleness) : isolated(staleness);
+    const { core } = this.#node;
+    if (core === null) return isolated(this.#absence);
+    const staleness = allowsStale ? null : stalenessOf(core);
+    if (staleness !== null) return core.hasMajority ? unavailable(staleness) : isolated(staleness);
     try {
-      const registers = loop.registers(after, limit, prefix);
+      const registers = core.registers(after, limit, prefix);
       const { now, isSet } = this.#node.clock;
       if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(register.chosen?.state)))
         return unavailable(NO_TIME);
@@ -172,12 +172,12 @@ export class Service implements CounterService {
   }
 
   page({ after, limit, isLocal }: PageRequest, done: (outcome: PageOutcome) => void): void {
-    const { loop } = this.#node;
+    const { core } = this.#node;
     if (isLocal) done(this.#localPage(after, limit));
-    else if (loop === null) done(isolated(this.#absence));
+    else if (core === null) done(isolated(this.#absence));
     else {
       const told = (reply: PageReply) => done(pageOutcomeOf(reply, this.#store.size(), this.#reasons));
-      loop.readPage(after, limit, told);
+      core.readPage(after, limit, told);
     }
   }
 
@@ -191,19 +191,19 @@ export class Service implements CounterService {
     }
   }
 
-  #ask(done: Done, ask: (loop: Loop, told: (reply: LoopReply) => void) => void): void {
-    const { loop } = this.#node;
-    if (loop === null) done(isolated(this.#absence));
-    else ask(loop, (reply) => done(outcomeOf(reply, this.#reasons)));
+  #ask(done: Done, ask: (core: Core, told: (reply: CoreReply) => void) => void): void {
+    const { core } = this.#node;
+    if (core === null) done(isolated(this.#absence));
+    else ask(core, (reply) => done(outcomeOf(reply, this.#reasons)));
   }
 
   configure(request: ConfigRequest): Promise<ConfigResult> {
-    return this.#setup.configure(request);
+    return this.#bootstrap.configure(request);
   }
 
   configuration(): ConfigReport {
-    const { membership, loop, reachability } = this.#node;
-    return reportOf(membership, loop, reachability);
+    const { membership, core, reachability } = this.#node;
+    return reportOf(membership, core, reachability);
   }
 
   readiness(): Readiness {
@@ -222,7 +222,7 @@ export class Service implements CounterService {
   }
 
   isolation(): Isolation | null {
-    if (this.#node.loop?.hasMajority) return null;
+    if (this.#node.core?.hasMajority) return null;
     return { reason: this.readiness().reason, isLasting: this.#isolatedFor >= ISOLATION_GRACE };
   }
 
@@ -232,20 +232,20 @@ export class Service implements CounterService {
     this.#statsAt = now;
     this.#stats = {
       counters: this.#store.size(),
-      led: this.#node.loop?.counters.led ?? 0,
+      led: this.#node.core?.cache.led ?? 0,
       pending: this.#store.allPending(null, PENDING_LOOKED_AT).length,
     };
     return this.#stats;
   }
 
-  /** Why this node has no loop. */
+  /** Why this node has no core. */
   get #absence(): string {
-    return this.#node.admission.refusal?.reason ?? this.#setup.dormancy ?? UNCONFIGURED;
+    return this.#node.admission.refusal?.reason ?? this.#bootstrap.dormancy ?? UNCONFIGURED;
   }
 
   /** Makes the readiness check fail, so that load balancers send no more clients. */
   announceStop(): void {
-    this.#serving = null;
+    this.#health = null;
     this.#watches.end();
     this.#node.announceStop();
   }

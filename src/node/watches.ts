@@ -34,7 +34,7 @@ export class Watches {
 
   end(): void {
     for (const [counter, watchers] of this.#watched)
-      this.#tell(counter, watchers, unavailable('this node is stopping'));
+      this.#notify(counter, watchers, unavailable('this node is stopping'));
   }
 
   #remove(counter: string, watcher: Watcher): void {
@@ -45,10 +45,10 @@ export class Watches {
   }
 
   #show(counter: string, watchers: Iterable<Watcher>): void {
-    this.#value(counter, (outcome) => this.#tell(counter, watchers, outcome));
+    this.#value(counter, (outcome) => this.#notify(counter, watchers, outcome));
   }
 
-  #tell(counter: string, watchers: Iterable<Watcher>, outcome: Outcome): void {
+  #notify(counter: string, watchers: Iterable<Watcher>, outcome: Outcome): void {
     for (const watcher of watchers) {
       if (outcome.type !== 'read') this.#remove(counter, watcher);
       watcher(outcome);

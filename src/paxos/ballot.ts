@@ -1,11 +1,11 @@
 /** The id of a node. It is drawn with the node's store, and never used again for another one. */
-export type NodeName = string;
+export type NodeId = string;
 
 /**
  * An equal string that V8 compares with others of its kind by address, as it does with names of properties. Two
  * UUIDs that arrived on their own take seven times as long, and ballots are compared all the time.
  */
-export function interned(node: NodeName): NodeName {
+export function interned(node: NodeId): NodeId {
   return Object.keys({ [node]: true })[0] ?? node;
 }
 
@@ -15,7 +15,7 @@ export function interned(node: NodeName): NodeName {
  */
 export interface Ballot {
   readonly round: number;
-  readonly node: NodeName;
+  readonly node: NodeId;
 }
 
 const ROUNDS_PER_EPOCH = 2 ** 32;

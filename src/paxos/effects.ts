@@ -6,7 +6,7 @@
  * - `at leisure`: it goes with the next frame to that node, at the latest a tick later. No client waits for
  *   it, and a frame of its own would cost both nodes as much as an accept.
  */
-import type { NodeName, VoteId } from './ballot.ts';
+import type { NodeId, VoteId } from './ballot.ts';
 import type { Message, RoundId, TypeConfig } from './message.ts';
 
 export type Release = 'immediately' | 'after flush' | 'lazily';
@@ -20,9 +20,9 @@ type TraceInfo<T extends TypeConfig> =
       readonly commands: readonly T['command'][];
       /** When they were applied: milliseconds since 1970. */
       readonly time: number;
-      readonly promised: readonly NodeName[] | null;
+      readonly promised: readonly NodeId[] | null;
     }
-  | { readonly type: 'chosen'; readonly accepted: readonly NodeName[] }
+  | { readonly type: 'chosen'; readonly accepted: readonly NodeId[] }
   /** The origin at this node sends a command of its own. */
   | { readonly type: 'submit' }
   /** `began` is the first round of these reads. A repeated round has a new identifier. */
@@ -31,9 +31,9 @@ type TraceInfo<T extends TypeConfig> =
 /** News about other nodes, for the environment that all roles share. */
 export type Observation =
   /** These nodes did not answer an accept in time. */
-  | { readonly type: 'late'; readonly nodes: readonly NodeName[] }
+  | { readonly type: 'late'; readonly nodes: readonly NodeId[] }
   /** This preferred leader did not answer a command in time. */
-  | { readonly type: 'unanswered'; readonly leader: NodeName }
+  | { readonly type: 'unanswered'; readonly leader: NodeId }
   /** A command of this node was counted `ticks` after it was sent. */
   | { readonly type: 'settled'; readonly ticks: number };
 
@@ -43,7 +43,7 @@ export type Effect<T extends TypeConfig, A = never> =
   | { readonly type: 'persist'; readonly what: 'register' | 'records'; readonly when: 'now' | 'later' }
   | {
       readonly type: 'send';
-      readonly to: NodeName;
+      readonly to: NodeId;
       readonly message: Message<T>;
       readonly release: Release;
       readonly traceInfo: TraceInfo<T> | undefined;
@@ -79,7 +79,7 @@ const releaseByType: { readonly [T in MessageType]: Release } = {
 };
 
 export function send<const M extends { readonly type: MessageType }, const G = undefined>(
-  to: NodeName,
+  to: NodeId,
   message: M,
   release: Release = releaseByType[message.type],
   traceInfo?: G,

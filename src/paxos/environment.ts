@@ -1,4 +1,4 @@
-import type { Ballot, NodeName } from './ballot.ts';
+import type { Ballot, NodeId } from './ballot.ts';
 import type { TypeConfig, VoteOf } from './message.ts';
 
 /** The state machine that a register replicates. */
@@ -10,7 +10,7 @@ export interface Machine<T extends TypeConfig> {
   apply(state: T['state'], command: T['command'], time: number): T['state'];
   /** Whether applying `command` to `state` requires a synchronized clock. */
   needsTime(state: T['state'], command: T['command']): boolean;
-  origin(command: T['command']): NodeName;
+  origin(command: T['command']): NodeId;
   /** Whether the later one of the two replaces the other. */
   isSameLane(command: T['command'], other: T['command']): boolean;
   /** Whether `command` comes after `other`, a command of the same lane. */
@@ -20,9 +20,9 @@ export interface Machine<T extends TypeConfig> {
   /** The result of a command that `state` includes or has no room for. Null if `state` no longer has the result. */
   outcome(state: T['state'], command: T['command']): T['outcome'] | null;
   /** `state` without its records of `nodes`, which send no command any more. */
-  without(state: T['state'], nodes: readonly NodeName[]): T['state'];
+  without(state: T['state'], nodes: readonly NodeId[]): T['state'];
   /** Whether `state` includes all commands of `node` up to `watermark`. */
-  covers(state: T['state'], node: NodeName, watermark: T['watermark']): boolean;
+  covers(state: T['state'], node: NodeId, watermark: T['watermark']): boolean;
 }
 
 /** Returns a number in [0, 1). */
@@ -30,19 +30,19 @@ export type Random = () => number;
 
 /** Everything outside its own state that a role can see. The loop keeps it up to date. */
 export interface Environment {
-  readonly self: NodeName;
+  readonly self: NodeId;
   /** The number of the present configuration, from 1 on. */
   readonly epoch: number;
   /** The voters of this epoch. */
-  readonly nodes: readonly NodeName[];
+  readonly nodes: readonly NodeId[];
   /** Removed nodes that may still have pending commands. */
-  readonly leavers: readonly NodeName[];
+  readonly leavers: readonly NodeId[];
   /** Leavers whose commands are all chosen. A read that begins after that needs no answer from them. */
-  readonly drained: readonly NodeName[];
+  readonly drained: readonly NodeId[];
   /** The voters of the epoch before. Empty in the first. */
-  readonly before: readonly NodeName[];
+  readonly before: readonly NodeId[];
   /** Removed nodes that have no commands any more. */
-  readonly gone: readonly NodeName[];
+  readonly gone: readonly NodeId[];
   /** Whether this node is among the voters. Others propose nothing. */
   readonly isVoter: boolean;
   readonly incarnation: number;
@@ -55,12 +55,12 @@ export interface Environment {
   /** Whether a majority has confirmed `time`. If not, it may be arbitrarily wrong, and no result may depend on it. */
   readonly isSynchronized: boolean;
   /** The voters that are not suspected, including this node if it is one. */
-  readonly alive: ReadonlySet<NodeName>;
-  isLinked(node: NodeName): boolean;
+  readonly alive: ReadonlySet<NodeId>;
+  isLinked(node: NodeId): boolean;
   /** The node that should lead a register without a live leader: this one, or the first live one listed. */
-  readonly preferredLeader: NodeName;
+  readonly preferredLeader: NodeId;
   /** The nodes that get an accept first, including this one: a majority that is likely to answer, or all. */
-  readonly quorum: readonly NodeName[];
+  readonly quorum: readonly NodeId[];
   /** Ticks to wait for an answer before trying again: a few times the usual time of a batch. */
   readonly adaptiveTimeout: number;
   /** Ticks after which an accept also goes to the nodes outside `quorum`. Nearly all answers come earlier. */
@@ -100,7 +100,7 @@ export function majority(nodes: number): number {
 }
 
 /** Whether `responders` contains a majority of `nodes`. Other names in it do not count. */
-export function isMajority(nodes: readonly NodeName[], responders: readonly NodeName[]): boolean {
+export function isMajority(nodes: readonly NodeId[], responders: readonly NodeId[]): boolean {
   let count = 0;
   for (const node of nodes) if (responders.includes(node)) count += 1;
   return count >= majority(nodes.length);

@@ -1,5 +1,5 @@
 import { NOTIFY_INTERVAL } from '../limits.ts';
-import { compareVotes, type NodeName, type Vote, type VoteId } from './ballot.ts';
+import { compareVotes, type NodeId, type Vote, type VoteId } from './ballot.ts';
 import { type Effect, send } from './effects.ts';
 import type { Environment } from './environment.ts';
 import type { TypeConfig, VoteOf } from './message.ts';
@@ -38,10 +38,10 @@ export class Learner<S> {
 /** How a vote was chosen. */
 interface Choice {
   /** The nodes that got the accept, and so its state. */
-  readonly asked: readonly NodeName[];
-  readonly accepted: readonly NodeName[];
+  readonly asked: readonly NodeId[];
+  readonly accepted: readonly NodeId[];
   /** The nodes with commands that this vote counts for the first time. */
-  readonly origins: readonly NodeName[];
+  readonly origins: readonly NodeId[];
 }
 
 /**
@@ -54,7 +54,7 @@ interface Choice {
 export class DistinguishedLearner<T extends TypeConfig> {
   readonly #environment: Environment;
   /** The nodes that have not been told the latest chosen vote. */
-  #unnotified: readonly NodeName[] = [];
+  #unnotified: readonly NodeId[] = [];
   #notifyAt = 0;
 
   constructor(environment: Environment) {
@@ -72,7 +72,7 @@ export class DistinguishedLearner<T extends TypeConfig> {
     const traceInfo = { type: 'chosen', accepted } as const;
     const effects: Effect<T>[] = [send(self, { type: 'learn', chosen: vote }, undefined, traceInfo)];
     const isDue = now >= this.#notifyAt;
-    const unnotified: NodeName[] = [];
+    const unnotified: NodeId[] = [];
     for (const node of leavers.length === 0 ? nodes : [...nodes, ...leavers]) {
       if (node === self) continue;
       if (asked.includes(node)) {

@@ -25,7 +25,7 @@
  *      |── transfer ──────>|
  *      |<── transferReply ─|
  */
-import type { Ballot, NodeName, Vote, VoteId } from './ballot.ts';
+import type { Ballot, NodeId, Vote, VoteId } from './ballot.ts';
 
 /** The types of a register's state machine. */
 export interface TypeConfig {
@@ -90,7 +90,7 @@ export type Message<T extends TypeConfig> =
 
 /** A read that waits for a chosen vote at or above `highest`, the highest vote that its round found. */
 export interface PiggybackedRead {
-  readonly reader: NodeName;
+  readonly reader: NodeId;
   readonly round: RoundId;
   readonly highest: VoteId;
 }

@@ -1,12 +1,5 @@
 import { MAX_PAUSE, MIN_PAUSE } from '../limits.ts';
-import {
-  type Ballot,
-  compareBallots,
-  compareVotes,
-  highestVote,
-  type NodeName,
-  nextRound,
-} from './ballot.ts';
+import { type Ballot, compareBallots, compareVotes, highestVote, type NodeId, nextRound } from './ballot.ts';
 import { type Effect, joined, observe, send } from './effects.ts';
 import {
   backoff,
@@ -28,8 +21,8 @@ interface Promised<T extends TypeConfig> {
 interface Accepting<T extends TypeConfig> {
   readonly vote: VoteOf<T>;
   /** The nodes that got the accept: at first a majority. */
-  asked: readonly NodeName[];
-  readonly accepted: NodeName[];
+  asked: readonly NodeId[];
+  readonly accepted: NodeId[];
   /** Reads that get this vote once it is chosen, at most one per reader. */
   reads: readonly PiggybackedRead[];
   resendAt: number;
@@ -42,7 +35,7 @@ type Phase<T extends TypeConfig> =
   | {
       readonly name: 'preparing';
       readonly ballot: Ballot;
-      readonly promises: Map<NodeName, Promised<T>>;
+      readonly promises: Map<NodeId, Promised<T>>;
       resendAt: number;
     }
   | {
@@ -52,13 +45,13 @@ type Phase<T extends TypeConfig> =
       latest: VoteOf<T> | null;
       latestIsChosen: boolean;
       /** The majority that promised this ballot, for the trace. Null after the first accept. */
-      promised: readonly NodeName[] | null;
+      promised: readonly NodeId[] | null;
       accepting: Accepting<T> | null;
     };
 
 export type ProposerInput<T extends TypeConfig> =
-  | ({ readonly type: 'promise'; readonly from: NodeName; readonly ballot: Ballot } & Promised<T>)
-  | { readonly type: 'accepted'; readonly from: NodeName; readonly ballot: Ballot; readonly slot: number }
+  | ({ readonly type: 'promise'; readonly from: NodeId; readonly ballot: Ballot } & Promised<T>)
+  | { readonly type: 'accepted'; readonly from: NodeId; readonly ballot: Ballot; readonly slot: number }
   | { readonly type: 'nack'; readonly ballot: Ballot; readonly promised: Ballot }
   | { readonly type: 'command'; readonly command: T['command'] }
   | ({ readonly type: 'piggybackedRead' } & PiggybackedRead)
@@ -199,7 +192,7 @@ export class Proposer<T extends TypeConfig> {
     return [send(self, { type: 'prepare', ballot })];
   }
 
-  #promised(from: NodeName, ballot: Ballot, promised: Promised<T>): Effect<T>[] {
+  #promised(from: NodeId, ballot: Ballot, promised: Promised<T>): Effect<T>[] {
     const phase = this.#phase;
     const { self, nodes } = this.#environment;
     if (phase.name !== 'preparing' || compareBallots(ballot, phase.ballot) !== 0 || phase.promises.has(from))
@@ -213,7 +206,7 @@ export class Proposer<T extends TypeConfig> {
   }
 
   /** Phase 1 is won: the highest vote among the promises of a majority is the base. */
-  #lead(ballot: Ballot, promises: ReadonlyMap<NodeName, Promised<T>>) {
+  #lead(ballot: Ballot, promises: ReadonlyMap<NodeId, Promised<T>>) {
     const promised = [...promises.keys()];
     const base = highestVote([...promises.values()].map(({ vote }) => vote));
     const chosen = highestVote([...promises.values()].map((one) => one.chosen));
@@ -258,7 +251,7 @@ export class Proposer<T extends TypeConfig> {
     return joined<Effect<T>>(declined, accepts);
   }
 
-  #accepted(from: NodeName, ballot: Ballot, slot: number): Effect<T>[] {
+  #accepted(from: NodeId, ballot: Ballot, slot: number): Effect<T>[] {
     const phase = this.#phase;
     if (phase.name !== 'leading' || phase.accepting === null) return [];
     const { vote, asked, accepted, reads } = phase.accepting;
@@ -327,7 +320,7 @@ export class Proposer<T extends TypeConfig> {
     return [];
   }
 
-  #toOthers(message: Message<T>, except: readonly NodeName[]) {
+  #toOthers(message: Message<T>, except: readonly NodeId[]) {
     const { self, nodes } = this.#environment;
     return nodes.filter((node) => node !== self && !except.includes(node)).map((node) => send(node, message));
   }

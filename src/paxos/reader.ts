@@ -1,5 +1,5 @@
 import { MAX_PAUSE, WATERMARK_PAUSE } from '../limits.ts';
-import { compareVotes, epochOf, highestVote, type NodeName, type VoteId } from './ballot.ts';
+import { compareVotes, epochOf, highestVote, type NodeId, type VoteId } from './ballot.ts';
 import { type Effect, reply, send } from './effects.ts';
 import {
   backoff,
@@ -21,7 +21,7 @@ type ClockReading = Pick<Environment, 'time' | 'isSynchronized'>;
 
 interface Participation {
   /** The nodes that did not answer. */
-  readonly unheard: readonly NodeName[];
+  readonly unheard: readonly NodeId[];
   /** The first identifier of the read's round; null if the read joined none. */
   readonly began: RoundId | null;
 }
@@ -32,7 +32,7 @@ export type ReaderInput<T extends TypeConfig> =
   | { readonly type: 'turn' }
   | {
       readonly type: 'readReply';
-      readonly from: NodeName;
+      readonly from: NodeId;
       readonly round: RoundId;
       readonly answer: ReadAnswer<T>;
     }
@@ -53,9 +53,9 @@ interface Round<T extends TypeConfig> extends ClockReading {
   readonly began: RoundId;
   /** Whether every node has to answer. */
   readonly all: boolean;
-  readonly drained: readonly NodeName[];
+  readonly drained: readonly NodeId[];
   requests: Request[];
-  readonly answers: Map<NodeName, ReadAnswer<T>>;
+  readonly answers: Map<NodeId, ReadAnswer<T>>;
   /** When `settling`, the answers are in, and the reader waits for a chosen vote at or above `highest`. */
   stage: 'asking' | 'settling';
   highest: VoteOf<T> | null;
@@ -63,7 +63,7 @@ interface Round<T extends TypeConfig> extends ClockReading {
    * The first answer of each node. The result has to include all increments that the node had answered with
    * 202. They are in its chosen vote, or pending up to its watermark.
    */
-  readonly floor: Map<NodeName, Pick<ReadAnswer<T>, 'chosen' | 'watermark'>>;
+  readonly floor: Map<NodeId, Pick<ReadAnswer<T>, 'chosen' | 'watermark'>>;
   tries: number;
   wakeAt: number;
 }
@@ -204,7 +204,7 @@ export class Reader<T extends TypeConfig> {
     return unheard.map((node) => send(node, { type: 'read', epoch, round: round.id }, undefined, traceInfo));
   }
 
-  #answered(from: NodeName, id: RoundId, answer: ReadAnswer<T>) {
+  #answered(from: NodeId, id: RoundId, answer: ReadAnswer<T>) {
     const round = this.#find(id);
     if (round === null || round.stage !== 'asking' || round.answers.has(from)) return [];
     // Leavers have pending increments, but no vote.
@@ -217,8 +217,7 @@ export class Reader<T extends TypeConfig> {
   #evaluate(round: Round<T>): Effect<T, ReadReply<T>>[] {
     if (round.stage !== 'asking') return [];
     const { nodes, now, epoch } = this.#environment;
-    const isAwaited = (node: NodeName) =>
-      round.all || (now < round.wakeAt && this.#environment.isLinked(node));
+    const isAwaited = (node: NodeId) => round.all || (now < round.wakeAt && this.#environment.isLinked(node));
     const awaited = nodes.some((node) => !round.answers.has(node) && isAwaited(node));
     if (awaited || round.answers.size < majority(nodes.length) || this.#unheard(round).some(isAwaited))
       return [];
@@ -311,7 +310,7 @@ export class Reader<T extends TypeConfig> {
     return [...effects, ...this.step({ type: 'turn' })];
   }
 
-  #unheard(round: Round<T>): NodeName[] {
+  #unheard(round: Round<T>): NodeId[] {
     const { nodes, leavers } = this.#environment;
     return [...nodes, ...leavers].filter((node) => !round.floor.has(node) && !round.drained.includes(node));
   }

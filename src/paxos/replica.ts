@@ -1,5 +1,5 @@
 import { Acceptor } from './acceptor.ts';
-import { type Ballot, compareBallots, compareVotes, epochOf, type NodeName, type VoteId } from './ballot.ts';
+import { type Ballot, compareBallots, compareVotes, epochOf, type NodeId, type VoteId } from './ballot.ts';
 import { type Effect, joined, persist, send } from './effects.ts';
 import { type Environment, earlier, type Known, type Machine } from './environment.ts';
 import { Learner } from './learner.ts';
@@ -24,7 +24,7 @@ export class Replica<T extends TypeConfig> {
   readonly #known: Known<T>;
 
   /**
-   * `durable` returns what a crash would leave of `register`. `isSwept` says whether this node has carried over
+   * `durable` returns what a crash would leave of `register`. `isBehindCursor` says whether this node has carried over
    * all registers up to this one.
    */
   constructor(
@@ -33,7 +33,7 @@ export class Replica<T extends TypeConfig> {
     register: Register<T>,
     watermark: () => T['watermark'] | null,
     durable: () => Register<T>,
-    isSwept: () => boolean = () => true,
+    isBehindCursor: () => boolean = () => true,
   ) {
     this.#environment = environment;
     this.#watermark = watermark;
@@ -44,7 +44,7 @@ export class Replica<T extends TypeConfig> {
     this.#see(register.chosen?.ballot ?? null);
     this.#proposer = new Proposer(machine, environment, this.#known);
     this.#reader = new Reader(machine, environment, this.#known);
-    this.#transfer = new Transfer(environment, this.#acceptor, durable, isSwept);
+    this.#transfer = new Transfer(environment, this.#acceptor, durable, isBehindCursor);
   }
 
   /** The part of this replica that has to be durable. */
@@ -115,7 +115,7 @@ export class Replica<T extends TypeConfig> {
    * Questions of another epoch get no answer: its voters are others. All other messages either name the query
    * that they answer, or report a chosen vote, which is true in every epoch.
    */
-  receive(from: NodeName, message: Exclude<Message<T>, { type: OriginMessage }>): Effect<T, ReadReply<T>>[] {
+  receive(from: NodeId, message: Exclude<Message<T>, { type: OriginMessage }>): Effect<T, ReadReply<T>>[] {
     const { epoch } = this.#environment;
     switch (message.type) {
       case 'prepare':
@@ -169,7 +169,7 @@ export class Replica<T extends TypeConfig> {
   }
 
   /** The effects of a query that has to wait until the register is carried over; null if it need not. */
-  #waits(from: NodeName, query: Query<T>): Effect<T, ReadReply<T>>[] | null {
+  #waits(from: NodeId, query: Query<T>): Effect<T, ReadReply<T>>[] | null {
     if (!this.#environment.isVoter || this.#transfer.canAnswer(query)) return null;
     return [...this.#transfer.wait(from, query), ...this.#finishTransfer()];
   }
@@ -180,7 +180,7 @@ export class Replica<T extends TypeConfig> {
     return [...effects, ...queries.flatMap(([from, query]) => this.receive(from, query))];
   }
 
-  #prepare(from: NodeName, ballot: Ballot): Effect<T>[] {
+  #prepare(from: NodeId, ballot: Ballot): Effect<T>[] {
     this.#see(ballot);
     const verdict = this.#acceptor.step({ type: 'prepare', ballot });
     if (verdict === 'rejected') return this.#nack(from, ballot);
@@ -188,7 +188,7 @@ export class Replica<T extends TypeConfig> {
     return verdict === 'promised' ? [persist('register', 'now'), answer] : [answer];
   }
 
-  #accept(from: NodeName, vote: VoteOf<T>): Effect<T>[] {
+  #accept(from: NodeId, vote: VoteOf<T>): Effect<T>[] {
     const { ballot, slot } = vote;
     this.#see(ballot);
     const verdict = this.#acceptor.step({ type: 'accept', vote });
@@ -197,12 +197,12 @@ export class Replica<T extends TypeConfig> {
     return verdict === 'accepted' ? [persist('register', 'now'), answer] : [answer];
   }
 
-  #nack(to: NodeName, ballot: Ballot): Effect<T>[] {
+  #nack(to: NodeId, ballot: Ballot): Effect<T>[] {
     const { promise } = this.#acceptor;
     return promise === null ? [] : [send(to, { type: 'nack', ballot, promised: promise })];
   }
 
-  #notice(from: NodeName, id: VoteId): Effect<T, ReadReply<T>>[] {
+  #notice(from: NodeId, id: VoteId): Effect<T, ReadReply<T>>[] {
     this.#see(id.ballot);
     switch (this.#learner.notice(id, this.#acceptor.vote)) {
       case 'known':
@@ -227,7 +227,7 @@ export class Replica<T extends TypeConfig> {
   }
 
   /** Answers with the durable register: a reader must not count a vote that a crash can take back. */
-  #answer(to: NodeName, round: RoundId): Effect<T>[] {
+  #answer(to: NodeId, round: RoundId): Effect<T>[] {
     const { promise: promised, vote } = this.#durable();
     const watermark = this.#watermark();
     return [send(to, { type: 'readReply', round, promised, vote, chosen: this.chosen, watermark })];

@@ -1,5 +1,5 @@
 import type { Acceptor } from './acceptor.ts';
-import { type Ballot, epochOf, highestBallot, highestVote, type NodeName, startOf } from './ballot.ts';
+import { type Ballot, epochOf, highestBallot, highestVote, type NodeId, startOf } from './ballot.ts';
 import { type Effect, persist, send } from './effects.ts';
 import { type Environment, isMajority } from './environment.ts';
 import type { Message, Register, TypeConfig, VoteOf } from './message.ts';
@@ -23,23 +23,23 @@ export class Transfer<T extends TypeConfig> {
   readonly #environment: Environment;
   readonly #acceptor: Acceptor<T['state']>;
   readonly #durable: () => Register<T>;
-  readonly #isSwept: () => boolean;
+  readonly #isBehindCursor: () => boolean;
   /** The latest query of each node and type. */
-  #queries: readonly (readonly [NodeName, Query<T>])[] = [];
-  #replies: Map<NodeName, PriorVote<T>> | null = null;
+  #queries: readonly (readonly [NodeId, Query<T>])[] = [];
+  #replies: Map<NodeId, PriorVote<T>> | null = null;
   #resendAt = 0;
 
-  /** `isSwept`: whether this node has gone through all registers up to this one in this epoch. */
+  /** `isBehindCursor`: whether this node has gone through all registers up to this one in this epoch. */
   constructor(
     environment: Environment,
     acceptor: Acceptor<T['state']>,
     durable: () => Register<T>,
-    isSwept: () => boolean,
+    isBehindCursor: () => boolean,
   ) {
     this.#environment = environment;
     this.#acceptor = acceptor;
     this.#durable = durable;
-    this.#isSwept = isSwept;
+    this.#isBehindCursor = isBehindCursor;
   }
 
   get isDone(): boolean {
@@ -60,7 +60,7 @@ export class Transfer<T extends TypeConfig> {
   }
 
   /** Keeps `query` until it can be answered. */
-  wait(from: NodeName, query: Query<T>): Effect<T>[] {
+  wait(from: NodeId, query: Query<T>): Effect<T>[] {
     const at = this.#queries.findIndex(([node, { type }]) => node === from && type === query.type);
     this.#queries = this.#queries.toSpliced(at < 0 ? Infinity : at, 1, [from, query]);
     return this.isDone ? [this.#wake] : this.begin();
@@ -75,7 +75,7 @@ export class Transfer<T extends TypeConfig> {
   }
 
   /** Notes the answer of `from`. */
-  receive(from: NodeName, priorVote: PriorVote<T>): void {
+  receive(from: NodeId, priorVote: PriorVote<T>): void {
     this.#replies?.set(from, priorVote);
   }
 
@@ -102,7 +102,7 @@ export class Transfer<T extends TypeConfig> {
   }
 
   /** Removes and returns the queries that can be answered now. */
-  takeReady(): (readonly [NodeName, Query<T>])[] {
+  takeReady(): (readonly [NodeId, Query<T>])[] {
     const ready = this.#queries.filter(([, query]) => this.canAnswer(query));
     this.#queries = this.#queries.filter((one) => !ready.includes(one));
     return ready;
@@ -128,7 +128,7 @@ export class Transfer<T extends TypeConfig> {
 
   #isInCurrentEpoch(promise: Ballot | null): boolean {
     const { epoch } = this.#environment;
-    return epoch === 1 || (promise !== null && epochOf(promise) === epoch) || this.#isSwept();
+    return epoch === 1 || (promise !== null && epochOf(promise) === epoch) || this.#isBehindCursor();
   }
 
   #ask(): Effect<T>[] {

@@ -1,23 +1,23 @@
 import type { ByteReader, ByteWriter } from '../codec/bytes.ts';
 import { MalformedError } from '../codec/malformed.ts';
 import type { NodeNames } from '../codec/node-names.ts';
-import { interned, type NodeName } from '../paxos/ballot.ts';
+import { interned, type NodeId } from '../paxos/ballot.ts';
 
 /**
  * Stores the name of each node once, so that records refer to it by a number, its place. Places are never
  * reused, so old records stay valid when the node list changes.
  */
 export class NodeDictionary implements NodeNames {
-  readonly #nodes: NodeName[] = [];
-  readonly #places = new Map<NodeName, number>();
+  readonly #nodes: NodeId[] = [];
+  readonly #places = new Map<NodeId, number>();
   /** Number of entries that takeNew() has returned. */
   #taken = 0;
 
-  encode(to: ByteWriter, node: NodeName): void {
+  encode(to: ByteWriter, node: NodeId): void {
     to.natural(this.place(node));
   }
 
-  decode(from: ByteReader, what: string): NodeName {
+  decode(from: ByteReader, what: string): NodeId {
     const place = from.natural(what);
     const node = this.#nodes[place];
     if (node !== undefined) return node;
@@ -25,7 +25,7 @@ export class NodeDictionary implements NodeNames {
   }
 
   /** The node's place. Assigns the next one to a new node. */
-  place(node: NodeName): number {
+  place(node: NodeId): number {
     const known = this.#places.get(node);
     if (known !== undefined) return known;
     const place = this.#nodes.push(interned(node)) - 1;
@@ -34,7 +34,7 @@ export class NodeDictionary implements NodeNames {
   }
 
   /** The entries added since the last call. They must be stored with the records that refer to them. */
-  takeNew(): [number, NodeName][] {
+  takeNew(): [number, NodeId][] {
     if (this.#taken === this.#nodes.length) return [];
     const places = [...this.#nodes.entries()].slice(this.#taken);
     this.#taken = this.#nodes.length;

@@ -10,7 +10,7 @@ import {
   CHOSEN_FLUSH_AFTER,
   KNOWN_CHANGES_PAUSE,
 } from '../limits.ts';
-import { compareVotes, type NodeName, type VoteId } from '../paxos/ballot.ts';
+import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { type Environment, majority } from '../paxos/environment.ts';
 
 type Changed = PeerMessage & { readonly type: 'changed' };
@@ -23,20 +23,20 @@ interface CatchUpOptions {
   readonly store: Store;
   readonly environment: Pick<Environment, 'self' | 'nodes' | 'alive'>;
   /** Whether this node has carried over all counters. */
-  isWhole(): boolean;
+  isCaughtUp(): boolean;
   /** Whether clients of any node use counters now. */
   isInUse(): boolean;
   /** Makes the next `value` of each counter start a read round. */
   doubt(): void;
-  send(to: NodeName, message: PeerMessage): void;
+  send(to: NodeId, message: PeerMessage): void;
   /** Makes `peers` durable, not before the chosen votes that were learned earlier. */
   remember(peers: Membership['peers'], when: 'now' | 'later'): void;
   /** Starts to write all known chosen votes, so that they are among the changes. */
-  hurry(): void;
+  flushAllNow(): void;
   /** Calls `run` when all known chosen votes are durable, and so among the changes. This can cost a flush. */
   whenDurable(run: () => void): void;
   /** Handles the news of the peer `from` that a vote is chosen. */
-  notice(from: NodeName, counter: string, chosen: VoteId): void;
+  notice(from: NodeId, counter: string, chosen: VoteId): void;
   chosen(counter: string): VoteId | null;
 }
 
@@ -52,7 +52,7 @@ interface Gap {
   /** Chosen votes that it turned out to lack. */
   missed: number;
   /** Peers that were catching up too. */
-  readonly peersBehind: Set<NodeName>;
+  readonly peersBehind: Set<NodeId>;
 }
 
 /** A page of changes. This node is fetching the states in `missing`. */
@@ -76,23 +76,23 @@ interface Page {
  */
 export class CatchUp {
   readonly #options: CatchUpOptions;
-  readonly #peers: Map<NodeName, PeerMemory>;
-  readonly #pages = new Map<NodeName, Page>();
+  readonly #peers: Map<NodeId, PeerMemory>;
+  readonly #pages = new Map<NodeId, Page>();
   /** The peers that have not asked since their link came up. */
-  readonly #returned = new Set<NodeName>();
+  readonly #returned = new Set<NodeId>();
   /** The peers that have not told all their changes since their link came up. */
-  readonly #untold = new Set<NodeName>();
+  readonly #unreported = new Set<NodeId>();
   /** The peers that had more than one page, when asked without a cut. */
-  readonly #unfinished = new Set<NodeName>();
+  readonly #unfinished = new Set<NodeId>();
   /** Each peer's horizon: this node's last change when the peer first asked on its current link. */
-  readonly #horizons = new Map<NodeName, number>();
+  readonly #horizons = new Map<NodeId, number>();
   /** Null once a majority, this node included, has reported its changes. */
   #gap: Gap | null;
   /** A link has come up or gone down, and this node has not called `doubt` since. */
   #mayHaveMissed = false;
   #ticksSinceAsked = 0;
   /** Ticks until all chosen votes are written; 0 if that is not planned. */
-  #hurryIn = 0;
+  #flushIn = 0;
   /** The number of peers asked in turn. */
   #asked = 0;
 
@@ -118,18 +118,18 @@ export class CatchUp {
   /** Every chosen vote was accepted by a majority, so the changes of any majority include it. */
   #closeGap(): void {
     if (this.#gap === null) return;
-    const reported = [...this.#options.environment.alive].filter((node) => !this.#untold.has(node));
+    const reported = [...this.#options.environment.alive].filter((node) => !this.#unreported.has(node));
     if (reported.length >= this.#majority) this.#gap = null;
   }
 
   /** The last instance of `node` that had a link; null if none had. */
-  instanceOf(node: NodeName): PeerMemory | null {
+  instanceOf(node: NodeId): PeerMemory | null {
     return this.#peers.get(node) ?? null;
   }
 
-  linkUp(node: NodeName, { identity, incarnation, boot }: Instance): void {
+  linkUp(node: NodeId, { identity, incarnation, boot }: Instance): void {
     this.#returned.add(node);
-    this.#untold.add(node);
+    this.#unreported.add(node);
     this.#mayHaveMissed = true;
     // This page is from before the link was lost.
     this.#pages.delete(node);
@@ -144,7 +144,7 @@ export class CatchUp {
   }
 
   /** `hadMajority`: whether this node had a majority until now. */
-  linkDown(node: NodeName, hadMajority: boolean): void {
+  linkDown(node: NodeId, hadMajority: boolean): void {
     if (hadMajority && this.#options.environment.alive.size < this.#majority)
       this.#gap = { missed: this.#gap?.missed ?? 0, peersBehind: new Set() };
     this.#giveUp(node);
@@ -152,10 +152,10 @@ export class CatchUp {
     this.#mayHaveMissed = true;
     // Other nodes may miss messages of the lost peer, and will ask this node for them. So its chosen votes
     // have to be among the changes. One flush serves all links that are lost together.
-    this.#hurryIn ||= CHOSEN_FLUSH_AFTER;
+    this.#flushIn ||= CHOSEN_FLUSH_AFTER;
   }
 
-  receive(from: NodeName, message: CatchUpMessage): void {
+  receive(from: NodeId, message: CatchUpMessage): void {
     if (message.type === 'changed') {
       this.#changed(from, message);
       return;
@@ -183,7 +183,7 @@ export class CatchUp {
         this.#ask(node);
       }
     }
-    if (this.#hurryIn > 0 && --this.#hurryIn === 0) this.#options.hurry();
+    if (this.#flushIn > 0 && --this.#flushIn === 0) this.#options.flushAllNow();
     this.#ticksSinceAsked += 1;
     if (this.#ticksSinceAsked < this.#pause) return;
     this.#ticksSinceAsked = 0;
@@ -192,43 +192,43 @@ export class CatchUp {
   }
 
   /** Whether all nodes can be reached. Then each has got the chosen votes, unless messages were lost. */
-  get #isAtEase(): boolean {
+  get #allPeersUp(): boolean {
     const { alive, nodes } = this.#options.environment;
     return alive.size === nodes.length;
   }
 
   /** Ticks between two questions without a cut. */
   get #pause(): number {
-    if (!this.#isAtEase) return CATCH_UP_EVERY;
+    if (!this.#allPeersUp) return CATCH_UP_EVERY;
     if (this.#unfinished.size > 0) return CATCH_UP_PAUSE;
-    return this.#untold.size > 0 ? CATCH_UP_EVERY : CATCH_UP_AT_EASE;
+    return this.#unreported.size > 0 ? CATCH_UP_EVERY : CATCH_UP_AT_EASE;
   }
 
   /** The next peer to ask: one with more pages, then one with untold changes, then each live one in turn. */
-  #next(): NodeName | undefined {
+  #next(): NodeId | undefined {
     const { self, nodes, alive } = this.#options.environment;
     const [unfinished] = this.#unfinished;
     if (unfinished !== undefined) {
       this.#unfinished.delete(unfinished);
       return unfinished;
     }
-    const untold = [...this.#untold].find((node) => alive.has(node) && !this.#pages.has(node));
-    if (untold !== undefined) return untold;
+    const unreported = [...this.#unreported].find((node) => alive.has(node) && !this.#pages.has(node));
+    if (unreported !== undefined) return unreported;
     const others = nodes.filter((node) => node !== self && alive.has(node));
     this.#asked += 1;
     return others[this.#asked % others.length];
   }
 
-  #ask(node: NodeName): void {
+  #ask(node: NodeId): void {
     const memory = this.#peers.get(node);
     if (memory === undefined) return;
     const { identity, since } = memory;
     // A new node gets most of it in larger pages while it carries the counters over.
-    if (since > 0 || this.#options.isWhole() || this.#gap !== null)
+    if (since > 0 || this.#options.isCaughtUp() || this.#gap !== null)
       this.#options.send(node, { type: 'changes', identity, since });
   }
 
-  #answer(to: NodeName, since: number): void {
+  #answer(to: NodeId, since: number): void {
     const { store } = this.#options;
     const page = store.changes(since, CHANGES_A_PAGE);
     const until = page.at(-1)?.number ?? since;
@@ -244,7 +244,7 @@ export class CatchUp {
     this.#options.send(to, { type: 'changed', ...answer, ...(this.#gap !== null && { isBehind: true }) });
   }
 
-  #changed(from: NodeName, { identity, since, until, more, changes, isBehind }: Changed): void {
+  #changed(from: NodeId, { identity, since, until, more, changes, isBehind }: Changed): void {
     const known = this.#peers.get(from)?.since ?? 0;
     // This page answers a question from before a restart. That process may have known more than it made
     // durable.
@@ -272,13 +272,13 @@ export class CatchUp {
    * missed. To read them at full speed would take most of the time from clients.
    */
   #putOff(): number {
-    const { isInUse, isWhole, doubt } = this.#options;
+    const { isInUse, isCaughtUp, doubt } = this.#options;
     if (!isInUse()) return 0;
     if (this.#mayHaveMissed) doubt();
     this.#mayHaveMissed = false;
     // The node is out of service until it is done, and a rolling update waits for it.
     if (this.freshness === 'behind') return 0;
-    return isWhole() ? KNOWN_CHANGES_PAUSE : CATCH_UP_PAUSE;
+    return isCaughtUp() ? KNOWN_CHANGES_PAUSE : CATCH_UP_PAUSE;
   }
 
   /** Whether another peer was asked for this state. After a cut, several peers tell of the same votes. */
@@ -288,7 +288,7 @@ export class CatchUp {
   }
 
   /** The states from `node` do not arrive. Asks the other peers that told of them. */
-  #giveUp(node: NodeName): void {
+  #giveUp(node: NodeId): void {
     const lost = this.#pages.get(node);
     if (lost === undefined) return;
     this.#pages.delete(node);
@@ -300,7 +300,7 @@ export class CatchUp {
   }
 
   /** Finishes the page once this node knows all of it. */
-  #review(from: NodeName, page: Page): void {
+  #review(from: NodeId, page: Page): void {
     for (const [counter, chosen] of page.missing)
       if (this.#knows(counter, chosen)) page.missing.delete(counter);
     if (page.missing.size > 0 || page.pause > 0) return;
@@ -310,8 +310,8 @@ export class CatchUp {
     if (memory.since !== page.until) {
       this.#remember(from, { ...memory, since: page.until }, 'later');
     }
-    if (!page.more) this.#untold.delete(from);
-    else if (this.#untold.has(from) || !this.#isAtEase) this.#ask(from);
+    if (!page.more) this.#unreported.delete(from);
+    else if (this.#unreported.has(from) || !this.#allPeersUp) this.#ask(from);
     else this.#unfinished.add(from);
     this.#closeGap();
   }
@@ -320,7 +320,7 @@ export class CatchUp {
     return compareVotes(this.#options.chosen(counter), chosen) >= 0;
   }
 
-  #remember(node: NodeName, memory: PeerMemory, when: 'now' | 'later'): void {
+  #remember(node: NodeId, memory: PeerMemory, when: 'now' | 'later'): void {
     this.#peers.set(node, memory);
     this.#options.remember(Object.fromEntries(this.#peers), when);
   }

@@ -4,10 +4,10 @@ import { compareNames } from '../counter/name-order.ts';
 import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { type BatchNumber, type CounterState, counts, dependsOnTime, valueIn } from '../counter/state.ts';
 import type { Schedule, Store } from '../engine/ports.ts';
-import type { Done, LoopReply } from '../engine/requests.ts';
+import type { CoreReply, Done } from '../engine/requests.ts';
 import { type Page, type Stored, storedPage } from '../engine/stored-page.ts';
 import { COUNTERS_A_READ, PAGES_AT_ONCE, RECENT_EXPIRY_MS } from '../limits.ts';
-import { compareVotes, type NodeName, type VoteId } from '../paxos/ballot.ts';
+import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import type { RoundId } from '../paxos/message.ts';
 import { judge } from '../paxos/reader.ts';
@@ -43,19 +43,19 @@ export type PageReply =
       /** In byte order. Counters that were never incremented are left out. */
       readonly values: readonly (readonly [counter: string, value: Value])[];
       readonly until: string | null;
-      readonly unheard: readonly NodeName[];
+      readonly unheard: readonly NodeId[];
     }
-  | Exclude<LoopReply, { readonly type: 'read' }>;
+  | Exclude<CoreReply, { readonly type: 'read' }>;
 
 interface PageReaderOptions {
   readonly store: Store;
   readonly environment: NodeEnvironment;
   readonly clock: Pick<ClusterTime, 'hasFailed'>;
   /** Whether this node has carried over all counters. Before that it does not answer as a voter. */
-  readonly isWhole: () => boolean;
+  readonly isCaughtUp: () => boolean;
   /** Reads the durable part of a counter with pending increments. */
   readonly load: (counter: string) => Stored | null;
-  readonly send: (to: NodeName, message: PageMessage) => void;
+  readonly send: (to: NodeId, message: PageMessage) => void;
   /** Calls `run` after the messages have left. */
   readonly later: Schedule;
   /** Reads one counter by itself. */
@@ -67,7 +67,7 @@ interface PageReaderOptions {
 }
 
 interface Heard {
-  readonly node: NodeName;
+  readonly node: NodeId;
   readonly answer: CounterAnswer;
 }
 
@@ -81,11 +81,11 @@ interface Round {
   readonly time: number;
   readonly isSynchronized: boolean;
   /** The leavers that had drained when the round began. */
-  readonly drained: readonly NodeName[];
+  readonly drained: readonly NodeId[];
   /** Until then the round waits for all nodes that can be reached, then for a majority. */
   wakeAt: number;
   own: Page<Stored> | null;
-  readonly answers: Map<NodeName, Answers>;
+  readonly answers: Map<NodeId, Answers>;
 }
 
 /**
@@ -107,7 +107,7 @@ export class PageReader {
     else this.#begin({ after: after ?? '', limit, done, deadline: environment.now + readTimeout });
   }
 
-  receive(from: NodeName, message: PageMessage): void {
+  receive(from: NodeId, message: PageMessage): void {
     const { environment, send } = this.#options;
     if (message.type === 'readPage') {
       const { epoch, after, limit, round } = message;
@@ -191,8 +191,8 @@ export class PageReader {
 
   /** Null if this node must not answer, because it has not carried all counters over yet. */
   #page(after: string, limit: number): Page<Stored> | null {
-    const { store, environment, isWhole, load } = this.#options;
-    if (environment.isVoter && !isWhole()) return null;
+    const { store, environment, isCaughtUp, load } = this.#options;
+    if (environment.isVoter && !isCaughtUp()) return null;
     return storedPage(store, after === '' ? null : after, Math.min(limit, COUNTERS_A_READ), load);
   }
 
@@ -208,7 +208,7 @@ export class PageReader {
   }
 
   /** The nodes that did not answer: voters, and removed nodes that may have pending increments. */
-  #unheard({ answers, drained }: Round): NodeName[] {
+  #unheard({ answers, drained }: Round): NodeId[] {
     const { nodes, leavers } = this.#options.environment;
     return [...nodes, ...leavers].filter((node) => !answers.has(node) && !drained.includes(node));
   }
@@ -238,8 +238,10 @@ export class PageReader {
     // The nodes may have changed when the other reads have ended.
     const unheard = this.#unheard(round);
     this.#readEach(open, values, keepsExpired, (failure, more) => {
-      const told = [...values].filter(([, value]) => value.exists);
-      done(failure ?? { type: 'page', values: told, until, unheard: [...new Set([...unheard, ...more])] });
+      const existing = [...values].filter(([, value]) => value.exists);
+      done(
+        failure ?? { type: 'page', values: existing, until, unheard: [...new Set([...unheard, ...more])] },
+      );
     });
   }
 
@@ -263,9 +265,9 @@ export class PageReader {
     names: readonly string[],
     values: Map<string, Value>,
     keepsExpired: boolean,
-    done: (failure: PageReply | null, unheard: readonly NodeName[]) => void,
+    done: (failure: PageReply | null, unheard: readonly NodeId[]) => void,
   ): void {
-    const unheard: NodeName[] = [];
+    const unheard: NodeId[] = [];
     let failure: PageReply | null = null;
     let waiting = names.length;
     if (waiting === 0) done(null, unheard);

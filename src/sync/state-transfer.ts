@@ -1,30 +1,30 @@
 import { compareNames } from '../counter/name-order.ts';
-import { type Counters, EMPTY } from '../engine/cache.ts';
+import { type Cache, EMPTY } from '../engine/cache.ts';
 import type { Adopted, CounterRegister, MemberMessage, Store, StoredCounter } from '../engine/ports.ts';
 import { SWEEP_REPEATS_AFTER } from '../limits.ts';
-import { compareBallots, compareVotes, type NodeName, startOf } from '../paxos/ballot.ts';
+import { compareBallots, compareVotes, type NodeId, startOf } from '../paxos/ballot.ts';
 import { isMajority, majority } from '../paxos/environment.ts';
-import { type PaceOptions, SweepPace } from './transfer-pace.ts';
-import { merged, pageOfStates, pageOfVotes, type SweptCounter } from './transfer-page.ts';
+import { type PaceOptions, TransferPace } from './transfer-pace.ts';
+import { merged, pageOfStates, pageOfVotes, type TransferredCounter } from './transfer-page.ts';
 
-export type SweepMessage = Extract<MemberMessage, { readonly type: 'sweep' | 'swept' }>;
+export type TransferMessage = Extract<MemberMessage, { readonly type: 'transferRequest' | 'transferPage' }>;
 
-type Page = Extract<MemberMessage, { readonly type: 'swept' }>;
+type Page = Extract<MemberMessage, { readonly type: 'transferPage' }>;
 
-export interface SweepOptions extends PaceOptions {
+export interface StateTransferOptions extends PaceOptions {
   readonly environment: {
-    readonly self: NodeName;
+    readonly self: NodeId;
     readonly epoch: number;
     readonly now: number;
     readonly time: number;
-    readonly nodes: readonly NodeName[];
-    readonly before: readonly NodeName[];
+    readonly nodes: readonly NodeId[];
+    readonly before: readonly NodeId[];
     readonly isVoter: boolean;
-    isLinked(node: NodeName): boolean;
+    isLinked(node: NodeId): boolean;
   };
   /** The last counter that was carried over when the node started, or when the epoch began. */
   readonly cursor: string | null;
-  readonly send: (to: NodeName, message: SweepMessage) => void;
+  readonly send: (to: NodeId, message: TransferMessage) => void;
   /** Calls `run` when all present changes are durable. */
   readonly whenDurable: (run: () => void) => void;
   readonly store: Pick<Store, 'registers' | 'votes' | 'size'>;
@@ -32,7 +32,7 @@ export interface SweepOptions extends PaceOptions {
   readonly pageSize?: number | undefined;
   /** Reads a counter that is not in memory. */
   readonly load: (counter: string) => StoredCounter;
-  readonly unknownBetween: Counters['unknownBetween'];
+  readonly unknownBetween: Cache['unknownBetween'];
   readonly isTransferred: (counter: string) => boolean;
   readonly inMemory: (counter: string) => CounterRegister | null;
   /** Has the counter carried over by itself. */
@@ -49,12 +49,12 @@ export interface SweepOptions extends PaceOptions {
  * Carries all counters over into a new epoch, in pages of names and votes. Clients do not wait for it: a counter
  * that is asked for is carried over by itself, at once (src/paxos/transfer.ts).
  */
-export class Sweep {
-  readonly #options: SweepOptions;
-  readonly #pace: SweepPace;
+export class StateTransfer {
+  readonly #options: StateTransferOptions;
+  readonly #pace: TransferPace;
   #cursor: string | null;
   /** The pages after the cursor, by the node that sent them. */
-  #pages = new Map<NodeName, Page>();
+  #pages = new Map<NodeId, Page>();
   /** Counters up to `until` that are carried over one by one. */
   #missing: string[] = [];
   #until: string | null | undefined;
@@ -62,10 +62,10 @@ export class Sweep {
   /** All votes of earlier epochs are durable. */
   #isClosed = false;
   /** A node that had carried the last page over. It is likely to be enough for this one, too. */
-  #ahead: NodeName | null = null;
+  #ahead: NodeId | null = null;
   /** The nodes that lacked most states of a page. This node asks them last. */
-  readonly #behind = new Set<NodeName>();
-  #askedForStates: NodeName = '';
+  readonly #behind = new Set<NodeId>();
+  #askedForStates: NodeId = '';
   /** Some counters of the page are in memory. */
   #isUnwritten = false;
   /** The counters in the pages so far, and all that another node has. */
@@ -79,10 +79,10 @@ export class Sweep {
   /** The last page had states that this node lacked. */
   #lacksStates = true;
 
-  constructor(options: SweepOptions) {
+  constructor(options: StateTransferOptions) {
     this.#options = options;
     this.#cursor = options.cursor;
-    this.#pace = new SweepPace(options, options.environment.time);
+    this.#pace = new TransferPace(options, options.environment.time);
   }
 
   /** The share of the counters that are carried over, below 1. */
@@ -99,9 +99,9 @@ export class Sweep {
     return this.#cursor === null || (this.#cursor !== '' && compareNames(counter, this.#cursor) <= 0);
   }
 
-  receive(from: NodeName, message: SweepMessage): void {
+  receive(from: NodeId, message: TransferMessage): void {
     if (message.epoch !== this.#options.environment.epoch) return;
-    if (message.type === 'sweep') this.#answer(from, message);
+    if (message.type === 'transferRequest') this.#answer(from, message);
     else if (message.after === this.#cursor && this.#until === undefined) {
       this.#pages.set(from, message);
       if (from === this.#ahead && !message.isTransferred) {
@@ -148,7 +148,7 @@ export class Sweep {
       // A node that has told its page may have carried it over since. Then this page is enough alone.
       if (!environment.isLinked(node) || (this.#pages.has(node) && !this.#isAskedAgain)) continue;
       if (missing-- <= 0) break;
-      send(node, { type: 'sweep', epoch, after, withStates });
+      send(node, { type: 'transferRequest', epoch, after, withStates });
       if (withStates) this.#askedForStates = node;
       // One copy of the states is enough.
       withStates &&= this.#isAskedAgain;
@@ -156,7 +156,7 @@ export class Sweep {
     this.#merge();
   }
 
-  #answer(to: NodeName, question: SweepMessage & { readonly type: 'sweep' }): void {
+  #answer(to: NodeId, question: TransferMessage & { readonly type: 'transferRequest' }): void {
     if (!this.#isClosed) {
       // Pages are read from the store. This node may have voted for its own proposal while it closed the last epoch.
       this.#options.whenDurable(() => {
@@ -170,7 +170,7 @@ export class Sweep {
     if (before.includes(self) || (isVoter && page.isTransferred)) this.#options.send(to, page);
   }
 
-  #page(to: NodeName, after: string, withStates: boolean): Page {
+  #page(to: NodeId, after: string, withStates: boolean): Page {
     const { environment, store, pageSize: most = Infinity } = this.#options;
     const pageSize = Math.min(most, this.#pace.nextPageSize(!environment.before.includes(to)));
     const { counters, until } = withStates
@@ -178,7 +178,7 @@ export class Sweep {
       : pageOfVotes(store.votes(after || null, pageSize), pageSize);
     const isTransferred = environment.isVoter && (until === null ? this.isDone : this.includes(until));
     return {
-      type: 'swept',
+      type: 'transferPage',
       epoch: environment.epoch,
       after,
       until,
@@ -214,7 +214,11 @@ export class Sweep {
   }
 
   /** `held`: votes that this node has, in the same order. Most are the highest, and need not be read again. */
-  #take(highest: readonly SweptCounter[], held: readonly SweptCounter[], until: string | null): void {
+  #take(
+    highest: readonly TransferredCounter[],
+    held: readonly TransferredCounter[],
+    until: string | null,
+  ): void {
     const { environment, load, unknownBetween, inMemory, transfer } = this.#options;
     const isUnknown =
       held.length > 0 ? () => false : unknownBetween(this.#cursor || null, until, highest.length + 1);
@@ -284,7 +288,7 @@ export class Sweep {
   /** Whether another node has sent states, or none is needed to. */
   get #hasStates(): boolean {
     const { self, before } = this.#options.environment;
-    const has = ([node, { counters }]: [NodeName, Page]) =>
+    const has = ([node, { counters }]: [NodeId, Page]) =>
       node === self ? before.length === 1 : counters.every(({ state }) => state !== null);
     return [...this.#pages].some(has);
   }

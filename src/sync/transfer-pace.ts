@@ -18,7 +18,7 @@ export interface PaceOptions {
 }
 
 /** The sizes of a sweep's pages, and the pauses that it leaves to clients after each page, in ticks. */
-export class SweepPace {
+export class TransferPace {
   readonly #options: PaceOptions;
   /** When the present page of a new node was due. */
   #due: number;

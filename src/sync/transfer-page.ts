@@ -10,7 +10,7 @@ const SMALL_TOTAL = 2n ** 64n;
 const WINDOWS_BYTES = 160;
 
 /** What a page tells of one counter. */
-export interface SweptCounter {
+export interface TransferredCounter {
   readonly counter: string;
   readonly vote: VoteId;
   /** The state of `vote`, if the page was asked for with states. */
@@ -21,7 +21,7 @@ export interface SweptCounter {
 
 /** The votes in `found`, up to the name `until`. That is null if no counter follows. */
 export function pageOfVotes(found: readonly NamedVote[], pageSize: number) {
-  const counters: SweptCounter[] = [];
+  const counters: TransferredCounter[] = [];
   for (const { counter, vote } of found)
     if (vote !== null) counters.push({ counter, vote, state: null, isChosen: false });
   return { counters, until: endOf(found, pageSize) };
@@ -29,8 +29,8 @@ export function pageOfVotes(found: readonly NamedVote[], pageSize: number) {
 
 /** The same with states. The page ends earlier if they are large. */
 export function pageOfStates(found: readonly NamedRegister[], pageSize: number, epoch: number) {
-  const counters: SweptCounter[] = [];
-  let room = BYTES_A_PAGE;
+  const counters: TransferredCounter[] = [];
+  let bytesLeft = BYTES_A_PAGE;
   for (const { counter, register } of found) {
     const { chosen } = register;
     // A node that was not asked to vote has the latest state only as a chosen vote. The receiver needs that state.
@@ -40,8 +40,8 @@ export function pageOfStates(found: readonly NamedRegister[], pageSize: number, 
     if (vote === null) continue;
     const { state } = vote;
     counters.push({ counter, vote, state, isChosen: compareVotes(vote, chosen) === 0 });
-    room -= weightOf(state);
-    if (room <= 0) return { counters, until: counter };
+    bytesLeft -= weightOf(state);
+    if (bytesLeft <= 0) return { counters, until: counter };
   }
   return { counters, until: endOf(found, pageSize) };
 }
@@ -51,8 +51,11 @@ function endOf(found: readonly { readonly counter: string }[], pageSize: number)
 }
 
 /** Merges two pages in the order of names. */
-export function merged(some: readonly SweptCounter[], others: readonly SweptCounter[]): SweptCounter[] {
-  const all: SweptCounter[] = [];
+export function merged(
+  some: readonly TransferredCounter[],
+  others: readonly TransferredCounter[],
+): TransferredCounter[] {
+  const all: TransferredCounter[] = [];
   let at = 0;
   for (const one of some) {
     let other = others[at];
@@ -73,7 +76,7 @@ export function merged(some: readonly SweptCounter[], others: readonly SweptCoun
 }
 
 /** The higher vote, with all that either page tells of it. */
-function higher(a: SweptCounter, b: SweptCounter): SweptCounter {
+function higher(a: TransferredCounter, b: TransferredCounter): TransferredCounter {
   const order = compareVotes(a.vote, b.vote);
   if (order !== 0) return order > 0 ? a : b;
   return { counter: a.counter, vote: a.vote, state: a.state ?? b.state, isChosen: a.isChosen || b.isChosen };

@@ -12,14 +12,7 @@ import type { KeyUse } from '../counter/keys.ts';
 import type { Operation } from '../counter/operation.ts';
 import type { Batch, BatchNumber, CounterState } from '../counter/state.ts';
 import type { CounterRegister, Pending } from '../engine/ports.ts';
-import {
-  type Ballot,
-  epochOf,
-  type NodeName,
-  roundInEpoch,
-  type Vote,
-  type VoteId,
-} from '../paxos/ballot.ts';
+import { type Ballot, epochOf, type NodeId, roundInEpoch, type Vote, type VoteId } from '../paxos/ballot.ts';
 
 /** Takes the events. It adds the node, its incarnation, a running number and the logical clock. */
 export interface Tracer {
@@ -35,7 +28,7 @@ export type TraceEvent =
       readonly event: 'started';
       /** Where clients and peers reach the node. */
       readonly address: Address;
-      readonly nodes: readonly NodeName[];
+      readonly nodes: readonly NodeId[];
       readonly store: string;
       /** The last event before the restart, as `incarnation.number`; null if this trace has none. */
       readonly after: string | null;
@@ -43,7 +36,7 @@ export type TraceEvent =
   | { readonly event: 'ended' }
   | { readonly event: 'failed'; readonly reason: string }
   /** A node suspects a peer while their link is down. */
-  | { readonly event: 'link up' | 'link down'; readonly peer: NodeName }
+  | { readonly event: 'link up' | 'link down'; readonly peer: NodeId }
   /** The node has entered that epoch, or has met more of its nodes. Omitted if it adds nothing to `started`. */
   | ({ readonly event: 'entered' } & EpochText)
   | CounterEvent;
@@ -51,11 +44,11 @@ export type TraceEvent =
 /** The nodes of an epoch, as far as the node has met them. The address stands for one that it has not met. */
 export interface EpochText {
   readonly epoch: number;
-  readonly nodes: readonly NodeName[];
-  readonly leavers: readonly NodeName[];
-  readonly drained: readonly NodeName[];
-  readonly before: readonly NodeName[];
-  readonly gone: readonly NodeName[];
+  readonly nodes: readonly NodeId[];
+  readonly leavers: readonly NodeId[];
+  readonly drained: readonly NodeId[];
+  readonly before: readonly NodeId[];
+  readonly gone: readonly NodeId[];
 }
 
 export type CounterEvent =
@@ -68,17 +61,17 @@ export type CounterEvent =
   | { readonly event: 'prepare'; readonly ballot: string }
   | {
       readonly event: 'promise';
-      readonly to: NodeName;
+      readonly to: NodeId;
       readonly ballot: string;
       readonly vote: string | null;
       readonly chosen: string | null;
     }
-  | { readonly event: 'nack'; readonly to: NodeName; readonly ballot: string; readonly promised: string }
+  | { readonly event: 'nack'; readonly to: NodeId; readonly ballot: string; readonly promised: string }
   /** Comes with the first accept of a ballot: the majority that promised it, and its base. */
   | {
       readonly event: 'elected';
       readonly ballot: string;
-      readonly promised: readonly NodeName[];
+      readonly promised: readonly NodeId[];
       readonly base: string | null;
     }
   /**
@@ -94,25 +87,25 @@ export type CounterEvent =
       readonly at?: number;
     }
   /** The vote has no digest if a higher one has replaced it already. */
-  | { readonly event: 'accepted'; readonly to: NodeName; readonly vote: string }
-  | { readonly event: 'chosen'; readonly vote: string; readonly accepted: readonly NodeName[] }
+  | { readonly event: 'accepted'; readonly to: NodeId; readonly vote: string }
+  | { readonly event: 'chosen'; readonly vote: string; readonly accepted: readonly NodeId[] }
   | { readonly event: 'learned'; readonly vote: string }
   /** A chosen vote with its state, for a node that asked for it or did not get the accept. */
-  | { readonly event: 'learn'; readonly to: NodeName; readonly vote: string }
+  | { readonly event: 'learn'; readonly to: NodeId; readonly vote: string }
   /** A chosen vote that answers a read. */
   | {
       readonly event: 'piggybackedReply';
-      readonly to: NodeName;
+      readonly to: NodeId;
       readonly round: string;
       readonly vote: string;
     }
   /** The origin sends a sealed batch, for the first time or again. */
   | { readonly event: 'sealed'; readonly batch: string }
   /** A batch goes to another node: forwarded, or sent by its origin to a preferred leader. */
-  | { readonly event: 'submit'; readonly to: NodeName; readonly origin: NodeName; readonly batch: string }
+  | { readonly event: 'submit'; readonly to: NodeId; readonly origin: NodeId; readonly batch: string }
   | {
       readonly event: 'counted';
-      readonly to: NodeName;
+      readonly to: NodeId;
       /** The number of the batch. */
       readonly batch: string;
       readonly total: string;
@@ -122,13 +115,13 @@ export type CounterEvent =
   | { readonly event: 'operations sealed'; readonly batch: string; readonly steps: string }
   | {
       readonly event: 'operations submitted';
-      readonly to: NodeName;
-      readonly origin: NodeName;
+      readonly to: NodeId;
+      readonly origin: NodeId;
       readonly batch: string;
     }
   | {
       readonly event: 'operations applied';
-      readonly to: NodeName;
+      readonly to: NodeId;
       readonly batch: string;
       readonly slot: number;
     }
@@ -152,7 +145,7 @@ export type CounterEvent =
   /** The node's votes, sent to a voter that carries the counter over into its epoch. */
   | {
       readonly event: 'told';
-      readonly to: NodeName;
+      readonly to: NodeId;
       readonly vote: string | null;
       readonly chosen: string | null;
       /** The node is a voter of this epoch and has carried the counter over itself. */
@@ -170,7 +163,7 @@ export type CounterEvent =
   | { readonly event: 'read begun'; readonly round: string; readonly asked: string; readonly reads: number }
   | {
       readonly event: 'read answered';
-      readonly to: NodeName;
+      readonly to: NodeId;
       readonly round: string;
       readonly promised: string | null;
       readonly vote: string | null;
@@ -184,7 +177,7 @@ export type CounterEvent =
       readonly round: string | null;
       readonly vote: string | null;
       readonly total: string;
-      readonly unheard: readonly NodeName[];
+      readonly unheard: readonly NodeId[];
     }
   /** The answer to a request for `value`. */
   | { readonly event: 'shown'; readonly vote: string | null; readonly total: string };

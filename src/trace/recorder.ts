@@ -1,8 +1,8 @@
 import type { Command, CounterState } from '../counter/state.ts';
 import type { Entry } from '../engine/cache.ts';
-import type { Leaving } from '../engine/group-commit.ts';
+import type { OutputEffect } from '../engine/group-commit.ts';
 import type { Store, StoreWrite, Transport } from '../engine/ports.ts';
-import type { NodeName, Vote } from '../paxos/ballot.ts';
+import type { NodeId, Vote } from '../paxos/ballot.ts';
 import type { RoundId } from '../paxos/message.ts';
 import {
   amountText,
@@ -23,8 +23,8 @@ import {
 } from './events.ts';
 import { batchName, operationAnswered } from './operations.ts';
 
-type Sent = Extract<Leaving, { type: 'send' }>;
-type Replied = Extract<Leaving, { type: 'reply' }>;
+type Sent = Extract<OutputEffect, { type: 'send' }>;
+type Replied = Extract<OutputEffect, { type: 'reply' }>;
 
 /**
  * Notes the effects that a loop carries out as events of a trace. The roles do not know of it. A frame, a
@@ -32,7 +32,7 @@ type Replied = Extract<Leaving, { type: 'reply' }>;
  */
 export class Tracing {
   readonly #tracer: Tracer;
-  readonly #self: NodeName;
+  readonly #self: NodeId;
   /** An answer leaves at the end of this turn. */
   #hasAnswered = false;
   /** The nodes that were noted last. */
@@ -43,7 +43,7 @@ export class Tracing {
   /** The last noted chosen vote of each counter in memory. */
   readonly #chosen = new WeakMap<Entry, Vote<CounterState> | null>();
 
-  constructor(tracer: Tracer, self: NodeName) {
+  constructor(tracer: Tracer, self: NodeId) {
     this.#tracer = tracer;
     this.#self = self;
   }
@@ -105,7 +105,7 @@ export class Tracing {
     if (isNews) this.#tracer.note(null, { event: 'entered', ...view });
   }
 
-  link(event: 'link up' | 'link down', peer: NodeName): void {
+  link(event: 'link up' | 'link down', peer: NodeId): void {
     this.#tracer.note(null, { event, peer });
   }
 
@@ -126,7 +126,7 @@ export class Tracing {
     }
   }
 
-  left(entry: Entry, effect: Leaving): void {
+  left(entry: Entry, effect: OutputEffect): void {
     if (effect.type === 'send') this.#sent(entry, effect);
     else this.#replied(entry.name, effect);
   }
@@ -208,7 +208,7 @@ export class Tracing {
     }
   }
 
-  #submitted(to: NodeName, command: Command, isSealed: boolean, note: (event: CounterEvent) => void): void {
+  #submitted(to: NodeId, command: Command, isSealed: boolean, note: (event: CounterEvent) => void): void {
     const { origin } = command;
     if ('amount' in command) {
       const batch = batchText(command);

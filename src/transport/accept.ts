@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream';
 import type { Address } from '../cluster/configuration.ts';
 import type { RememberedInstance } from '../cluster/instance.ts';
 import type { Security } from '../net/security.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import { Channel } from './channel.ts';
 import {
   type Admit,
@@ -38,7 +38,7 @@ export interface Acquaintance {
    * The latest instance at that address that had a link to this node; null if there was none. `id`: which node is
    * there now, if it has said so.
    */
-  readonly known: (peer: Address, id: NodeName | null) => RememberedInstance | null;
+  readonly known: (peer: Address, id: NodeId | null) => RememberedInstance | null;
 }
 
 /** The verdict on a hello. `answer` is this node's own hello, null if it has no config. */

@@ -8,7 +8,7 @@ import { addressSchema, configurationSchema, factsSchema, parseJson } from '../c
 import { MalformedError } from '../codec/malformed.ts';
 import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import type { Security } from '../net/security.ts';
-import type { NodeName } from '../paxos/ballot.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import type { Reception } from './accept.ts';
 import { INVITATION_PATH, type Invitation } from './gossip.ts';
 import { HELLO_PATH } from './greeting.ts';
@@ -27,7 +27,7 @@ const invitationSchema = z.object({
 
 interface PeerRoutesOptions {
   readonly nonce: string;
-  readonly id: () => NodeName;
+  readonly id: () => NodeId;
   readonly reception: Reception;
   readonly security: Security;
   readonly invited: Invited;

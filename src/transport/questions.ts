@@ -11,13 +11,13 @@ export const QUESTION_PATH = '/peer/question';
 
 export const questionSchema = z.discriminatedUnion('type', [
   /** Can the receiver join a cluster? With `reservedBy`, it must stay able to: that node is about to propose it. */
-  z.object({ type: z.literal('standing'), reservedBy: addressSchema.nullable() }),
+  z.object({ type: z.literal('joinStatus'), reservedBy: addressSchema.nullable() }),
   /** Does the receiver hear another process of the node `id`? With `isLinked`, it must hear no earlier one any more. */
-  z.object({ type: z.literal('witness'), id: idSchema, instance: instanceSchema, isLinked: z.boolean() }),
+  z.object({ type: z.literal('cloneCheck'), id: idSchema, instance: instanceSchema, isLinked: z.boolean() }),
 ]);
 export type PeerQuestion = z.infer<typeof questionSchema>;
 
-export const standingSchema = z.object({
+export const joinStatusSchema = z.object({
   /** The address that the node goes by. Null if it takes no part in a cluster. */
   address: addressSchema.nullable(),
   /** Why the store cannot be a newcomer. It continues a sentence that begins with the node. */
@@ -26,16 +26,16 @@ export const standingSchema = z.object({
   /** 0 if the node takes no part in a cluster. */
   epoch: z.int().min(0),
 });
-export type Standing = z.infer<typeof standingSchema>;
+export type JoinStatus = z.infer<typeof joinStatusSchema>;
 
-export const testimonySchema = z.object({
+export const cloneReportSchema = z.object({
   known: instanceSchema.extend({ since: z.int().min(0) }).nullable(),
   /** Another process of that node: it has just answered, or it has a link that may be dead, or there is none. */
   other: z.enum(['running', 'linked', 'none']),
 });
-export type Testimony = z.infer<typeof testimonySchema>;
+export type CloneReport = z.infer<typeof cloneReportSchema>;
 
-export type Asked = (question: PeerQuestion) => Promise<Standing | Testimony>;
+export type Asked = (question: PeerQuestion) => Promise<JoinStatus | CloneReport>;
 
 /** Null if the node does not answer in time. */
 export async function askPeer<T>(

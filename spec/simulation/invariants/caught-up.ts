@@ -1,4 +1,4 @@
-import type { NodeName } from '../../../src/paxos/ballot.ts';
+import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { compareVotes } from '../../../src/paxos/ballot.ts';
 import { InvariantViolation } from '../../history/operation.ts';
 import type { MemoryDisk } from '../../store/memory-store.ts';
@@ -7,7 +7,7 @@ import type { MemoryDisk } from '../../store/memory-store.ts';
  * A node whose disk says that it knows the changes of a peer up to N also has their chosen votes on disk (protocol.md,
  * "Learning and catching up"): it will not ask for them again.
  */
-export function caughtUp(node: NodeName, own: MemoryDisk, disks: ReadonlyMap<NodeName, MemoryDisk>): void {
+export function caughtUp(node: NodeId, own: MemoryDisk, disks: ReadonlyMap<NodeId, MemoryDisk>): void {
   for (const [peer, { identity, since }] of Object.entries(own.membership?.peers ?? {})) {
     const disk = disks.get(peer);
     if (disk?.identity !== identity) continue;

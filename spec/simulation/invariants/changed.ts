@@ -11,7 +11,7 @@ export function unchanged(cluster: Cluster): string | null {
   const { voters, epoch } = cluster;
   for (const { node, life, isWiped, hasLeft } of cluster.hosts) {
     if (isWiped) continue;
-    const members = life?.loop.members;
+    const members = life?.core.members;
     if (!voters.includes(node)) {
       if (members !== undefined && !isOutOfReach(cluster, members.membership))
         return `${node} was removed, but still runs`;
@@ -23,7 +23,7 @@ export function unchanged(cluster: Cluster): string | null {
     const { configuration, next } = members.membership;
     if (configuration.epoch !== epoch)
       return `${node} is in epoch ${configuration.epoch}, the others are in ${epoch}`;
-    if (!members.isWhole) return `${node} has not carried all counters over`;
+    if (!members.isCaughtUp) return `${node} has not carried all counters over`;
     // A later ballot may have decided that nothing changes: it did not hear of that vote.
     if (next.vote !== null && next.vote.state !== null && compareVotes(next.vote, next.chosen) > 0)
       return `${node} has voted for a change that is not decided`;
@@ -34,7 +34,7 @@ export function unchanged(cluster: Cluster): string | null {
 /** Whether `voter` knows that nothing of `node` is left to count. One that has lost its disk is as good as any other here. */
 function isAware(cluster: Cluster, voter: string, node: string): boolean {
   const { life, isWiped } = cluster.host(voter);
-  const membership = life?.loop.members.membership;
+  const membership = life?.core.members.membership;
   if (isWiped || membership === undefined) return true;
   return membership.drained.includes(node) || membership.configuration.gone.includes(node);
 }
@@ -45,7 +45,7 @@ function isAware(cluster: Cluster, voter: string, node: string): boolean {
  */
 function isOutOfReach({ hosts, voters }: Cluster, membership: Membership): boolean {
   const known = Object.values(membersOf(membership)).flat();
-  const latest = [...hosts].find(({ node }) => voters.includes(node))?.life?.loop.members.membership
+  const latest = [...hosts].find(({ node }) => voters.includes(node))?.life?.core.members.membership
     .configuration;
   const isDropped =
     latest?.gone.includes(membership.self) === true &&

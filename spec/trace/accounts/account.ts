@@ -3,7 +3,7 @@
  * of others have to agree with them.
  */
 import { type BatchNumber, compareNumbers } from '../../../src/counter/state.ts';
-import type { Ballot, NodeName } from '../../../src/paxos/ballot.ts';
+import type { Ballot, NodeId } from '../../../src/paxos/ballot.ts';
 import type { CounterEvent } from '../../../src/trace/events.ts';
 import type { Part, Voted } from '../names.ts';
 import { Contradiction } from '../refusal.ts';
@@ -15,7 +15,7 @@ export type Accounts = Partial<Rules<CounterEvent['event']>>;
 /** A read round, under all its identifiers. */
 export interface Reading {
   /** The nodes that have answered. */
-  readonly heard: Set<NodeName>;
+  readonly heard: Set<NodeId>;
   /** All its reads are answered. */
   isOver: boolean;
 }
@@ -44,7 +44,7 @@ export interface Account {
   /** The round of which some reads are answered, but not all. */
   telling: string | null;
   /** The batches of others that were sent here, by origin. */
-  received: Map<NodeName, Recent<BatchNumber, null>> | null;
+  received: Map<NodeId, Recent<BatchNumber, null>> | null;
   /** Its own batches that it knows to be counted. */
   readonly counted: Recent<BatchNumber, null>;
 }

@@ -1,6 +1,6 @@
 /** Batches at their origin: each increment is answered once, and the records match the answers 202. */
 import { type BatchNumber, compareNumbers, counts, zero } from '../../../src/counter/state.ts';
-import type { NodeName } from '../../../src/paxos/ballot.ts';
+import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { numberText } from '../../../src/trace/events.ts';
 import { isKey, numberOf, type Part, partOf } from '../names.ts';
 import { type CounterSpec, type Disk, isForgotten, type Site } from '../state.ts';
@@ -106,7 +106,7 @@ export const originAccounts: Accounts = {
 
 function isReceived(
   spec: CounterSpec,
-  { node, to, origin }: { readonly node: NodeName; readonly to: NodeName; readonly origin: NodeName },
+  { node, to, origin }: { readonly node: NodeId; readonly to: NodeId; readonly origin: NodeId },
   number: BatchNumber,
 ): void {
   agree(to !== node, 'it is passed on', () => `it went to ${to}`);

@@ -1,6 +1,6 @@
 /** Read rounds: each node that counts as heard has answered, and nodes answer only rounds that were begun. */
 import { compareNumbers } from '../../../src/counter/state.ts';
-import type { NodeName } from '../../../src/paxos/ballot.ts';
+import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { numberText } from '../../../src/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import { numberOf } from '../names.ts';
@@ -52,7 +52,7 @@ export const readerAccounts: Accounts = {
 
 export function isAsked(
   spec: CounterSpec,
-  { to, round }: { readonly to: NodeName; readonly round: string },
+  { to, round }: { readonly to: NodeId; readonly round: string },
 ): void {
   const isKnown = spec.site(to).account.asked.has(numberOf(round));
   agree(isKnown, 'what is answered was asked', () => `${to} has not asked ${round}`);

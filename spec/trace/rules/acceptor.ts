@@ -4,7 +4,7 @@ import {
   compareBallots,
   compareVotes,
   epochOf,
-  type NodeName,
+  type NodeId,
 } from '../../../src/paxos/ballot.ts';
 import { ballotText } from '../../../src/trace/events.ts';
 import { ballotOf, type Voted, votedOf, votedOrNone } from '../names.ts';
@@ -97,7 +97,7 @@ export const acceptorRules: Rules<
 };
 
 /** A node that has closed an epoch begins nothing in it any more. */
-export function isOfItsEpoch({ epochs }: CounterSpec, node: NodeName, ballot: Ballot): void {
+export function isOfItsEpoch({ epochs }: CounterSpec, node: NodeId, ballot: Ballot): void {
   const { epoch } = epochs.viewOf(node);
   demand(
     epochOf(ballot) === epoch,

@@ -2,7 +2,7 @@
 
 import { applyAll, applyOperation, createsNothing, isReadOnly } from '../../../src/counter/operation.ts';
 import { type BatchNumber, compareNumbers, valueIn } from '../../../src/counter/state.ts';
-import type { NodeName } from '../../../src/paxos/ballot.ts';
+import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { amountOf, isKey, numberOf, stepsOf, useOf } from '../names.ts';
 import { demand } from '../refusal.ts';
 import { BATCHES, type CounterSpec, type OperationSeal } from '../state.ts';
@@ -109,7 +109,7 @@ export const operationRules: Rules<
 /** Null: it may have been sealed, long ago. */
 export function operationsSealed(
   spec: CounterSpec,
-  origin: NodeName,
+  origin: NodeId,
   number: BatchNumber,
 ): OperationSeal | null {
   const { operationSeals } = spec.site(origin);
@@ -126,7 +126,7 @@ export function operationsSealed(
 }
 
 /** Null: it was forgotten. */
-function isTaken(spec: CounterSpec, origin: NodeName, number: BatchNumber) {
+function isTaken(spec: CounterSpec, origin: NodeId, number: BatchNumber) {
   const counted = spec.operationsApplied(origin, number);
   demand(
     counted !== 'never',

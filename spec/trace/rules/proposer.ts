@@ -12,7 +12,7 @@ import {
   compareBallots,
   compareVotes,
   highestVote,
-  type NodeName,
+  type NodeId,
 } from '../../../src/paxos/ballot.ts';
 import { ballotText, digest, numberText } from '../../../src/trace/events.ts';
 import { amountOf, ballotOf, numberOf, type Part, sentOf, useOf, votedOf, votedOrNone } from '../names.ts';
@@ -166,7 +166,7 @@ function holdingOf({ leading }: Site, ballot: string): Leading {
 }
 
 /** Demands a majority of the voters of the ballot's epoch. */
-function isMajority({ epochs }: CounterSpec, nodes: readonly NodeName[], ballot: Ballot): void {
+function isMajority({ epochs }: CounterSpec, nodes: readonly NodeId[], ballot: Ballot): void {
   const distinct = new Set(nodes.filter((node) => epochs.isVoter(node, { ballot })));
   demand(
     distinct.size >= epochs.majorityOf({ ballot }),
@@ -207,7 +207,7 @@ function commandOf(spec: CounterSpec, text: string): Command | null {
 }
 
 /** Numbers that may be forgotten are not checked. */
-export function isSealed(spec: CounterSpec, origin: NodeName, { number, amount }: Part): void {
+export function isSealed(spec: CounterSpec, origin: NodeId, { number, amount }: Part): void {
   const site = spec.site(origin);
   if (isForgotten(site, number)) return;
   const seal = site.seals.find((one) => compareNumbers(one.number, number) === 0);
@@ -219,7 +219,7 @@ export function isSealed(spec: CounterSpec, origin: NodeName, { number, amount }
 }
 
 /** A chosen state counts it; with that total, unless that is forgotten. */
-export function isCounted(spec: CounterSpec, origin: NodeName, number: Part['number'], total: bigint): void {
+export function isCounted(spec: CounterSpec, origin: NodeId, number: Part['number'], total: bigint): void {
   demand(
     spec.isCounted(origin, number),
     'the batch is in a chosen state',

@@ -1,6 +1,6 @@
 /** Read rounds and `value` (protocol.md, "consistent_value" and "value"). */
 import { compareNumbers, counts, zero } from '../../../src/counter/state.ts';
-import { compareVotes, type NodeName } from '../../../src/paxos/ballot.ts';
+import { compareVotes, type NodeId } from '../../../src/paxos/ballot.ts';
 import { majority } from '../../../src/paxos/environment.ts';
 import { numberText } from '../../../src/trace/events.ts';
 import { amountOf, numberOf, type Voted, votedOrNone } from '../names.ts';
@@ -65,7 +65,7 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
       () => `${round.floor?.ballot.round}.${round.floor?.ballot.node}/${round.floor?.slot} was chosen`,
     );
     const { nodes, leavers } = spec.epochs.viewOf(line.node);
-    const isHeard = (node: NodeName) => !line.unheard.includes(node);
+    const isHeard = (node: NodeId) => !line.unheard.includes(node);
     const heard = nodes.filter(isHeard);
     demand(
       heard.length >= majority(nodes.length),
