@@ -24,6 +24,7 @@ const LAYERS = [
   'paxos',
   'net',
   'observe',
+  'bytes',
   'limits',
 ];
 
@@ -39,10 +40,10 @@ const UPWARD = [
 ];
 
 /** Code that only computes, so it behaves the same in the server, the simulator and the trace checker. */
-const PURE = ['paxos', 'counter', 'cluster', 'limits'];
+const PURE = ['paxos', 'counter', 'cluster', 'bytes', 'limits'];
 
 /** We use only their pure functions. */
-const PURE_PACKAGES = ['ipaddr.js', 'node:net'];
+const PURE_PACKAGES = ['ipaddr.js', 'node:buffer', 'node:net'];
 
 /** Code that the simulator runs. It receives its clock, its random numbers and its I/O as arguments. */
 const DETERMINISTIC = /^(engine\/|sync\/|node\/core\.ts|membership\/(members|next-configuration)\.ts)/;

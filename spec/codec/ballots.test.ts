@@ -1,5 +1,5 @@
 import test from 'ava';
-import { ByteReader, ByteWriter } from '../../src/codec/bytes.ts';
+import { ByteReader, ByteWriter } from '../../src/bytes.ts';
 import { decodeBallot, encodeBallot } from '../../src/codec/protocol.ts';
 import { NodeDictionary } from '../../src/store/node-dictionary.ts';
 

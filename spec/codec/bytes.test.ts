@@ -1,7 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { ByteReader, ByteWriter } from '../../src/codec/bytes.ts';
-import { MalformedError } from '../../src/codec/malformed.ts';
+import { ByteReader, ByteWriter, MalformedError } from '../../src/bytes.ts';
 import { natural, signed } from './arbitraries.ts';
 import { written } from './written.ts';
 

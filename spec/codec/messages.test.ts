@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import fc from 'fast-check';
+import { MalformedError } from '../../src/bytes.ts';
 import type { ClockMessage } from '../../src/cluster/clocks.ts';
 import { FrameDecoder, HEADER_BYTES } from '../../src/codec/frame.ts';
-import { MalformedError } from '../../src/codec/malformed.ts';
 import * as codec from '../../src/codec/messages.ts';
 import { ReceivedNames, SentNames } from '../../src/codec/name-table.ts';
 import { byName } from '../../src/codec/node-names.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { ByteReader } from '../../src/codec/bytes.ts';
+import { ByteReader } from '../../src/bytes.ts';
 import { HEADER_BYTES } from '../../src/codec/frame.ts';
 import { encodeFrame } from '../../src/codec/messages.ts';
 import { NodeTable, SentNames } from '../../src/codec/name-table.ts';

@@ -1,7 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { ByteReader } from '../../src/codec/bytes.ts';
-import { MalformedError } from '../../src/codec/malformed.ts';
+import { ByteReader, MalformedError } from '../../src/bytes.ts';
 import { byName } from '../../src/codec/node-names.ts';
 import { MAX_NAME_BYTES } from '../../src/limits.ts';
 import { interned } from '../../src/paxos/ballot.ts';

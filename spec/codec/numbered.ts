@@ -1,4 +1,4 @@
-import { MalformedError } from '../../src/codec/malformed.ts';
+import { MalformedError } from '../../src/bytes.ts';
 import { byName, type NodeNames } from '../../src/codec/node-names.ts';
 import { MAX_NAME_BYTES } from '../../src/limits.ts';
 

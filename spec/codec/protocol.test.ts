@@ -1,7 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { ByteReader, type ByteWriter } from '../../src/codec/bytes.ts';
-import { MalformedError } from '../../src/codec/malformed.ts';
+import { ByteReader, type ByteWriter, MalformedError } from '../../src/bytes.ts';
 import { byName } from '../../src/codec/node-names.ts';
 import { decodeNumber, encodeNumber } from '../../src/codec/number.ts';
 import * as steps from '../../src/codec/operations.ts';

@@ -1,4 +1,4 @@
-import { ByteWriter } from '../../src/codec/bytes.ts';
+import { ByteWriter } from '../../src/bytes.ts';
 
 export function written(write: (to: ByteWriter) => void): Buffer {
   const to = new ByteWriter().begin();

@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { ByteWriter } from '../../src/codec/bytes.ts';
+import { ByteWriter } from '../../src/bytes.ts';
 import { offsetOf, pack, unpack } from '../../src/counter/answers.ts';
 import { answer } from '../codec/arbitraries.ts';
 import { holds } from '../paxos/properties.ts';

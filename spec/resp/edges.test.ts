@@ -1,5 +1,5 @@
 import test from 'ava';
-import { ByteReader } from '../../src/codec/bytes.ts';
+import { ByteReader } from '../../src/bytes.ts';
 import { decodeOperationBatch, encodeOperationBatch } from '../../src/codec/operations.ts';
 import { decodeState, encodeState } from '../../src/codec/protocol.ts';
 import { digestOf, type Operation } from '../../src/counter/operation.ts';

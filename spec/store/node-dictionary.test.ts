@@ -1,7 +1,6 @@
 import test from 'ava';
 import { open } from 'lmdb';
-import { ByteReader } from '../../src/codec/bytes.ts';
-import { MalformedError } from '../../src/codec/malformed.ts';
+import { ByteReader, MalformedError } from '../../src/bytes.ts';
 import { CorruptStoreError } from '../../src/store/errors.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { NodeDictionary } from '../../src/store/node-dictionary.ts';

@@ -1,8 +1,8 @@
 /** Checks configurations that come as JSON: from peers and from the disk. */
 import * as z from 'zod';
+import { MalformedError } from '../bytes.ts';
 import { parseNode } from '../cluster/addresses.ts';
 import { MAX_EPOCH, MAX_NODES, MAX_NUMBERED_NAME } from '../limits.ts';
-import { MalformedError } from './malformed.ts';
 
 /** Normalised, as links dial it and nodes compare it. */
 export const addressSchema = z.string().refine((text) => {

@@ -1,10 +1,9 @@
 /** Encodes the messages about the nodes of the cluster, each behind its code. codec.ts has the others. */
 import * as z from 'zod';
+import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import type { MemberMessage } from '../engine/ports.ts';
 import { MAX_EPOCH, MAX_NAME_BYTES, MAX_NUMBERED_NAME } from '../limits.ts';
-import type { ByteReader, ByteWriter } from './bytes.ts';
 import { configurationSchema, factsSchema, idSchema, parseJson } from './configuration.ts';
-import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-names.ts';
 import { decodeCounter, decodeState, decodeVoteId, encodeState, encodeVoteId } from './protocol.ts';
 

@@ -2,10 +2,10 @@
  * Encodes the messages between two nodes. A frame's payload is a sequence of messages, each behind its code.
  */
 
+import { ByteReader, ByteWriter } from '../bytes.ts';
 import type { ClockMessage } from '../cluster/clocks.ts';
 import type { PeerMessage } from '../engine/ports.ts';
 import { MAX_NAME_BYTES, MAX_TIME_MS } from '../limits.ts';
-import { ByteReader, ByteWriter } from './bytes.ts';
 import { codecOf, decoderOf } from './counter-messages.ts';
 import { fillHeader, HEADER_BYTES } from './frame.ts';
 import { decodeMember, encodeMember } from './member-messages.ts';

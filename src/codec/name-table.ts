@@ -4,10 +4,9 @@
  * dynamic table (RFC 7541, section 2.3.2).
  */
 
+import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { MAX_NAME_BYTES, MAX_NUMBERED_NAME, NUMBERED_NODES, NUMBERS } from '../limits.ts';
 import { interned, type NodeId } from '../paxos/ballot.ts';
-import type { ByteReader, ByteWriter } from './bytes.ts';
-import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-names.ts';
 
 /** The numbers that this end has assigned. */

@@ -1,6 +1,6 @@
+import type { ByteReader, ByteWriter } from '../bytes.ts';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import type { ByteReader, ByteWriter } from './bytes.ts';
 
 /** Encodes the names of nodes. */
 export interface NodeNames {

@@ -1,5 +1,5 @@
+import type { ByteReader, ByteWriter } from '../bytes.ts';
 import type { BatchNumber } from '../counter/state.ts';
-import type { ByteReader, ByteWriter } from './bytes.ts';
 
 /** The number of a batch or of a read round. */
 export function encodeNumber(to: ByteWriter, { incarnation, sequence }: BatchNumber): void {

@@ -1,4 +1,6 @@
 /** Encodes steps, idempotency keys, and their records in a state. Decoders throw a MalformedError. */
+
+import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { HAS_BEFORE, HAS_END, HAS_TOTAL, HEADS, ID_BYTES, pack, unpack } from '../counter/answers.ts';
 import type { KeyedOperation, Keys, KeyUse } from '../counter/keys.ts';
 import type { KeyOutcome } from '../counter/machine.ts';
@@ -14,8 +16,6 @@ import {
 } from '../counter/operation.ts';
 import type { AppliedBatch, OperationBatch, OperationRecords } from '../counter/state.ts';
 import { KEYS_BYTES, MAX_TIME_MS, OPERATIONS_PER_BATCH } from '../limits.ts';
-import type { ByteReader, ByteWriter } from './bytes.ts';
-import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
 

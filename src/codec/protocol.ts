@@ -1,9 +1,9 @@
 /** Encodes ballots, votes and batches, for records and messages. Decoders throw a MalformedError. */
+
+import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { type Batch, type Counted, type CounterState, Origins } from '../counter/state.ts';
 import { MAX_NAME_BYTES, MAX_NODES } from '../limits.ts';
 import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';
-import type { ByteReader, ByteWriter } from './bytes.ts';
-import { MalformedError } from './malformed.ts';
 import type { NodeNames } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
 import { decodeOperationRecords, encodeOperationRecords } from './operations.ts';

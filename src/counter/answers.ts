@@ -3,7 +3,7 @@
  * and a step changes one.
  *
  * An answer is the 16 bytes of its id, the naturals `number`, `digest`, head and `age`, and those of the integers `total`
- * and `total - before` and the natural `ends` that the head announces. codec/bytes.ts defines naturals and integers.
+ * and `total - before` and the natural `ends` that the head announces. bytes.ts defines naturals and integers.
  */
 import type { OperationResult } from './operation.ts';
 

@@ -1,7 +1,7 @@
 /**
  * Encodes the entries of the journal: the first of a generation describes it, the others are transactions.
  */
-import type { ByteReader, ByteWriter } from '../codec/bytes.ts';
+import type { ByteReader, ByteWriter } from '../bytes.ts';
 import type { Operation } from './table.ts';
 
 export interface Beginning {

@@ -1,5 +1,4 @@
-import type { ByteReader, ByteWriter } from '../codec/bytes.ts';
-import { MalformedError } from '../codec/malformed.ts';
+import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import type { NodeNames } from '../codec/node-names.ts';
 import { interned, type NodeId } from '../paxos/ballot.ts';
 

@@ -1,8 +1,8 @@
 /** The questions of nodes about stores and processes, outside the links. */
 import * as z from 'zod';
+import { MalformedError } from '../bytes.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { addressSchema, idSchema, parseJson } from '../codec/configuration.ts';
-import { MalformedError } from '../codec/malformed.ts';
 import { PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { instanceSchema } from './hello.ts';
 import type { Inquire } from './inquiry.ts';

@@ -10,7 +10,6 @@
  * optional: 0, or 1 and the value. list: the number of values, then the values.
  */
 import { isUtf8 } from 'node:buffer';
-import { MalformedError } from './malformed.ts';
 
 /** Bytes that 2^53 - 1 takes. */
 const MAX_NATURAL_BYTES = 8;
@@ -291,4 +290,19 @@ export class ByteReader {
   #ended(what: string): MalformedError {
     return new MalformedError(what, 'more bytes', `the end after ${this.#bytes.length}`);
   }
+}
+
+/** Bytes from a peer or from the disk that cannot be decoded. */
+export class MalformedError extends Error {
+  override readonly name = 'MalformedError';
+
+  constructor(what: string, expected: string, found: unknown) {
+    super(`${what}: expected ${expected}, found ${describe(found)}`);
+  }
+}
+
+function describe(found: unknown): string {
+  if (Array.isArray(found)) return `an array of ${found.length}`;
+  if (typeof found === 'string') return JSON.stringify(found.length > 40 ? `${found.slice(0, 40)}…` : found);
+  return typeof found === 'object' && found !== null ? 'an object' : String(found);
 }
