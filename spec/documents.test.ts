@@ -86,7 +86,7 @@ test('the reference has every event of the log, and no other', (t) => {
     [...cell.matchAll(/`([^`]+)`/g)].map(([, event]) => event),
   );
   const logged = files('src', '.ts').flatMap((path) =>
-    [...read(path).matchAll(/\b(?:log|rarely)\(\s*(?:'\w+'|[^,']+'\w+'[^,]*'\w+'),\s*'([^']+)'/gi)].map(
+    [...read(path).matchAll(/\b(?:log|throttledLog)\(\s*(?:'\w+'|[^,']+'\w+'[^,]*'\w+'),\s*'([^']+)'/gi)].map(
       ([, event]) => event,
     ),
   );

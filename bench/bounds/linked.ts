@@ -52,7 +52,7 @@ export async function linked({ up, receive }: LinkedOptions): Promise<Linked> {
   const router = new Router();
   links.addRoutes(router);
   const app = new Koa().use(router.routes());
-  const server = createServer({ noDelay: true, shouldUpgradeCallback: links.isCall }, app.callback());
+  const server = createServer({ noDelay: true, shouldUpgradeCallback: links.isLinkRequest }, app.callback());
   server.on('upgrade', links.accept).listen(0, HOST);
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;

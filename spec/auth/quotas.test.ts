@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { CounterService, Outcome } from '../../src/api/service.ts';
 import { RESET } from '../../src/counter/operation.ts';
-import { MAX_WAITING_A_TOKEN, MAX_WATCHERS_A_TOKEN } from '../../src/limits.ts';
+import { MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN } from '../../src/limits.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { stubService } from '../http/harness.ts';
 import { listOf, tokensOf } from './access.ts';
@@ -27,13 +27,13 @@ test('one token cannot take all requests that a node can have under way', (t) =>
   const { as, waiting } = shared();
   const told: Outcome[] = [];
   const ask = (name: string) => as(name).increment('a', 1n, (outcome) => told.push(outcome));
-  for (let count = 0; count < MAX_WAITING_A_TOKEN; count += 1) ask('greedy');
+  for (let count = 0; count < MAX_WAITING_PER_TOKEN; count += 1) ask('greedy');
   t.deepEqual(told, []);
   ask('greedy');
   t.true(isRefused(told.pop()));
-  t.is(waiting.length, MAX_WAITING_A_TOKEN);
+  t.is(waiting.length, MAX_WAITING_PER_TOKEN);
   ask('other');
-  t.is(waiting.length, MAX_WAITING_A_TOKEN + 1);
+  t.is(waiting.length, MAX_WAITING_PER_TOKEN + 1);
   waiting[0]?.();
   ask('greedy');
   t.deepEqual(told, [{ type: 'recorded' }]);
@@ -43,7 +43,7 @@ test('one token cannot take all streams', (t) => {
   const { as } = shared();
   const told: Outcome[] = [];
   const watch = (name: string) => as(name).watch('a', (outcome) => told.push(outcome));
-  const [end] = Array.from({ length: MAX_WATCHERS_A_TOKEN }, () => watch('greedy'));
+  const [end] = Array.from({ length: MAX_WATCHERS_PER_TOKEN }, () => watch('greedy'));
   watch('other');
   t.deepEqual(told, []);
   watch('greedy');
@@ -86,14 +86,14 @@ test('the limits of a token are those of the node, not of each protocol', (t) =>
   const told: Outcome[] = [];
   const tell = (outcome: Outcome) => told.push(outcome);
   const [http, redis = service] = [as('greedy'), tokens.clientWith('greedy', null)?.use({ ...service })];
-  for (let count = 0; count < MAX_WATCHERS_A_TOKEN; count += 1) http.watch('a', tell);
+  for (let count = 0; count < MAX_WATCHERS_PER_TOKEN; count += 1) http.watch('a', tell);
   redis.watch('a', tell);
   t.true(isRefused(told.pop()), 'streams');
   tokens.replace(listOf({ greedy: { ...ALL, newCounters: 1 } }));
   http.increment('a', 1n, tell);
   redis.increment('b', 1n, tell);
   t.true(isRefused(told.pop()), 'new counters');
-  for (let count = 1; count < MAX_WAITING_A_TOKEN; count += 1) http.increment('a', 1n, tell);
+  for (let count = 1; count < MAX_WAITING_PER_TOKEN; count += 1) http.increment('a', 1n, tell);
   redis.increment('a', 1n, tell);
   t.true(isRefused(told.pop()), 'requests');
   t.deepEqual(told, []);
@@ -101,7 +101,7 @@ test('the limits of a token are those of the node, not of each protocol', (t) =>
 
 test("a transaction is admitted as a whole or not at all at a token's limit", (t) => {
   const { as, service } = shared();
-  for (let count = 1; count < MAX_WAITING_A_TOKEN; count += 1) as('greedy').increment('a', 1n, () => {});
+  for (let count = 1; count < MAX_WAITING_PER_TOKEN; count += 1) as('greedy').increment('a', 1n, () => {});
   const told: Outcome[] = [];
   as('greedy').transact('b', [RESET, RESET], (outcomes) => told.push(...outcomes));
   t.deepEqual(told.map(isRefused), [true, true]);

@@ -6,7 +6,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { STREAM_BEAT_MS } from '../../src/limits.ts';
+import { WATCH_HEARTBEAT_INTERVAL_MS } from '../../src/limits.ts';
 import { isFull } from '../extent.ts';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
 
@@ -182,7 +182,7 @@ async function watch(t: ExecutionContext, url: string, name: string) {
 }
 
 test('an idle watch sends two heartbeats per proxy timeout', (t) => {
-  t.true(2 * STREAM_BEAT_MS <= PROXY_TIMEOUT_MS);
+  t.true(2 * WATCH_HEARTBEAT_INTERVAL_MS <= PROXY_TIMEOUT_MS);
 });
 
 // After retrying a chunked 503, Traefik returns the next response as 200, even if it is a 409.

@@ -9,7 +9,7 @@ import { ReceivedNames, SentNames } from '../../src/codec/name-table.ts';
 import { byName } from '../../src/codec/node-names.ts';
 import { Origins } from '../../src/counter/state.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
-import { MAX_FRAME_BYTES, MAX_NAME_BYTES, NUMBERS } from '../../src/limits.ts';
+import { COUNTER_TABLE_SIZE, MAX_FRAME_BYTES, MAX_NAME_BYTES } from '../../src/limits.ts';
 import { isFull } from '../extent.ts';
 import { memberMessage } from '../transport/member-messages.ts';
 import { aboutCounter, counterMessages, decodeMessages, nodes, peerMessage } from '../transport/messages.ts';
@@ -160,7 +160,7 @@ const malformed: readonly [string, Buffer, RegExp][] = [
     fields(1, 1, ballot, 34, 0, 'c'),
     /^number of a counter: expected an assigned one/,
   ],
-  ['a number too high', fields(34, NUMBERS, 'c'), /^number of a counter: expected a number below/],
+  ['a number too high', fields(34, COUNTER_TABLE_SIZE, 'c'), /^number of a counter: expected a number below/],
   ['a number for no name', fields(34, 0, ''), /^counter: expected at least 1 byte/],
   ['a number for a name too long', fields(34, 0, long), /^counter: expected at most 512 bytes/],
   ['a number for nothing', fields(34, 0), /^counter: expected more bytes/],

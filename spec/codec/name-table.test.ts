@@ -5,7 +5,7 @@ import { HEADER_BYTES } from '../../src/codec/frame.ts';
 import { encodeFrame } from '../../src/codec/messages.ts';
 import { NodeTable, SentNames } from '../../src/codec/name-table.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
-import { MAX_NUMBERED_NAME, NUMBERED_NODES, NUMBERS } from '../../src/limits.ts';
+import { COUNTER_TABLE_SIZE, MAX_INTERNED_NAME_LENGTH, NODE_TABLE_SIZE } from '../../src/limits.ts';
 import { nodes, reader } from '../transport/messages.ts';
 import { fields } from './written.ts';
 
@@ -62,7 +62,7 @@ test('a counter is named once, and goes by its number from then on', (t) => {
 
 test('a long name has no number', (t) => {
   const { frame, heard } = ends();
-  const [longest, long] = ['x'.repeat(MAX_NUMBERED_NAME), 'x'.repeat(MAX_NUMBERED_NAME + 1)];
+  const [longest, long] = ['x'.repeat(MAX_INTERNED_NAME_LENGTH), 'x'.repeat(MAX_INTERNED_NAME_LENGTH + 1)];
   const first = frame(longest, long, long);
   t.deepEqual(named(first), [
     [34, 0, longest],
@@ -75,7 +75,7 @@ test('a long name has no number', (t) => {
 
 test('when all numbers are given, the one that was given first goes to the next counter', (t) => {
   const { frame, heard } = ends();
-  const counters = Array.from({ length: NUMBERS }, (_, at) => `c${at}`);
+  const counters = Array.from({ length: COUNTER_TABLE_SIZE }, (_, at) => `c${at}`);
   heard(frame(...counters));
   const more = frame('c0', 'more', 'c0', 'c1', 'c2');
   const expected = [
@@ -131,11 +131,11 @@ test('a node is named once, and takes one byte from then on', (t) => {
 
 test('whichever nodes are named, each is read as it was meant; also after a frame that did not leave', (t) => {
   const name = fc.oneof(
-    fc.nat(2 * NUMBERED_NODES).map(String),
-    fc.constant('x'.repeat(MAX_NUMBERED_NAME + 1)),
+    fc.nat(2 * NODE_TABLE_SIZE).map(String),
+    fc.constant('x'.repeat(MAX_INTERNED_NAME_LENGTH + 1)),
   );
   const frames = fc.array(fc.record({ names: fc.array(name, { maxLength: 8 }), leaves: fc.boolean() }));
-  const all = Array.from({ length: NUMBERED_NODES - 2 }, (_, at) => prepare(String(at)));
+  const all = Array.from({ length: NODE_TABLE_SIZE - 2 }, (_, at) => prepare(String(at)));
   fc.assert(
     fc.property(frames, (some) => {
       const sender = new NodeTable();

@@ -1,9 +1,9 @@
 import { MalformedError } from '../../src/bytes.ts';
-import { byName, type NodeNames } from '../../src/codec/node-names.ts';
+import { byName, type NodeCodec } from '../../src/codec/node-names.ts';
 import { MAX_NAME_BYTES } from '../../src/limits.ts';
 
 /** A fixed name table: each of `nodes` takes one small number, as on a link that has seen them. Others go by name. */
-export function numbered(nodes: readonly string[]): NodeNames {
+export function numbered(nodes: readonly string[]): NodeCodec {
   return {
     encode: (to, node) =>
       nodes.includes(node) ? to.natural(nodes.indexOf(node) + 1) : byName.encode(to, node),

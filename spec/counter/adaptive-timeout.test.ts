@@ -1,6 +1,6 @@
 import test from 'ava';
 import { AdaptiveTimeout } from '../../src/cluster/environment.ts';
-import { MIN_ADAPTIVE_TIMEOUT } from '../../src/limits.ts';
+import { MIN_ADAPTIVE_TIMEOUT_TICKS } from '../../src/limits.ts';
 import { Originating } from './originating.ts';
 
 test('the time that a batch waited for a majority is not what batches usually take', (t) => {
@@ -14,5 +14,5 @@ test('the time that a batch waited for a majority is not what batches usually ta
   originating.learned('1.1', 5);
   const adaptiveTimeout = new AdaptiveTimeout();
   for (const ticks of originating.settled) adaptiveTimeout.settled(ticks);
-  t.is(adaptiveTimeout.ticks, MIN_ADAPTIVE_TIMEOUT);
+  t.is(adaptiveTimeout.ticks, MIN_ADAPTIVE_TIMEOUT_TICKS);
 });

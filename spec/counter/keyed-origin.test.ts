@@ -1,7 +1,7 @@
 import test from 'ava';
 import { Counter, type CounterEffect, type CounterReply } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
-import { KEY_LIVES_MS, KEYS_AT_ONCE } from '../../src/limits.ts';
+import { KEY_RETENTION_MS, MAX_KEYS_IN_FLIGHT } from '../../src/limits.ts';
 import type { Register } from '../../src/paxos/message.ts';
 import { worldOf } from '../paxos/notes.ts';
 import { keyBorn } from './born.ts';
@@ -53,7 +53,7 @@ test('new keys beyond what a counter can remember are answered at once, and leav
   t.is(alone.told('no room'), 1_000 - counted);
   t.is(alone.submitted, 1_000, 'each is sent once');
   t.false(alone.counter.isBusy);
-  alone.world.time += 2 * KEY_LIVES_MS;
+  alone.world.time += 2 * KEY_RETENTION_MS;
   alone.ask(1_000, 1_010);
   t.is(alone.told('answered'), counted + 10);
 });
@@ -68,7 +68,7 @@ test('a node has some requests with keys under way for a counter, and the others
       step: add(1n),
     });
   const sent = counter.step({ type: 'turn' }).filter(({ type }) => type === 'send');
-  t.is(sent.length, KEYS_AT_ONCE);
+  t.is(sent.length, MAX_KEYS_IN_FLIGHT);
 });
 
 test('repeats of a step are sent once, whether it waits or is under way, and each is answered', (t) => {

@@ -4,7 +4,7 @@ import { birthOf, NO_KEYS } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
 import { digestOf, NOTHING, type Operation, RESET } from '../../src/counter/operation.ts';
 import { apply, type Command, type CounterState, zero } from '../../src/counter/state.ts';
-import { KEY_LIVES_MS, KEYS_BYTES, MAX_IMPORT_DIGITS, MAX_WINDOW_MS } from '../../src/limits.ts';
+import { KEY_RETENTION_MS, MAX_IMPORT_DIGITS, MAX_KEYS_BYTES, MAX_WINDOW_MS } from '../../src/limits.ts';
 import { numbered } from '../codec/numbered.ts';
 import { written } from '../codec/written.ts';
 import { SeededRandom } from '../history/random.ts';
@@ -46,9 +46,13 @@ test('without room, the oldest key that was not used for a while makes room; old
   const { length } = state.keys.lengths;
   t.true(length >= 2 && length < 5, `${length}`);
   const [first = '', second = ''] = keys;
-  const late = keyBorn(1_100 + KEY_LIVES_MS, 9);
-  t.is(taken(state, late, 1, add(1n), 1_100 + KEY_LIVES_MS, room), null, 'all are too young to be forgotten');
-  const next = taken(state, late, 1, add(1n), 1_101 + KEY_LIVES_MS, room);
+  const late = keyBorn(1_100 + KEY_RETENTION_MS, 9);
+  t.is(
+    taken(state, late, 1, add(1n), 1_100 + KEY_RETENTION_MS, room),
+    null,
+    'all are too young to be forgotten',
+  );
+  const next = taken(state, late, 1, add(1n), 1_101 + KEY_RETENTION_MS, room);
   if (next === null) return t.fail();
   t.is(next.value.total, BigInt(length + 1));
   t.is(next.keys.horizon, 1_000);
@@ -68,7 +72,7 @@ test('a counter has room for more than 400 keys, and none is lost while it is yo
   const kept = Number(state.total);
   t.true(kept > 400 && kept < 480, `${kept}`);
   t.is(state.steps?.keys.lengths.length, kept);
-  take(5_000, 1_001_000 + 2 * KEY_LIVES_MS);
+  take(5_000, 1_001_000 + 2 * KEY_RETENTION_MS);
   t.is(Number(state.total), kept + 1);
 });
 
@@ -84,8 +88,8 @@ test('keys whose answers are long take the room that they need', (t) => {
     if (state === huge) refused += 1;
   }
   t.true(refused > 100, `${refused}`);
-  t.true((state.steps?.keys.packed.length ?? Infinity) <= KEYS_BYTES);
-  t.true(written((to) => encodeState(to, state, numbered(['a']))).length < KEYS_BYTES + 1_000);
+  t.true((state.steps?.keys.packed.length ?? Infinity) <= MAX_KEYS_BYTES);
+  t.true(written((to) => encodeState(to, state, numbered(['a']))).length < MAX_KEYS_BYTES + 1_000);
 });
 
 test('keys that a clock far ahead has noted make room by the clock of the next leader', (t) => {

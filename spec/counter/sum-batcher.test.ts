@@ -1,5 +1,5 @@
 import test from 'ava';
-import { MAX_ADAPTIVE_TIMEOUT } from '../../src/limits.ts';
+import { MAX_ADAPTIVE_TIMEOUT_TICKS } from '../../src/limits.ts';
 import { ballot } from '../paxos/notes.ts';
 import { Originating, recorded } from './originating.ts';
 
@@ -153,7 +153,7 @@ for (const [what, again] of [
     const originating = new Originating({ pending, incarnation: 2 });
     originating.replica.highest = ballot('3.b');
     const sent: string[] = [];
-    for (let now = 0; now < 5 * MAX_ADAPTIVE_TIMEOUT; now += 5) {
+    for (let now = 0; now < 5 * MAX_ADAPTIVE_TIMEOUT_TICKS; now += 5) {
       originating.world.now = now;
       sent.push(...again(originating));
       if (now >= (originating.origin.alarm ?? Infinity)) sent.push(...originating.tickAt(now));
@@ -194,7 +194,7 @@ test('the waits between tries grow, and are bounded', (t) => {
     return wait;
   });
   t.deepEqual(waits.slice(0, 4), [40, 80, 160, 320]);
-  t.is(waits.at(-1), 2 * MAX_ADAPTIVE_TIMEOUT);
+  t.is(waits.at(-1), 2 * MAX_ADAPTIVE_TIMEOUT_TICKS);
 });
 
 test('numbers grow strictly at their origin', (t) => {

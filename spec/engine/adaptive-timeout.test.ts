@@ -1,5 +1,5 @@
 import test from 'ava';
-import { MIN_ADAPTIVE_TIMEOUT, MIN_HEDGE } from '../../src/limits.ts';
+import { MIN_ADAPTIVE_TIMEOUT_TICKS, MIN_HEDGE_TICKS } from '../../src/limits.ts';
 import { accepted, promise } from './messages.ts';
 import { TestNode } from './test-node.ts';
 
@@ -9,7 +9,7 @@ function waits(testNode: TestNode, amount: number): number[] {
   testNode.increment('x', amount);
   testNode.quiet();
   testNode.sent();
-  for (let ticks = 1; waited.length < 2 && ticks <= 4 * MIN_ADAPTIVE_TIMEOUT; ticks += 1) {
+  for (let ticks = 1; waited.length < 2 && ticks <= 4 * MIN_ADAPTIVE_TIMEOUT_TICKS; ticks += 1) {
     testNode.tick(1);
     testNode.quiet();
     if (!testNode.sent().some((line) => line.includes('accept '))) continue;
@@ -34,10 +34,10 @@ test('what batches usually take is what the next answer has time for, several ti
   elected(quick, 0);
   elected(slow, 90);
   t.deepEqual([...quick.answers, ...slow.answers], ['1: counted 1, slot 1', '1: counted 1, slot 1']);
-  t.deepEqual(waits(quick, 2), [MIN_HEDGE, MIN_ADAPTIVE_TIMEOUT]);
+  t.deepEqual(waits(quick, 2), [MIN_HEDGE_TICKS, MIN_ADAPTIVE_TIMEOUT_TICKS]);
   const [hedge = 0, adaptiveTimeout = 0] = waits(slow, 2);
   t.true(
-    hedge > MIN_HEDGE && hedge < adaptiveTimeout && adaptiveTimeout > MIN_ADAPTIVE_TIMEOUT,
+    hedge > MIN_HEDGE_TICKS && hedge < adaptiveTimeout && adaptiveTimeout > MIN_ADAPTIVE_TIMEOUT_TICKS,
     `${hedge}, ${adaptiveTimeout}`,
   );
 });

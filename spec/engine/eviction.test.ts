@@ -1,5 +1,5 @@
 import test from 'ava';
-import { CHOSEN_FLUSH_AFTER, EVICTIONS_A_TURN } from '../../src/limits.ts';
+import { CHOSEN_FLUSH_DELAY_TICKS, EVICTIONS_PER_TURN } from '../../src/limits.ts';
 import { accept, chosen, prepare } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
 import { instanceOn, TestNode } from './test-node.ts';
@@ -14,7 +14,7 @@ test('with room for one counter, all of them count right, and memory stays bound
       for (const node of ['a', 'b', 'c']) testCluster.testNode(node).increment(counter, 1);
       testCluster.quiet();
     }
-    testCluster.tick(CHOSEN_FLUSH_AFTER);
+    testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS);
     for (const { core } of testCluster.nodes.values()) t.is(core.cache.size, 1, `round ${round}`);
   }
   const testNode = testCluster.testNode('b');
@@ -74,7 +74,7 @@ test('with a majority alive, a counter with something under way stays', (t) => {
   const testNode = new TestNode({ hotCounters: 0 }).connect();
   testNode.increment('hits', 5);
   testNode.quiet();
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   t.is(testNode.core.cache.size, 1);
 });
 
@@ -96,7 +96,7 @@ test('without a majority, who is on record can go, and comes back with its numbe
 
 test('a turn looks at a bounded number of counters to evict', (t) => {
   const testNode = new TestNode({ hotCounters: 0 });
-  const many = Array.from({ length: 3 * EVICTIONS_A_TURN }, (_, i) => `counter-${i}`);
+  const many = Array.from({ length: 3 * EVICTIONS_PER_TURN }, (_, i) => `counter-${i}`);
   testNode.core.receive(
     'b',
     many.map((counter) => prepare(counter, '1.b')),
@@ -108,7 +108,7 @@ test('a turn looks at a bounded number of counters to evict', (t) => {
     left.push(testNode.core.cache.size);
     testNode.tick(1);
   }
-  t.deepEqual(left, [2 * EVICTIONS_A_TURN, EVICTIONS_A_TURN, 0, 0]);
+  t.deepEqual(left, [2 * EVICTIONS_PER_TURN, EVICTIONS_PER_TURN, 0, 0]);
 });
 
 test('an evicted counter wakes for nothing: else it would go on beside the one that was loaded after it', (t) => {

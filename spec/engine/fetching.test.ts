@@ -1,6 +1,6 @@
 /** Of the states that several peers tell of. */
 import test, { type ExecutionContext } from 'ava';
-import { CATCH_UP_TIMEOUT } from '../../src/limits.ts';
+import { CATCH_UP_TIMEOUT_TICKS } from '../../src/limits.ts';
 import { learn } from './messages.ts';
 import { TestNode } from './test-node.ts';
 
@@ -24,7 +24,7 @@ function teaches(testNode: TestNode, from: string, chosen: Readonly<Record<strin
 }
 
 function isCaughtUp(t: ExecutionContext, testNode: TestNode, peers: readonly string[]): void {
-  testNode.tick(CATCH_UP_TIMEOUT);
+  testNode.tick(CATCH_UP_TIMEOUT_TICKS);
   testNode.quiet();
   for (const peer of peers) t.true((testNode.disk.membership?.peers[peer]?.since ?? 0) > 0, peer);
 }
@@ -66,7 +66,7 @@ test('if the one that it is fetched from is lost, another is asked at once', (t)
 test('and if it does not send it in time', (t) => {
   const testNode = new TestNode().connect();
   tells(testNode, 'b', { x: 1 });
-  testNode.tick(CATCH_UP_TIMEOUT - 10);
+  testNode.tick(CATCH_UP_TIMEOUT_TICKS - 10);
   tells(testNode, 'c', { x: 1 });
   testNode.sent();
   testNode.tick(10);

@@ -1,9 +1,9 @@
 import test from 'ava';
-import { CATCH_UP_TIMEOUT, CHANGES_A_PAGE, CHOSEN_FLUSH_AFTER } from '../../src/limits.ts';
+import { CATCH_UP_TIMEOUT_TICKS, CHANGES_PER_PAGE, CHOSEN_FLUSH_DELAY_TICKS } from '../../src/limits.ts';
 import { readinessOf, stalenessOf } from '../../src/membership/report.ts';
 import { TestCluster } from './test-cluster.ts';
 
-const MANY = 3 * CHANGES_A_PAGE;
+const MANY = 3 * CHANGES_PER_PAGE;
 
 function write(cluster: TestCluster, prefix: string, count = MANY): void {
   for (let at = 0; at < count; at += 1) cluster.testNode('a').increment(`${prefix}${at}`, 1);
@@ -15,7 +15,7 @@ function afterCut(): TestCluster {
   cluster.connectAll();
   for (const node of ['a', 'c']) cluster.disconnect('b', node);
   write(cluster, 'missed-');
-  cluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  cluster.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   return cluster;
 }
 
@@ -43,7 +43,8 @@ test('after a partition heals, a node is ready only once it has every counter th
   t.deepEqual(stateOf(cluster, 'b'), { ready: false, lists: false });
   t.deepEqual(stateOf(cluster, 'a'), { ready: true, lists: true }, 'the majority stays in service');
   cluster.isLost = () => false;
-  for (let tick = 0; tick < CATCH_UP_TIMEOUT && !stateOf(cluster, 'b').ready; tick += 1) cluster.tick(1);
+  for (let tick = 0; tick < CATCH_UP_TIMEOUT_TICKS && !stateOf(cluster, 'b').ready; tick += 1)
+    cluster.tick(1);
   t.deepEqual(stateOf(cluster, 'b'), { ready: true, lists: true });
   t.is(cluster.testNode('b').core.registers(null, 2 * MANY).length, MANY);
 });
@@ -53,11 +54,11 @@ test('changes made after a node reconnects do not delay its readiness', (t) => {
   stallPages(cluster);
   cluster.connectAll();
   write(cluster, 'later-');
-  cluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  cluster.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   t.false(stateOf(cluster, 'b').ready);
   // Pages of the later changes never arrive, as if there were always more of them.
   cluster.isLost = (_from, _to, message) => message.type === 'changed' && message.since >= MANY;
-  cluster.tick(2 * CATCH_UP_TIMEOUT);
+  cluster.tick(2 * CATCH_UP_TIMEOUT_TICKS);
   t.true(stateOf(cluster, 'b').ready);
 });
 

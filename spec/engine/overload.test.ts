@@ -8,7 +8,7 @@ import {
   MAX_UNFLUSHED,
   MAX_WAITING,
   MIN_INPUTS_PER_TURN,
-  SLOW_DISK_AFTER,
+  SLOW_DISK_TICKS,
 } from '../../src/limits.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { about, accepted, ask, prepare, promise } from './messages.ts';
@@ -93,7 +93,7 @@ test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 c
   const node = cluster.testNode('a');
   node.increment('first', 1);
   work(node);
-  node.tick(SLOW_DISK_AFTER);
+  node.tick(SLOW_DISK_TICKS);
   const all = names(MAX_IN_FLIGHT_SLOW_DISK + 99);
   for (const name of all) node.increment(name, 1);
   t.deepEqual(tally(node), { overloaded: 100 });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { CHOSEN_FLUSH_AFTER } from '../../src/limits.ts';
+import { CHOSEN_FLUSH_DELAY_TICKS } from '../../src/limits.ts';
 import { accept, accepted, ask, learn, prepare, promise } from './messages.ts';
 import { instanceOn, TestNode } from './test-node.ts';
 
@@ -189,7 +189,7 @@ test('a write that fails: value is what was durable, also for who waited for mor
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [learn('hits', '1.b/1', 3)]);
   testNode.turn();
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.finish();
   testNode.core.receive('b', [learn('hits', '1.b/2', 4), prepare('other', '1.b')]);
   testNode.turn();

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { PREFERRED_LEADER_RESTS, ticks } from '../../src/limits.ts';
+import { PREFERRED_LEADER_COOLDOWN_TICKS, ticks } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { accept } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
@@ -119,11 +119,11 @@ test('what the first does not answer is proposed here, and for a while nothing i
   ]);
   t.deepEqual(ask('s', 't'), ['b: s submit c#1.3 +5, leader none; t submit c#1.4 +5, leader none']);
   // b does not answer either, after that.
-  testNode.tick(PREFERRED_LEADER_RESTS - 1);
+  testNode.tick(PREFERRED_LEADER_COOLDOWN_TICKS - 1);
   testNode.quiet();
   testNode.sent();
   t.deepEqual(ask('u', 'v'), []);
-  testNode.tick(PREFERRED_LEADER_RESTS);
+  testNode.tick(PREFERRED_LEADER_COOLDOWN_TICKS);
   testNode.quiet();
   testNode.sent();
   t.deepEqual(ask('w', 'z'), ['a: w submit c#1.7 +5, leader none; z submit c#1.8 +5, leader none']);

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { NodeEnvironment } from '../../src/cluster/environment.ts';
-import { LATE_FOR } from '../../src/limits.ts';
+import { SLOW_VOTER_COOLDOWN_TICKS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { synchronizedClock } from '../clock.ts';
 
@@ -46,12 +46,12 @@ test('who was late with a vote is asked after the others for a while; if this no
   t.is(environment.quorum.join(''), 'ac');
   environment.observed({ type: 'late', nodes: ['c'] });
   t.is(environment.quorum.join(''), 'ab', 'both were');
-  environment.now = LATE_FOR - 1;
+  environment.now = SLOW_VOTER_COOLDOWN_TICKS - 1;
   environment.observed({ type: 'late', nodes: ['c'] });
   environment.observed({ type: 'late', nodes: ['a'] });
   t.is(environment.quorum.join(''), 'abc');
-  environment.now = LATE_FOR;
+  environment.now = SLOW_VOTER_COOLDOWN_TICKS;
   t.is(environment.quorum.join(''), 'abc');
-  environment.now = 2 * LATE_FOR;
+  environment.now = 2 * SLOW_VOTER_COOLDOWN_TICKS;
   t.is(environment.quorum.join(''), 'ab');
 });

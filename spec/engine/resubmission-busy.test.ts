@@ -1,10 +1,10 @@
 import test from 'ava';
-import { RESUBMITTED_AT_ONCE } from '../../src/limits.ts';
+import { MAX_CONCURRENT_RESUBMISSIONS } from '../../src/limits.ts';
 import { TestCluster } from './test-cluster.ts';
 import { TestNode } from './test-node.ts';
 
 const MANY = Array.from(
-  { length: RESUBMITTED_AT_ONCE + 44 },
+  { length: MAX_CONCURRENT_RESUBMISSIONS + 44 },
   (_, i) => `counter-${String(i).padStart(3, '0')}`,
 );
 
@@ -17,7 +17,7 @@ test('counters whose records are gone make room, however busy clients keep them'
   const resubmitted = testCluster.testNode('a');
   // c is down, so a read that demands all nodes waits.
   testCluster.connect(['a', 'b']);
-  for (const counter of MANY.slice(0, RESUBMITTED_AT_ONCE)) resubmitted.read(counter, true);
+  for (const counter of MANY.slice(0, MAX_CONCURRENT_RESUBMISSIONS)) resubmitted.read(counter, true);
   for (let i = 0; i < 200; i += 1) {
     testCluster.quiet();
     testCluster.tick(1);

@@ -1,8 +1,8 @@
 import test from 'ava';
-import { RESUBMITTED_AT_ONCE } from '../../src/limits.ts';
+import { MAX_CONCURRENT_RESUBMISSIONS } from '../../src/limits.ts';
 import { instanceOn, TestNode } from './test-node.ts';
 
-const MANY = Array.from({ length: RESUBMITTED_AT_ONCE + 20 }, (_, i) => `counter-${i}`);
+const MANY = Array.from({ length: MAX_CONCURRENT_RESUBMISSIONS + 20 }, (_, i) => `counter-${i}`);
 
 test('a majority that was lost while records were sent again: when it is back they are sent again', (t) => {
   const former = new TestNode();
@@ -13,7 +13,7 @@ test('a majority that was lost while records were sent again: when it is back th
   testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.tick(5);
   testNode.quiet();
-  t.is(testNode.core.cache.size, RESUBMITTED_AT_ONCE);
+  t.is(testNode.core.cache.size, MAX_CONCURRENT_RESUBMISSIONS);
   testNode.core.linkDown('b');
   testNode.tick(5);
   testNode.quiet();
@@ -22,6 +22,6 @@ test('a majority that was lost while records were sent again: when it is back th
   testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.tick(5);
   testNode.quiet();
-  t.is(testNode.core.cache.size, RESUBMITTED_AT_ONCE, 'brought back');
+  t.is(testNode.core.cache.size, MAX_CONCURRENT_RESUBMISSIONS, 'brought back');
   t.true(testNode.frames.some(({ messages }) => messages.some((each) => each.type === 'counter')));
 });

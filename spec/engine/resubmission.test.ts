@@ -1,11 +1,15 @@
 import test from 'ava';
 import type { PeerMessage } from '../../src/engine/ports.ts';
-import { CHOSEN_FLUSH_AFTER, MAX_ADAPTIVE_TIMEOUT, RESUBMITTED_AT_ONCE } from '../../src/limits.ts';
+import {
+  CHOSEN_FLUSH_DELAY_TICKS,
+  MAX_ADAPTIVE_TIMEOUT_TICKS,
+  MAX_CONCURRENT_RESUBMISSIONS,
+} from '../../src/limits.ts';
 import type { MemoryDisk } from '../store/memory-store.ts';
 import { TestCluster } from './test-cluster.ts';
 import { instanceOn, TestNode } from './test-node.ts';
 
-const MANY = Array.from({ length: RESUBMITTED_AT_ONCE + 20 }, (_, i) => `counter-${i}`);
+const MANY = Array.from({ length: MAX_CONCURRENT_RESUBMISSIONS + 20 }, (_, i) => `counter-${i}`);
 
 /** The disk of a node that was alone, and has answered 202 once for each counter. */
 function diskWithRecords(counters: readonly string[]): MemoryDisk {
@@ -23,7 +27,7 @@ const submitted = (testNode: TestNode) =>
 
 test('at the start of a life, what is on record is sent again as soon as a majority is alive', (t) => {
   const testNode = new TestNode({ disk: diskWithRecords(['x', 'y']) });
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.quiet();
   t.deepEqual(submitted(testNode), []);
   t.is(testNode.core.cache.size, 0);
@@ -51,7 +55,7 @@ test('a node that is a majority by itself needs no link for it', (t) => {
   testNode.tick(1);
   testNode.quiet();
   t.is(testNode.disk.counters.get('x')?.register.vote?.state.total, 5n);
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.quiet();
   t.is(testNode.disk.allPending.size, 0);
 });
@@ -61,13 +65,13 @@ test('only so many counters are brought back at once; the next when those are co
   testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.tick(5);
   testNode.quiet();
-  t.is(testNode.core.cache.size, RESUBMITTED_AT_ONCE);
+  t.is(testNode.core.cache.size, MAX_CONCURRENT_RESUBMISSIONS);
 });
 
 test('all of them are counted, once, under their own numbers, and then nothing is on record', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 10 }, { a: diskWithRecords(MANY) });
   testCluster.connectAll();
-  testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  testCluster.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   t.is(testCluster.testNode('a').disk.allPending.size, 0);
   for (const counter of MANY) testCluster.testNode('c').read(counter);
   testCluster.quiet();
@@ -81,7 +85,7 @@ test('what came to be on record while this life had no majority is sent again wh
   testCluster.quiet();
   t.is(testCluster.testNode('a').disk.allPending.size, MANY.length);
   testCluster.connectAll();
-  testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  testCluster.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   t.is(testCluster.testNode('a').disk.allPending.size, 0);
 });
 
@@ -115,11 +119,11 @@ test('a batch on record that was counted, of which its origin did not hear, keep
   t.is(testCluster.testNode('b').disk.counters.get('x')?.register.vote?.state.total, 6n);
   t.is(testCluster.testNode('a').disk.allPending.size, 1);
   testCluster.isLost = (_, to, message) => to === 'a' && tells(message, 'changed');
-  testCluster.tick(2 * MAX_ADAPTIVE_TIMEOUT);
+  testCluster.tick(2 * MAX_ADAPTIVE_TIMEOUT_TICKS);
   testCluster.testNode('a').increment('x', 10);
   testCluster.quiet();
   t.regex(testCluster.testNode('a').answers.join(), /recorded.*counted 16/);
-  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS);
   t.is(testCluster.testNode('a').disk.allPending.size, 0);
   t.is(
     testCluster.testNode('b').disk.counters.get('x')?.register.promise?.node,

@@ -4,7 +4,7 @@ import type { Instance } from '../../src/cluster/instance.ts';
 import type { Membership } from '../../src/cluster/membership.ts';
 import type { PeerMessage, StoreWrite } from '../../src/engine/ports.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
-import { FLUSH_GROUP } from '../../src/limits.ts';
+import { GROUP_COMMIT_SIZE } from '../../src/limits.ts';
 import { Core } from '../../src/node/core.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { synchronizedClock } from '../clock.ts';
@@ -62,7 +62,7 @@ export class TestNode {
       minority = 'accept',
       hotCounters = 1_000,
       pageSize = 1_000,
-      flushGroup = FLUSH_GROUP,
+      flushGroup = GROUP_COMMIT_SIZE,
     } = options;
     this.disk = options.disk ?? new MemoryDisk(`disk of ${self}`);
     this.store = new MemoryStore(this.disk, {
@@ -115,7 +115,7 @@ export class TestNode {
     for (const run of this.#scheduled.splice(0)) run();
   }
 
-  /** FLUSH_GROUP_MS pass; or, if told so, only the first `most` of those that wait for that. */
+  /** GROUP_COMMIT_DELAY_MS pass; or, if told so, only the first `most` of those that wait for that. */
   delay(most = Infinity): void {
     for (const run of this.#delayed.splice(0, most)) run();
   }

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { zero } from '../../src/counter/state.ts';
-import { CHOSEN_FLUSH_AFTER } from '../../src/limits.ts';
+import { CHOSEN_FLUSH_DELAY_TICKS } from '../../src/limits.ts';
 import { accept, chosen, learn } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
 import { TestNode } from './test-node.ts';
@@ -42,7 +42,7 @@ test('a change that cannot be read after a flush fails the store, not the proces
 test('a chosen vote that cannot be read fails the store, whether a peer asks for changes or tells of them', (t) => {
   const before = new TestNode().connect();
   before.core.receive('b', [learn('hits', '2.b/1', 3)]);
-  before.tick(CHOSEN_FLUSH_AFTER + 1);
+  before.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);
   before.quiet();
   const { disk } = before;
   const chosen = { ballot: { round: 2, node: 'b' }, slot: 1 };

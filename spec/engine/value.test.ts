@@ -1,14 +1,14 @@
 import test from 'ava';
 import type { PeerMessage } from '../../src/engine/ports.ts';
 import {
-  CHOSEN_A_TICK,
-  CHOSEN_FLUSH_AFTER,
-  CHOSEN_FLUSH_LATEST,
-  DISK_BUSY_FOR,
-  DOUBT_AFTER,
+  CHOSEN_FLUSH_DELAY_TICKS,
+  CHOSEN_FLUSHES_PER_TICK,
+  DISK_BUSY_TICKS,
+  IN_DOUBT_TIMEOUT_TICKS,
+  MAX_CHOSEN_FLUSH_DELAY_TICKS,
+  MAX_CONCURRENT_REPAIRS,
   MAX_WAITING,
-  NOTIFY_INTERVAL,
-  REPAIRS_AT_ONCE,
+  NOTIFY_INTERVAL_TICKS,
 } from '../../src/limits.ts';
 import { accept, answer, chosen, learn, prepare } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
@@ -34,7 +34,7 @@ test('nothing waits for the flush of a chosen: it goes with the next vote of its
   const testNode = learned();
   t.false(testNode.isWriting);
   t.is(testNode.disk.counters.get('hits')?.register.chosen, null);
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.finish();
   t.is(testNode.disk.counters.get('hits')?.register.chosen?.slot, 1);
 
@@ -70,21 +70,21 @@ test('while votes keep the disk busy a chosen waits for the next vote of its cou
     testNode.tick(1);
   };
   const durable = () => testNode.disk.counters.get('hits')?.register.chosen?.slot ?? null;
-  for (let tick = 1; tick < CHOSEN_FLUSH_LATEST; tick += 1) busyTick();
+  for (let tick = 1; tick < MAX_CHOSEN_FLUSH_DELAY_TICKS; tick += 1) busyTick();
   testNode.quiet();
   t.is(durable(), null);
   busyTick();
   testNode.quiet();
   t.is(durable(), 1);
-  t.true(CHOSEN_FLUSH_LATEST > 2 * CHOSEN_FLUSH_AFTER);
+  t.true(MAX_CHOSEN_FLUSH_DELAY_TICKS > 2 * CHOSEN_FLUSH_DELAY_TICKS);
 });
 
 test('a few ticks in which nobody waits for the disk are not the end of a load', (t) => {
   const testNode = learned();
-  for (let tick = 0; tick < 2 * CHOSEN_FLUSH_AFTER; tick += DISK_BUSY_FOR) {
+  for (let tick = 0; tick < 2 * CHOSEN_FLUSH_DELAY_TICKS; tick += DISK_BUSY_TICKS) {
     testNode.core.receive('b', [prepare(`other-${tick}`, '1.b')]);
     testNode.quiet();
-    testNode.tick(DISK_BUSY_FOR);
+    testNode.tick(DISK_BUSY_TICKS);
   }
   t.false(testNode.isWriting);
   t.is(testNode.disk.counters.get('hits')?.register.chosen ?? null, null);
@@ -96,7 +96,7 @@ test('while nobody waits for the disk, the first chosen vote that is due takes t
   const testNode = new TestNode();
   testNode.core.receive('c', [learn('early', '1.c/1', 3)]);
   testNode.quiet();
-  testNode.tick(CHOSEN_FLUSH_AFTER - 1);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS - 1);
   testNode.core.receive('c', [learn('late', '1.c/1', 3)]);
   testNode.quiet();
   t.false(testNode.isWriting);
@@ -109,16 +109,16 @@ test('while nobody waits for the disk, the first chosen vote that is due takes t
 });
 
 test('the chosen votes of many counters are not written all at once', (t) => {
-  const testNode = new TestNode({ hotCounters: 2 * CHOSEN_A_TICK });
-  const counters = Array.from({ length: CHOSEN_A_TICK + 1 }, (_, i) => `counter-${i}`);
+  const testNode = new TestNode({ hotCounters: 2 * CHOSEN_FLUSHES_PER_TICK });
+  const counters = Array.from({ length: CHOSEN_FLUSHES_PER_TICK + 1 }, (_, i) => `counter-${i}`);
   testNode.core.receive(
     'c',
     counters.map((counter) => learn(counter, '1.c/1', 3)),
   );
   testNode.quiet();
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.quiet();
-  t.is(testNode.disk.changes.size, CHOSEN_A_TICK);
+  t.is(testNode.disk.changes.size, CHOSEN_FLUSHES_PER_TICK);
   testNode.tick(1);
   testNode.quiet();
   t.is(testNode.disk.changes.size, counters.length);
@@ -126,7 +126,7 @@ test('the chosen votes of many counters are not written all at once', (t) => {
 
 test('value waits for a chosen vote that is being written, not for one that comes after it', (t) => {
   const testNode = learned();
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   t.true(testNode.isWriting);
   testNode.value('hits');
   t.deepEqual(testNode.answers, []);
@@ -136,7 +136,7 @@ test('value waits for a chosen vote that is being written, not for one that come
 
 test('a chosen vote that is learned while another is written is waited for as well', (t) => {
   const testNode = learned();
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.core.receive('b', [learn('hits', '1.b/2', 4)]);
   testNode.turn();
   testNode.value('hits');
@@ -235,7 +235,7 @@ test('a vote is not in doubt as long as who proposed it may be about to say that
     return testNode.sent().length > 0;
   };
   t.false(asked());
-  testNode.tick(DOUBT_AFTER - 1);
+  testNode.tick(IN_DOUBT_TIMEOUT_TICKS - 1);
   t.false(asked());
   testNode.tick(1);
   t.true(asked());
@@ -244,7 +244,7 @@ test('a vote is not in doubt as long as who proposed it may be about to say that
 
 test('value asks nobody about a counter whose vote is its chosen vote, if it was heard of in this life', (t) => {
   const testNode = learned().connect();
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.finish();
   testNode.value('hits');
   testNode.turn();
@@ -254,7 +254,7 @@ test('value asks nobody about a counter whose vote is its chosen vote, if it was
 
 test('what a life before knew is shown, and read once for who asks next: what came after it may be known to others', (t) => {
   const testNode = learned();
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.finish();
   const next = new TestNode({ disk: testNode.disk }).connect();
   next.value('hits');
@@ -270,10 +270,10 @@ test('what a life before knew is shown, and read once for who asks next: what ca
 
 test('what is in doubt is read, of so many counters at once', (t) => {
   const testNode = new TestNode().connect();
-  for (let i = 0; i <= REPAIRS_AT_ONCE; i += 1) testNode.value(`counter-${i}`);
+  for (let i = 0; i <= MAX_CONCURRENT_REPAIRS; i += 1) testNode.value(`counter-${i}`);
   testNode.quiet();
   const asked = testNode.frames.filter(({ to }) => to === 'b').flatMap(({ messages }) => messages);
-  t.is(asked.length, REPAIRS_AT_ONCE);
+  t.is(asked.length, MAX_CONCURRENT_REPAIRS);
 });
 
 for (const others of [0, 20]) {
@@ -292,7 +292,7 @@ for (const others of [0, 20]) {
     const isAsked = ({ to, message }: { to: string; message: PeerMessage }) =>
       to === 'c' && peerWords(message).includes('accept ');
     t.false(testCluster.sent.some(isAsked));
-    testCluster.tick(NOTIFY_INTERVAL + 1);
+    testCluster.tick(NOTIFY_INTERVAL_TICKS + 1);
     third.value('hits');
     testCluster.quiet();
     t.deepEqual(third.answers, ['1: 7 {a#1.3}']);

@@ -1,7 +1,7 @@
 import { mock } from 'node:test';
 import test from 'ava';
-import { IDLE_AFTER_MS, maxClients, SPARE_CONNECTIONS } from '../../src/limits.ts';
-import { Clients } from '../../src/net/connection-limits.ts';
+import { MIN_IDLE_MS, maxClients, SPARE_CONNECTIONS } from '../../src/limits.ts';
+import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { ask, connectRaw, echo, heldIncrements, post, serve } from './harness.ts';
 
 /** Passes when a test says so. */
@@ -14,18 +14,18 @@ const UPGRADE = 'GET /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade
 
 test.serial('the connection that has been idle for longest makes room for a new one', async (t) => {
   let told = 0;
-  const { port } = await serve(t, { clients: new Clients({ limit: 2, full: () => (told += 1) }) });
+  const { port } = await serve(t, { clients: new ConnectionLimits({ limit: 2, full: () => (told += 1) }) });
   const [leaked, used] = [await connectRaw(t, port), await connectRaw(t, port)];
   for (const [client, amount] of [
     [used, '2'],
     [leaked, '3'],
     [used, '4'],
   ] as const) {
-    now += IDLE_AFTER_MS;
+    now += MIN_IDLE_MS;
     client.write(post(`c${amount}`, amount));
     await client.received((text) => text.endsWith(`\r\n\r\n${amount}`));
   }
-  now += IDLE_AFTER_MS;
+  now += MIN_IDLE_MS;
   t.is((await ask(port, 'POST', '/counter/new', { body: '1' })).status, 200);
   await leaked.closed();
   used.write(post('c5', '5'));
@@ -38,12 +38,12 @@ test.serial(
   async (t) => {
     const { increment, arrived, release } = heldIncrements();
     let told = 0;
-    const clients = new Clients({ limit: 1, full: () => (told += 1) });
+    const clients = new ConnectionLimits({ limit: 1, full: () => (told += 1) });
     const { port } = await serve(t, { increment, upgrades: echo, clients });
     const busy = await connectRaw(t, port);
     busy.write(post('a', '1'));
     await arrived(1);
-    now += IDLE_AFTER_MS;
+    now += MIN_IDLE_MS;
 
     const refused = await ask(port, 'POST', '/counter/b', { body: '1' });
     t.is(refused.status, 503);
@@ -56,7 +56,7 @@ test.serial(
 
     release({ type: 'counted', value: 1n, slot: 1 });
     await busy.received(/1$/);
-    now += IDLE_AFTER_MS;
+    now += MIN_IDLE_MS;
     t.is((await ask(port, 'GET', '/counter/a/value')).status, 200);
     peer.write('still there');
     await peer.received('still there');
@@ -65,7 +65,7 @@ test.serial(
 );
 
 test.serial('connections beyond the limit have a limit, too', async (t) => {
-  const { port } = await serve(t, { clients: new Clients({ limit: 1, full: () => {} }) });
+  const { port } = await serve(t, { clients: new ConnectionLimits({ limit: 1, full: () => {} }) });
   for (let count = 0; count < 1 + SPARE_CONNECTIONS; count += 1) await connectRaw(t, port);
   const last = await connectRaw(t, port);
   t.is(await last.closed(), '');

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { mock } from 'node:test';
 import test from 'ava';
-import { DASHBOARD_QUERIES_AT_ONCE } from '../../src/limits.ts';
+import { MAX_CONCURRENT_DASHBOARD_QUERIES } from '../../src/limits.ts';
 import { eventually } from '../cluster/processes.ts';
 import { ask, serve } from './harness.ts';
 
@@ -108,7 +108,7 @@ test.serial('a node forwards a limited number of dashboard queries to its peers 
   const nodes = [{ id: 'a', carriedOver: 1, address, reachableSince: '' }];
   const { port } = await serve(t, { configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }) });
   const queries: Promise<unknown>[] = [];
-  while (queries.length < DASHBOARD_QUERIES_AT_ONCE) {
+  while (queries.length < MAX_CONCURRENT_DASHBOARD_QUERIES) {
     queries.push(ask(port, 'GET', '/dashboard/nodes'));
     await once(peer, 'request');
   }

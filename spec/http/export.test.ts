@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { PageRequest } from '../../src/api/service.ts';
-import { COUNTERS_A_READ, MAX_NAME_BYTES } from '../../src/limits.ts';
+import { COUNTERS_PER_READ, MAX_NAME_BYTES } from '../../src/limits.ts';
 import { ask, plain, serve } from './harness.ts';
 
 const APPLES = { name: 'apples', value: '5' };
@@ -32,7 +32,7 @@ test('an export is a line for each counter, and one that says where to go on', a
   t.is(local.headers['counter-consistency'], 'local');
   const requests: readonly PageRequest[] = [
     { after: 'a+ b', limit: 2, isLocal: false },
-    { after: null, limit: COUNTERS_A_READ, isLocal: true },
+    { after: null, limit: COUNTERS_PER_READ, isLocal: true },
   ];
   t.deepEqual(
     service.calls,

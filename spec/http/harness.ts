@@ -11,7 +11,7 @@ import { zero } from '../../src/counter/state.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/handler.ts';
 import { createHttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
-import { expectName } from '../../src/store/name.ts';
+import { assertValidName } from '../../src/store/name.ts';
 import { operationsText } from '../../src/trace/events.ts';
 
 /** A counter that does not exist is in slot 0. */
@@ -97,7 +97,7 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
       return () => {};
     },
     list(after, limit, prefix = '') {
-      if (after !== null) expectName(after);
+      if (after !== null) assertValidName(after);
       const records = [...counters.keys()]
         .filter((name) => name.startsWith(prefix) && compareNames(name, after ?? '') > 0)
         .sort(compareNames)

@@ -4,7 +4,7 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { LISTS_AT_ONCE } from '../../src/limits.ts';
+import { MAX_CONCURRENT_LISTS } from '../../src/limits.ts';
 import { uuidBorn } from '../counter/born.ts';
 import { ask, readOutcome, serve } from './harness.ts';
 
@@ -218,13 +218,13 @@ test('however many sums are asked for at once, the node reads a page at a time, 
       return { type: 'list', values: [['a', 1n]], records: ['a'], next: isLast ? null : 'a' };
     },
   });
-  const sums = Array.from({ length: LISTS_AT_ONCE + 1 }, () => ask(port, 'GET', '/counters?sum'));
+  const sums = Array.from({ length: MAX_CONCURRENT_LISTS + 1 }, () => ask(port, 'GET', '/counters?sum'));
   const refused = await Promise.race(sums);
   t.like(refused, { status: 503 });
   t.is(refused.headers['retry-after'], '1');
   isLast = true;
   const statuses = (await Promise.all(sums)).map(({ status }) => status);
-  t.is(statuses.filter((status) => status === 200).length, LISTS_AT_ONCE);
+  t.is(statuses.filter((status) => status === 200).length, MAX_CONCURRENT_LISTS);
   t.is(new Set(pages).size, pages.length);
 });
 

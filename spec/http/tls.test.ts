@@ -4,7 +4,7 @@ import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
-import { Clients } from '../../src/net/connection-limits.ts';
+import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { authority, identity, securityOf } from '../net/credentials.ts';
 import { connectRaw, get, heldIncrements, post, rawClient, serve, TO_NODE_HTTP } from './harness.ts';
 
@@ -129,7 +129,7 @@ test('whoever leaves before the connection is secure takes no descriptor any mor
 
 test('a connection counts as a client from its beginning', async (t) => {
   let told = 0;
-  const clients = new Clients({ limit: 2, full: () => (told += 1) });
+  const clients = new ConnectionLimits({ limit: 2, full: () => (told += 1) });
   const { port, stop } = await serve(t, { security: securityOf({ own }), clients });
   const silent = [await connectRaw(t, port), await connectRaw(t, port)];
   const client = await connectTls(t, port);

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { CLAIM_EXPIRES_AFTER } from '../../src/limits.ts';
+import { CLAIM_TTL_TICKS } from '../../src/limits.ts';
 import { Claims } from '../../src/membership/claims.ts';
 import { hello } from '../../src/transport/hello.ts';
 import { instanceOn } from '../engine/test-node.ts';
@@ -22,7 +22,7 @@ const helloFrom = (self: string, voters: readonly string[]) =>
 test('a claim expires after the calls stop', (t) => {
   const claims = new Claims(() => {});
   claims.note(helloFrom('10.0.0.1', ['10.0.0.3']));
-  for (let tick = 1; tick < CLAIM_EXPIRES_AFTER; tick += 1) claims.tick();
+  for (let tick = 1; tick < CLAIM_TTL_TICKS; tick += 1) claims.tick();
   t.is(claims.claimant, '10.0.0.1');
   claims.tick();
   t.is(claims.claimant, null);

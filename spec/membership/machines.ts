@@ -22,7 +22,7 @@ class Cables extends Security {
   readonly #opened = new Map<Socket, number>();
 
   /** So requests to peers come through `open`, too. */
-  override get isOn(): boolean {
+  override get isEnabled(): boolean {
     return true;
   }
 

@@ -1,5 +1,10 @@
 import test from 'ava';
-import { CATCH_UP_AT_EASE, CHOSEN_FLUSH_AFTER, MIN_HEDGE, STATUS_EVERY } from '../../src/limits.ts';
+import {
+  CATCH_UP_IDLE_INTERVAL_TICKS,
+  CHOSEN_FLUSH_DELAY_TICKS,
+  MIN_HEDGE_TICKS,
+  STATUS_INTERVAL_TICKS,
+} from '../../src/limits.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
 const COUNTERS = ['apples', 'pears', 'plums'];
@@ -65,7 +70,7 @@ test('a node that misses all news of a change hears of it from the next status o
   cluster.isLost = (_, to) => to === 'c';
   cluster.change('a', ['a', 'b', 'c', 'd']);
   cluster.isLost = () => false;
-  cluster.tick(STATUS_EVERY + 1);
+  cluster.tick(STATUS_INTERVAL_TICKS + 1);
   t.is(cluster.testNode('c').core.members.membership.configuration.epoch, 2);
 });
 
@@ -88,11 +93,11 @@ test('a node has carried all over only when its disk says so: the former voters 
 
 test('the counters that a new node carries over are no news to the others', (t) => {
   const cluster = counted();
-  cluster.tick(CHOSEN_FLUSH_AFTER + 1);
+  cluster.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);
   cluster.change('a', ['a', 'b', 'c', 'd']);
   cluster.sent.length = 0;
   cluster.connectAll();
-  cluster.tick(CATCH_UP_AT_EASE + 1);
+  cluster.tick(CATCH_UP_IDLE_INTERVAL_TICKS + 1);
   t.is(cluster.testNode('d').disk.counters.size, COUNTERS.length);
   const told = cluster.sent.flatMap(({ from, message }) =>
     from === 'd' && message.type === 'changed' ? message.changes : [],
@@ -108,7 +113,7 @@ test('a page has the vote that its sender gave itself while it closed the epoch'
   cluster.quiet();
   cluster.isLost = (_, to) => to === 'a';
   cluster.change('b', ['a', 'b']);
-  cluster.tick(2 * MIN_HEDGE);
+  cluster.tick(2 * MIN_HEDGE_TICKS);
   const { configuration, stores, moves, drained } = cluster.testNode('b').core.members.membership;
   node.core.receive('b', [
     { type: 'configuration', configuration, stores, moves, drained },
@@ -128,7 +133,7 @@ test('a node that hears of a later epoch while it stores the decision on the nex
   const configurationOf = (nodes: readonly string[]) => {
     cluster.change('a', nodes);
     cluster.connectAll();
-    cluster.tick(STATUS_EVERY);
+    cluster.tick(STATUS_INTERVAL_TICKS);
     return cluster.testNode('a').core.members.membership;
   };
   const second = configurationOf(['a', 'b', 'c', 'd']).configuration;
@@ -148,7 +153,7 @@ test('a voter says that a removed node has drained only when that is durable', (
   cluster.isLost = (from, _, { type }) => from === 'c' && type === 'configuration';
   const first = cluster.testNode('c').core.members.membership.configuration;
   cluster.change('a', ['a', 'b']);
-  cluster.tick(STATUS_EVERY);
+  cluster.tick(STATUS_INTERVAL_TICKS);
   const node = cluster.testNode('a');
   const { stores, moves } = node.core.members.membership;
   const isTold = () =>

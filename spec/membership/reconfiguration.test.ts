@@ -19,8 +19,8 @@ async function change(
   const driver = new Reconfiguration({
     links: {
       identify: async (asked) => new Map(asked.map((address) => [address, address])),
-      greetings: new Map(),
-      inquire: async () => ({ status: 200, hello: undefined, body: JSON.stringify(UNCONFIGURED) }),
+      helloResults: new Map(),
+      requestPeer: async () => ({ status: 200, hello: undefined, body: JSON.stringify(UNCONFIGURED) }),
     },
     greet,
     core: () => core,

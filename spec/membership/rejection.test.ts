@@ -23,9 +23,9 @@ function serviceOn(
   const store = Object.assign(new MemoryStore(disk, options), { refusal: null, refuse: async () => {} });
   const links: Partial<Links> = {
     alive: () => new Set(),
-    greetings: new Map(),
-    greet: async () => [],
-    inquire: async () => null,
+    helloResults: new Map(),
+    sendHellos: async () => [],
+    requestPeer: async () => null,
     configure: () => {},
     invite: () => {},
     leave: () => {},

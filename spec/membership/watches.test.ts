@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { Outcome } from '../../src/api/service.ts';
-import { MAX_WATCHERS, WATCH_EVERY } from '../../src/limits.ts';
+import { MAX_WATCHERS, WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { Watches } from '../../src/node/watches.ts';
 import { readOutcome } from '../http/harness.ts';
 
@@ -13,7 +13,7 @@ test('a watcher that was told that there is no value is told nothing more, and l
   watch();
   t.is(told.pop(), 'unavailable', 'there are too many');
   outcome = { type: 'unavailable', reason: 'this node is refused' };
-  for (let tick = 0; tick < 3 * WATCH_EVERY; tick += 1) watches.tick();
+  for (let tick = 0; tick < 3 * WATCH_POLL_INTERVAL_TICKS; tick += 1) watches.tick();
   t.is(told.filter((type) => type === 'unavailable').length, MAX_WATCHERS);
   outcome = readOutcome(5n, 1);
   watch();

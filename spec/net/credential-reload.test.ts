@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Identity } from '../../src/cli/certificates.ts';
-import { Renewal } from '../../src/net/credential-reload.ts';
+import { CredentialReloader } from '../../src/net/credential-reload.ts';
 import {
   authority,
   CLIENT_AUTH,
@@ -73,7 +73,7 @@ async function mounted(t: ExecutionContext, initial: Readonly<Record<string, str
   await mount(initial);
   for (const file of ['cert', 'key', 'ca']) await symlink(join('..data', file), at(file));
   const logged: Logged[] = [];
-  const renewal = await Renewal.begin({
+  const renewal = await CredentialReloader.start({
     files: { tlsCert: at('cert'), tlsKey: at('key'), tlsCa: initial.ca && at('ca') },
     acceptsUnsecured: false,
     log: (level, event, fields) => logged.push({ level, event, fields }),
@@ -92,10 +92,10 @@ test('a node takes each renewal, and looks at nothing twice', async (t) => {
   const { mount, renewal, present, said } = await mounted(t, filesOf(first));
   for (const { certificate, key } of [second, third]) {
     await mount({ cert: certificate, key, ca });
-    await renewal.look();
+    await renewal.reload();
     t.is(present(), certificate);
     t.deepEqual(said(), ['credentials exchanged ']);
-    await renewal.look();
+    await renewal.reload();
     t.deepEqual(said(), []);
   }
 });
@@ -132,24 +132,24 @@ for (const [what, contents, reason] of wrong) {
     const { mount, renewal, present, said } = await mounted(t, filesOf(first));
     renewal.peers = { host: () => '127.0.0.1', accepting: async () => [] };
     await mount(contents);
-    await renewal.look();
+    await renewal.reload();
     t.deepEqual(said(), []);
-    await renewal.look();
-    await renewal.look();
+    await renewal.reload();
+    await renewal.reload();
     const [warning = '', ...more] = said();
     t.regex(warning, /^credentials not exchanged /);
     t.regex(warning, reason);
     t.deepEqual(more, []);
     t.is(present(), first.certificate);
     await mount({ cert: second.certificate, key: second.key, ca });
-    await renewal.look();
+    await renewal.reload();
     t.is(present(), second.certificate);
   });
 }
 
 test('a certificate that expires soon is told of once', async (t) => {
   const { renewal, logged } = await mounted(t, filesOf(old));
-  await renewal.look();
+  await renewal.reload();
   t.deepEqual(
     logged.map(({ level, event }) => [level, event]),
     [['warn', 'certificate expires']],
@@ -157,7 +157,8 @@ test('a certificate that expires soon is told of once', async (t) => {
 });
 
 test('a node does not start with files that are wrong', async (t) => {
-  const begin = (files: object) => Renewal.begin({ files, acceptsUnsecured: false, log: () => {} });
+  const begin = (files: object) =>
+    CredentialReloader.start({ files, acceptsUnsecured: false, log: () => {} });
   await t.throwsAsync(mounted(t, { ...filesOf(first), key: second.key }), {
     message: /is not that of/,
   });
@@ -178,10 +179,10 @@ test('without --tls-ca, a server-only certificate from any CA is accepted, but n
   const { cert, key } = await changed({ purposes: [SERVER_AUTH] });
   const { mount, renewal, present } = await mounted(t, { cert, key });
   await mount(await changed({ validUntil: -1 }));
-  await renewal.look();
+  await renewal.reload();
   t.is(present(), cert);
   await mount(filesOf(foreign));
-  await renewal.look();
+  await renewal.reload();
   t.is(present(), foreign.certificate);
 });
 
@@ -194,12 +195,12 @@ test('files that would lose a peer are retried until the peer accepts them', asy
       accepted.has(credentials.tls?.pem.cert ?? '') ? ['a', 'b'] : ['a'],
   };
   await mount(filesOf(foreign, ca + foreignAuthority.certificate));
-  await renewal.look();
-  await renewal.look();
+  await renewal.reload();
+  await renewal.reload();
   t.regex(said().join(), /^credentials not exchanged .* break connections to b: /);
   t.is(present(), first.certificate);
   accepted.add(foreign.certificate);
-  await renewal.look();
+  await renewal.reload();
   t.is(present(), foreign.certificate);
 });
 
@@ -216,6 +217,6 @@ test('the expiry is the earliest in the chain, and ignores other CAs in the bund
     Math.round((Number(renewal.security.credentials.tls?.expiresAt) - Date.now()) / 86_400_000);
   t.is(days(), 5);
   await mount(filesOf(await identity(root, ['a'], 20), trusted));
-  await renewal.look();
+  await renewal.reload();
   t.is(days(), 20);
 });

@@ -3,8 +3,8 @@ import type { Socket } from 'node:net';
 import { mock } from 'node:test';
 import test from 'ava';
 import { Authenticator } from '../../src/http/authenticator.ts';
-import { IDLE_AFTER_MS, LISTS_AT_ONCE, SPARE_CONNECTIONS } from '../../src/limits.ts';
-import { Clients } from '../../src/net/connection-limits.ts';
+import { MAX_CONCURRENT_LISTS, MIN_IDLE_MS, SPARE_CONNECTIONS } from '../../src/limits.ts';
+import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { ask, connectRaw, post, serve, TO_NODE_HTTP } from '../http/harness.ts';
@@ -18,7 +18,7 @@ test.before(() => {
 
 const limitOf = (limit: number) => ({ limit, full: () => {} });
 
-function arrive(clients: Clients, remoteAddress: string) {
+function arrive(clients: ConnectionLimits, remoteAddress: string) {
   const socket: Socket = {
     remoteAddress,
     destroyed: false,
@@ -28,19 +28,19 @@ function arrive(clients: Clients, remoteAddress: string) {
 }
 
 test.serial('a machine that keeps all connections busy has to give half of them to others', (t) => {
-  const clients = new Clients(limitOf(100));
+  const clients = new ConnectionLimits(limitOf(100));
   const greedy = Array.from({ length: 200 }, () => arrive(clients, 'greedy').socket);
   for (const socket of greedy) clients.busy(socket);
   const others = Array.from({ length: 50 }, () => arrive(clients, 'other'));
   t.true(others.every(({ isServed }) => isServed));
   t.is(greedy.filter(({ destroyed }) => !destroyed).length, 50 + SPARE_CONNECTIONS);
-  now += IDLE_AFTER_MS;
+  now += MIN_IDLE_MS;
   t.false(arrive(clients, 'greedy').isServed);
   t.false(others.some(({ socket }) => socket.destroyed));
 });
 
 test.serial('a health check cuts no request of a proxy that has all connections', (t) => {
-  const clients = new Clients(limitOf(4));
+  const clients = new ConnectionLimits(limitOf(4));
   const proxied = Array.from({ length: 4 }, () => arrive(clients, 'proxy').socket);
   for (const socket of proxied) clients.busy(socket);
   t.true(arrive(clients, 'probe').isServed);
@@ -54,7 +54,7 @@ for (const [path, field] of [
   test.serial(`a token has half of the connections: ${path}`, async (t) => {
     const { port } = await serve(t, {
       authenticator: new Authenticator(tokensOf(ALL)),
-      clients: new Clients(limitOf(4)),
+      clients: new ConnectionLimits(limitOf(4)),
     });
     const add = async (token: string, expected: RegExp) => {
       const client = await connectRaw(t, port);
@@ -66,7 +66,7 @@ for (const [path, field] of [
     await add('adder', /^HTTP\/1.1 200/);
     await (await add('adder', /^HTTP\/1.1 503.*not-counted.*this token has half/s)).closed();
     await add('ops', /^HTTP\/1.1 200.*\n3$/s);
-    now += IDLE_AFTER_MS;
+    now += MIN_IDLE_MS;
     await add('adder', /^HTTP\/1.1 200/);
     await oldest.closed();
   });
@@ -89,7 +89,7 @@ test.serial('a token has half of the lists and sums', async (t) => {
   });
   const as = (token: string, query: string) =>
     ask(port, 'GET', `/counters?${query}`, { headers: { authorization: `Bearer ${token}` } });
-  const sums = Array.from({ length: LISTS_AT_ONCE + 1 }, () => as('reader', 'sum'));
+  const sums = Array.from({ length: MAX_CONCURRENT_LISTS + 1 }, () => as('reader', 'sum'));
   await Promise.race(sums);
   const other = await as('ops', 'limit=1');
   isLast = true;

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { adopt, connect, receive, receiveNoMore } from '../../src/net/sockets.ts';
+import { adopt, connect, receive, stopReceiving } from '../../src/net/sockets.ts';
 
 /** Both ends of a connection, either read as ours are. */
 async function pair(t: ExecutionContext, allowHalfOpen = true) {
@@ -136,7 +136,7 @@ test('after receiveNoMore it is a stream again, whose reader sets its pace', asy
   dialed.write('first');
   await heard.heard('first');
   accepted.pause();
-  receiveNoMore(accepted, heard.receiver);
+  stopReceiving(accepted, heard.receiver);
   const sent = all(20_000_000);
   dialed.end(sent);
   accepted.read(0);

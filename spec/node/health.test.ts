@@ -2,7 +2,7 @@ import test from 'ava';
 import { ticks } from '../../src/limits.ts';
 import { diskMonitor } from '../../src/node/disk-monitor.ts';
 import { HealthLog } from '../../src/node/health.ts';
-import { seldom } from '../../src/observe/seldom.ts';
+import { throttled } from '../../src/observe/throttle.ts';
 
 test('a node says that it does not serve when that lasts, each reason once, and that it serves again', (t) => {
   const lines: string[] = [];
@@ -47,7 +47,7 @@ test('a disk is called nearly full once, until it has had room again', async (t)
 test('an event of every request is logged once a minute, with how often it was left out', (t) => {
   const lines: unknown[] = [];
   let now = 0;
-  const log = seldom(
+  const log = throttled(
     (...line) => lines.push(line),
     () => now,
   );

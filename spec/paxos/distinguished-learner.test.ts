@@ -1,5 +1,5 @@
 import test from 'ava';
-import { NOTIFY_INTERVAL } from '../../src/limits.ts';
+import { NOTIFY_INTERVAL_TICKS } from '../../src/limits.ts';
 import { DistinguishedLearner } from '../../src/paxos/learner.ts';
 import { lines, type Notes, vote, worldOf } from './notes.ts';
 
@@ -40,25 +40,25 @@ test('the state is not told again at once, but to an origin; then the last one i
     'to c, lazily: learn 1.a/2 = [a1 c1]',
   ]);
   chosen('1.a/3 a1 c1 a2');
-  t.is(learner.alarm, NOTIFY_INTERVAL);
-  t.deepEqual(tickAt(NOTIFY_INTERVAL - 1, '1.a/3 a1 c1 a2'), []);
-  t.deepEqual(tickAt(NOTIFY_INTERVAL, '1.a/3 a1 c1 a2'), [
+  t.is(learner.alarm, NOTIFY_INTERVAL_TICKS);
+  t.deepEqual(tickAt(NOTIFY_INTERVAL_TICKS - 1, '1.a/3 a1 c1 a2'), []);
+  t.deepEqual(tickAt(NOTIFY_INTERVAL_TICKS, '1.a/3 a1 c1 a2'), [
     'to c, lazily: learn 1.a/3 = [a1 c1 a2]',
     'to d, lazily: learn 1.a/3 = [a1 c1 a2]',
   ]);
   t.is(learner.alarm, null);
-  t.deepEqual(tickAt(9 * NOTIFY_INTERVAL, '1.a/3 a1 c1 a2'), []);
+  t.deepEqual(tickAt(9 * NOTIFY_INTERVAL_TICKS, '1.a/3 a1 c1 a2'), []);
 });
 
 for (const origins of [[], ['c']]) {
-  test(`while votes are chosen all the time, the state is told every NOTIFY_INTERVAL ticks; origins: ${origins}`, (t) => {
+  test(`while votes are chosen all the time, the state is told every NOTIFY_INTERVAL_TICKS ticks; origins: ${origins}`, (t) => {
     const { chosen, world } = telling();
     const told = [];
-    for (world.now = 0; world.now <= 3 * NOTIFY_INTERVAL; world.now += 1) {
+    for (world.now = 0; world.now <= 3 * NOTIFY_INTERVAL_TICKS; world.now += 1) {
       const isTold = chosen(`1.a/${world.now + 1} a1`, origins).some((line) => line.startsWith('to d'));
       if (isTold) told.push(world.now);
     }
-    t.deepEqual(told, [0, NOTIFY_INTERVAL, 2 * NOTIFY_INTERVAL, 3 * NOTIFY_INTERVAL]);
+    t.deepEqual(told, [0, NOTIFY_INTERVAL_TICKS, 2 * NOTIFY_INTERVAL_TICKS, 3 * NOTIFY_INTERVAL_TICKS]);
   });
 }
 
@@ -66,9 +66,9 @@ test('who was asked after all has nothing left to be told', (t) => {
   const { chosen, learner, tickAt } = telling();
   chosen('1.a/1 a1');
   chosen('1.a/2 a1 a2');
-  t.is(learner.alarm, NOTIFY_INTERVAL);
+  t.is(learner.alarm, NOTIFY_INTERVAL_TICKS);
   chosen('1.a/3 a1 a2 a3', [], ['a', 'b', 'c']);
-  t.deepEqual(tickAt(NOTIFY_INTERVAL, '1.a/3 a1 a2 a3'), ['to d, lazily: learn 1.a/3 = [a1 a2 a3]']);
+  t.deepEqual(tickAt(NOTIFY_INTERVAL_TICKS, '1.a/3 a1 a2 a3'), ['to d, lazily: learn 1.a/3 = [a1 a2 a3]']);
 });
 
 test('who cannot be reached is not told: it asks when it can', (t) => {
@@ -77,6 +77,6 @@ test('who cannot be reached is not told: it asks when it can', (t) => {
   t.deepEqual(chosen('1.a/1 a1').slice(2), ['to d, lazily: learn 1.a/1 = [a1]']);
   chosen('1.a/2 a1 a2');
   world.alive = new Set(['a', 'b', 'c']);
-  t.deepEqual(tickAt(NOTIFY_INTERVAL, '1.a/2 a1 a2'), ['to c, lazily: learn 1.a/2 = [a1 a2]']);
+  t.deepEqual(tickAt(NOTIFY_INTERVAL_TICKS, '1.a/2 a1 a2'), ['to c, lazily: learn 1.a/2 = [a1 a2]']);
   t.is(learner.alarm, null);
 });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { NOTIFY_INTERVAL } from '../../src/limits.ts';
+import { NOTIFY_INTERVAL_TICKS } from '../../src/limits.ts';
 import { vote } from './notes.ts';
 import { Proposing } from './proposing.ts';
 
@@ -238,10 +238,10 @@ test('who was not asked learns the state from who proposes', (t) => {
   proposing.accepted('b', '1.a/3');
   t.false(proposing.proposer.busy);
   t.true(proposing.proposer.isNotifying);
-  t.is(proposing.proposer.alarm, NOTIFY_INTERVAL);
+  t.is(proposing.proposer.alarm, NOTIFY_INTERVAL_TICKS);
   proposing.liveness('a');
-  t.is(proposing.proposer.alarm, NOTIFY_INTERVAL, 'also without a majority');
+  t.is(proposing.proposer.alarm, NOTIFY_INTERVAL_TICKS, 'also without a majority');
   proposing.liveness('a', 'b', 'c');
-  t.deepEqual(proposing.tickAt(NOTIFY_INTERVAL), ['to c, lazily: learn 1.a/3 = [a1 c1 a2]']);
+  t.deepEqual(proposing.tickAt(NOTIFY_INTERVAL_TICKS), ['to c, lazily: learn 1.a/3 = [a1 c1 a2]']);
   t.false(proposing.proposer.isNotifying);
 });

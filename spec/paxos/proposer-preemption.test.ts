@@ -1,5 +1,5 @@
 import test from 'ava';
-import { MAX_PAUSE, MIN_PAUSE } from '../../src/limits.ts';
+import { MAX_BACKOFF_TICKS, MIN_BACKOFF_TICKS } from '../../src/limits.ts';
 import { Proposing } from './proposing.ts';
 
 test('a nack with a higher ballot ends the ballot at once, in phase 1 and in phase 2', (t) => {
@@ -108,11 +108,11 @@ function pauses(defeats: number, dice: number): number[] {
 test('the pause is random, growing and bounded', (t) => {
   const [least, most] = [pauses(12, 0), pauses(12, 0.999_999)];
   most.forEach((pause, defeats) => {
-    const ceiling = Math.min(MAX_PAUSE, MIN_PAUSE * 2 ** defeats);
+    const ceiling = Math.min(MAX_BACKOFF_TICKS, MIN_BACKOFF_TICKS * 2 ** defeats);
     t.is(pause, ceiling);
     t.is(least[defeats], Math.ceil(ceiling / 2));
   });
-  t.is(most.at(-1), MAX_PAUSE);
+  t.is(most.at(-1), MAX_BACKOFF_TICKS);
 });
 
 test('a chosen vote makes the next pause short again', (t) => {
@@ -128,7 +128,7 @@ test('a chosen vote makes the next pause short again', (t) => {
   proposing.accepted('a', '3.a/1');
   proposing.accepted('b', '3.a/1');
   proposing.nack('3.a', '4.c');
-  t.is((proposing.proposer.alarm ?? 0) - proposing.world.now, MIN_PAUSE);
+  t.is((proposing.proposer.alarm ?? 0) - proposing.world.now, MIN_BACKOFF_TICKS);
 });
 
 test('who pauses without work is not woken for it', (t) => {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { WATERMARK_PAUSE } from '../../src/limits.ts';
+import { WATERMARK_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { ballot } from './notes.ts';
 import { Reading } from './reading.ts';
 
@@ -88,7 +88,7 @@ test('a watermark above what the state counts: that node pushes at once, and the
     'to c: flushPending 3',
     'to a: learn 1.a/2 = [a1 b1]',
   ]);
-  t.is(reading.reader.alarm, WATERMARK_PAUSE);
+  t.is(reading.reader.alarm, WATERMARK_POLL_INTERVAL_TICKS);
   t.deepEqual(reading.learned('1.a/3 a1 b1 b2'), ['to c: flushPending 3'], 'of c nothing is counted');
   t.deepEqual(reading.learned('1.a/4 a1 b1 b2 c3'), ['reply 1: read 1.a/4 = [a1 b1 b2 c3]']);
 });

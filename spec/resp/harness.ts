@@ -3,7 +3,11 @@ import type { ExecutionContext } from 'ava';
 import type { CounterService } from '../../src/api/service.ts';
 import { type Access, NO_TOKENS } from '../../src/auth/access.ts';
 import { applyOperation, HIGHEST, NOTHING } from '../../src/counter/operation.ts';
-import { Clients, type ClientsOptions, UNLIMITED } from '../../src/net/connection-limits.ts';
+import {
+  ConnectionLimits,
+  type ConnectionLimitsOptions,
+  UNLIMITED,
+} from '../../src/net/connection-limits.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
 import type { Eviction } from '../../src/resp/connection.ts';
 import { bounded } from '../../src/resp/operation.ts';
@@ -24,7 +28,7 @@ export interface ServedResp {
 export async function serveResp(
   t: ExecutionContext,
   overrides: Partial<CounterService> = {},
-  limits: ClientsOptions = UNLIMITED,
+  limits: ConnectionLimitsOptions = UNLIMITED,
   security: Security = OPEN,
   access: Access = NO_TOKENS,
   memoryLimit?: number,
@@ -36,7 +40,7 @@ export async function serveResp(
   const server = createRespServer({
     service,
     access,
-    clients: new Clients(limits),
+    clients: new ConnectionLimits(limits),
     security,
     memoryLimit,
     onEviction: (eviction) => evictions.push(eviction),

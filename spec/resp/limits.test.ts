@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { CounterService } from '../../src/api/service.ts';
 import {
-  LISTED_A_TURN,
+  LISTED_PER_TURN,
   MAX_OPERATIONS_IN_FLIGHT,
   MAX_OUTPUT_BYTES,
   MAX_PATTERN_BYTES,
@@ -78,7 +78,7 @@ for (const [kind, lines] of Object.entries(FLOODS)) {
     const { client, meter } = await serveMetered(t);
     client.write([...lines, 'PING'].map(command).join(''));
     await client.received((text) => text.endsWith('+PONG\r\n'));
-    t.true(meter.peak > 0 && meter.peak <= 2 * (WORK_PER_CONNECTION + LISTED_A_TURN), `${meter.peak}`);
+    t.true(meter.peak > 0 && meter.peak <= 2 * (WORK_PER_CONNECTION + LISTED_PER_TURN), `${meter.peak}`);
   });
 }
 
@@ -93,7 +93,7 @@ test.serial(
     client.write(command('PING'));
     t.is(await Promise.race([client.received('+PONG'), ...finished]), '+PONG\r\n');
     await Promise.all(finished);
-    t.true(meter.peak <= 2 * (WORK_PER_TURN + LISTED_A_TURN), `${meter.peak}`);
+    t.true(meter.peak <= 2 * (WORK_PER_TURN + LISTED_PER_TURN), `${meter.peak}`);
   },
 );
 
@@ -219,7 +219,7 @@ test('at the memory limit of all connections, the token that holds the most lose
 });
 
 test('the names that scans in progress have collected count toward the memory limit', async (t) => {
-  const records = names(LISTED_A_TURN, 'a'.repeat(500));
+  const records = names(LISTED_PER_TURN, 'a'.repeat(500));
   const values = records.map((name) => [name, 1n] as const);
   const list: CounterService['list'] = () => ({ type: 'list', values, records, next: 'a' });
   const { client, evictions } = await serveResp(t, { list }, UNLIMITED, OPEN, undefined, 100_000);

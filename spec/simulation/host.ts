@@ -2,7 +2,7 @@ import { type ClockMessage, ClusterClock } from '../../src/cluster/clocks.ts';
 import type { Address, Configuration } from '../../src/cluster/configuration.ts';
 import { type ClusterState, firstMembership, invited } from '../../src/cluster/membership.ts';
 import type { StoreWrite, Transport } from '../../src/engine/ports.ts';
-import { FLUSH_GROUP_MS, INPUTS_PER_TURN, TICK_MS, ticks } from '../../src/limits.ts';
+import { GROUP_COMMIT_DELAY_MS, INPUTS_PER_TURN, TICK_MS, ticks } from '../../src/limits.ts';
 import { Core, type CoreOptions } from '../../src/node/core.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { synchronizedClock } from '../clock.ts';
@@ -140,7 +140,7 @@ export class Host {
       random: this.#dice.core.next,
       clock: clock ?? synchronizedClock(() => Math.floor(this.#world.agenda.now * this.clockRate)),
       schedule: (run) => this.#world.agenda.after(0, () => this.run(current(), run)),
-      delay: (run) => this.#world.agenda.after(FLUSH_GROUP_MS, () => this.run(current(), run)),
+      delay: (run) => this.#world.agenda.after(GROUP_COMMIT_DELAY_MS, () => this.run(current(), run)),
       flushGroup: this.#flushGroup,
       inputsPerTurn: this.#inputsPerTurn,
       commitTimeout: COMMIT_TIMEOUT,

@@ -3,7 +3,7 @@
 import { NOTHING, type Operation, type Value, valueAt } from '../../src/counter/operation.ts';
 import { valueIn } from '../../src/counter/state.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
-import { CLOCK_PROBE_MS, MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
+import { CLOCK_PROBE_INTERVAL_MS, MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { PLAIN } from '../counter/operations.ts';
 import type { SeededRandom } from '../history/random.ts';
@@ -72,7 +72,7 @@ function* clockFaults(random: SeededRandom, nodes: readonly NodeId[], isSubtle: 
           yield { kind: 'crash', at: at + random.between(0, 500), for: 100, nodes: [fault.node] };
       }
       // Clocks that are wrong during the same probe count as wrong together.
-      at += fault.for + CLOCK_PROBE_MS;
+      at += fault.for + CLOCK_PROBE_INTERVAL_MS;
     }
   }
 }

@@ -1,6 +1,6 @@
 import type { Store } from '../../src/engine/ports.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { Tracing } from '../../src/trace/recorder.ts';
+import type { TraceRecorder } from '../../src/trace/recorder.ts';
 import { SeededRandom } from '../history/random.ts';
 import type { Agenda } from './agenda.ts';
 import type { History } from './history.ts';
@@ -31,7 +31,7 @@ export interface World {
   readonly history: History;
   readonly journal: Journal | null;
   /** Makes the tracing of each life, if the nodes are traced. */
-  readonly tracing?: ((node: NodeId, store: Store) => Tracing) | undefined;
+  readonly tracing?: ((node: NodeId, store: Store) => TraceRecorder) | undefined;
   climate: Climate;
   /** A die for one purpose, so that a run that leaves out a fault throws the others as before. */
   die(purpose: string): SeededRandom;

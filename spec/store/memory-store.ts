@@ -12,7 +12,7 @@ import type {
 } from '../../src/engine/ports.ts';
 import type { CounterRecord } from '../../src/store/codec.ts';
 import { StoreError } from '../../src/store/errors.ts';
-import { expectName } from '../../src/store/name.ts';
+import { assertValidName } from '../../src/store/name.ts';
 
 /** The content that survives a power cut. Records are immutable, so they are not copied. */
 export class MemoryDisk {
@@ -158,8 +158,8 @@ export class MemoryStore implements Store {
   #begin(write: StoreWrite, done: Done): void {
     if (write.isBulk) expectBulk(this.#disk, write);
     try {
-      for (const { counter } of write.counters) expectName(counter);
-      for (const { counter } of write.allPending) expectName(counter);
+      for (const { counter } of write.counters) assertValidName(counter);
+      for (const { counter } of write.allPending) assertValidName(counter);
     } catch (error) {
       queueMicrotask(() => this.#fail(error, done));
       this.#condition = WRITING;

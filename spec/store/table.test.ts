@@ -3,10 +3,10 @@ import test, { type ExecutionContext } from 'ava';
 import { replay } from '../../src/store/data-directory.ts';
 import {
   applyOperations,
-  CHECKPOINTED_AT_ONCE,
   checkpoint,
   type Database,
   openDatabase,
+  RECORDS_PER_CHECKPOINT_COMMIT,
 } from '../../src/store/database.ts';
 import { temporaryDirectory } from './temporary.ts';
 
@@ -95,7 +95,10 @@ test('the remains of an interrupted checkpoint are removed when its journal is r
 
 test('each transaction of a checkpoint has time of its own; one that takes too long ends it', async (t) => {
   const database = (await place(t))();
-  const many = Array.from({ length: 2 * CHECKPOINTED_AT_ONCE + 1 }, (_, index): Change => [index + 1, 'a']);
+  const many = Array.from(
+    { length: 2 * RECORDS_PER_CHECKPOINT_COMMIT + 1 },
+    (_, index): Change => [index + 1, 'a'],
+  );
   change(database, ...many);
   let transactions = 0;
   await checkpoint(database, 1, (transaction) => {

@@ -2,20 +2,20 @@ import { execFile } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { tryStore } from '../../src/store/trial.ts';
+import { checkFileSystem } from '../../src/store/trial.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 const execute = promisify(execFile);
 
 test('where a store works a trial of it does, and leaves nothing', async (t) => {
   const directory = await temporaryDirectory(t);
-  await t.notThrowsAsync(tryStore(directory));
+  await t.notThrowsAsync(checkFileSystem(directory));
   t.deepEqual(await readdir(directory), []);
 });
 
 test('where there is no directory it says so', async (t) => {
   const directory = await temporaryDirectory(t);
-  await t.throwsAsync(tryStore(`${directory}/gone`), { code: 'ENOENT' });
+  await t.throwsAsync(checkFileSystem(`${directory}/gone`), { code: 'ENOENT' });
 });
 
 test('where there is no room it says so, and leaves nothing', async (t) => {
@@ -28,7 +28,9 @@ test('where there is no room it says so, and leaves nothing', async (t) => {
     return;
   }
   try {
-    await t.throwsAsync(tryStore(directory), { message: /expected at least 16777216 bytes of free space/ });
+    await t.throwsAsync(checkFileSystem(directory), {
+      message: /expected at least 16777216 bytes of free space/,
+    });
     t.deepEqual(await readdir(directory), []);
   } finally {
     await execute('umount', [directory]);

@@ -1,20 +1,20 @@
 import test from 'ava';
 import type { PeerMessage } from '../../src/engine/ports.ts';
 import {
-  CATCH_UP_AT_EASE,
-  CATCH_UP_EVERY,
-  CATCH_UP_PAUSE,
-  CATCH_UP_TIMEOUT,
-  CHANGES_A_PAGE,
-  CHOSEN_FLUSH_AFTER,
-  KNOWN_CHANGES_PAUSE,
+  CATCH_UP_BACKLOG_INTERVAL_TICKS,
+  CATCH_UP_IDLE_INTERVAL_TICKS,
+  CATCH_UP_INTERVAL_TICKS,
+  CATCH_UP_TIMEOUT_TICKS,
+  CHANGES_PER_PAGE,
+  CHOSEN_FLUSH_DELAY_TICKS,
+  KNOWN_CHANGES_INTERVAL_TICKS,
 } from '../../src/limits.ts';
 import { learn } from '../engine/messages.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { TestNode } from '../engine/test-node.ts';
 
 /** More counters than two pages tell of. */
-const MANY = Array.from({ length: 2 * CHANGES_A_PAGE + 10 }, (_, i) => `counter-${i}`);
+const MANY = Array.from({ length: 2 * CHANGES_PER_PAGE + 10 }, (_, i) => `counter-${i}`);
 
 /** `a` and `c` learn a chosen vote of each of them, which nobody tells `b`. */
 function learnMany(testCluster: TestCluster): void {
@@ -22,7 +22,7 @@ function learnMany(testCluster: TestCluster): void {
     testCluster.testNode('a').core.receive('c', [learn(counter, '1.c/1', 3)]);
     testCluster.testNode('c').core.receive('a', [learn(counter, '1.c/1', 3)]);
   }
-  testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  testCluster.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   testCluster.sent.length = 0;
 }
 
@@ -44,7 +44,7 @@ test('who was cut off turns page after page, though now all can be reached', (t)
   learnMany(testCluster);
   testCluster.connect(['a', 'b'], ['b', 'c']);
   // A page is done in the tick after its states have come.
-  testCluster.tick(CATCH_UP_PAUSE / 2);
+  testCluster.tick(CATCH_UP_BACKLOG_INTERVAL_TICKS / 2);
   const isQuestion = ({ from, message }: TestCluster['sent'][number]) =>
     from === 'b' && message.type === 'changes';
   t.is(testCluster.sent.filter(isQuestion).length, 6, 'three pages of each');
@@ -55,9 +55,9 @@ test('so does who asks now and then while somebody cannot be reached', (t) => {
   testCluster.connect(['a', 'b']);
   learnMany(testCluster);
   // The first page was turned meanwhile.
-  t.deepEqual(asks(testCluster, CATCH_UP_PAUSE), [
-    [1, `a since ${CHANGES_A_PAGE}`],
-    [2, `a since ${2 * CHANGES_A_PAGE}`],
+  t.deepEqual(asks(testCluster, CATCH_UP_BACKLOG_INTERVAL_TICKS), [
+    [1, `a since ${CHANGES_PER_PAGE}`],
+    [2, `a since ${2 * CHANGES_PER_PAGE}`],
   ]);
 });
 
@@ -70,7 +70,7 @@ test('whose link is down is asked for no more pages', (t) => {
   const lost = question.slice(0, 1);
   testCluster.tick(2);
   testCluster.disconnect('b', lost);
-  const asked = asks(testCluster, CATCH_UP_EVERY);
+  const asked = asks(testCluster, CATCH_UP_INTERVAL_TICKS);
   t.true(asked.length > 0);
   t.deepEqual(
     asked.filter(([, to]) => to.startsWith(lost)),
@@ -82,7 +82,7 @@ test('who asks now and then turns the pages with pauses, each time those of anot
   const testCluster = new TestCluster(['a', 'b', 'c']);
   testCluster.connectAll();
   learnMany(testCluster);
-  const asked = asks(testCluster, 2 * CATCH_UP_AT_EASE);
+  const asked = asks(testCluster, 2 * CATCH_UP_IDLE_INTERVAL_TICKS);
   const [[first, question] = [0, '']] = asked;
   const one = question.slice(0, 1);
   const other = one === 'a' ? 'c' : 'a';
@@ -91,21 +91,26 @@ test('who asks now and then turns the pages with pauses, each time those of anot
   const [pages, rest] = [asked.slice(0, 3), asked.slice(3)];
   t.deepEqual(
     pages,
-    [0, 1, 2].map((page) => [first + page * CATCH_UP_PAUSE, `${one} since ${page * CHANGES_A_PAGE}`]),
+    [0, 1, 2].map((page) => [
+      first + page * CATCH_UP_BACKLOG_INTERVAL_TICKS,
+      `${one} since ${page * CHANGES_PER_PAGE}`,
+    ]),
   );
-  t.like(rest, [[first + 2 * CATCH_UP_PAUSE + CATCH_UP_AT_EASE, `${other} since 0`]]);
+  t.like(rest, [
+    [first + 2 * CATCH_UP_BACKLOG_INTERVAL_TICKS + CATCH_UP_IDLE_INTERVAL_TICKS, `${other} since 0`],
+  ]);
 });
 
 /** `a` and `b` know the same 20 pages of changes, which neither has asked for. Then `b` is cut off, and misses one more. */
 function behindKnownChanges(lostLinks = ['a', 'c']): TestCluster {
   const testCluster = new TestCluster(['a', 'b', 'c'], { hotCounters: Infinity });
   testCluster.connectAll();
-  for (let at = 0; at < 20 * CHANGES_A_PAGE; at += 1) testCluster.testNode('a').increment(`${at}`, 1);
-  testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  for (let at = 0; at < 20 * CHANGES_PER_PAGE; at += 1) testCluster.testNode('a').increment(`${at}`, 1);
+  testCluster.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   for (const node of lostLinks) testCluster.disconnect('b', node);
   testCluster.isLost = (_from, to) => to === 'b';
   testCluster.testNode('a').increment('7', 1);
-  testCluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  testCluster.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   testCluster.isLost = () => false;
   return testCluster;
 }
@@ -124,8 +129,8 @@ test('while clients count, pages without news are turned with pauses, and a valu
   };
   count(1);
   testCluster.connectAll();
-  count(3 * KNOWN_CHANGES_PAUSE);
-  const pages = (b.core.instanceOf('a')?.since ?? 0) / CHANGES_A_PAGE;
+  count(3 * KNOWN_CHANGES_INTERVAL_TICKS);
+  const pages = (b.core.instanceOf('a')?.since ?? 0) / CHANGES_PER_PAGE;
   t.true(pages >= 2 && pages <= 6, `${pages}`);
   t.is(totalAtB(testCluster), 1n);
   b.value('7');
@@ -143,9 +148,9 @@ const isState = (message: PeerMessage) =>
   message.type === 'counter' && message.message.type === 'learn' && message.counter === 'counter-7';
 
 for (const [what, isIt, ticks] of [
-  ['a state of the first page', isState, CATCH_UP_TIMEOUT],
-  ['the first page', (message: PeerMessage) => message.type === 'changed', CATCH_UP_EVERY],
-  ['the first question', (message: PeerMessage) => message.type === 'changes', CATCH_UP_EVERY],
+  ['a state of the first page', isState, CATCH_UP_TIMEOUT_TICKS],
+  ['the first page', (message: PeerMessage) => message.type === 'changed', CATCH_UP_INTERVAL_TICKS],
+  ['the first question', (message: PeerMessage) => message.type === 'changes', CATCH_UP_INTERVAL_TICKS],
 ] as const) {
   test(`who was cut off asks again if ${what} is lost, though now all can be reached`, (t) => {
     const testCluster = new TestCluster(['a', 'b', 'c', 'd', 'e']);
@@ -161,7 +166,7 @@ for (const [what, isIt, ticks] of [
       return isTheOne;
     };
     testCluster.connectAll();
-    testCluster.tick(ticks + CHOSEN_FLUSH_AFTER + 10);
+    testCluster.tick(ticks + CHOSEN_FLUSH_DELAY_TICKS + 10);
     t.is(lost, 1);
     t.is(testCluster.testNode('b').disk.changes.size, MANY.length);
   });

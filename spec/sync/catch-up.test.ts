@@ -1,18 +1,18 @@
 import test from 'ava';
 import type { PeerMessage } from '../../src/engine/ports.ts';
 import {
-  CATCH_UP_AT_EASE,
-  CATCH_UP_EVERY,
-  CATCH_UP_TIMEOUT,
-  CHANGES_A_PAGE,
-  CHOSEN_FLUSH_AFTER,
-  CHOSEN_FLUSH_LATEST,
+  CATCH_UP_IDLE_INTERVAL_TICKS,
+  CATCH_UP_INTERVAL_TICKS,
+  CATCH_UP_TIMEOUT_TICKS,
+  CHANGES_PER_PAGE,
+  CHOSEN_FLUSH_DELAY_TICKS,
+  MAX_CHOSEN_FLUSH_DELAY_TICKS,
 } from '../../src/limits.ts';
 import { learn, prepare } from '../engine/messages.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { instanceOn, peerWords, TestNode } from '../engine/test-node.ts';
 
-const MANY = Array.from({ length: 2 * CHANGES_A_PAGE + 10 }, (_, i) => `counter-${i}`);
+const MANY = Array.from({ length: 2 * CHANGES_PER_PAGE + 10 }, (_, i) => `counter-${i}`);
 
 /** `a` knows a chosen vote of each of so many counters; `b` and `c` know nothing, and only `b` gets to hear of `a`. */
 function behind(counters: readonly string[]): TestCluster {
@@ -20,7 +20,7 @@ function behind(counters: readonly string[]): TestCluster {
   const testNode = testCluster.testNode('a');
   for (const counter of counters) testNode.core.receive('c', [learn(counter, '1.c/1', 3)]);
   testNode.quiet();
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.quiet();
   return testCluster;
 }
@@ -46,14 +46,14 @@ test('on a link, a peer asks what changed since N, page by page, and learns all 
   const testCluster = behind(MANY);
   testCluster.connect(['a', 'b']);
   // The last page is turned a few ticks after the first one.
-  testCluster.tick(CHOSEN_FLUSH_AFTER + 5);
+  testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS + 5);
   t.is(known(testCluster.testNode('b')), MANY.length);
   t.deepEqual(catchUps(testCluster).filter(isOfA), [
     'b changes since 0',
-    `a changed until ${CHANGES_A_PAGE}: ${CHANGES_A_PAGE} and more`,
-    `b changes since ${CHANGES_A_PAGE}`,
-    `a changed until ${2 * CHANGES_A_PAGE}: ${CHANGES_A_PAGE} and more`,
-    `b changes since ${2 * CHANGES_A_PAGE}`,
+    `a changed until ${CHANGES_PER_PAGE}: ${CHANGES_PER_PAGE} and more`,
+    `b changes since ${CHANGES_PER_PAGE}`,
+    `a changed until ${2 * CHANGES_PER_PAGE}: ${CHANGES_PER_PAGE} and more`,
+    `b changes since ${2 * CHANGES_PER_PAGE}`,
     `a changed until ${MANY.length}: 10`,
   ]);
 });
@@ -61,10 +61,10 @@ test('on a link, a peer asks what changed since N, page by page, and learns all 
 test('the cost is that of what changed since the last time', (t) => {
   const testCluster = behind(MANY);
   testCluster.connect(['a', 'b']);
-  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testCluster.disconnect('a', 'b');
   testCluster.testNode('a').core.receive('c', [learn('counter-7', '1.c/2', 4), learn('new', '1.c/1', 3)]);
-  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testCluster.sent.length = 0;
   testCluster.connect(['a', 'b']);
   t.deepEqual(catchUps(testCluster).filter(isOfA), [
@@ -82,7 +82,7 @@ test('how far it has caught up survives a restart, never before the chosen do', 
   const { disk, writes } = testCluster.testNode('b');
   const withMemory = writes.findIndex(({ membership }) => membership?.peers.a?.since === 3);
   t.is(withMemory, -1, 'nothing waits for it');
-  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS);
   const written = testCluster.testNode('b').writes;
   const atLast = written.findIndex(({ membership }) => membership?.peers.a?.since === 3);
   const chosen = written.findLastIndex(({ counters }) =>
@@ -111,7 +111,7 @@ test('nor if it moves on while an earlier memory waits for the flush under way',
   testNode.turn();
   testNode.quiet();
   t.is(testNode.disk.membership?.peers.b?.since, 0);
-  testNode.tick(2 * CHOSEN_FLUSH_AFTER);
+  testNode.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   testNode.quiet();
   t.is(testNode.disk.membership?.peers.b?.since, 1);
   t.is(testNode.disk.counters.get('hits')?.register.chosen?.slot, 1);
@@ -131,7 +131,7 @@ test('nor while chosen wait for the next vote of their counter, since the disk i
   // What is remembered waits from here on; what it is in the end, from later on.
   testNode.core.receive('b', [{ type: 'changed', identity, since: 0, until: 1, more: false, changes: [] }]);
   testNode.turn();
-  while (ticks < CHOSEN_FLUSH_LATEST / 2) busyTick();
+  while (ticks < MAX_CHOSEN_FLUSH_DELAY_TICKS / 2) busyTick();
   testNode.core.receive('b', [learn('hits', '1.b/1', 3)]);
   testNode.turn();
   const chosen = { ballot: { round: 1, node: 'b' }, slot: 1 };
@@ -144,8 +144,8 @@ test('nor while chosen wait for the next vote of their counter, since the disk i
     busyTick();
     t.true(!isRemembered() || isLearned());
   }
-  t.true(ticks >= 1.5 * CHOSEN_FLUSH_LATEST, 'not hurried');
-  testNode.tick(2 * CHOSEN_FLUSH_AFTER);
+  t.true(ticks >= 1.5 * MAX_CHOSEN_FLUSH_DELAY_TICKS, 'not hurried');
+  testNode.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   testNode.quiet();
   t.true(isRemembered());
 });
@@ -154,7 +154,7 @@ test('an answer to a question of an earlier life, which knew more, moves nothing
   const testNode = new TestNode().connect();
   const page = { since: 3, until: 5, more: false, changes: [] };
   testNode.core.receive('b', [{ type: 'changed', identity: 'disk of b', ...page }]);
-  testNode.tick(CHOSEN_FLUSH_AFTER + 1);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);
   testNode.quiet();
   t.is(testNode.disk.membership?.peers.b?.since, 0);
 });
@@ -175,7 +175,7 @@ test('a store of another identity has lost its disk: that peer is asked from the
     changes: [],
   };
   testNode.core.receive('b', [changed]);
-  testNode.tick(CHOSEN_FLUSH_AFTER);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.quiet();
   t.is(testNode.disk.membership?.peers.b?.since, 9);
   testNode.sent();
@@ -206,12 +206,12 @@ test('a page whose states do not come is not done: after a while it is asked for
     return isLearn && lost === 1;
   };
   testCluster.connect(['a', 'b']);
-  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS);
   t.is(known(testCluster.testNode('b')), 1);
   t.is(testCluster.testNode('b').disk.membership?.peers.a?.since, 0);
-  testCluster.tick(CATCH_UP_TIMEOUT + CATCH_UP_EVERY);
+  testCluster.tick(CATCH_UP_TIMEOUT_TICKS + CATCH_UP_INTERVAL_TICKS);
   t.is(known(testCluster.testNode('b')), 2);
-  testCluster.tick(CHOSEN_FLUSH_AFTER);
+  testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS);
   t.is(testCluster.testNode('b').disk.membership?.peers.a?.since, 2);
 });
 
@@ -254,9 +254,9 @@ test('when a node is lost, all chosen are written soon: what it would have told 
   testNode.core.receive('c', [learn('x', '1.c/1', 3)]);
   busyTick(0);
   testNode.core.linkDown('c');
-  for (let tick = 1; tick < CHOSEN_FLUSH_AFTER; tick += 1) busyTick(tick);
+  for (let tick = 1; tick < CHOSEN_FLUSH_DELAY_TICKS; tick += 1) busyTick(tick);
   t.is(known(testNode), 0);
-  busyTick(CHOSEN_FLUSH_AFTER);
+  busyTick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.quiet();
   t.is(known(testNode), 1);
 });
@@ -288,11 +288,11 @@ test('a page of changes tells the chosen votes of the moment, durable or not', (
   const testNode = new TestNode().connect();
   ask(testNode);
   testNode.core.receive('c', [learn('x', '1.c/1', 3)]);
-  testNode.tick(CHOSEN_FLUSH_AFTER + 1);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);
   testNode.quiet();
   testNode.sent();
   testNode.core.receive('c', [learn('x', '1.c/2', 4)]);
-  testNode.tick(CHOSEN_FLUSH_AFTER + 1);
+  testNode.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);
   t.true(testNode.isWriting);
   ask(testNode);
   const told = testNode.frames.flatMap(({ messages }) => messages);
@@ -310,10 +310,17 @@ test('and now and then some peer is asked, though its link was up all the time; 
   const [cut, whole] = [new TestCluster(['a', 'b', 'c']), new TestCluster(['a', 'b', 'c'])];
   cut.connect(['a', 'b']);
   const ticks = ticksUntilTold(cut);
-  t.true(ticks > CHOSEN_FLUSH_AFTER && ticks <= CATCH_UP_EVERY + 2 * CHOSEN_FLUSH_AFTER, `${ticks}`);
+  t.true(
+    ticks > CHOSEN_FLUSH_DELAY_TICKS && ticks <= CATCH_UP_INTERVAL_TICKS + 2 * CHOSEN_FLUSH_DELAY_TICKS,
+    `${ticks}`,
+  );
   whole.connectAll();
   const atEase = ticksUntilTold(whole);
-  t.true(atEase > CATCH_UP_AT_EASE - 1 && atEase <= 2 * CATCH_UP_AT_EASE + CHOSEN_FLUSH_AFTER, `${atEase}`);
+  t.true(
+    atEase > CATCH_UP_IDLE_INTERVAL_TICKS - 1 &&
+      atEase <= 2 * CATCH_UP_IDLE_INTERVAL_TICKS + CHOSEN_FLUSH_DELAY_TICKS,
+    `${atEase}`,
+  );
 });
 
 test('a change that is overtaken by another of its counter is told once, under its new number', (t) => {
@@ -321,7 +328,7 @@ test('a change that is overtaken by another of its counter is told once, under i
   const testNode = testCluster.testNode('a');
   const tell = (since: number) => {
     testNode.turn();
-    testNode.tick(CHOSEN_FLUSH_AFTER + 1);
+    testNode.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);
     testNode.quiet();
     testNode.core.receive('b', [{ type: 'changes', identity: 'disk of a', since }]);
     testNode.quiet();

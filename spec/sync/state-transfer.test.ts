@@ -1,13 +1,13 @@
 import test from 'ava';
 import {
-  CHOSEN_FLUSH_AFTER,
-  COUNTERS_A_NEW_PAGE,
-  COUNTERS_A_PAGE,
-  NEW_NODE_MAKES_UP_MS,
-  NEW_PAGE_EVERY_MS,
-  PAGES_GROW_BY,
-  SWEEP_REPEATS_AFTER,
+  CHOSEN_FLUSH_DELAY_TICKS,
+  COUNTERS_PER_JOIN_PAGE,
+  COUNTERS_PER_PAGE,
+  JOIN_MAX_BURST_MS,
+  JOIN_PAGE_INTERVAL_MS,
+  PAGE_SIZE_INCREMENT,
   TICK_MS,
+  TRANSFER_RETRY_TICKS,
 } from '../../src/limits.ts';
 import { TransferPace } from '../../src/sync/transfer-pace.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
@@ -33,7 +33,7 @@ test('a node asks no more others for a page than it needs, and all of them if th
     );
   t.deepEqual(asked(), ['c']);
   t.false(cluster.testNode('a').core.members.isCaughtUp);
-  cluster.tick(SWEEP_REPEATS_AFTER);
+  cluster.tick(TRANSFER_RETRY_TICKS);
   t.true(asked().includes('b'));
   t.true(cluster.testNode('a').core.members.isCaughtUp);
 });
@@ -43,7 +43,7 @@ for (const leader of ['a', 'b', 'c']) {
     const cluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 0 });
     cluster.connectAll();
     cluster.testNode(leader).increment('apples', 1);
-    cluster.tick(CHOSEN_FLUSH_AFTER + 2);
+    cluster.tick(CHOSEN_FLUSH_DELAY_TICKS + 2);
     // The old nodes stay behind, so each tells only what it has itself.
     cluster.isLost = (_, to, { type }) => type === 'transferPage' && to !== 'd';
     cluster.change('a', ['a', 'b', 'c', 'd']);
@@ -124,12 +124,12 @@ test('a new node does not go on asking a node for states that lacks them', (t) =
   const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 10 });
   cluster.connect(['a', 'b']);
   for (let at = 0; at < 100; at += 1) cluster.testNode('a').increment(`${at}`, 1);
-  cluster.tick(2 * CHOSEN_FLUSH_AFTER);
+  cluster.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   // `c` stays behind.
   cluster.isLost = (_, to, { type }) => type === 'changed' || (type === 'transferPage' && to !== 'd');
   cluster.change('a', ['a', 'b', 'c', 'd']);
   cluster.connectAll();
-  cluster.tick(SWEEP_REPEATS_AFTER / 2);
+  cluster.tick(TRANSFER_RETRY_TICKS / 2);
   t.true(cluster.testNode('d').core.members.isCaughtUp);
   const alone = cluster.sent.flatMap(({ from, message }) =>
     from === 'd' && message.type === 'counter' ? [message.counter] : [],
@@ -144,11 +144,11 @@ test('while clients count, a new node keeps its rate, and makes up for a short d
   const expectPages = (end: number, ofMilliseconds: number) => {
     let pages = 0;
     for (; time < end; pages += 1) time += pace.ofNewNode(time) * TICK_MS + 25;
-    t.true(Math.abs(pages - ofMilliseconds / NEW_PAGE_EVERY_MS) <= 2, `${pages} pages`);
+    t.true(Math.abs(pages - ofMilliseconds / JOIN_PAGE_INTERVAL_MS) <= 2, `${pages} pages`);
   };
   expectPages(10_000, 10_000);
   time = 50_000;
-  expectPages(60_000, 10_000 + NEW_NODE_MAKES_UP_MS);
+  expectPages(60_000, 10_000 + JOIN_MAX_BURST_MS);
   // The clock is set back.
   time = 0;
   expectPages(10_000, 10_000);
@@ -158,26 +158,29 @@ test('while clients count, a new node keeps its rate, and makes up for a short d
 
 test('the first pages after a change are small, and grow up to their limits', (t) => {
   const cluster = new TestCluster(['a']);
-  for (let at = 0; at < 9 * PAGES_GROW_BY; at += 1) cluster.testNode('a').increment(`${at}`, 1);
+  for (let at = 0; at < 9 * PAGE_SIZE_INCREMENT; at += 1) cluster.testNode('a').increment(`${at}`, 1);
   cluster.quiet();
   cluster.change('a', ['b']);
   cluster.connectAll();
-  cluster.tick(SWEEP_REPEATS_AFTER);
+  cluster.tick(TRANSFER_RETRY_TICKS);
   t.true(cluster.testNode('b').core.members.isCaughtUp);
   const sizes = cluster.sent.flatMap(({ message }) =>
-    message.type === 'transferPage' ? [message.counters.length / PAGES_GROW_BY] : [],
+    message.type === 'transferPage' ? [message.counters.length / PAGE_SIZE_INCREMENT] : [],
   );
   t.deepEqual(sizes, [1, 2, 3, 3]);
 
   const pace = new TransferPace({ isInUse: () => true, isNewNodeBehind: () => true }, 0);
-  for (let page = 0; page < COUNTERS_A_NEW_PAGE / PAGES_GROW_BY; page += 1) pace.nextPageSize(true);
-  t.deepEqual([pace.nextPageSize(true), pace.nextPageSize(false)], [COUNTERS_A_NEW_PAGE, COUNTERS_A_PAGE]);
+  for (let page = 0; page < COUNTERS_PER_JOIN_PAGE / PAGE_SIZE_INCREMENT; page += 1) pace.nextPageSize(true);
+  t.deepEqual(
+    [pace.nextPageSize(true), pace.nextPageSize(false)],
+    [COUNTERS_PER_JOIN_PAGE, COUNTERS_PER_PAGE],
+  );
 });
 
 test('without clients, a new node takes page after page within one tick, each in a bulk write', (t) => {
   const cluster = holding(20);
   cluster.change('a', ['a', 'b', 'd']);
-  cluster.tick(CHOSEN_FLUSH_AFTER);
+  cluster.tick(CHOSEN_FLUSH_DELAY_TICKS);
   const { core, store } = cluster.testNode('d');
   const [write, bulk]: [typeof store.write, string[]] = [store.write.bind(store), []];
   store.write = (records, done) => {

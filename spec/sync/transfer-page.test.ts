@@ -3,7 +3,7 @@ import { encodeOne } from '../../src/codec/messages.ts';
 import type { KeptAnswer } from '../../src/counter/keys.ts';
 import { NOTHING } from '../../src/counter/operation.ts';
 import { type CounterState, zero } from '../../src/counter/state.ts';
-import { BYTES_A_PAGE, COUNTERS_A_PAGE } from '../../src/limits.ts';
+import { BYTES_PER_PAGE, COUNTERS_PER_PAGE } from '../../src/limits.ts';
 import { merged, pageOfStates } from '../../src/sync/transfer-page.ts';
 import { keysOf } from '../counter/kept.ts';
 
@@ -23,8 +23,8 @@ const LARGE: Readonly<Record<string, CounterState>> = {
 for (const [title, state] of Object.entries(LARGE)) {
   test(`a page of states ${title} ends before it is too long to be sent`, (t) => {
     const register = { promise: ballot, vote: { ballot, slot: 1, state }, chosen: null };
-    const found = Array.from({ length: COUNTERS_A_PAGE }, (_, at) => ({ counter: `${at}`, register }));
-    const page = pageOfStates(found, COUNTERS_A_PAGE, 2);
+    const found = Array.from({ length: COUNTERS_PER_PAGE }, (_, at) => ({ counter: `${at}`, register }));
+    const page = pageOfStates(found, COUNTERS_PER_PAGE, 2);
     const { length } = encodeOne({
       type: 'transferPage',
       epoch: 2,
@@ -33,7 +33,7 @@ for (const [title, state] of Object.entries(LARGE)) {
       size: 0,
       ...page,
     });
-    t.true(length < 2 * BYTES_A_PAGE, `${length} bytes`);
+    t.true(length < 2 * BYTES_PER_PAGE, `${length} bytes`);
     t.is(page.until, page.counters.at(-1)?.counter ?? '');
   });
 }

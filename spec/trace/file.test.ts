@@ -33,7 +33,7 @@ const checked = (file: string, killed = true) =>
 test('lives follow each other in one file, and the clock goes on', (t) => {
   const file = temporary(t);
   const first = open(file, 1);
-  first.hear(41);
+  first.observe(41);
   first.begin('a', 'a:1', NODES, 'store').end();
   first.close();
   const second = open(file, 2);

@@ -2,13 +2,13 @@
 import test from 'ava';
 import type { Store, Transport } from '../../src/engine/ports.ts';
 import type { TraceEvent } from '../../src/trace/events.ts';
-import { Tracing } from '../../src/trace/recorder.ts';
+import { TraceRecorder } from '../../src/trace/recorder.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 
 function traced() {
   const log: string[] = [];
   let held: string[] = [];
-  const tracing = new Tracing(
+  const tracing = new TraceRecorder(
     {
       note: (_counter, { event }: TraceEvent) => held.push(event),
       flush: () => {

@@ -4,7 +4,7 @@ import { firstMembership } from '../../src/cluster/membership.ts';
 import type { Store } from '../../src/engine/ports.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { TraceEvent } from '../../src/trace/events.ts';
-import { Tracing } from '../../src/trace/recorder.ts';
+import { TraceRecorder } from '../../src/trace/recorder.ts';
 import { drawPlan, type Plan } from '../simulation/plan.ts';
 import { run } from '../simulation/run.ts';
 import { traceOf } from './read.ts';
@@ -35,7 +35,7 @@ export function record(plan: Plan): Recorded {
     const { configuration, stores } = membership ?? firstMembership(node, node, plan.nodes);
     const nodes = configuration.voters.map((member) => nameOf(member, stores));
     note(null, { event: 'started', address: node, nodes, store: identity, after: last });
-    return new Tracing({ note, flush: () => {} }, node);
+    return new TraceRecorder({ note, flush: () => {} }, node);
   };
   run(withoutLoss(plan), { withMessages: false, journal: () => {}, tracing });
   return lines;

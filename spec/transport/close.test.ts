@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import test from 'ava';
 import { normalizeNode } from '../../src/cluster/addresses.ts';
-import { GOSSIP_AFTER_MS, ticks } from '../../src/limits.ts';
+import { GOSSIP_DELAY_MS, ticks } from '../../src/limits.ts';
 import { downs, link, numbered, portOf, startNode, tick, turn, until } from './nodes.ts';
 import { call, helloOf } from './raw.ts';
 
@@ -47,7 +47,7 @@ test.serial('close() leaves nothing of a dial that is under way, nor of a tellin
   tick(1, a);
   await until(() => sockets.length === 1);
   // Long enough for a telling and the next dial.
-  tick(ticks(GOSSIP_AFTER_MS) + 1, a);
+  tick(ticks(GOSSIP_DELAY_MS) + 1, a);
   const asked = a.links.whoAmI([b]);
   await until(() => sockets.length === 4);
   await a.links.close();

@@ -3,14 +3,14 @@ import test from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
 import { firstConfiguration } from '../../src/cluster/configuration.ts';
 import {
-  GOSSIP_AFTER_MS,
-  GOSSIP_PAUSE_MS,
+  GOSSIP_DELAY_MS,
+  GOSSIP_INTERVAL_MS,
   MAX_INVITATION_BODY,
   MAX_NODES,
   PEER_REQUEST_TIMEOUT_MS,
   ticks,
 } from '../../src/limits.ts';
-import { paceOf } from '../../src/transport/pace.ts';
+import { linkTimings } from '../../src/transport/timings.ts';
 import { link, startNode, tick, turn, until } from './nodes.ts';
 import { type RawServer, serve } from './raw.ts';
 
@@ -54,7 +54,7 @@ test('a peer whose link stays down is told the config, whichever of the two dial
   const b = await startNode('127.0.0.2');
   const nodes = [lower.node, b.node, higher.node];
   b.configure(nodes);
-  tick(ticks(GOSSIP_AFTER_MS), b);
+  tick(ticks(GOSSIP_DELAY_MS), b);
   await turns(20);
   t.deepEqual([lower.told, higher.told], [[], []], 'not yet');
   tick(1, b);
@@ -73,7 +73,7 @@ test('a peer whose link stays down is told the config, whichever of the two dial
 
   const answered = () => b.logged.filter(({ event }) => event === 'config told').length;
   await until(() => answered() === 2);
-  tick(ticks(GOSSIP_PAUSE_MS) - 1, b);
+  tick(ticks(GOSSIP_INTERVAL_MS) - 1, b);
   await turns(20);
   t.deepEqual([lower.told.length, higher.told.length], [1, 1], 'not again so soon');
   tick(2, b);
@@ -85,8 +85,8 @@ test('a peer whose link stays down is told the config, whichever of the two dial
 });
 
 test('a peer that has lost its link hears a hello within a second, unless the cluster is large', (t) => {
-  t.true(paceOf(5).gossipAgainPause <= ticks(1_000));
-  const hellosASecond = (nodes: number) => ((nodes - 1) * ticks(1_000)) / paceOf(nodes).gossipAgainPause;
+  t.true(linkTimings(5).gossipAgainPause <= ticks(1_000));
+  const hellosASecond = (nodes: number) => ((nodes - 1) * ticks(1_000)) / linkTimings(nodes).gossipAgainPause;
   for (const nodes of [2, 5, 21, MAX_NODES]) t.true(hellosASecond(nodes) <= 5, `${nodes} nodes`);
 });
 
@@ -94,10 +94,10 @@ test('one telling at a time, and none that is under way outlives close()', async
   const mute = await peerAt('127.0.0.3', () => {});
   const b = await startNode('127.0.0.2');
   b.configure([b.node, mute.node]);
-  tick(ticks(GOSSIP_AFTER_MS) + 1, b);
+  tick(ticks(GOSSIP_DELAY_MS) + 1, b);
   await until(() => mute.told.length === 1);
   const told = performance.now();
-  tick(5 * ticks(GOSSIP_PAUSE_MS), b);
+  tick(5 * ticks(GOSSIP_INTERVAL_MS), b);
   await turns(20);
   t.is(mute.told.length, 1);
   await b.kill();
@@ -166,7 +166,7 @@ test('an empty node at the address of a removed node is not invited', async (t) 
 test('peers with a link are not told', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   await link(a, b);
-  for (let time = 0; time < 3 * ticks(GOSSIP_AFTER_MS); time += 1) {
+  for (let time = 0; time < 3 * ticks(GOSSIP_DELAY_MS); time += 1) {
     tick(1, a, b);
     await turns(5);
   }
@@ -189,7 +189,7 @@ test('a peer that refuses the hello is not told the config; its reason is logged
   });
   const b = await startNode('127.0.0.2');
   b.configure([b.node, other.node]);
-  tick(ticks(GOSSIP_AFTER_MS), b);
+  tick(ticks(GOSSIP_DELAY_MS), b);
   for (let times = 1; times <= 3; times += 1) {
     await until(
       () => greetings() === times,

@@ -7,7 +7,7 @@ import type { PeerMessage } from '../../src/engine/ports.ts';
 import { MAX_FRAME_BYTES } from '../../src/limits.ts';
 import { Channel } from '../../src/transport/channel.ts';
 import { Link } from '../../src/transport/link.ts';
-import { paceOf } from '../../src/transport/pace.ts';
+import { linkTimings } from '../../src/transport/timings.ts';
 import { reader } from './messages.ts';
 import { numbered } from './nodes.ts';
 
@@ -33,7 +33,7 @@ function slow() {
   const link = new Link({
     peer: 'b',
     channel,
-    pace: () => paceOf(3),
+    pace: () => linkTimings(3),
     log: (...line) => logged.push(line),
     receiveClock: () => {},
     receive: () => {},

@@ -6,8 +6,8 @@ import { beat } from '../../src/codec/frame.ts';
 import { encodeFrame } from '../../src/codec/messages.ts';
 import { SentNames } from '../../src/codec/name-table.ts';
 import { byName } from '../../src/codec/node-names.ts';
-import { MAX_DIAL_PAUSE_MS, SUSPECT_MS, ticks, UNSCALED_NODES } from '../../src/limits.ts';
-import { HELLO_FIELD, LINK_PROTOCOL } from '../../src/transport/hello.ts';
+import { HEARTBEAT_TIMEOUT_MS, MAX_DIAL_BACKOFF_MS, ticks, UNSCALED_NODES } from '../../src/limits.ts';
+import { HELLO_HEADER, LINK_PROTOCOL } from '../../src/transport/hello.ts';
 import {
   downs,
   link,
@@ -114,7 +114,7 @@ test('what comes in one piece with the head of a call, or of its answer, is hear
   const { host, port } = nodeEndpoint(b.node);
   const socket = connect({ host, port, localAddress: '127.0.0.1' });
   const hello = helloOf(caller, b.node, [caller, b.node]);
-  const head = `GET /peer/link HTTP/1.1\r\nHost: b\r\nConnection: Upgrade\r\nUpgrade: ${LINK_PROTOCOL}\r\n${HELLO_FIELD}: ${hello}\r\n\r\n`;
+  const head = `GET /peer/link HTTP/1.1\r\nHost: b\r\nConnection: Upgrade\r\nUpgrade: ${LINK_PROTOCOL}\r\n${HELLO_HEADER}: ${hello}\r\n\r\n`;
   socket.write(Buffer.concat([Buffer.from(head), beat, frame]));
   await until(() => received(b).length === 1);
   t.deepEqual(received(b), [numbered(7)]);
@@ -236,7 +236,7 @@ test('after a link was up for a while, pauses begin short again; one that is clo
     () => ups() === 2,
     () => a.links.tick(),
   );
-  tick(ticks(MAX_DIAL_PAUSE_MS), a);
+  tick(ticks(MAX_DIAL_BACKOFF_MS), a);
   await cut(2);
   await until(() => ups() === 3);
   t.pass();
@@ -320,7 +320,7 @@ test('a change of the nodes leaves the links alone that stay, opens the new ones
   a.configure([b.node], settings(a));
   t.deepEqual(downs(a), ['removed from the cluster']);
   t.deepEqual([...a.links.alive()], [`id of ${b.node}`]);
-  t.deepEqual([...a.links.greetings.keys()], [b.node]);
+  t.deepEqual([...a.links.helloResults.keys()], [b.node]);
   await until(() => downs(c).length === 1);
   a.links.send(`id of ${b.node}`, [numbered(1)]);
   await until(() => received(b).length === 1);
@@ -353,7 +353,7 @@ test('links beat at the pace of as many nodes as there are now', async (t) => {
   await until(() => b.links.alive().size === 1);
   const others = Array.from({ length: 2 * UNSCALED_NODES - 2 }, (_, at) => `127.0.1.${at}:9`);
   b.configure([...cluster, ...others], { cluster });
-  tick(2 * ticks(SUSPECT_MS) - 1, b);
+  tick(2 * ticks(HEARTBEAT_TIMEOUT_MS) - 1, b);
   t.deepEqual(downs(b), []);
   tick(1, b);
   t.deepEqual(downs(b), ['silent']);

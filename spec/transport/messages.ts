@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { decodeFrame } from '../../src/codec/messages.ts';
 import { ReceivedNames } from '../../src/codec/name-table.ts';
-import type { NodeNames } from '../../src/codec/node-names.ts';
+import type { NodeCodec } from '../../src/codec/node-names.ts';
 import type { BatchNumber, Counted, CounterState } from '../../src/counter/state.ts';
 import type { CounterMessage, PeerMessage } from '../../src/engine/ports.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
@@ -157,7 +157,7 @@ export function aboutCounter(message: fc.Arbitrary<CounterMessage>): fc.Arbitrar
 }
 
 /** One end of a link: what it reads in the payloads of one frame after the other. */
-export function reader(names: NodeNames = nodes): (payload: Buffer) => PeerMessage[] {
+export function reader(names: NodeCodec = nodes): (payload: Buffer) => PeerMessage[] {
   const known = new ReceivedNames();
   return (payload) => decodeFrame(payload, names, known, { clock: () => {}, time: () => {} });
 }

@@ -9,8 +9,8 @@ import { normalizeNode } from '../../src/cluster/addresses.ts';
 import { type Configuration, firstConfiguration } from '../../src/cluster/configuration.ts';
 import type { Instance, RememberedInstance } from '../../src/cluster/instance.ts';
 import type { PeerMessage } from '../../src/engine/ports.ts';
-import { Clients, UNLIMITED } from '../../src/net/connection-limits.ts';
-import { Door } from '../../src/net/listener.ts';
+import { ConnectionLimits, UNLIMITED } from '../../src/net/connection-limits.ts';
+import { Listener } from '../../src/net/listener.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Invitation } from '../../src/transport/gossip.ts';
@@ -94,23 +94,24 @@ export async function startNode(
   const router = new Router();
   links.addRoutes(router);
   app.use(router.routes());
-  const server = createServer({ shouldUpgradeCallback: links.isCall }, app.callback());
+  const server = createServer({ shouldUpgradeCallback: links.isLinkRequest }, app.callback());
   const sockets = new Set<Socket>();
   const connectHttp = server.listeners('connection');
   const serve = (socket: Socket) => {
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
   };
-  const door = new Door({
+  const door = new Listener({
     security,
-    clients: new Clients(UNLIMITED),
+    clients: new ConnectionLimits(UNLIMITED),
     serve(socket) {
       serve(socket);
       for (const connect of connectHttp) connect.call(server, socket);
     },
-    refuse: (socket) => socket.end('HTTP/1.1 400 Bad Request\r\nContent-Length: 8\r\n\r\nTLS only').resume(),
+    reject: (socket) => socket.end('HTTP/1.1 400 Bad Request\r\nContent-Length: 8\r\n\r\nTLS only').resume(),
   });
-  if (security.isOn) server.removeAllListeners('connection').on('connection', (socket) => door.enter(socket));
+  if (security.isEnabled)
+    server.removeAllListeners('connection').on('connection', (socket) => door.enter(socket));
   else server.on('connection', serve);
   server.on('upgrade', links.accept);
   server.listen(0, host);

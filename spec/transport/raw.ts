@@ -10,7 +10,7 @@ import type { NodeId } from '../../src/paxos/ballot.ts';
 import {
   decodeHello,
   encodeHello,
-  HELLO_FIELD,
+  HELLO_HEADER,
   type Hello,
   hello,
   LINK_PROTOCOL,
@@ -51,7 +51,7 @@ export async function call(to: NodeId, fromHost: string, hello: string): Promise
     path: '/peer/link',
     localAddress: fromHost,
     agent: false,
-    headers: { connection: 'Upgrade', upgrade: LINK_PROTOCOL, [HELLO_FIELD]: hello },
+    headers: { connection: 'Upgrade', upgrade: LINK_PROTOCOL, [HELLO_HEADER]: hello },
   });
   const closed = new Promise((resolve) => sent.once('socket', (socket) => socket.once('close', resolve)));
   sent.end();
@@ -123,10 +123,10 @@ export function welcome(
   nodes: readonly NodeId[],
   { other = {}, early = Buffer.alloc(0) }: { readonly other?: Partial<Hello>; readonly early?: Buffer } = {},
 ): void {
-  const said = decodeHello(headers[HELLO_FIELD]);
+  const said = decodeHello(headers[HELLO_HEADER]);
   if ('reason' in said) throw new Error(said.reason);
   const hello = helloOf(said.to, said.from, nodes, other);
-  const head = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${LINK_PROTOCOL}\r\n${HELLO_FIELD}: ${hello}\r\n\r\n`;
+  const head = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${LINK_PROTOCOL}\r\n${HELLO_HEADER}: ${hello}\r\n\r\n`;
   socket.write(Buffer.concat([Buffer.from(head), early]));
 }
 

@@ -5,7 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
 import { TICK_MS } from '../../src/limits.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
-import { createInquiries } from '../../src/transport/inquiry.ts';
+import { createPeerClient } from '../../src/transport/peer-client.ts';
 import {
   authority,
   foreignAuthority,
@@ -61,7 +61,7 @@ const ways: Readonly<Record<string, Given>> = {
 
 for (const [what, given] of Object.entries(ways)) {
   test.serial(`a node with ${what} refuses a caller that has proven nothing`, (t) => {
-    t.regex(String(securityOf(given).refusal(new Socket())), /^only for nodes: /);
+    t.regex(String(securityOf(given).rejectionReason(new Socket())), /^only for nodes: /);
   });
 
   test.serial(`nodes with ${what} have a link, and ask each other`, async (t) => {
@@ -103,8 +103,9 @@ for (const [what, given] of Object.entries(ways)) {
 test.serial(
   'with tokens, a cluster moves between a secret and TLS without admitting anyone else',
   async (t) => {
-    const changing = () => securityOf({ own, ca, secret }, { acceptsUnsecured: true, requiresProof: true });
-    t.regex(String(changing().refusal(new Socket())), /^only for nodes: /);
+    const changing = () =>
+      securityOf({ own, ca, secret }, { acceptsUnsecured: true, requiresPeerAuth: true });
+    t.regex(String(changing().rejectionReason(new Socket())), /^only for nodes: /);
     for (const given of [{ secret }, { own, ca }, { own, ca, secret }]) {
       const [dialing] = await pair(t, changing(), securityOf(given));
       const [dialed] = await pair(t, securityOf(given), changing());
@@ -179,8 +180,8 @@ test.serial('what a node has sent to prove itself proves nothing when it is sent
   }).listen(0, host);
   await once(between, 'listening');
   t.teardown(() => between.close());
-  const inquiries = createInquiries(securityOf({ secret }));
-  t.is((await inquiries.inquire(`${host}:${portOf(between)}`, '/peer/nonce'))?.body, 'called');
+  const inquiries = createPeerClient(securityOf({ secret }));
+  t.is((await inquiries.requestPeer(`${host}:${portOf(between)}`, '/peer/nonce'))?.body, 'called');
 
   const thief = connect(port, host);
   thief.end(Buffer.concat(sent));

@@ -2,8 +2,13 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test from 'ava';
 import { nodeEndpoint, normalizeNode } from '../../src/cluster/addresses.ts';
-import { BEAT_MS, DIAL_TIMEOUT_MS, SUSPECT_MS, ticks } from '../../src/limits.ts';
-import { paceOf } from '../../src/transport/pace.ts';
+import {
+  HANDSHAKE_TIMEOUT_MS,
+  HEARTBEAT_INTERVAL_MS,
+  HEARTBEAT_TIMEOUT_MS,
+  ticks,
+} from '../../src/limits.ts';
+import { linkTimings } from '../../src/transport/timings.ts';
 import {
   downs,
   linked,
@@ -49,7 +54,7 @@ test('a cut cable is noticed on both sides by silence, and both sockets are dest
   proxy.cut('both');
   const closed = [...proxy.sockets].map((socket) => once(socket, 'close'));
   t.is(closed.length, 2);
-  tick(ticks(SUSPECT_MS) - 1, a, b);
+  tick(ticks(HEARTBEAT_TIMEOUT_MS) - 1, a, b);
   t.deepEqual([downs(a), downs(b)], [[], []]);
   tick(1, a, b);
   t.deepEqual([downs(a), downs(b)], [['silent'], ['silent']]);
@@ -63,7 +68,7 @@ for (const direction of ['to target', 'to caller'] as const) {
     const { a, b, proxy } = await proxied();
     proxy.cut(direction);
     const [deaf, heard] = direction === 'to target' ? [b, a] : [a, b];
-    for (let time = 0; time < ticks(SUSPECT_MS) - 1; time += 1) {
+    for (let time = 0; time < ticks(HEARTBEAT_TIMEOUT_MS) - 1; time += 1) {
       tick(1, a, b);
       await turns(10);
     }
@@ -71,7 +76,7 @@ for (const direction of ['to target', 'to caller'] as const) {
     tick(1, a, b);
     t.deepEqual([downs(deaf), downs(heard)], [['silent'], []]);
     // The other one hears of the end, or nothing any more.
-    for (let time = 0; time < ticks(SUSPECT_MS) && downs(heard).length === 0; time += 1) {
+    for (let time = 0; time < ticks(HEARTBEAT_TIMEOUT_MS) && downs(heard).length === 0; time += 1) {
       tick(1, heard);
       await turns(10);
     }
@@ -83,7 +88,7 @@ for (const direction of ['to target', 'to caller'] as const) {
 
 test('beats keep a link of few words up, in both directions', async (t) => {
   const { a, b, proxy } = await proxied();
-  for (let time = 0; time < 3 * ticks(SUSPECT_MS); time += 1) {
+  for (let time = 0; time < 3 * ticks(HEARTBEAT_TIMEOUT_MS); time += 1) {
     tick(1, a, b);
     await turns(10);
   }
@@ -92,16 +97,16 @@ test('beats keep a link of few words up, in both directions', async (t) => {
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('one beat for every BEAT_MS without a word, none in between', async (t) => {
+test('one beat for every HEARTBEAT_INTERVAL_MS without a word, none in between', async (t) => {
   const b = await startNode('127.0.0.2');
   const a = '127.0.0.1:9';
   b.configure([a, b.node]);
   const caller = await call(b.node, '127.0.0.1', helloOf(a, b.node, [a, b.node]));
   caller.socket.write(Buffer.alloc(4));
   await until(() => b.links.alive().size === 1);
-  tick(ticks(BEAT_MS) - 1, b);
+  tick(ticks(HEARTBEAT_INTERVAL_MS) - 1, b);
   b.links.send(a, [numbered(1)]);
-  tick(2 * ticks(BEAT_MS), b);
+  tick(2 * ticks(HEARTBEAT_INTERVAL_MS), b);
   b.links.send(a, [numbered(2)]);
   await until(() => caller.payloads.length >= 4);
   t.deepEqual(
@@ -115,7 +120,7 @@ test('one beat for every BEAT_MS without a word, none in between', async (t) => 
 test('time that passes without ticks accuses nobody', async (t) => {
   const { a, b, proxy } = await proxied();
   // As if the process had been stopped: the clock goes on, the timer does not.
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, SUSPECT_MS + 100);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, HEARTBEAT_TIMEOUT_MS + 100);
   tick(1, a, b);
   await turns(10);
   await converse(a, b);
@@ -124,7 +129,7 @@ test('time that passes without ticks accuses nobody', async (t) => {
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('who accepts connections and never answers is dialed again, after DIAL_TIMEOUT_MS and a growing pause', async (t) => {
+test('who accepts connections and never answers is dialed again, after HANDSHAKE_TIMEOUT_MS and a growing pause', async (t) => {
   let calls = 0;
   let open = 0;
   const silent = createServer((socket) => {
@@ -147,7 +152,7 @@ test('who accepts connections and never answers is dialed again, after DIAL_TIME
   // Three quarters of what the pause has grown to, as the injected random is a half.
   for (const [tries, pause] of [2, 3, 6, 12, 15, 15].entries()) {
     await until(() => calls === tries + 1 && open === 1);
-    tick(ticks(DIAL_TIMEOUT_MS) - 1, a);
+    tick(ticks(HANDSHAKE_TIMEOUT_MS) - 1, a);
     await turns(20);
     t.is(open, 1, 'still trying');
     tick(1, a);
@@ -173,7 +178,7 @@ test('a caller without its word that it admits is cut off', async (t) => {
   void mute.closed.then(() => {
     isCut = true;
   });
-  tick(ticks(DIAL_TIMEOUT_MS) - 1, b);
+  tick(ticks(HANDSHAKE_TIMEOUT_MS) - 1, b);
   await turns(20);
   t.false(isCut);
   tick(1, b);
@@ -183,8 +188,8 @@ test('a caller without its word that it admits is cut off', async (t) => {
 });
 
 test('the times of a large cluster grow with it', (t) => {
-  t.deepEqual({ ...paceOf(10), gossipAgainPause: 0 }, { ...paceOf(3), gossipAgainPause: 0 });
-  t.is(paceOf(20).suspect, 2 * paceOf(10).suspect);
-  t.is(paceOf(25).beat, ticks(2.5 * BEAT_MS));
-  t.is(paceOf(20).handshake, ticks(2 * DIAL_TIMEOUT_MS));
+  t.deepEqual({ ...linkTimings(10), gossipAgainPause: 0 }, { ...linkTimings(3), gossipAgainPause: 0 });
+  t.is(linkTimings(20).suspect, 2 * linkTimings(10).suspect);
+  t.is(linkTimings(25).beat, ticks(2.5 * HEARTBEAT_INTERVAL_MS));
+  t.is(linkTimings(20).handshake, ticks(2 * HANDSHAKE_TIMEOUT_MS));
 });

@@ -4,7 +4,7 @@ import { quote } from '../api/quote.ts';
 import { unavailable } from '../api/reasons.ts';
 import type { CounterService, Operation, Outcome, Unavailable } from '../api/service.ts';
 import { createsNothing } from '../counter/operation.ts';
-import { MAX_WAITING_A_TOKEN, MAX_WATCHERS_A_TOKEN, NEW_COUNTERS_WITHIN_MS } from '../limits.ts';
+import { MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN, NEW_COUNTERS_PERIOD_MS } from '../limits.ts';
 import type { Client } from './access.ts';
 
 type Done<T> = (outcome: T | Unavailable) => void;
@@ -21,7 +21,7 @@ export function limited(service: CounterService, client: Client): CounterService
 
   /** `count`: how many requests this stands for. They are admitted together or not at all. */
   function request<T>(done: Done<T>, ask: (done: Done<T>) => void, count = 1): void {
-    if (taken.requests + count > MAX_WAITING_A_TOKEN) {
+    if (taken.requests + count > MAX_WAITING_PER_TOKEN) {
       done(refusal(`${taken.requests} requests under way`));
       return;
     }
@@ -49,7 +49,7 @@ export function limited(service: CounterService, client: Client): CounterService
     const askWithinQuota = (told: Done<T>) =>
       service.value(counter, (found) => {
         const now = performance.now();
-        if (now - taken.since >= NEW_COUNTERS_WITHIN_MS) [taken.begun, taken.since] = [new Set(), now];
+        if (now - taken.since >= NEW_COUNTERS_PERIOD_MS) [taken.begun, taken.since] = [new Set(), now];
         const { begun } = taken;
         const isKnown = found.type === 'read' && found.vote !== null;
         const isNew = !isKnown && !begun.has(counter) && mayCreate();
@@ -91,7 +91,7 @@ export function limited(service: CounterService, client: Client): CounterService
     consistentValue: (counter, options, done) =>
       request(done, (told) => service.consistentValue(counter, options, told)),
     watch(counter, watcher) {
-      if (taken.streams >= MAX_WATCHERS_A_TOKEN) {
+      if (taken.streams >= MAX_WATCHERS_PER_TOKEN) {
         watcher(refusal(`${taken.streams} streams of changes`));
         return () => {};
       }

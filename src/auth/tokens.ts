@@ -3,7 +3,13 @@ import { createHash, randomBytes } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import * as z from 'zod';
 import { quote } from '../api/quote.ts';
-import { MAX_NAME_BYTES, MAX_RIGHTS, MAX_TOKENS, MAX_TOKENS_FILE, TOKENS_EVERY_MS } from '../limits.ts';
+import {
+  MAX_NAME_BYTES,
+  MAX_PREFIXES,
+  MAX_TOKENS,
+  MAX_TOKENS_FILE_BYTES,
+  TOKENS_RELOAD_INTERVAL_MS,
+} from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { type Access, Client } from './access.ts';
@@ -18,7 +24,7 @@ const beginnings = z
       .min(1, `expected the beginning of names, like "shop/", or "${ALL}" for all counters; got ""`)
       .refine((text) => Buffer.byteLength(text) <= MAX_NAME_BYTES, `longer than ${MAX_NAME_BYTES} bytes`),
   )
-  .max(MAX_RIGHTS)
+  .max(MAX_PREFIXES)
   .default([]);
 
 const Token = z.strictObject({
@@ -129,7 +135,11 @@ export interface TokenFile {
 }
 
 /** Rejects if the file cannot be used. A later error in the file is logged once, and the tokens stay as they are. */
-export async function followTokens(file: string, log: Log, everyMs = TOKENS_EVERY_MS): Promise<TokenFile> {
+export async function followTokens(
+  file: string,
+  log: Log,
+  everyMs = TOKENS_RELOAD_INTERVAL_MS,
+): Promise<TokenFile> {
   const tokens = new Tokens();
   let known = await textOf(file);
   tokens.replace(parsed(known, file));
@@ -168,7 +178,8 @@ async function textOf(file: string): Promise<string> {
   try {
     const found = await stat(file);
     if (!found.isFile()) throw new Error('it is no file');
-    if (found.size > MAX_TOKENS_FILE) throw new Error(`it has more than ${MAX_TOKENS_FILE} bytes`);
+    if (found.size > MAX_TOKENS_FILE_BYTES)
+      throw new Error(`it has more than ${MAX_TOKENS_FILE_BYTES} bytes`);
     return await readFile(file, 'utf8');
   } catch (error) {
     // Leave out the system call: at the next check, the same fault can come from another one.

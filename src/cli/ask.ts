@@ -5,7 +5,7 @@ import { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import got, { RequestError } from 'got';
 import type { Address } from '../cluster/configuration.ts';
-import { StrangerError } from '../net/challenge-response.ts';
+import { PeerAuthError } from '../net/challenge-response.ts';
 import { checkCredentials, readCredentials } from '../net/credentials.ts';
 import { OPEN, Security } from '../net/security.ts';
 import { peerUrl } from '../transport/hosts.ts';
@@ -94,7 +94,7 @@ export async function ask(
     return { status: statusCode, body, headers };
   } catch (error) {
     const cause = error instanceof RequestError ? error.cause : null;
-    if (cause instanceof StrangerError)
+    if (cause instanceof PeerAuthError)
       throw new Error(`${node} cannot prove to be a node: ${cause.message}`);
     const why = error instanceof RequestError ? error.code : String(error);
     throw new NoAnswer(node, why);

@@ -7,7 +7,7 @@ import * as z from 'zod';
 import { type CounterRecord, jsonLine, RestoreResult } from '../api/backup.ts';
 import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { COUNTERS_AN_IMPORT } from '../limits.ts';
+import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { ask, expectOk, NoAnswer, retrying } from './ask.ts';
 import { readBackup } from './backup-file.ts';
@@ -105,7 +105,7 @@ async function* requestsOf(records: AsyncIterable<CounterRecord>): AsyncGenerato
   for await (const record of records) {
     request.push(record);
     bytes += Buffer.byteLength(JSON.stringify(record));
-    if (request.length < COUNTERS_AN_IMPORT && bytes < REQUEST_BYTES) continue;
+    if (request.length < COUNTERS_PER_IMPORT && bytes < REQUEST_BYTES) continue;
     yield request;
     [request, bytes] = [[], 0];
   }

@@ -12,7 +12,7 @@ import { Model } from '../../dashboard/model.ts';
 import { DEFAULT_PORT, hostAndPort, nodeEndpoint, normalizeNode } from '../cluster/addresses.ts';
 import { NODE_FLAGS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import { createInquiries, type Inquire } from '../transport/inquiry.ts';
+import { createPeerClient, type RequestPeer } from '../transport/peer-client.ts';
 import { onStop } from './signals.ts';
 
 export interface ClusterOptions {
@@ -43,7 +43,7 @@ const GIVE_UP_AFTER_MS = 300_000;
 /** Runs until a signal stops it. Resolves with the exit code. */
 export async function runCluster({ nodes: count, data }: ClusterOptions): Promise<number> {
   const members: Member[] = [];
-  const inquiries = createInquiries();
+  const inquiries = createPeerClient();
   const stopping = new AbortController();
   const stop = () => {
     stopping.abort();
@@ -57,10 +57,10 @@ export async function runCluster({ nodes: count, data }: ClusterOptions): Promis
     const nodes = await addresses(count, data);
     for (const [index, node] of nodes.entries())
       members.push(spawnMember(String(index + 1), node, directory));
-    const look = () => Promise.all(members.map((member) => stateOf(member, nodes, inquiries.inquire)));
+    const look = () => Promise.all(members.map((member) => stateOf(member, nodes, inquiries.requestPeer)));
     await untilReady(members, look, stopping.signal);
     if (!stopping.signal.aborted) console.log(introduction(members, data));
-    const rates = ratesOf(members, inquiries.inquire);
+    const rates = ratesOf(members, inquiries.requestPeer);
     await showStatus(members, { look, rates }, stopping.signal);
     return 0;
   } finally {
@@ -146,13 +146,13 @@ function spawnMember(id: string, name: NodeId, data: string): Member {
 }
 
 /** Also sends the config to a member that listens but has none. */
-async function stateOf(member: Member, nodes: readonly NodeId[], inquire: Inquire): Promise<string> {
+async function stateOf(member: Member, nodes: readonly NodeId[], requestPeer: RequestPeer): Promise<string> {
   if (member.stage === 'listening') {
-    const told = await inquire(member.node, '/config', { json: { actors: nodes } });
+    const told = await requestPeer(member.node, '/config', { json: { actors: nodes } });
     if (told?.status === 200) member.stage = 'configured';
     else if (told !== null) throw new Error(`node ${member.id} refused the config: ${told.body}`);
   }
-  const answer = member.stage === 'configured' ? await inquire(member.node, '/readyz') : null;
+  const answer = member.stage === 'configured' ? await requestPeer(member.node, '/readyz') : null;
   if (hasEnded(member)) return 'ended';
   if (member.stage !== 'configured') return member.stage;
   if (answer === null) return 'does not answer';
@@ -189,11 +189,11 @@ async function untilReady(members: readonly Member[], look: Look, stopping: Abor
 }
 
 /** Returns a function that describes the present load in a few words; an empty text if no node answers. */
-function ratesOf(members: readonly Member[], inquire: Inquire): () => Promise<string> {
+function ratesOf(members: readonly Member[], requestPeer: RequestPeer): () => Promise<string> {
   const model = new Model();
   return async () => {
     const member = members.find((one) => !hasEnded(one));
-    const answer = member === undefined ? null : await inquire(member.node, '/dashboard/nodes');
+    const answer = member === undefined ? null : await requestPeer(member.node, '/dashboard/nodes');
     if (answer?.status !== 200) return '';
     const latest = model.take(JSON.parse(answer.body), performance.now()).points.at(-1);
     return latest === undefined

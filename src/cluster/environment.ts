@@ -2,12 +2,12 @@ import type { Minority } from '../counter/sum-batcher.ts';
 import {
   ADAPTIVE_TIMEOUT_FACTOR,
   HEDGE_FACTOR,
-  LATE_FOR,
-  MAX_ADAPTIVE_TIMEOUT,
-  MIN_ADAPTIVE_TIMEOUT,
-  MIN_HEDGE,
-  PREFERRED_LEADER_RESTS,
+  MAX_ADAPTIVE_TIMEOUT_TICKS,
+  MIN_ADAPTIVE_TIMEOUT_TICKS,
+  MIN_HEDGE_TICKS,
+  PREFERRED_LEADER_COOLDOWN_TICKS,
   RETRIES_PER_TICK,
+  SLOW_VOTER_COOLDOWN_TICKS,
 } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Observation } from '../paxos/effects.ts';
@@ -138,7 +138,7 @@ export class NodeEnvironment implements Environment, Minority {
 
   /** Grows with the backlog too: while nothing completes there are no samples, and retries would crowd out the work. */
   get adaptiveTimeout(): number {
-    const paced = Math.min(MAX_ADAPTIVE_TIMEOUT, Math.floor(this.inFlight / RETRIES_PER_TICK));
+    const paced = Math.min(MAX_ADAPTIVE_TIMEOUT_TICKS, Math.floor(this.inFlight / RETRIES_PER_TICK));
     return Math.max(this.#adaptiveTimeout.ticks, paced);
   }
 
@@ -164,10 +164,10 @@ export class NodeEnvironment implements Environment, Minority {
   observed(observation: Observation): void {
     switch (observation.type) {
       case 'late':
-        for (const node of observation.nodes) this.#lateUntil.set(node, this.now + LATE_FOR);
+        for (const node of observation.nodes) this.#lateUntil.set(node, this.now + SLOW_VOTER_COOLDOWN_TICKS);
         break;
       case 'unanswered':
-        this.#restUntil.set(observation.leader, this.now + PREFERRED_LEADER_RESTS);
+        this.#restUntil.set(observation.leader, this.now + PREFERRED_LEADER_COOLDOWN_TICKS);
         break;
       case 'settled':
         this.#adaptiveTimeout.settled(observation.ticks);
@@ -203,14 +203,14 @@ export class AdaptiveTimeout {
   /** Ticks. */
   get ticks(): number {
     return Math.min(
-      MAX_ADAPTIVE_TIMEOUT,
-      Math.max(MIN_ADAPTIVE_TIMEOUT, Math.ceil(ADAPTIVE_TIMEOUT_FACTOR * this.#usual)),
+      MAX_ADAPTIVE_TIMEOUT_TICKS,
+      Math.max(MIN_ADAPTIVE_TIMEOUT_TICKS, Math.ceil(ADAPTIVE_TIMEOUT_FACTOR * this.#usual)),
     );
   }
 
   /** Ticks after which an accept also goes to the nodes outside the quorum. */
   get hedge(): number {
-    return Math.min(this.ticks, Math.max(MIN_HEDGE, Math.ceil(HEDGE_FACTOR * this.#usual)));
+    return Math.min(this.ticks, Math.max(MIN_HEDGE_TICKS, Math.ceil(HEDGE_FACTOR * this.#usual)));
   }
 
   /** Notes that a batch took so many ticks. */

@@ -2,7 +2,7 @@
 import * as z from 'zod';
 import { MalformedError } from '../bytes.ts';
 import { parseNode } from '../cluster/addresses.ts';
-import { MAX_EPOCH, MAX_NODES, MAX_NUMBERED_NAME } from '../limits.ts';
+import { MAX_EPOCH, MAX_INTERNED_NAME_LENGTH, MAX_NODES } from '../limits.ts';
 
 /** Normalised, as links dial it and nodes compare it. */
 export const addressSchema = z.string().refine((text) => {
@@ -14,7 +14,7 @@ export const addressSchema = z.string().refine((text) => {
 export const idSchema = z
   .string()
   .regex(/^[ -~]+$/, 'expected visible characters of ASCII')
-  .max(MAX_NUMBERED_NAME);
+  .max(MAX_INTERNED_NAME_LENGTH);
 
 const member = z.object({ address: addressSchema, id: idSchema.nullable() });
 

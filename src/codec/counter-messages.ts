@@ -4,7 +4,7 @@ import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import type { CounterState } from '../counter/state.ts';
 import type { CounterMessage } from '../engine/ports.ts';
 import { type Ballot, compareVotes, type Vote } from '../paxos/ballot.ts';
-import type { NodeNames } from './node-names.ts';
+import type { NodeCodec } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
 import {
   decodeAppliedBatch,
@@ -35,8 +35,8 @@ type Of<T extends Type> = Extract<CounterMessage, { readonly type: T }>;
 interface MessageCodec<M> {
   /** Names the type on the wire. Never reuse the code of another type. */
   readonly code: number;
-  encode(to: ByteWriter, message: M, nodes: NodeNames): void;
-  decode(from: ByteReader, nodes: NodeNames): M;
+  encode(to: ByteWriter, message: M, nodes: NodeCodec): void;
+  decode(from: ByteReader, nodes: NodeCodec): M;
 }
 
 /** The type makes the compiler report a missing message type. */
@@ -253,11 +253,11 @@ const countedKey: MessageCodec<Of<'counted'>> = {
   }),
 };
 
-function encodeLeader(to: ByteWriter, leader: Ballot | null, nodes: NodeNames): void {
+function encodeLeader(to: ByteWriter, leader: Ballot | null, nodes: NodeCodec): void {
   to.optional(leader, (ballot) => encodeBallot(to, ballot, nodes));
 }
 
-function decodeLeader(from: ByteReader, nodes: NodeNames): Ballot | null {
+function decodeLeader(from: ByteReader, nodes: NodeCodec): Ballot | null {
   return from.optional('leader', () => decodeBallot(from, nodes));
 }
 
@@ -266,7 +266,7 @@ type Chosen = Vote<CounterState> | null;
 /** Precedes the chosen vote of a promise. SAME: it is the promise's own vote, and is not sent twice. */
 const [NO_CHOSEN, SAME, OTHER] = [0, 1, 2];
 
-function encodeChosen(to: ByteWriter, chosen: Chosen, vote: Chosen, nodes: NodeNames): void {
+function encodeChosen(to: ByteWriter, chosen: Chosen, vote: Chosen, nodes: NodeCodec): void {
   if (chosen === null) to.natural(NO_CHOSEN);
   else if (compareVotes(chosen, vote) === 0) to.natural(SAME);
   else {
@@ -275,7 +275,7 @@ function encodeChosen(to: ByteWriter, chosen: Chosen, vote: Chosen, nodes: NodeN
   }
 }
 
-function decodeChosen(from: ByteReader, vote: Chosen, nodes: NodeNames): Chosen {
+function decodeChosen(from: ByteReader, vote: Chosen, nodes: NodeCodec): Chosen {
   const what = from.choice(3, 'chosen of a promise');
   if (what === NO_CHOSEN) return null;
   if (what === OTHER) return decodeVote(from, nodes);
@@ -299,7 +299,7 @@ function codecFor(message: CounterMessage) {
   return codecs[message.type];
 }
 
-export function decoderOf(code: number): (from: ByteReader, nodes: NodeNames) => CounterMessage {
+export function decoderOf(code: number): (from: ByteReader, nodes: NodeCodec) => CounterMessage {
   const codec = byCode[code];
   if (codec === undefined) throw new MalformedError('code of a message', 'a known one', code);
   return codec.decode;

@@ -2,9 +2,9 @@
 import * as z from 'zod';
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import type { MemberMessage } from '../engine/ports.ts';
-import { MAX_EPOCH, MAX_NAME_BYTES, MAX_NUMBERED_NAME } from '../limits.ts';
+import { MAX_EPOCH, MAX_INTERNED_NAME_LENGTH, MAX_NAME_BYTES } from '../limits.ts';
 import { configurationSchema, factsSchema, idSchema, parseJson } from './configuration.ts';
-import type { NodeNames } from './node-names.ts';
+import type { NodeCodec } from './node-names.ts';
 import { decodeCounter, decodeState, decodeVoteId, encodeState, encodeVoteId } from './protocol.ts';
 
 type TransferPage = Extract<MemberMessage, { readonly type: 'transferPage' }>;
@@ -21,7 +21,7 @@ const [HAS_STATE, IS_CHOSEN] = [1, 2];
 const natural = z.int().min(0);
 const epoch = natural.max(MAX_EPOCH);
 /** The first ballot of an epoch belongs to no node: its name is empty. */
-const ballot = z.object({ round: natural, node: z.string().max(MAX_NUMBERED_NAME) });
+const ballot = z.object({ round: natural, node: z.string().max(MAX_INTERNED_NAME_LENGTH) });
 const voteId = z.object({ ballot, slot: natural });
 const vote = voteId.extend({ state: configurationSchema.nullable() });
 const round = z.object({ incarnation: natural, sequence: natural });
@@ -72,7 +72,7 @@ const schema = z.discriminatedUnion('type', [
   about('nextConfiguration', { epoch, message: nextConfiguration }),
 ]);
 
-export function encodeMember(to: ByteWriter, message: MemberMessage, nodes: NodeNames): void {
+export function encodeMember(to: ByteWriter, message: MemberMessage, nodes: NodeCodec): void {
   switch (message.type) {
     case 'transferRequest':
       to.natural(SWEEP);
@@ -99,7 +99,7 @@ export function encodeMember(to: ByteWriter, message: MemberMessage, nodes: Node
 function encodeTransferred(
   to: ByteWriter,
   { counter, vote, state, isChosen }: TransferredCounter,
-  nodes: NodeNames,
+  nodes: NodeCodec,
 ): void {
   to.text(counter);
   encodeVoteId(to, vote, nodes);
@@ -107,7 +107,7 @@ function encodeTransferred(
   if (state !== null) encodeState(to, state, nodes);
 }
 
-export function decodeMember(code: number, from: ByteReader, nodes: NodeNames): MemberMessage {
+export function decodeMember(code: number, from: ByteReader, nodes: NodeCodec): MemberMessage {
   switch (code) {
     case AS_JSON:
       return parseJson(schema, 'message about the nodes', from.text('message about the nodes'));
@@ -133,7 +133,7 @@ export function decodeMember(code: number, from: ByteReader, nodes: NodeNames): 
   }
 }
 
-function decodeTransferred(from: ByteReader, nodes: NodeNames): TransferredCounter {
+function decodeTransferred(from: ByteReader, nodes: NodeCodec): TransferredCounter {
   const counter = decodeCounter(from);
   const vote = decodeVoteId(from, nodes);
   const flags = from.choice(4, 'flags of a counter');

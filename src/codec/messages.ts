@@ -10,7 +10,7 @@ import { codecOf, decoderOf } from './counter-messages.ts';
 import { fillHeader, HEADER_BYTES } from './frame.ts';
 import { decodeMember, encodeMember } from './member-messages.ts';
 import type { ReceivedNames, SentNames } from './name-table.ts';
-import { byName, type NodeNames } from './node-names.ts';
+import { byName, type NodeCodec } from './node-names.ts';
 import { decodePage, encodePage, READ_PAGE, READ_PAGE_REPLY } from './page-messages.ts';
 import { decodeCounter, decodeVoteId, encodeVoteId } from './protocol.ts';
 
@@ -31,7 +31,7 @@ const BY_NAME = 0;
 const writer = new ByteWriter();
 
 /** Without `given`, counters go by name. */
-function encodeMessage(to: ByteWriter, message: PeerMessage, nodes: NodeNames, given?: SentNames): void {
+function encodeMessage(to: ByteWriter, message: PeerMessage, nodes: NodeCodec, given?: SentNames): void {
   switch (message.type) {
     case 'counter': {
       const number = given === undefined ? null : numberOf(to, message.counter, given);
@@ -82,7 +82,7 @@ function numberOf(to: ByteWriter, counter: string, given: SentNames): number | n
 /** Null if the message was for the link itself. */
 function decodeMessage(
   from: ByteReader,
-  nodes: NodeNames,
+  nodes: NodeCodec,
   known: ReceivedNames,
   hear: Hear,
 ): PeerMessage | null {
@@ -108,7 +108,7 @@ function decodeMessage(
   return { type: 'counter', counter, message: decode(from, nodes) };
 }
 
-function decodeChanged(from: ByteReader, nodes: NodeNames): PeerMessage {
+function decodeChanged(from: ByteReader, nodes: NodeCodec): PeerMessage {
   const identity = decodeIdentity(from);
   const since = from.natural('number of a change');
   const until = from.natural('number of a change');
@@ -137,7 +137,7 @@ function decodeIdentity(from: ByteReader): string {
  */
 export function encodeFrame(
   messages: readonly PeerMessage[],
-  nodes: NodeNames,
+  nodes: NodeCodec,
   given: SentNames,
   clock?: number,
 ): Buffer {
@@ -210,7 +210,7 @@ export interface Hear {
 /** Decodes a frame's payload. Throws a MalformedError. */
 export function decodeFrame(
   payload: Buffer,
-  nodes: NodeNames,
+  nodes: NodeCodec,
   known: ReceivedNames,
   hear: Hear,
 ): PeerMessage[] {

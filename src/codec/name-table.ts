@@ -5,9 +5,9 @@
  */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import { MAX_NAME_BYTES, MAX_NUMBERED_NAME, NUMBERED_NODES, NUMBERS } from '../limits.ts';
+import { COUNTER_TABLE_SIZE, MAX_INTERNED_NAME_LENGTH, MAX_NAME_BYTES, NODE_TABLE_SIZE } from '../limits.ts';
 import { interned, type NodeId } from '../paxos/ballot.ts';
-import type { NodeNames } from './node-names.ts';
+import type { NodeCodec } from './node-names.ts';
 
 /** The numbers that this end has assigned. */
 export class SentNames {
@@ -16,7 +16,7 @@ export class SentNames {
   readonly #names: string[] = [];
   #next = 0;
 
-  constructor(size = NUMBERS) {
+  constructor(size = COUNTER_TABLE_SIZE) {
     this.#size = size;
   }
 
@@ -27,7 +27,7 @@ export class SentNames {
 
   /** Assigns the next number, to be announced before its use. Null if the name is too long for the table. */
   give(name: string): number | null {
-    if (name.length > MAX_NUMBERED_NAME) return null;
+    if (name.length > MAX_INTERNED_NAME_LENGTH) return null;
     const number = this.#next;
     const former = this.#names[number];
     if (former !== undefined) this.#numbers.delete(former);
@@ -51,7 +51,7 @@ export class ReceivedNames {
   readonly #size: number;
   readonly #names: string[] = [];
 
-  constructor(what = 'number of a counter', size = NUMBERS) {
+  constructor(what = 'number of a counter', size = COUNTER_TABLE_SIZE) {
     this.#what = what;
     this.#size = size;
   }
@@ -72,9 +72,9 @@ export class ReceivedNames {
 const [BY_NAME, NEW, FIRST] = [0, 1, 2];
 
 /** The names of nodes on one link, in both directions. A node with a number takes one byte. */
-export class NodeTable implements NodeNames {
-  readonly #sent = new SentNames(NUMBERED_NODES);
-  readonly #received = new ReceivedNames('number of a node', NUMBERED_NODES);
+export class NodeTable implements NodeCodec {
+  readonly #sent = new SentNames(NODE_TABLE_SIZE);
+  readonly #received = new ReceivedNames('number of a node', NODE_TABLE_SIZE);
 
   encode(to: ByteWriter, node: NodeId): void {
     const known = this.#sent.of(node);

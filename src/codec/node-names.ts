@@ -3,7 +3,7 @@ import { MAX_NAME_BYTES } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 
 /** Encodes the names of nodes. */
-export interface NodeNames {
+export interface NodeCodec {
   encode(to: ByteWriter, node: NodeId): void;
   decode(from: ByteReader, what: string): NodeId;
 }
@@ -12,7 +12,7 @@ export interface NodeNames {
 const BY_NAME = 0;
 
 /** Spells out every name, for messages that are encoded before their position on a link is known. */
-export const byName: NodeNames = {
+export const byName: NodeCodec = {
   encode(to, node) {
     to.natural(BY_NAME);
     to.text(node);

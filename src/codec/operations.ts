@@ -15,8 +15,8 @@ import {
   type Value,
 } from '../counter/operation.ts';
 import type { AppliedBatch, OperationBatch, OperationRecords } from '../counter/state.ts';
-import { KEYS_BYTES, MAX_TIME_MS, OPERATIONS_PER_BATCH } from '../limits.ts';
-import type { NodeNames } from './node-names.ts';
+import { MAX_KEYS_BYTES, MAX_TIME_MS, OPERATIONS_PER_BATCH } from '../limits.ts';
+import type { NodeCodec } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
 
 function encodePeriod(to: ByteWriter, { from, ends }: Period): void {
@@ -58,7 +58,7 @@ function decodeWindows(from: ByteReader): Omit<Value, 'total'> {
   };
 }
 
-export function encodeOperationRecords(to: ByteWriter, records: OperationRecords, nodes: NodeNames): void {
+export function encodeOperationRecords(to: ByteWriter, records: OperationRecords, nodes: NodeCodec): void {
   encodeWindows(to, records);
   encodeKeys(to, records.keys);
   to.list(records.batches, (batch) => {
@@ -67,7 +67,7 @@ export function encodeOperationRecords(to: ByteWriter, records: OperationRecords
   });
 }
 
-export function decodeOperationRecords(from: ByteReader, nodes: NodeNames): OperationRecords {
+export function decodeOperationRecords(from: ByteReader, nodes: NodeCodec): OperationRecords {
   const { exists, period, spent } = decodeWindows(from);
   return {
     exists,
@@ -108,7 +108,8 @@ function skipAnswer(from: ByteReader): number {
   if (head & HAS_BEFORE) from.skipInteger('amount of a key');
   if (head & HAS_END) from.natural('end of a window');
   const bytes = from.position - begin;
-  if (bytes > KEYS_BYTES) throw new MalformedError('answer to a key', `at most ${KEYS_BYTES} bytes`, bytes);
+  if (bytes > MAX_KEYS_BYTES)
+    throw new MalformedError('answer to a key', `at most ${MAX_KEYS_BYTES} bytes`, bytes);
   return bytes;
 }
 
@@ -126,13 +127,13 @@ function decodeKey(from: ByteReader): KeyUse {
   };
 }
 
-export function encodeKeyedStep(to: ByteWriter, command: KeyedOperation, nodes: NodeNames): void {
+export function encodeKeyedStep(to: ByteWriter, command: KeyedOperation, nodes: NodeCodec): void {
   nodes.encode(to, command.origin);
   encodeKey(to, command);
   encodeOperation(to, command.step);
 }
 
-export function decodeKeyedStep(from: ByteReader, nodes: NodeNames): KeyedOperation {
+export function decodeKeyedStep(from: ByteReader, nodes: NodeCodec): KeyedOperation {
   const origin = nodes.decode(from, 'origin of a keyed step');
   const { id, number, digest } = decodeKey(from);
   return { id, number, digest, origin, step: decodeOperation(from) };
@@ -259,14 +260,14 @@ function decodeOperation(from: ByteReader): Operation {
 export function encodeOperationBatch(
   to: ByteWriter,
   { origin, number, steps }: OperationBatch,
-  nodes: NodeNames,
+  nodes: NodeCodec,
 ): void {
   nodes.encode(to, origin);
   encodeNumber(to, number);
   to.list(steps, (step) => encodeOperation(to, step));
 }
 
-export function decodeOperationBatch(from: ByteReader, nodes: NodeNames): OperationBatch {
+export function decodeOperationBatch(from: ByteReader, nodes: NodeCodec): OperationBatch {
   const origin = nodes.decode(from, 'origin of steps');
   const number = decodeNumber(from);
   const steps = from.list('steps', () => decodeOperation(from));

@@ -4,7 +4,7 @@ import type { ByteReader, ByteWriter } from '../bytes.ts';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import { compareVotes } from '../paxos/ballot.ts';
 import type { CounterAnswer, PageMessage } from '../sync/page-reader.ts';
-import type { NodeNames } from './node-names.ts';
+import type { NodeCodec } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
 import { decodeCounter, decodeVoteId, encodeVoteId } from './protocol.ts';
 
@@ -14,7 +14,7 @@ export const READ_PAGE_REPLY = 39;
 /** Flags of a counter. IS_SAME: the vote is known to be chosen. */
 const [HAS_VOTE, HAS_CHOSEN, IS_SAME, HAS_WATERMARK] = [1, 2, 4, 8];
 
-export function encodePage(to: ByteWriter, message: PageMessage, nodes: NodeNames): void {
+export function encodePage(to: ByteWriter, message: PageMessage, nodes: NodeCodec): void {
   if (message.type === 'readPage') {
     to.natural(READ_PAGE);
     to.natural(message.epoch);
@@ -33,7 +33,7 @@ export function encodePage(to: ByteWriter, message: PageMessage, nodes: NodeName
 function encodeAnswer(
   to: ByteWriter,
   { counter, vote, chosen, watermark }: CounterAnswer,
-  nodes: NodeNames,
+  nodes: NodeCodec,
 ): void {
   const isSame = vote !== null && compareVotes(vote, chosen) === 0;
   const hasChosen = chosen !== null && !isSame;
@@ -52,7 +52,7 @@ function encodeAnswer(
 export function decodePage(
   code: typeof READ_PAGE | typeof READ_PAGE_REPLY,
   from: ByteReader,
-  nodes: NodeNames,
+  nodes: NodeCodec,
 ): PageMessage {
   if (code === READ_PAGE) {
     return {
@@ -71,7 +71,7 @@ export function decodePage(
   };
 }
 
-function decodeAnswer(from: ByteReader, nodes: NodeNames): CounterAnswer {
+function decodeAnswer(from: ByteReader, nodes: NodeCodec): CounterAnswer {
   const counter = decodeCounter(from);
   const flags = from.choice(16, 'flags of a counter');
   const has = (flag: number) => (flags & flag) !== 0;

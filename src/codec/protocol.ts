@@ -4,7 +4,7 @@ import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { type Batch, type Counted, type CounterState, Origins } from '../counter/state.ts';
 import { MAX_NAME_BYTES, MAX_NODES } from '../limits.ts';
 import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';
-import type { NodeNames } from './node-names.ts';
+import type { NodeCodec } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
 import { decodeOperationRecords, encodeOperationRecords } from './operations.ts';
 
@@ -15,7 +15,7 @@ export function decodeCounter(from: ByteReader): string {
   return name;
 }
 
-export function encodeBallot(to: ByteWriter, { round, node }: Ballot, nodes: NodeNames): void {
+export function encodeBallot(to: ByteWriter, { round, node }: Ballot, nodes: NodeCodec): void {
   to.natural(round);
   nodes.encode(to, node);
 }
@@ -23,28 +23,28 @@ export function encodeBallot(to: ByteWriter, { round, node }: Ballot, nodes: Nod
 let lastBallot: Ballot = { round: 0, node: '' };
 
 /** Most counters have the same ballot. One object for them saves memory, and is compared by its address. */
-export function decodeBallot(from: ByteReader, nodes: NodeNames): Ballot {
+export function decodeBallot(from: ByteReader, nodes: NodeCodec): Ballot {
   const round = from.natural('round of a ballot');
   const node = nodes.decode(from, 'node of a ballot');
   if (round !== lastBallot.round || node !== lastBallot.node) lastBallot = { round, node };
   return lastBallot;
 }
 
-export function encodeVoteId(to: ByteWriter, { ballot, slot }: VoteId, nodes: NodeNames): void {
+export function encodeVoteId(to: ByteWriter, { ballot, slot }: VoteId, nodes: NodeCodec): void {
   encodeBallot(to, ballot, nodes);
   to.natural(slot);
 }
 
-export function decodeVoteId(from: ByteReader, nodes: NodeNames): VoteId {
+export function decodeVoteId(from: ByteReader, nodes: NodeCodec): VoteId {
   return { ballot: decodeBallot(from, nodes), slot: from.natural('slot of a vote') };
 }
 
-export function encodeVote(to: ByteWriter, vote: Vote<CounterState>, nodes: NodeNames): void {
+export function encodeVote(to: ByteWriter, vote: Vote<CounterState>, nodes: NodeCodec): void {
   encodeVoteId(to, vote, nodes);
   encodeState(to, vote.state, nodes);
 }
 
-export function decodeVote(from: ByteReader, nodes: NodeNames): Vote<CounterState> {
+export function decodeVote(from: ByteReader, nodes: NodeCodec): Vote<CounterState> {
   return {
     ballot: decodeBallot(from, nodes),
     slot: from.natural('slot of a vote'),
@@ -56,7 +56,7 @@ export function decodeVote(from: ByteReader, nodes: NodeNames): Vote<CounterStat
 const WITH_OPERATIONS = 256;
 
 /** Writes the total, then the last counted batch of each origin, then the records of steps. */
-export function encodeState(to: ByteWriter, { total, origins, steps }: CounterState, nodes: NodeNames): void {
+export function encodeState(to: ByteWriter, { total, origins, steps }: CounterState, nodes: NodeCodec): void {
   to.integer(total);
   to.natural(origins.size + (steps === undefined ? 0 : WITH_OPERATIONS));
   // Faster than for-of, which allocates an array per entry.
@@ -67,7 +67,7 @@ export function encodeState(to: ByteWriter, { total, origins, steps }: CounterSt
   if (steps !== undefined) encodeOperationRecords(to, steps, nodes);
 }
 
-export function decodeState(from: ByteReader, nodes: NodeNames): CounterState {
+export function decodeState(from: ByteReader, nodes: NodeCodec): CounterState {
   const total = from.integer('total of a state');
   const size = from.natural('origins of a state');
   const length = size % WITH_OPERATIONS;
@@ -94,13 +94,13 @@ export function decodeCounted(from: ByteReader): Counted {
   return { number: decodeNumber(from), total: from.integer('total after a batch') };
 }
 
-export function encodeBatch(to: ByteWriter, { origin, number, amount }: Batch, nodes: NodeNames): void {
+export function encodeBatch(to: ByteWriter, { origin, number, amount }: Batch, nodes: NodeCodec): void {
   nodes.encode(to, origin);
   encodeNumber(to, number);
   to.integer(amount);
 }
 
-export function decodeBatch(from: ByteReader, nodes: NodeNames): Batch {
+export function decodeBatch(from: ByteReader, nodes: NodeCodec): Batch {
   return {
     origin: nodes.decode(from, 'origin of a batch'),
     number: decodeNumber(from),

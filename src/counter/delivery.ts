@@ -1,4 +1,4 @@
-import { MAX_ADAPTIVE_TIMEOUT } from '../limits.ts';
+import { MAX_ADAPTIVE_TIMEOUT_TICKS } from '../limits.ts';
 import { type Ballot, type NodeId, roundInEpoch } from '../paxos/ballot.ts';
 import { type Release, send } from '../paxos/effects.ts';
 import { backoff, type Environment } from '../paxos/environment.ts';
@@ -41,7 +41,7 @@ export function submit(
   const isAskedAgain = delivery.awaited === awaited || (delivery.leftTo !== null && to !== self);
   if (!isAskedAgain) {
     delivery.resendAt =
-      now + backoff(environment, 2 * adaptiveTimeout, delivery.tries, 2 * MAX_ADAPTIVE_TIMEOUT);
+      now + backoff(environment, 2 * adaptiveTimeout, delivery.tries, 2 * MAX_ADAPTIVE_TIMEOUT_TICKS);
   }
   delivery.awaited = awaited;
   delivery.leftTo = to === self ? null : to;

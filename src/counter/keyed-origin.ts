@@ -1,4 +1,4 @@
-import { KEYS_AT_ONCE } from '../limits.ts';
+import { MAX_KEYS_IN_FLIGHT } from '../limits.ts';
 import { type Effect, joined, observe, reply } from '../paxos/effects.ts';
 import { type Environment, majorityAlive } from '../paxos/environment.ts';
 import { type Delivery, type ReplicaHere, submit } from './delivery.ts';
@@ -37,7 +37,7 @@ export class KeyedOrigin {
   readonly #replica: ReplicaHere;
   /** The steps that have not been sent yet, with one request each. */
   #open: Asked[] = [];
-  /** The steps that were sent, one for each use of a key. At most KEYS_AT_ONCE: a leader compares and applies them all. */
+  /** The steps that were sent, one for each use of a key. At most MAX_KEYS_IN_FLIGHT: a leader compares and applies them all. */
   #underWay: Asked[] = [];
   /** The tick of the first deadline or resend, or an earlier one. */
   #alarm = Infinity;
@@ -70,7 +70,7 @@ export class KeyedOrigin {
     const effects: KeyedEffect[] = [];
     for (let one = this.#open[0]; one !== undefined; one = this.#open[0]) {
       const isConnected = majorityAlive(this.#environment);
-      if (isConnected && this.#underWay.length >= KEYS_AT_ONCE) break;
+      if (isConnected && this.#underWay.length >= MAX_KEYS_IN_FLIGHT) break;
       this.#open.shift();
       if (this.#joins(one)) continue;
       if (isConnected) {

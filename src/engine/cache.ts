@@ -1,7 +1,7 @@
 import { Counter, type Durable } from '../counter/counter.ts';
 import { compareNames, placeBehind } from '../counter/name-order.ts';
 import type { Minority } from '../counter/sum-batcher.ts';
-import { DOUBT_AFTER, EVICTIONS_A_TURN, INPUTS_PER_TURN } from '../limits.ts';
+import { EVICTIONS_PER_TURN, IN_DOUBT_TIMEOUT_TICKS, INPUTS_PER_TURN } from '../limits.ts';
 import { compareVotes, epochOf } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { GroupCommit } from './group-commit.ts';
@@ -299,7 +299,7 @@ export class Cache {
     if (entry === null) return true;
     if (entry.counter.isBusy) return false;
     const { vote, chosen } = entry.counter.register;
-    const isLate = this.#environment.now >= entry.urgentAt + DOUBT_AFTER;
+    const isLate = this.#environment.now >= entry.urgentAt + IN_DOUBT_TIMEOUT_TICKS;
     return !entry.isConfirmed || (isLate && compareVotes(vote, chosen) > 0);
   }
 
@@ -322,7 +322,7 @@ export class Cache {
    */
   evict(alarms: { forget(entry: Entry): void }, groupCommit: { flushNow(entry: Entry): void }): void {
     let looks = Math.min(
-      EVICTIONS_A_TURN + 2 * Math.min(this.#loaded, INPUTS_PER_TURN),
+      EVICTIONS_PER_TURN + 2 * Math.min(this.#loaded, INPUTS_PER_TURN),
       this.#entries.size - this.#capacity,
     );
     this.#loaded = 0;

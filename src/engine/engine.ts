@@ -2,7 +2,7 @@ import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { CounterInput } from '../counter/counter.ts';
 import { INPUTS_PER_TURN, MIN_INPUTS_PER_TURN, SLOW_TURN_MS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import type { Tracing } from '../trace/recorder.ts';
+import type { TraceRecorder } from '../trace/recorder.ts';
 import { Alarms } from './alarms.ts';
 import type { Cache, Entry } from './cache.ts';
 import { GroupCommit, type GroupCommitOptions, type OutputEffect } from './group-commit.ts';
@@ -17,7 +17,7 @@ interface EngineOptions extends Pick<GroupCommitOptions, 'store' | 'delay' | 'fl
   readonly requests: Requests;
   readonly transport: Transport;
   readonly schedule: Schedule;
-  readonly tracing?: Tracing | undefined;
+  readonly tracing?: TraceRecorder | undefined;
   readonly inputsPerTurn?: number;
   /** The store has failed, and nothing more is sent or written. */
   readonly failed: (error: Error) => void;

@@ -1,11 +1,11 @@
 import type { Membership } from '../cluster/membership.ts';
 import type { CounterEffect } from '../counter/counter.ts';
 import {
-  CHOSEN_A_TICK,
-  CHOSEN_FLUSH_AFTER,
-  CHOSEN_FLUSH_LATEST,
-  DISK_BUSY_FOR,
-  SLOW_DISK_AFTER,
+  CHOSEN_FLUSH_DELAY_TICKS,
+  CHOSEN_FLUSHES_PER_TICK,
+  DISK_BUSY_TICKS,
+  MAX_CHOSEN_FLUSH_DELAY_TICKS,
+  SLOW_DISK_TICKS,
 } from '../limits.ts';
 import type { Entry } from './cache.ts';
 import type { CounterWrite, Delay, Store, StoreWrite } from './ports.ts';
@@ -92,9 +92,9 @@ export class GroupCommit {
     return this.#next.entries.length;
   }
 
-  /** Whether a flush is running, and it or the one before has taken SLOW_DISK_AFTER or longer. */
+  /** Whether a flush is running, and it or the one before has taken SLOW_DISK_TICKS or longer. */
   get isSlow(): boolean {
-    return this.#running !== null && Math.max(this.#lastTook, this.#now - this.#beganAt) >= SLOW_DISK_AFTER;
+    return this.#running !== null && Math.max(this.#lastTook, this.#now - this.#beganAt) >= SLOW_DISK_TICKS;
   }
 
   persist(entry: Entry, what: 'register' | 'records', when: 'now' | 'later'): void {
@@ -141,10 +141,10 @@ export class GroupCommit {
 
   /** Writes changes that nothing has waited for when they are old enough. Call it once per tick. */
   tick(now: number): void {
-    const isBusy = now - this.#urgentAt <= DISK_BUSY_FOR;
-    const due = now - (isBusy ? CHOSEN_FLUSH_LATEST : CHOSEN_FLUSH_AFTER);
+    const isBusy = now - this.#urgentAt <= DISK_BUSY_TICKS;
+    const due = now - (isBusy ? MAX_CHOSEN_FLUSH_DELAY_TICKS : CHOSEN_FLUSH_DELAY_TICKS);
     this.#now = now;
-    let budget = CHOSEN_A_TICK;
+    let budget = CHOSEN_FLUSHES_PER_TICK;
     const [oldest = Infinity] = this.#later.values();
     // If nothing else needs the disk, one flush takes all of them, not only those that are due.
     const latest = isBusy || oldest > due ? due : now;

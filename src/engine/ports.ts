@@ -171,5 +171,5 @@ export interface Transport {
 /** Calls `run` once, after all input that can be read now has been handed over. */
 export type Schedule = (run: () => void) => void;
 
-/** Calls `run` once, after FLUSH_GROUP_MS. */
+/** Calls `run` once, after GROUP_COMMIT_DELAY_MS. */
 export type Delay = (run: () => void) => void;

@@ -1,4 +1,4 @@
-import { REPAIRS_AT_ONCE } from '../limits.ts';
+import { MAX_CONCURRENT_REPAIRS } from '../limits.ts';
 import type { Cache } from './cache.ts';
 import type { Done } from './requests.ts';
 
@@ -15,7 +15,7 @@ export class Repairs {
 
   /** A client has got the value of `counter`. Starts a read round if the value may be old. */
   shown(counter: string): void {
-    if (this.#inFlight >= REPAIRS_AT_ONCE || !this.#cache.isInDoubt(counter)) return;
+    if (this.#inFlight >= MAX_CONCURRENT_REPAIRS || !this.#cache.isInDoubt(counter)) return;
     this.#inFlight += 1;
     this.#read(counter, ({ type }) => {
       this.#inFlight -= 1;

@@ -1,4 +1,4 @@
-import { RESUBMITTED_AT_ONCE } from '../limits.ts';
+import { MAX_CONCURRENT_RESUBMISSIONS } from '../limits.ts';
 import { type Environment, majorityAlive } from '../paxos/environment.ts';
 import type { Entry } from './cache.ts';
 import type { Store } from './ports.ts';
@@ -35,7 +35,7 @@ export class Resubmission {
     if (this.#environment.now === 1) this.livenessChanged();
     if (this.#after === undefined || !this.#hasMajority) return;
     this.#inFlight = this.#inFlight.filter(({ counter }) => counter.pending !== null);
-    const capacity = RESUBMITTED_AT_ONCE - this.#inFlight.length;
+    const capacity = MAX_CONCURRENT_RESUBMISSIONS - this.#inFlight.length;
     if (capacity <= 0) return;
     const counters = this.#store.allPending(this.#after, capacity);
     this.#after = counters.at(-1);

@@ -2,7 +2,7 @@ import type { ClusterTime } from '../cluster/clocks.ts';
 import { type CounterState, hasTtl } from '../counter/state.ts';
 import type { Vote } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
-import type { Tracing } from '../trace/recorder.ts';
+import type { TraceRecorder } from '../trace/recorder.ts';
 import type { Cache } from './cache.ts';
 import type { Engine } from './engine.ts';
 import { Repairs } from './repairs.ts';
@@ -13,7 +13,7 @@ interface ValuesOptions {
   readonly clock: ClusterTime;
   readonly cache: Cache;
   readonly engine: Engine;
-  readonly tracing: Tracing | undefined;
+  readonly tracing: TraceRecorder | undefined;
   /** Reads the counter consistently. */
   readonly read: (counter: string, done: Done) => void;
 }

@@ -2,7 +2,7 @@
 import type Router from '@koa/router';
 import { quote } from '../api/quote.ts';
 import type { CounterService, Key } from '../api/service.ts';
-import { COUNTERS_A_BATCH, MAX_BATCH_LINE, MAX_IMPORT_BODY } from '../limits.ts';
+import { COUNTERS_PER_BATCH, MAX_BATCH_LINE, MAX_IMPORT_BODY } from '../limits.ts';
 import { type Answer, outcomeAnswer, respond, toChange } from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
 import { readBody, textOf } from './body.ts';
@@ -18,14 +18,14 @@ interface Addition {
   readonly amount: bigint;
 }
 
-const EXPECTED = `expected 1 to ${COUNTERS_A_BATCH} lines like "apples 5"`;
+const EXPECTED = `expected 1 to ${COUNTERS_PER_BATCH} lines like "apples 5"`;
 
 /** Lines like `apples 5`, names percent-encoded as in paths; or like `{"name": "apples", "amount": "5"}`. */
 function additionsOf(body: string): Addition[] {
   // The limit stops a body of millions of empty lines early.
-  const lines = body.split(/\r?\n/, COUNTERS_A_BATCH + 2);
+  const lines = body.split(/\r?\n/, COUNTERS_PER_BATCH + 2);
   if (lines.at(-1) === '') lines.pop();
-  if (lines.length === 0 || lines.length > COUNTERS_A_BATCH)
+  if (lines.length === 0 || lines.length > COUNTERS_PER_BATCH)
     throw new HttpProblem(400, `${EXPECTED}; got ${lines.length === 0 ? 0 : 'more'}; nothing was changed`);
   return lines.map((line, at) => {
     try {

@@ -6,7 +6,7 @@ import type { Agent } from 'node:http';
 import type { Middleware } from 'koa';
 import type { Metrics } from '../api/metrics.ts';
 import type { CounterService } from '../api/service.ts';
-import { DASHBOARD_QUERIES_AT_ONCE } from '../limits.ts';
+import { MAX_CONCURRENT_DASHBOARD_QUERIES } from '../limits.ts';
 import { type Answer, type Headers, sendAnswer } from './answer.ts';
 import type { Authenticator } from './authenticator.ts';
 import { dashboardFile } from './dashboard-files.ts';
@@ -77,7 +77,7 @@ export function dashboard({
    * more than if the browser had asked them.
    */
   async function askOthers(path: string, authorization: string | undefined): Promise<object> {
-    if (inFlight >= DASHBOARD_QUERIES_AT_ONCE)
+    if (inFlight >= MAX_CONCURRENT_DASHBOARD_QUERIES)
       throw new HttpProblem(503, 'too many dashboard queries are in flight', {
         headers: { 'Retry-After': '1' },
       });

@@ -2,7 +2,7 @@ import type Router from '@koa/router';
 import { jsonLine, recordOf } from '../api/backup.ts';
 import { quote } from '../api/quote.ts';
 import type { CounterService, PageOutcome, PageRequest } from '../api/service.ts';
-import { COUNTERS_A_READ, MAX_NAME_BYTES } from '../limits.ts';
+import { COUNTERS_PER_READ, MAX_NAME_BYTES } from '../limits.ts';
 import { type Answer, refusal, respond } from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
 import { HttpProblem } from './errors.ts';
@@ -14,9 +14,9 @@ function parsePage(query: string): PageRequest {
   const after = parameters.get('after') ?? '';
   if (Buffer.byteLength(after) > MAX_NAME_BYTES)
     throw new HttpProblem(400, `after must be the name of a counter, of at most ${MAX_NAME_BYTES} bytes`);
-  const limit = parameters.get('limit') ?? String(COUNTERS_A_READ);
-  if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > COUNTERS_A_READ)
-    throw new HttpProblem(400, `limit must be a number from 1 to ${COUNTERS_A_READ}; got ${quote(limit)}`);
+  const limit = parameters.get('limit') ?? String(COUNTERS_PER_READ);
+  if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > COUNTERS_PER_READ)
+    throw new HttpProblem(400, `limit must be a number from 1 to ${COUNTERS_PER_READ}; got ${quote(limit)}`);
   const consistency = parameters.get('consistency') ?? 'linearizable';
   if (consistency !== 'linearizable' && consistency !== 'local')
     throw new HttpProblem(400, `consistency must be linearizable or local; got ${quote(consistency)}`);

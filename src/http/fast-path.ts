@@ -21,7 +21,7 @@ import {
   MAX_PIPELINED,
   SEND_TIMEOUT_MS,
 } from '../limits.ts';
-import { receive, receiveNoMore } from '../net/sockets.ts';
+import { receive, stopReceiving } from '../net/sockets.ts';
 import { type Answer, bodyOf, contentType, type Form, type Respond, reasonPhrase } from './answer.ts';
 import { hasKey } from './errors.ts';
 import { Exchange, type HttpInput } from './exchange.ts';
@@ -455,7 +455,7 @@ class HttpConnection {
   release(): string {
     const socket = this.#socket;
     const input = this.#input;
-    receiveNoMore(socket, this.#receive);
+    stopReceiving(socket, this.#receive);
     socket.off('end', this.#end).off('close', this.#close).off('drain', this.#advance);
     socket.off('resume', this.#throttle).off('error', ignore);
     this.#close();

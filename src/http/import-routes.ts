@@ -15,7 +15,7 @@ import { quote } from '../api/quote.ts';
 import { NO_TIME } from '../api/reasons.ts';
 import type { CounterService, Operation, Outcome, Value } from '../api/service.ts';
 import { applyOperation, NOTHING } from '../counter/operation.ts';
-import { COUNTERS_AN_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
+import { COUNTERS_PER_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
 import { type Answer, OUTCOME_UNKNOWN, problem, refusal, respond } from './answer.ts';
 import type { Authenticator } from './authenticator.ts';
 import { readBody } from './body.ts';
@@ -25,7 +25,7 @@ import { type ProblemName, typeOf } from './problems.ts';
 import { RoundRobin } from './round-robin.ts';
 
 const Import = z.strictObject({
-  counters: arrayOfAtMost(COUNTERS_AN_IMPORT).pipe(z.array(CounterRecord)),
+  counters: arrayOfAtMost(COUNTERS_PER_IMPORT).pipe(z.array(CounterRecord)),
   overwrite: z.boolean().default(false),
 });
 

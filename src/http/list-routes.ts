@@ -3,7 +3,7 @@ import type Router from '@koa/router';
 import { quote } from '../api/quote.ts';
 import type { CounterService, ListOutcome } from '../api/service.ts';
 import { type Client, NO_TOKENS } from '../auth/access.ts';
-import { COUNTERS_A_LIST, LISTED_A_TURN, LISTS_AT_ONCE, MAX_NAME_BYTES } from '../limits.ts';
+import { COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_CONCURRENT_LISTS, MAX_NAME_BYTES } from '../limits.ts';
 import { type Answer, refusal, respond } from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
 import { HttpProblem } from './errors.ts';
@@ -33,9 +33,9 @@ function listRequest(query: string): ListRequest {
     if (Buffer.byteLength(name) > MAX_NAME_BYTES)
       throw new HttpProblem(400, `${what} may have at most ${MAX_NAME_BYTES} bytes`);
   }
-  const limit = parameters.get('limit') ?? `${COUNTERS_A_LIST}`;
-  if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > COUNTERS_A_LIST)
-    throw new HttpProblem(400, `limit must be a number from 1 to ${COUNTERS_A_LIST}; got ${quote(limit)}`);
+  const limit = parameters.get('limit') ?? `${COUNTERS_PER_LIST}`;
+  if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > COUNTERS_PER_LIST)
+    throw new HttpProblem(400, `limit must be a number from 1 to ${COUNTERS_PER_LIST}; got ${quote(limit)}`);
   return {
     prefix,
     after,
@@ -54,7 +54,7 @@ async function* pagesOf(
   let last = after === '' ? null : after;
   do {
     await turns.next();
-    const page = service.list(last, LISTED_A_TURN, prefix, allowsStale);
+    const page = service.list(last, LISTED_PER_TURN, prefix, allowsStale);
     yield page;
     last = page.type === 'list' ? page.next : null;
   } while (last !== null);
@@ -102,11 +102,11 @@ export function lister(service: CounterService): Lister {
     const request = listRequest(query);
     // The client needs the right to the whole prefix: leaving out single counters would make a sum wrong.
     demand(client, 'read', request.prefix);
-    if (turns.underWay >= LISTS_AT_ONCE) {
-      const reason = `this node makes ${LISTS_AT_ONCE} lists and sums for other clients; try again later`;
+    if (turns.underWay >= MAX_CONCURRENT_LISTS) {
+      const reason = `this node makes ${MAX_CONCURRENT_LISTS} lists and sums for other clients; try again later`;
       return refusal({ type: 'unavailable', reason }, {});
     }
-    if (client !== NO_TOKENS.anybody && client.lists >= LISTS_AT_ONCE / 2) {
+    if (client !== NO_TOKENS.anybody && client.lists >= MAX_CONCURRENT_LISTS / 2) {
       const reason = `the token ${quote(client.name)} has ${client.lists} lists and sums under way; try again later`;
       return refusal({ type: 'unavailable', reason }, {});
     }

@@ -2,7 +2,7 @@
 import { type Agent, get } from 'node:http';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { MAX_TOLD_LENGTH, TOLD_WITHIN_MS } from '../limits.ts';
+import { DASHBOARD_PEER_TIMEOUT_MS, MAX_DASHBOARD_RESPONSE_LENGTH } from '../limits.ts';
 
 /**
  * The answer as it was parsed from JSON; null if there is none in time. `agent` keeps connections open. So a question
@@ -15,13 +15,13 @@ export function askPeer(
   authorization: string | undefined,
 ): Promise<unknown> {
   return new Promise((resolve) => {
-    const signal = AbortSignal.timeout(TOLD_WITHIN_MS);
+    const signal = AbortSignal.timeout(DASHBOARD_PEER_TIMEOUT_MS);
     const headers = { Accept: 'application/json', ...(authorization === undefined ? {} : { authorization }) };
     const request = get({ ...nodeEndpoint(peer), path, agent, headers, signal }, (response) => {
       let body = '';
       response.setEncoding('utf8').on('data', (more: string) => {
         body += more;
-        if (body.length > MAX_TOLD_LENGTH) response.destroy();
+        if (body.length > MAX_DASHBOARD_RESPONSE_LENGTH) response.destroy();
       });
       response.on('error', () => resolve(null));
       response.on('close', () =>

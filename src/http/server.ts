@@ -4,14 +4,14 @@ import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import {
-  IDLE_AFTER_MS,
   KEEP_ALIVE_GRACE_MS,
   KEEP_ALIVE_MS,
   MAX_HEADER_BYTES,
+  MIN_IDLE_MS,
   REQUEST_TIMEOUT_MS,
 } from '../limits.ts';
-import { Clients, UNLIMITED } from '../net/connection-limits.ts';
-import { Door } from '../net/listener.ts';
+import { ConnectionLimits, UNLIMITED } from '../net/connection-limits.ts';
+import { Listener } from '../net/listener.ts';
 import { OPEN, type Security } from '../net/security.ts';
 import { type Answer, hasBody, problem, sendAnswer } from './answer.ts';
 import { isFromBrowser } from './browsers.ts';
@@ -43,7 +43,7 @@ export interface HttpServerOptions {
   /** Called when a connection is closed because all connections together buffer too much. */
   readonly evicted?: (socket: Socket) => void;
   readonly upgrades?: Upgrades;
-  readonly clients?: Clients;
+  readonly clients?: ConnectionLimits;
   readonly security?: Security;
   readonly headTimeoutMs?: number;
 }
@@ -68,7 +68,7 @@ export function createHttpServer(
     onError,
     evicted = () => {},
     upgrades,
-    clients = new Clients(UNLIMITED),
+    clients = new ConnectionLimits(UNLIMITED),
     security = OPEN,
     headTimeoutMs = REQUEST_TIMEOUT_MS,
   }: HttpServerOptions,
@@ -100,12 +100,12 @@ export function createHttpServer(
   server.closeIdleConnections = () => connections.closeIdle();
   const httpListeners = server.listeners('connection');
   server.removeAllListeners('connection');
-  const door = new Door({
+  const door = new Listener({
     security,
     clients,
     serve: welcome,
-    refuse: (socket) => refuseConnection(socket.resume(), NO_TLS),
-    withinMs: headTimeoutMs,
+    reject: (socket) => refuseConnection(socket.resume(), NO_TLS),
+    timeoutMs: headTimeoutMs,
   });
   server.on('connection', (accepted: Socket) => door.enter(accepted));
   const connections = new HttpConnections({
@@ -180,7 +180,7 @@ export function createHttpServer(
   async function stopWithin(boundMs: number): Promise<{ readonly cut: number }> {
     connections.isStopping = true;
     // Requests may be on their way on connections that look idle. Each gets an answer, with which its connection closes.
-    await pause(Math.min(boundMs, IDLE_AFTER_MS));
+    await pause(Math.min(boundMs, MIN_IDLE_MS));
     const closed = new Promise((resolve) => server.close(resolve));
     door.close();
     await new Promise<void>((resolve) => {

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { CounterService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { totalAt } from '../counter/state.ts';
-import { STREAM_BEAT_MS } from '../limits.ts';
+import { WATCH_HEARTBEAT_INTERVAL_MS } from '../limits.ts';
 import { outcomeAnswer, sendAnswer } from './answer.ts';
 
 export const EVENT_STREAM = 'text/event-stream';
@@ -19,7 +19,7 @@ export function watch(
   response: ServerResponse,
 ): void {
   let last = '';
-  const beat = setInterval(() => response.write(': still here\n\n'), STREAM_BEAT_MS);
+  const beat = setInterval(() => response.write(': still here\n\n'), WATCH_HEARTBEAT_INTERVAL_MS);
   const finish = () => {
     clearInterval(beat);
     response.end();

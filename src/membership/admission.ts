@@ -8,8 +8,8 @@ import type { NodeStore, StoreRefusal } from '../engine/ports.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import type { Settings } from '../settings.ts';
-import type { GreetingResult } from '../transport/greeting.ts';
-import { clusterOf, FOREIGN, GONE, type Hello, type Refusal, TOO_EARLY } from '../transport/hello.ts';
+import { clusterOf, FOREIGN, GONE, type Hello, type Rejection, TOO_EARLY } from '../transport/hello.ts';
+import type { HelloResult } from '../transport/hello-exchange.ts';
 import { Claims } from './claims.ts';
 import type { CloneDetector } from './clone-detection.ts';
 import { holdsVotes, logGivenUp } from './store-contents.ts';
@@ -88,7 +88,7 @@ export class Admission {
    * Checks the peer against this node's knowledge of the cluster, and this node against the peer's memory. A node that
    * has lost its store or runs on an old copy has forgotten promises. If it voted, counted increments could vanish.
    */
-  judge(hello: Hello): Refusal | null {
+  judge(hello: Hello): Rejection | null {
     if (this.#refusal !== null) return { status: GONE, reason: this.#refusal.reason };
     const { cloneDetector, instance, membership, moved, removed, store } = this.#options;
     const { from, id } = hello;
@@ -173,7 +173,7 @@ export class Admission {
  */
 export function doubts(
   { configuration, peers }: Membership,
-  greetings: ReadonlyMap<Address, GreetingResult>,
+  greetings: ReadonlyMap<Address, HelloResult>,
 ): string {
   const refusals = [...greetings].flatMap(([peer, greeting]) =>
     typeof greeting === 'object' ? [`; the link to ${peer} is refused: ${greeting.reason}`] : [],

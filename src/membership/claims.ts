@@ -1,7 +1,7 @@
 /** Notices that another cluster still counts this node's address as one of its members. */
 import { parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { CLAIM_EXPIRES_AFTER, CLAIM_LOGGED_EVERY } from '../limits.ts';
+import { CLAIM_LOG_INTERVAL_TICKS, CLAIM_TTL_TICKS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import type { Hello } from '../transport/hello.ts';
 
@@ -27,7 +27,7 @@ export class Claims {
   /** The node of another cluster that most recently claimed this one. Null once the calls have stopped. */
   get claimant(): Address | null {
     const latest = this.#latest;
-    return latest !== null && this.#now - latest.at < CLAIM_EXPIRES_AFTER ? latest.by : null;
+    return latest !== null && this.#now - latest.at < CLAIM_TTL_TICKS ? latest.by : null;
   }
 
   /** Takes a hello from a node of another cluster. */
@@ -37,7 +37,7 @@ export class Claims {
     const parsed = parseNode(from);
     if (parsed.kind !== 'node') return;
     this.#latest = { by: parsed.node, at: this.#now };
-    if (this.#now - this.#loggedAt < CLAIM_LOGGED_EVERY) return;
+    if (this.#now - this.#loggedAt < CLAIM_LOG_INTERVAL_TICKS) return;
     this.#loggedAt = this.#now;
     this.#log('error', 'claimed by another cluster', { peer: parsed.node, advice: ADVICE });
   }

@@ -5,15 +5,15 @@
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance, RememberedInstance } from '../cluster/instance.ts';
 import type { PeerMemory } from '../cluster/membership.ts';
-import { MAX_WITNESSES, WITNESS_WITHIN_MS } from '../limits.ts';
+import { CLONE_CHECK_TIMEOUT_MS, MAX_CLONE_CHECK_PEERS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Hello } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import { NONCE_PATH } from '../transport/peer-routes.ts';
-import { askPeer, type CloneReport, cloneReportSchema, type PeerQuestion } from '../transport/questions.ts';
+import { type CloneReport, cloneReportSchema, type PeerQuery, queryPeer } from '../transport/queries.ts';
 
 interface CloneDetectorOptions {
-  readonly links: () => Pick<Links, 'alive' | 'inquire' | 'drop'>;
+  readonly links: () => Pick<Links, 'alive' | 'requestPeer' | 'drop'>;
   /** The last process of a node that had a link to this one. */
   readonly remembered: (id: NodeId) => PeerMemory | null;
   readonly addressOf: (id: NodeId) => Address;
@@ -74,7 +74,7 @@ export class CloneDetector {
     id,
     instance,
     isLinked,
-  }: Omit<PeerQuestion & { type: 'cloneCheck' }, 'type'>): Promise<CloneReport> {
+  }: Omit<PeerQuery & { type: 'cloneCheck' }, 'type'>): Promise<CloneReport> {
     const { links, addressOf, remembered } = this.#options;
     if (isLinked) {
       this.#learn(id, { ...instance, since: 0 });
@@ -82,7 +82,9 @@ export class CloneDetector {
         links().drop(id, 'a later process of this node has taken over');
     }
     if (!this.#hasOtherLink(id, instance.boot)) return { known: this.known(id), other: 'none' };
-    const answer = await links().inquire(addressOf(id), NONCE_PATH, { timeoutMs: WITNESS_WITHIN_MS / 2 });
+    const answer = await links().requestPeer(addressOf(id), NONCE_PATH, {
+      timeoutMs: CLONE_CHECK_TIMEOUT_MS / 2,
+    });
     const known = this.known(id);
     if (!this.#hasOtherLink(id, instance.boot)) return { known, other: 'none' };
     return { known, other: answer?.body === remembered(id)?.boot ? 'running' : 'linked' };
@@ -106,10 +108,10 @@ export class CloneDetector {
     const { links, addressOf } = this.#options;
     const instance: Instance = { identity, incarnation, boot };
     const question = { type: 'cloneCheck', id, instance, isLinked } as const;
-    const peers = [...links().alive()].filter((peer) => peer !== id).slice(0, MAX_WITNESSES);
+    const peers = [...links().alive()].filter((peer) => peer !== id).slice(0, MAX_CLONE_CHECK_PEERS);
     const answers = await Promise.all(
       peers.map((peer) =>
-        askPeer(links().inquire, addressOf(peer), question, cloneReportSchema, WITNESS_WITHIN_MS),
+        queryPeer(links().requestPeer, addressOf(peer), question, cloneReportSchema, CLONE_CHECK_TIMEOUT_MS),
       ),
     );
     return answers.filter((answer) => answer !== null);

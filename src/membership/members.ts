@@ -12,7 +12,7 @@ import type { NodeEnvironment } from '../cluster/environment.ts';
 import { type GossipState, mergeGossip, NO_GOSSIP } from '../cluster/gossip-state.ts';
 import { type Membership, NOTHING_DECIDED } from '../cluster/membership.ts';
 import type { MemberMessage } from '../engine/ports.ts';
-import { STATUS_EVERY } from '../limits.ts';
+import { STATUS_INTERVAL_TICKS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import { StateTransfer, type StateTransferOptions, type TransferMessage } from '../sync/state-transfer.ts';
@@ -162,7 +162,7 @@ export class Members {
     this.#next.tick();
     this.#transfer.tick();
     if (environment.epoch === 1 || environment.now < this.#statusDueAt) return;
-    this.#statusDueAt = environment.now + STATUS_EVERY;
+    this.#statusDueAt = environment.now + STATUS_INTERVAL_TICKS;
     const { self, epoch } = environment;
     this.#toAll({ type: 'status', epoch, carriedOver: this.carriedOver(self) });
     this.#drain();

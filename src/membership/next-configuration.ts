@@ -1,7 +1,7 @@
 import type { Configuration } from '../cluster/configuration.ts';
 import { type ConfigurationTypes, configurationMachine } from '../cluster/configuration-register.ts';
 import { NOTHING_DECIDED } from '../cluster/membership.ts';
-import { SUCCESSION_DOUBT_AFTER, SUCCESSION_REPEATS_AFTER } from '../limits.ts';
+import { RECONFIGURATION_RETRY_TICKS, RECONFIGURATION_TAKEOVER_TICKS } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import type { Effect } from '../paxos/effects.ts';
 import type { Environment } from '../paxos/environment.ts';
@@ -72,13 +72,13 @@ export class NextConfiguration {
     const { vote, chosen } = this.#replica.register;
     const isLeftBehind = !this.#isDecided && compareVotes(vote, chosen) > 0;
     if (this.#wakeAt === Infinity && isLeftBehind)
-      this.#wakeAt = now + Math.ceil(SUCCESSION_DOUBT_AFTER * (1 + random() / 2));
+      this.#wakeAt = now + Math.ceil(RECONFIGURATION_TAKEOVER_TICKS * (1 + random() / 2));
     if (now < this.#wakeAt) return;
     this.#wakeAt = Infinity;
     if (this.#proposed !== null) this.#submit();
     else if (isLeftBehind) {
       // A read carries the proposal on if it is not known to be chosen.
-      const deadline = now + SUCCESSION_DOUBT_AFTER;
+      const deadline = now + RECONFIGURATION_TAKEOVER_TICKS;
       this.#replica.step({ type: 'read', request: 0, all: false, deadline });
       this.#carryOut(this.#replica.step({ type: 'turn' }));
     }
@@ -87,7 +87,7 @@ export class NextConfiguration {
   #submit(): void {
     const { environment, isCaughtUp } = this.#options;
     if (this.#proposed === null || this.#isDecided) return;
-    this.#wakeAt = environment.now + SUCCESSION_REPEATS_AFTER;
+    this.#wakeAt = environment.now + RECONFIGURATION_RETRY_TICKS;
     if (!isCaughtUp()) return;
     const command = { origin: environment.self, configuration: this.#proposed };
     this.receive(environment.self, { type: 'submit', leader: null, command });

@@ -3,17 +3,17 @@ import { unavailable } from '../api/reasons.ts';
 import type { ConfigResult } from '../api/service.ts';
 import type { Address, Member } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
-import { MAX_WITNESSES, WITNESS_WITHIN_MS } from '../limits.ts';
+import { CLONE_CHECK_TIMEOUT_MS, MAX_CLONE_CHECK_PEERS } from '../limits.ts';
 import type { Core } from '../node/core.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import type { GreetingResult } from '../transport/greeting.ts';
 import { FORBIDDEN } from '../transport/hello.ts';
+import type { HelloResult } from '../transport/hello-exchange.ts';
 import type { Links } from '../transport/links.ts';
-import { askPeer, type JoinStatus, joinStatusSchema } from '../transport/questions.ts';
+import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/queries.ts';
 
 export interface ProbeOptions {
-  readonly links: Pick<Links, 'identify' | 'greetings' | 'inquire'>;
-  /** Says hello to `addresses`. The answers are in `links.greetings`. */
+  readonly links: Pick<Links, 'identify' | 'helloResults' | 'requestPeer'>;
+  /** Says hello to `addresses`. The answers are in `links.helloResults`. */
   readonly greet: (addresses: readonly Address[]) => Promise<unknown>;
 }
 
@@ -51,7 +51,7 @@ export async function probe(
   for (const address of addresses) {
     const voter = present.get(address);
     const id = address === own ? self : (ids.get(address) ?? voter?.id ?? null);
-    const said = links.greetings.get(address);
+    const said = links.helloResults.get(address);
     if (id === null && !isSameList) return unavailable(`${silence(address, said)}; nothing was changed`);
     const same = members.find((member) => id !== null && member.id === id);
     if (same !== undefined) {
@@ -66,8 +66,8 @@ export async function probe(
     if (said === 'admitted' && (isVoter || voter?.id === null)) continue;
     if (!isVoter) newcomers.push(address);
     if (said === 'unconfigured' || (isSameList && voter?.id === null)) continue;
-    const status = await askPeer(
-      links.inquire,
+    const status = await queryPeer(
+      links.requestPeer,
       address,
       { type: 'joinStatus', reservedBy: null },
       joinStatusSchema,
@@ -93,10 +93,15 @@ export async function latestEpoch(
 ): Promise<number> {
   const { self } = members.membership;
   const linked = membersOf(members.membership).voters.filter(({ name }) => name !== self && alive.has(name));
-  const asked = [...new Set([...linked.map(({ address }) => address), ...awaited])].slice(0, MAX_WITNESSES);
+  const asked = [...new Set([...linked.map(({ address }) => address), ...awaited])].slice(
+    0,
+    MAX_CLONE_CHECK_PEERS,
+  );
   const question = { type: 'joinStatus', reservedBy: null } as const;
   const statuses = await Promise.all(
-    asked.map((address) => askPeer(links.inquire, address, question, joinStatusSchema, WITNESS_WITHIN_MS)),
+    asked.map((address) =>
+      queryPeer(links.requestPeer, address, question, joinStatusSchema, CLONE_CHECK_TIMEOUT_MS),
+    ),
   );
   return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
 }
@@ -109,8 +114,8 @@ export async function reserve(
 ): Promise<ConfigResult | null> {
   const refusals = await Promise.all(
     newcomers.map(async (address) => {
-      const status = await askPeer(
-        links.inquire,
+      const status = await queryPeer(
+        links.requestPeer,
         address,
         { type: 'joinStatus', reservedBy },
         joinStatusSchema,
@@ -127,7 +132,7 @@ function isRemoved(membership: Membership, id: NodeId): boolean {
   );
 }
 
-function silence(address: Address, said: GreetingResult | undefined): string {
+function silence(address: Address, said: HelloResult | undefined): string {
   if (typeof said === 'object' && said.status === FORBIDDEN) return said.reason;
   return `${address} does not answer: start a node there first`;
 }

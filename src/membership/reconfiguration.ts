@@ -5,7 +5,12 @@ import { SEE_RECOVERY, unavailable } from '../api/reasons.ts';
 import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import type { Address, Member, NodeChange } from '../cluster/configuration.ts';
 import { type KnownNode, membersOf } from '../cluster/membership.ts';
-import { CARRIED_OVER_WITHIN_MS, DECIDED_WITHIN_MS, DRIVER_POLL_MS, GOSSIP_PAUSE_MS } from '../limits.ts';
+import {
+  DECISION_TIMEOUT_MS,
+  GOSSIP_INTERVAL_MS,
+  RECONFIGURATION_POLL_INTERVAL_MS,
+  TRANSFER_TIMEOUT_MS,
+} from '../limits.ts';
 import type { Core } from '../node/core.ts';
 import { majority } from '../paxos/environment.ts';
 import {
@@ -49,7 +54,7 @@ export class Reconfiguration {
     if (!isVoter || !core.members.isCaughtUp) {
       const reached = voters.filter(({ name }) => core.alive.has(name));
       const to = caughtUpVoters(core)[0] ?? (isVoter ? undefined : reached[0]);
-      if (to !== undefined) return handOn(this.#options.links.inquire, to.address, request);
+      if (to !== undefined) return handOn(this.#options.links.requestPeer, to.address, request);
       if (!isVoter) return unavailable(`this node was removed from the cluster; ask ${listOf(voters)}`);
     }
     const found = await probe(this.#options, core, request.addresses);
@@ -81,8 +86,8 @@ export class Reconfiguration {
   async #transfer(core: Core, { awaited }: ProbeResult): Promise<boolean> {
     const missing = () => awaited.filter((address) => !isAlive(core, address));
     const isDone = () => isTransferred(core) && missing().length === 0;
-    for (let waited = 0; waited < CARRIED_OVER_WITHIN_MS; waited += GOSSIP_PAUSE_MS) {
-      if (await until(isDone, GOSSIP_PAUSE_MS)) return true;
+    for (let waited = 0; waited < TRANSFER_TIMEOUT_MS; waited += GOSSIP_INTERVAL_MS) {
+      if (await until(isDone, GOSSIP_INTERVAL_MS)) return true;
       // A node that has moved may not have known its address at the first hello. No other node dials it there.
       void this.#options.greet(missing());
     }
@@ -125,7 +130,7 @@ export class Reconfiguration {
       if (refusal !== null && !isDecided()) return refusal;
     }
     if (!isDecided()) core.propose(change);
-    if (!(await until(isDecided, DECIDED_WITHIN_MS))) {
+    if (!(await until(isDecided, DECISION_TIMEOUT_MS))) {
       core.members.giveUp();
       const reason = 'the present nodes did not decide in time; the change may still happen, or not';
       return { type: 'undecided', reason: `${reason}: GET /config tells` };
@@ -184,7 +189,7 @@ async function until(isTrue: () => boolean, within: number): Promise<boolean> {
   const end = performance.now() + within;
   while (!isTrue()) {
     if (performance.now() > end) return false;
-    await pause(DRIVER_POLL_MS);
+    await pause(RECONFIGURATION_POLL_INTERVAL_MS);
   }
   return true;
 }

@@ -3,8 +3,8 @@ import * as z from 'zod';
 import { unavailable } from '../api/reasons.ts';
 import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { HANDED_ON_WITHIN_MS } from '../limits.ts';
-import type { Inquire } from '../transport/inquiry.ts';
+import { FORWARDED_CHANGE_TIMEOUT_MS } from '../limits.ts';
+import type { RequestPeer } from '../transport/peer-client.ts';
 
 const report = z.object({ actors: z.array(z.string()), epoch: z.int().min(1) });
 
@@ -16,7 +16,7 @@ export const STILL_CHANGING = 'the nodes are still carrying the counters over af
  * from an old start script, and must undo no change: then the answer is `refusal`.
  */
 export async function relay(
-  inquire: Inquire,
+  requestPeer: RequestPeer,
   to: Address,
   request: ConfigRequest,
   refusal: ConfigResult,
@@ -24,18 +24,26 @@ export async function relay(
   const { addresses, authorization } = request;
   // The token goes only to a node that the operator has named.
   if (!addresses.includes(to)) return refusal;
-  const present = reportIn((await inquire(to, '/config', { authorization }))?.body);
+  const present = reportIn((await requestPeer(to, '/config', { authorization }))?.body);
   const isInForce =
     present?.actors.length === addresses.length && present.actors.every((one) => addresses.includes(one));
   if (present === null || !isInForce) return refusal;
-  return handOn(inquire, to, { ...request, epoch: request.epoch ?? present.epoch });
+  return handOn(requestPeer, to, { ...request, epoch: request.epoch ?? present.epoch });
 }
 
 /** Posts the request to `to`, and reads the outcome from the text of its answer. */
-export async function handOn(inquire: Inquire, to: Address, request: ConfigRequest): Promise<ConfigResult> {
+export async function handOn(
+  requestPeer: RequestPeer,
+  to: Address,
+  request: ConfigRequest,
+): Promise<ConfigResult> {
   const { addresses: actors, forget, epoch, authorization } = request;
   const json = { actors, forget, epoch };
-  const answer = await inquire(to, '/config', { json, authorization, timeoutMs: HANDED_ON_WITHIN_MS });
+  const answer = await requestPeer(to, '/config', {
+    json,
+    authorization,
+    timeoutMs: FORWARDED_CHANGE_TIMEOUT_MS,
+  });
   const reason =
     answer?.body.trim() ?? `no answer from ${to}; the change may still happen, or not: GET /config tells`;
   switch (answer?.status) {

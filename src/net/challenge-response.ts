@@ -20,8 +20,8 @@ export const PROOF = 0x01;
 const LENGTH = 32;
 
 /** The other end cannot prove to be a node of this cluster. */
-export class StrangerError extends Error {
-  override readonly name = 'StrangerError';
+export class PeerAuthError extends Error {
+  override readonly name = 'PeerAuthError';
 }
 
 /** The caller's side. Rejects if the other end does not know the secret, or refuses this one. */
@@ -30,12 +30,12 @@ export async function prove(socket: Socket, secret: Buffer): Promise<void> {
   socket.write(Buffer.concat([Buffer.of(PROOF), nonce]));
   const [first] = await take(socket, 1);
   if (first !== PROOF)
-    throw new StrangerError('it has no secret, or it speaks TLS only and the caller does not');
+    throw new PeerAuthError('it has no secret, or it speaks TLS only and the caller does not');
   const proofOf = prover(socket, secret, nonce, await take(socket, LENGTH));
   socket.write(proofOf('caller'));
   const answer = await take(socket, LENGTH);
   if (!timingSafeEqual(answer, proofOf('called')))
-    throw new StrangerError('it does not have the same secret');
+    throw new PeerAuthError('it does not have the same secret');
 }
 
 /** The called node's side, once PROOF is the next byte. Resolves with whether the caller knows the secret. */

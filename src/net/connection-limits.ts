@@ -7,16 +7,16 @@
  * machine can have all, since it may be a proxy, but it has to give half of them up when other machines need them.
  */
 import type { Socket } from 'node:net';
-import { IDLE_AFTER_MS, SPARE_CONNECTIONS } from '../limits.ts';
+import { MIN_IDLE_MS, SPARE_CONNECTIONS } from '../limits.ts';
 
-export interface ClientsOptions {
+export interface ConnectionLimitsOptions {
   /** Connections at once. */
   readonly limit: number;
   /** Called when the limit is reached. It is not called again until a tenth of the connections is gone. */
   readonly full: () => void;
 }
 
-export const UNLIMITED: ClientsOptions = { limit: Infinity, full: () => {} };
+export const UNLIMITED: ConnectionLimitsOptions = { limit: Infinity, full: () => {} };
 
 const RELAXED = 0.9;
 
@@ -26,8 +26,8 @@ interface Share {
   readonly sockets: Set<Socket>;
 }
 
-export class Clients {
-  readonly #options: ClientsOptions;
+export class ConnectionLimits {
+  readonly #options: ConnectionLimitsOptions;
   readonly #connected = new Map<Socket, Share>();
   readonly #shares = new Map<string, Share>();
   /** The machine that has more than half of the connections. */
@@ -36,7 +36,7 @@ export class Clients {
   readonly #idle = new Map<Socket, number>();
   #isFull = false;
 
-  constructor(options: ClientsOptions) {
+  constructor(options: ConnectionLimitsOptions) {
     this.#options = options;
   }
 
@@ -117,7 +117,7 @@ export class Clients {
 
   /** Closes the longest idle connection of `share`; with null, of any share. */
   #closeLongestIdle(share: Share | null): boolean {
-    const latest = performance.now() - IDLE_AFTER_MS;
+    const latest = performance.now() - MIN_IDLE_MS;
     for (const [socket, since] of this.#idle) {
       if (since > latest) break;
       if (share !== null && !share.sockets.has(socket)) continue;

@@ -1,5 +1,9 @@
 /** Validates a node's credentials at startup, and reloads them when their files change. */
-import { EXPIRES_SOON, LOOK_AT_CREDENTIALS_EVERY_MS, WARN_AGAIN_AFTER_MS } from '../limits.ts';
+import {
+  CREDENTIALS_RELOAD_INTERVAL_MS,
+  CREDENTIALS_WARNING_INTERVAL_MS,
+  EXPIRY_WARNING_FRACTION,
+} from '../limits.ts';
 import {
   type Contents,
   type CredentialFiles,
@@ -11,11 +15,11 @@ import { clientContext, handshakeFailure } from './handshake.ts';
 import { Security, type SecurityLog } from './security.ts';
 import { Seldom } from './seldom.ts';
 
-export interface RenewalOptions {
+export interface CredentialReloaderOptions {
   readonly files: CredentialFiles;
   readonly acceptsUnsecured: boolean;
   /** See SecurityOptions. */
-  readonly requiresProof?: boolean;
+  readonly requiresPeerAuth?: boolean;
   readonly log: SecurityLog;
 }
 
@@ -27,17 +31,17 @@ export interface Peers {
   accepting(security: Security): Promise<readonly string[]>;
 }
 
-export class Renewal {
+export class CredentialReloader {
   readonly security: Security;
   /** Set once the node knows its cluster. */
   peers: Peers = { host: () => null, accepting: async () => [] };
-  readonly #options: RenewalOptions;
+  readonly #options: CredentialReloaderOptions;
   /** The contents of the files that are in use. */
   #taken: string;
   #problem: string | null = null;
-  readonly #warnings = new Seldom(WARN_AGAIN_AFTER_MS);
+  readonly #warnings = new Seldom(CREDENTIALS_WARNING_INTERVAL_MS);
 
-  private constructor(options: RenewalOptions, contents: Contents, credentials: Credentials) {
+  private constructor(options: CredentialReloaderOptions, contents: Contents, credentials: Credentials) {
     this.#options = options;
     this.#taken = JSON.stringify(contents);
     this.security = new Security(credentials, options);
@@ -45,27 +49,27 @@ export class Renewal {
   }
 
   /** Rejects with an error for the operator if a file is missing or wrong. */
-  static async begin(options: RenewalOptions): Promise<Renewal> {
+  static async start(options: CredentialReloaderOptions): Promise<CredentialReloader> {
     const { files } = options;
     if (files.tlsCa !== undefined && files.tlsCert === undefined)
       throw new Error('--tls-ca needs --tls-cert and --tls-key: the other nodes want a certificate, too');
     const contents = await readCredentials(files);
-    const renewal = new Renewal(options, contents, await validated(contents, null));
-    if (renewal.security.isOn && options.acceptsUnsecured)
+    const renewal = new CredentialReloader(options, contents, await validated(contents, null));
+    if (renewal.security.isEnabled && options.acceptsUnsecured)
       options.log('warn', 'not secured yet', {
         advice: 'When all nodes have TLS or the secret, start without --unsecured.',
       });
     // Events of the file system would not do: Kubernetes exchanges a link to a directory above the files.
-    if (renewal.security.isOn) renewal.#lookLater();
+    if (renewal.security.isEnabled) renewal.#lookLater();
     return renewal;
   }
 
   #lookLater(): void {
-    setTimeout(() => this.look().then(() => this.#lookLater()), LOOK_AT_CREDENTIALS_EVERY_MS).unref();
+    setTimeout(() => this.reload().then(() => this.#lookLater()), CREDENTIALS_RELOAD_INTERVAL_MS).unref();
   }
 
   /** Reads the files, and uses their contents if they are valid. Rejected files are checked again on the next call. */
-  async look(): Promise<void> {
+  async reload(): Promise<void> {
     const { files, log } = this.#options;
     try {
       const contents = await readCredentials(files);
@@ -117,7 +121,8 @@ export class Renewal {
   #warnOfExpiry(): void {
     for (const { file, certificate } of this.security.credentials.certificates) {
       const [from, until] = [certificate.validFromDate, certificate.validToDate];
-      const isSoon = until.getTime() - Date.now() < EXPIRES_SOON * (until.getTime() - from.getTime());
+      const isSoon =
+        until.getTime() - Date.now() < EXPIRY_WARNING_FRACTION * (until.getTime() - from.getTime());
       if (!isSoon || !this.#warnings.isDue(`${file} ${certificate.fingerprint256}`)) continue;
       const advice =
         'Nodes and clients refuse it from then on. Replace the file; the node needs no restart. ' +

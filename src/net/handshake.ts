@@ -10,7 +10,7 @@ import {
   type Server,
   type TLSSocket,
 } from 'node:tls';
-import { OPEN_WITHIN_MS } from '../limits.ts';
+import { SECURE_CONNECT_TIMEOUT_MS } from '../limits.ts';
 import type { Tls } from './credentials.ts';
 
 /** The context of a server. node:tls sets this field, but its types do not declare it. */
@@ -48,7 +48,7 @@ export async function handshakeFailure(
 ): Promise<string | null> {
   const [near, far] = duplexPair();
   const server = tlsServer(tls);
-  const signal = AbortSignal.timeout(OPEN_WITHIN_MS);
+  const signal = AbortSignal.timeout(SECURE_CONNECT_TIMEOUT_MS);
   const socket = connect({
     socket: near,
     secureContext: client,

@@ -5,38 +5,38 @@
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
-import { PROOF, StrangerError, untilReadable, verify } from './challenge-response.ts';
-import type { Clients } from './connection-limits.ts';
+import { PeerAuthError, PROOF, untilReadable, verify } from './challenge-response.ts';
+import type { ConnectionLimits } from './connection-limits.ts';
 import type { Tls } from './credentials.ts';
 import { tlsServer } from './handshake.ts';
-import { type Security, strangerOr } from './security.ts';
+import { asPeerAuthError, type Security } from './security.ts';
 import { adopt, limitReadAhead } from './sockets.ts';
 
-export interface DoorOptions {
+export interface ListenerOptions {
   readonly security: Security;
-  readonly clients: Clients;
+  readonly clients: ConnectionLimits;
   /** Gets a connection that reads and writes like any other. */
   readonly serve: (socket: Socket) => void;
   /** Tells a client that it has to speak TLS, and closes the connection. */
-  readonly refuse: (socket: Socket) => void;
-  readonly withinMs?: number;
+  readonly reject: (socket: Socket) => void;
+  readonly timeoutMs?: number;
 }
 
 /** The first byte of a connection that begins with TLS (RFC 8446, section 5.1). */
 const HANDSHAKE = 0x16;
 
-export class Door {
-  readonly #options: DoorOptions;
+export class Listener {
+  readonly #options: ListenerOptions;
   readonly #arriving = new Set<Socket>();
   #handshakes: { readonly tls: Tls; readonly secure: Secure } | null = null;
 
-  constructor(options: DoorOptions) {
+  constructor(options: ListenerOptions) {
     this.#options = options;
   }
 
   enter(accepted: Socket): void {
-    const { security, clients, serve, withinMs = REQUEST_TIMEOUT_MS } = this.#options;
-    if (!security.isOn) {
+    const { security, clients, serve, timeoutMs: withinMs = REQUEST_TIMEOUT_MS } = this.#options;
+    if (!security.isEnabled) {
       serve(adopt(accepted));
       return;
     }
@@ -67,7 +67,7 @@ export class Door {
 
   /** Null: the connection is refused, and will be closed. */
   async #admit(accepted: Socket): Promise<Socket | null> {
-    const { security, refuse } = this.#options;
+    const { security, reject: refuse } = this.#options;
     const { tls, secret } = security.credentials;
     const isSecured = tls !== null && (await firstByte(accepted)) === HANDSHAKE;
     if (tls !== null && !isSecured && !security.acceptsUnsecured) {
@@ -77,7 +77,7 @@ export class Door {
     const socket = isSecured ? await this.#secure(accepted, tls) : accepted;
     const isProving = secret !== null && (await firstByte(socket)) === PROOF;
     if (isProving && !(await verify(socket, secret))) {
-      security.refuse(socket, 'the caller has another secret');
+      security.logRejection(socket, 'the caller has another secret');
       socket.end();
       return null;
     }
@@ -88,7 +88,7 @@ export class Door {
 
   async #secure(accepted: Socket, tls: Tls): Promise<TLSSocket> {
     if (this.#handshakes?.tls !== tls) {
-      const secure = handshaker(tls, (socket, reason) => this.#options.security.refuse(socket, reason));
+      const secure = handshaker(tls, (socket, reason) => this.#options.security.logRejection(socket, reason));
       this.#handshakes = { tls, secure };
     }
     const { allowHalfOpen } = accepted;
@@ -108,14 +108,14 @@ interface Secured {
   readonly _parent?: Socket;
 }
 
-function handshaker(tls: Tls, refuse: (socket: Socket, reason: string) => void): Secure {
+function handshaker(tls: Tls, reject: (socket: Socket, reason: string) => void): Secure {
   const waiting = new WeakMap<Socket, (secured: TLSSocket) => void>();
   const server = tlsServer(tls).on('secureConnection', (socket: TLSSocket & Secured) => {
     if (socket._parent !== undefined) waiting.get(socket._parent)?.(socket);
   });
   server.on('tlsClientError', (error, socket) => {
-    const problem = strangerOr(error);
-    if (problem instanceof StrangerError) refuse(socket, problem.message);
+    const problem = asPeerAuthError(error);
+    if (problem instanceof PeerAuthError) reject(socket, problem.message);
     socket.destroy();
   });
   return (accepted) =>

@@ -4,8 +4,8 @@ import { Agent, type ClientRequestArgs } from 'node:http';
 import { Socket, type TcpNetConnectOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls, TLSSocket } from 'node:tls';
-import { OPEN_WITHIN_MS, SAY_AGAIN_AFTER_MS } from '../limits.ts';
-import { prove, StrangerError } from './challenge-response.ts';
+import { LOG_THROTTLE_MS, SECURE_CONNECT_TIMEOUT_MS } from '../limits.ts';
+import { PeerAuthError, prove } from './challenge-response.ts';
 import { type Credentials, NO_CREDENTIALS } from './credentials.ts';
 import { Seldom } from './seldom.ts';
 import { connect } from './sockets.ts';
@@ -20,7 +20,7 @@ export interface SecurityOptions {
   /** Also takes connections without TLS, and nodes without a certificate or the secret. */
   readonly acceptsUnsecured?: boolean;
   /** Limits `acceptsUnsecured`: a node still needs either a certificate or the secret. */
-  readonly requiresProof?: boolean;
+  readonly requiresPeerAuth?: boolean;
   readonly log?: SecurityLog;
 }
 
@@ -38,22 +38,22 @@ export class Security {
   /** Holds for connections that are opened from now on. */
   credentials: Credentials;
   readonly acceptsUnsecured: boolean;
-  readonly #requiresProof: boolean;
+  readonly #requiresPeerAuth: boolean;
   readonly #log: SecurityLog;
-  readonly #refusals = new Seldom(SAY_AGAIN_AFTER_MS);
+  readonly #refusals = new Seldom(LOG_THROTTLE_MS);
   readonly #proven = new WeakSet<Socket>();
 
   constructor(
     credentials: Credentials,
-    { acceptsUnsecured = false, requiresProof = false, log = () => {} }: SecurityOptions = {},
+    { acceptsUnsecured = false, requiresPeerAuth = false, log = () => {} }: SecurityOptions = {},
   ) {
     this.credentials = credentials;
     this.acceptsUnsecured = acceptsUnsecured;
-    this.#requiresProof = requiresProof;
+    this.#requiresPeerAuth = requiresPeerAuth;
     this.#log = log;
   }
 
-  get isOn(): boolean {
+  get isEnabled(): boolean {
     return this.credentials.tls !== null || this.credentials.secret !== null;
   }
 
@@ -67,7 +67,7 @@ export class Security {
       { tls: null, secret },
     ];
     const ways = [{ tls, secret }, ...(tls === null || secret === null ? [] : parts)];
-    const last = (this.#requiresProof ? ways.pop() : undefined) ?? { tls: null, secret: null };
+    const last = (this.#requiresPeerAuth ? ways.pop() : undefined) ?? { tls: null, secret: null };
     for (const way of ways) {
       let isThere = false;
       try {
@@ -93,20 +93,20 @@ export class Security {
   }
 
   /** The reason to refuse the caller on routes that are only for nodes. Null if it may use them. */
-  refusal(caller: Socket): string | null {
+  rejectionReason(caller: Socket): string | null {
     const { tls, secret } = this.credentials;
     const isCertified = tls?.pem.ca !== undefined && hasValidCertificate(caller);
     const knowsSecret = this.#proven.has(caller);
-    if (this.acceptsUnsecured && (!this.#requiresProof || isCertified || knowsSecret)) return null;
+    if (this.acceptsUnsecured && (!this.#requiresPeerAuth || isCertified || knowsSecret)) return null;
     if (tls?.pem.ca !== undefined && !isCertified)
-      return this.refuse(caller, `only for nodes: ${certificateProblem(caller)}`);
+      return this.logRejection(caller, `only for nodes: ${certificateProblem(caller)}`);
     if (secret !== null && !knowsSecret)
-      return this.refuse(caller, 'only for nodes: the caller has not proven that it knows the secret');
+      return this.logRejection(caller, 'only for nodes: the caller has not proven that it knows the secret');
     return null;
   }
 
   /** Logs each reason once a while: strangers can call as often as they like. Returns `reason`. */
-  refuse(caller: Socket, reason: string): string {
+  logRejection(caller: Socket, reason: string): string {
     if (this.#refusals.isDue(reason))
       this.#log('warn', 'caller refused', { from: caller.remoteAddress, reason, advice: CALLER_ADVICE });
     return reason;
@@ -138,9 +138,9 @@ class NodeAgent extends Agent {
     options: ClientRequestArgs,
     done?: (error: Error | null, stream: Duplex) => void,
   ): Duplex | null | undefined {
-    if (!this.#security.isOn) return super.createConnection(options, done);
+    if (!this.#security.isEnabled) return super.createConnection(options, done);
     const to = { host: options.host ?? 'localhost', port: Number(options.port) };
-    this.#security.open(to, { signal: AbortSignal.timeout(OPEN_WITHIN_MS) }).then(
+    this.#security.open(to, { signal: AbortSignal.timeout(SECURE_CONNECT_TIMEOUT_MS) }).then(
       (socket) => done?.(null, socket),
       // With an error, the socket does not matter.
       (error: Error) => done?.(error, new Socket()),
@@ -186,7 +186,7 @@ async function openWith(
     return socket;
   } catch (error) {
     socket.destroy();
-    throw isThere ? strangerOr(error) : error;
+    throw isThere ? asPeerAuthError(error) : error;
   } finally {
     signal.removeEventListener('abort', abandon);
   }
@@ -196,9 +196,9 @@ async function openWith(
 const LOST = ['ECONNRESET', 'EPIPE', 'ETIMEDOUT'];
 
 /** Turns an error of node:tls about a node's certificate into a message for operators. Other errors stay. */
-export function strangerOr(error: unknown): unknown {
+export function asPeerAuthError(error: unknown): unknown {
   if (!(error instanceof Error) || !('code' in error) || LOST.includes(String(error.code))) return error;
   const isPlain = error.code === 'ERR_SSL_WRONG_VERSION_NUMBER';
   const reason = 'reason' in error ? String(error.reason) : error.message;
-  return new StrangerError(isPlain ? 'it does not speak TLS' : `TLS fails: ${reason}`, { cause: error });
+  return new PeerAuthError(isPlain ? 'it does not speak TLS' : `TLS fails: ${reason}`, { cause: error });
 }

@@ -58,7 +58,7 @@ export function receive(socket: Duplex, receiver: (bytes: Buffer) => void): void
 }
 
 /** Turns the socket into an ordinary stream again. */
-export function receiveNoMore(socket: Duplex, receiver: (bytes: Buffer) => void): void {
+export function stopReceiving(socket: Duplex, receiver: (bytes: Buffer) => void): void {
   receivers.delete(socket);
   socket.off('data', receiver);
 }

@@ -14,18 +14,18 @@ import {
 } from '../cluster/membership.ts';
 import { REMOVED } from '../cluster/membership-check.ts';
 import type { NodeStore } from '../engine/ports.ts';
-import { DECIDED_WITHIN_MS } from '../limits.ts';
+import { DECISION_TIMEOUT_MS } from '../limits.ts';
 import { isSame } from '../membership/probe.ts';
 import { Reconfiguration } from '../membership/reconfiguration.ts';
 import { relay } from '../membership/relay.ts';
 import { identify } from '../membership/self-discovery.ts';
 import { holdsVotes } from '../membership/store-contents.ts';
 import type { Invitation } from '../transport/gossip.ts';
-import { FOREIGN, type Refusal } from '../transport/hello.ts';
-import type { JoinStatus } from '../transport/questions.ts';
+import { FOREIGN, type Rejection } from '../transport/hello.ts';
+import type { JoinStatus } from '../transport/queries.ts';
 import type { ClusterNode, ClusterNodeOptions } from './cluster-node.ts';
 
-const HAS_CONFIG: Refusal = { status: 200, reason: 'this node has a config' };
+const HAS_CONFIG: Rejection = { status: 200, reason: 'this node has a config' };
 
 export class Bootstrap {
   readonly #node: () => ClusterNode;
@@ -53,7 +53,7 @@ export class Bootstrap {
     const { refusal } = node.admission;
     // The relay runs outside the queue: the other node is going to invite this one, and the invitation needs the queue.
     if (refusal !== null && outcome.type === 'conflict')
-      outcome = await relay(node.links.inquire, refusal.by, asked, outcome);
+      outcome = await relay(node.links.requestPeer, refusal.by, asked, outcome);
     return outcome.type === 'configured'
       ? { ...outcome, self: node.membership?.address ?? outcome.self }
       : outcome;
@@ -78,7 +78,7 @@ export class Bootstrap {
   }
 
   /** Another node tells this one its configuration. This node may be new to it, or have missed a change. */
-  async invited(invitation: Invitation): Promise<Refusal> {
+  async invited(invitation: Invitation): Promise<Rejection> {
     const { core, id } = this.#node();
     if (core === null || !isOwnCluster(core.members.membership, invitation))
       return this.#inTurn(() => this.#invited(invitation));
@@ -93,7 +93,7 @@ export class Bootstrap {
     const { core, admission } = this.#node();
     const obstacle = this.#obstacle();
     if (reservedBy !== null && obstacle === null) {
-      this.#reserved = { by: reservedBy, until: performance.now() + DECIDED_WITHIN_MS };
+      this.#reserved = { by: reservedBy, until: performance.now() + DECISION_TIMEOUT_MS };
       if (core !== null) await admission.reserve(reservedBy);
     }
     const address = core?.members.membership.address ?? null;
@@ -173,7 +173,7 @@ export class Bootstrap {
     return reconfiguration.change(request);
   }
 
-  async #invited({ address, ...state }: Invitation): Promise<Refusal> {
+  async #invited({ address, ...state }: Invitation): Promise<Rejection> {
     const node = this.#node();
     const { epoch, voters } = state.configuration;
     if (this.dormancy !== null) return HAS_CONFIG;
@@ -218,7 +218,7 @@ function refused({ admission }: ClusterNode): ConfigResult {
 /** Why this node may not start with a list: it would begin a second database beside one that has counters. */
 function foreignNode({ links }: ClusterNode, addresses: readonly Address[]): string | null {
   for (const address of addresses) {
-    const answer = links.greetings.get(address);
+    const answer = links.helloResults.get(address);
     if (typeof answer !== 'object' || answer.status !== FOREIGN) continue;
     const advice = `to add this node to that cluster, POST its new list to ${address}; else stop that node`;
     return `${answer.reason}; ${advice}; nothing was changed`;

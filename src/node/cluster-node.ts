@@ -14,7 +14,7 @@ import {
   relocated,
 } from '../cluster/membership.ts';
 import type { NodeStore } from '../engine/ports.ts';
-import { FLUSH_GROUP, FLUSH_GROUP_MS, ticks } from '../limits.ts';
+import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE, ticks } from '../limits.ts';
 import { Admission, doubts } from '../membership/admission.ts';
 import { CloneDetector } from '../membership/clone-detection.ts';
 import { Reachability, readinessOf } from '../membership/report.ts';
@@ -24,11 +24,11 @@ import type { Log } from '../observe/log.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
 import type { TraceFile } from '../trace/file.ts';
-import { Tracing } from '../trace/recorder.ts';
+import { TraceRecorder } from '../trace/recorder.ts';
 import { INVITATION_PATH } from '../transport/gossip.ts';
 import type { Hello, LinkSettings } from '../transport/hello.ts';
 import type { Links, LinksListener } from '../transport/links.ts';
-import type { Asked } from '../transport/questions.ts';
+import type { QueryHandler } from '../transport/queries.ts';
 import { Core } from './core.ts';
 
 const WRONG_CLOCK =
@@ -51,7 +51,7 @@ export interface ClusterNodeOptions {
   readonly listening: () => ListenAddress;
   readonly createLinks: (listener: LinksListener) => Links;
   readonly invited: LinksListener['invited'];
-  readonly asked: Asked;
+  readonly asked: QueryHandler;
 }
 
 export class ClusterNode {
@@ -96,7 +96,7 @@ export class ClusterNode {
       membership: () => this.#membership,
       cloneDetector: this.cloneDetector,
       removed: ({ from }) =>
-        void this.links.inquire(from, INVITATION_PATH, { json: { ...clusterState(), address: from } }),
+        void this.links.requestPeer(from, INVITATION_PATH, { json: { ...clusterState(), address: from } }),
       moved: (hello) => void this.#moved(hello),
       refused: (reason) => this.#leave(reason),
     });
@@ -122,7 +122,7 @@ export class ClusterNode {
         return name === null ? null : this.cloneDetector.known(name);
       },
       clusterState,
-      asked: options.asked,
+      onQuery: options.asked,
       invited: options.invited,
     });
   }
@@ -147,7 +147,7 @@ export class ClusterNode {
 
   /** Why the cluster may never count the increments that this node records alone. Empty if there is no doubt. */
   get doubts(): string {
-    return this.#membership === null ? '' : doubts(this.#membership, this.links.greetings);
+    return this.#membership === null ? '' : doubts(this.#membership, this.links.helloResults);
   }
 
   /** Null if this node has no loop. */
@@ -193,7 +193,7 @@ export class ClusterNode {
 
   /** Says hello to `addresses` as a node with that membership. Resolves with those that admit this node. */
   greet(membership: Membership, addresses: readonly Address[]): Promise<readonly Address[]> {
-    return this.links.greet(this.#settingsOf(membership), addresses);
+    return this.links.sendHellos(this.#settingsOf(membership), addresses);
   }
 
   /** Takes part with another membership. Resolves with an error if the store fails. */
@@ -255,7 +255,7 @@ export class ClusterNode {
     const { self } = membership;
     const nodes = membersOf(membership).voters.map(({ name }) => name);
     const tracer = trace?.begin(self, membership.address, nodes, this.#instance.identity) ?? null;
-    const tracing = tracer === null ? undefined : new Tracing(tracer, self);
+    const tracing = tracer === null ? undefined : new TraceRecorder(tracer, self);
     this.#endTrace = () => tracer?.end();
     this.#core = new Core({
       membership,
@@ -266,9 +266,9 @@ export class ClusterNode {
       random: Math.random,
       clock: this.clock,
       schedule: setImmediate,
-      delay: (run) => setTimeout(run, FLUSH_GROUP_MS),
+      delay: (run) => setTimeout(run, GROUP_COMMIT_DELAY_MS),
       // Without flushes there is nothing to share.
-      flushGroup: settings.durability === 'disk' ? FLUSH_GROUP : Infinity,
+      flushGroup: settings.durability === 'disk' ? GROUP_COMMIT_SIZE : Infinity,
       minority: settings.minority,
       isAdmitted: () => this.doubts === '',
       commitTimeout: ticks(settings.commitTimeout),

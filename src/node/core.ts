@@ -16,13 +16,13 @@ import { type CoreReply, type Done, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
 import { readable } from '../engine/store-errors.ts';
 import { Values } from '../engine/values.ts';
-import { HOT_COUNTERS, NOTIFY_INTERVAL, OPERATIONS_PER_BATCH } from '../limits.ts';
+import { MAX_CACHED_COUNTERS, NOTIFY_INTERVAL_TICKS, OPERATIONS_PER_BATCH } from '../limits.ts';
 import { Members } from '../membership/members.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import { CatchUp, type Freshness } from '../sync/catch-up.ts';
 import { PageReader, type PageReply } from '../sync/page-reader.ts';
-import type { Tracing } from '../trace/recorder.ts';
+import type { TraceRecorder } from '../trace/recorder.ts';
 
 export interface CoreOptions
   extends Pick<GroupCommitOptions, 'store' | 'delay' | 'flushGroup'>,
@@ -41,7 +41,7 @@ export interface CoreOptions
   readonly hotCounters?: number;
   readonly inputsPerTurn?: number;
   readonly pageSize?: number;
-  readonly tracing?: Tracing | undefined;
+  readonly tracing?: TraceRecorder | undefined;
 }
 
 const NO_TIME: CoreReply = { type: 'no time' };
@@ -79,7 +79,12 @@ export class Core {
       hasConcurrentRequests: () => this.#requests.hasConcurrent,
     });
     const isBehindCursor = (counter: string) => this.#members.isBehindCursor(counter);
-    this.#cache = new Cache(store, this.#environment, isBehindCursor, options.hotCounters ?? HOT_COUNTERS);
+    this.#cache = new Cache(
+      store,
+      this.#environment,
+      isBehindCursor,
+      options.hotCounters ?? MAX_CACHED_COUNTERS,
+    );
     this.#engine = new Engine({
       ...options,
       store,
@@ -100,7 +105,7 @@ export class Core {
       send: (to: NodeId, message: PeerMessage) => this.#engine.send(to, message),
       whenDurable: (run: () => void) => groupCommit.after(() => this.#engine.attempt(run)),
       isCaughtUp: () => this.#members.isCaughtUp,
-      isInUse: () => this.#environment.now - this.#engine.steppedAt <= NOTIFY_INTERVAL,
+      isInUse: () => this.#environment.now - this.#engine.steppedAt <= NOTIFY_INTERVAL_TICKS,
       read: (counter: string, done: Done) => this.read(counter, false, done),
     };
     this.#members = new Members({

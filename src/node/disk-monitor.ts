@@ -1,4 +1,4 @@
-import { LITTLE_ROOM_BYTES } from '../limits.ts';
+import { LOW_DISK_SPACE_BYTES } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 
 const ADVICE = 'Free some space, or move the data to a larger disk. A node whose disk is full ends.';
@@ -10,7 +10,7 @@ export function diskMonitor(log: Log, directory: string, free: () => Promise<num
     const bytes = await free().catch(() => null);
     if (bytes === null) return;
     const wasLow = isLow;
-    isLow = bytes < LITTLE_ROOM_BYTES;
+    isLow = bytes < LOW_DISK_SPACE_BYTES;
     if (!isLow || wasLow) return;
     log('warn', 'disk is nearly full', { directory, free: `${Math.round(bytes / 1e6)} MB`, advice: ADVICE });
   };

@@ -9,20 +9,20 @@ import { Authenticator } from '../http/authenticator.ts';
 import { createHandler } from '../http/handler.ts';
 import { createHttpServer } from '../http/server.ts';
 import {
-  DISMISS_EVERY_MS,
+  DISK_CHECK_INTERVAL_MS,
+  ISOLATION_DISCONNECT_INTERVAL_MS,
+  LOCK_RETRY_INTERVAL_MS,
+  LOCK_TIMEOUT_MS,
   maxClients,
-  ROOM_EVERY_MS,
+  SHUTDOWN_TIMEOUT_MS,
   SLOW_FLUSH_MS,
-  STOP_WITHIN_MS,
-  SUCCEED_PAUSE_MS,
-  SUCCEED_WITHIN_MS,
   TICK_MS,
 } from '../limits.ts';
-import { Clients } from '../net/connection-limits.ts';
-import { type Peers, Renewal } from '../net/credential-reload.ts';
+import { ConnectionLimits } from '../net/connection-limits.ts';
+import { CredentialReloader, type Peers } from '../net/credential-reload.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
-import { seldom } from '../observe/seldom.ts';
+import { throttled } from '../observe/throttle.ts';
 import { maxDescriptors } from '../observe/ulimit.ts';
 import { createRespServer } from '../resp/server.ts';
 import { checkPeerAuthentication, type ListenAddress, type Settings } from '../settings.ts';
@@ -30,8 +30,8 @@ import { archiveDirectory, freeBytes } from '../store/directory.ts';
 import { StoreInUseError } from '../store/errors.ts';
 import { openLmdbStore } from '../store/lmdb-store.ts';
 import { TraceFile } from '../trace/file.ts';
-import { createInquiries } from '../transport/inquiry.ts';
 import { createLinks } from '../transport/links.ts';
+import { createPeerClient } from '../transport/peer-client.ts';
 import { ID_PATH } from '../transport/peer-routes.ts';
 import { diskMonitor } from './disk-monitor.ts';
 import { Service } from './service.ts';
@@ -61,10 +61,10 @@ export interface RunningNode {
 export async function startNode(settings: Settings, log: Log): Promise<RunningNode> {
   checkPeerAuthentication(settings);
   const directory = join(settings.data, settings.id);
-  const renewal = await Renewal.begin({
+  const renewal = await CredentialReloader.start({
     files: settings,
     acceptsUnsecured: settings.unsecured === 'accept',
-    requiresProof: settings.tokens !== undefined,
+    requiresPeerAuth: settings.tokens !== undefined,
     log,
   });
   const { security } = renewal;
@@ -78,7 +78,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   let hasLeft = false;
   let { listen } = settings;
   const boot = randomUUID();
-  const rarely = seldom(log);
+  const throttledLog = throttled(log);
   const service = new Service({
     settings,
     store,
@@ -94,7 +94,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     createLinks: (listener) =>
       createLinks({
         log,
-        rarely,
+        throttledLog,
         clock: trace ?? undefined,
         random: Math.random,
         nonce: boot,
@@ -106,9 +106,9 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   renewal.peers = peersOf(service);
   const onError = (error: unknown) => {
     const stack = error instanceof Error ? error.stack : undefined;
-    rarely('error', 'unexpected error', { reason: explain(error), stack, advice: BUG_ADVICE });
+    throttledLog('error', 'unexpected error', { reason: explain(error), stack, advice: BUG_ADVICE });
   };
-  const { addRoutes, isCall, accept } = service.links;
+  const { addRoutes, isLinkRequest: isCall, accept } = service.links;
   const handler = createHandler({
     service: metered(service, metrics.http),
     authenticator: new Authenticator(access),
@@ -123,9 +123,9 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   const descriptors = maxDescriptors();
   const limit = maxClients(descriptors);
   const advice = 'Idle connections are closed. Find the client that leaks them, or raise `ulimit -n`.';
-  const clients = new Clients({
+  const clients = new ConnectionLimits({
     limit,
-    full: () => rarely('warn', 'too many connections', { limit, descriptors, advice }),
+    full: () => throttledLog('warn', 'too many connections', { limit, descriptors, advice }),
   });
   const redis =
     settings.redis === undefined
@@ -137,13 +137,14 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
           security,
           onEviction: ({ limit, ...client }) =>
             limit === 'output'
-              ? rarely('warn', 'redis output limit exceeded', { ...client, advice: OUTPUT_ADVICE })
-              : rarely('warn', 'redis memory limit exceeded', client),
+              ? throttledLog('warn', 'redis output limit exceeded', { ...client, advice: OUTPUT_ADVICE })
+              : throttledLog('warn', 'redis memory limit exceeded', client),
           onError,
         });
   const server = createHttpServer(handler, {
     onError,
-    evicted: ({ remoteAddress: from }) => rarely('warn', 'client evicted', { from, advice: EVICTED_ADVICE }),
+    evicted: ({ remoteAddress: from }) =>
+      throttledLog('warn', 'client evicted', { from, advice: EVICTED_ADVICE }),
     upgrades: { wants: isCall, accept },
     clients,
     security,
@@ -160,10 +161,10 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     throw error;
   }
   const clock = setInterval(() => service.tick(), TICK_MS);
-  const dismissals = setInterval(() => redis?.dismiss(), DISMISS_EVERY_MS);
+  const dismissals = setInterval(() => redis?.dismiss(), ISOLATION_DISCONNECT_INTERVAL_MS);
   const room = diskMonitor(log, directory, () => freeBytes(directory));
   void room();
-  const looks = setInterval(room, ROOM_EVERY_MS);
+  const looks = setInterval(room, DISK_CHECK_INTERVAL_MS);
   const { identity, incarnation } = store;
   return {
     started: { listen: hostAndPort(listen), directory, incarnation, store: identity },
@@ -175,8 +176,8 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
       tokenFile?.close();
       service.announceStop();
       const [{ cut: requests }, connections = 0] = await Promise.all([
-        server.stop(STOP_WITHIN_MS),
-        redis?.stop(STOP_WITHIN_MS),
+        server.stop(SHUTDOWN_TIMEOUT_MS),
+        redis?.stop(SHUTDOWN_TIMEOUT_MS),
       ]);
       await service.stop();
       clearInterval(clock);
@@ -196,9 +197,9 @@ function peersOf(service: Service): Peers {
   return {
     host: () => (service.self === null || others().length === 0 ? null : nodeEndpoint(service.self).host),
     async accepting(security) {
-      const { inquire } = createInquiries(security);
+      const { requestPeer } = createPeerClient(security);
       const peers = others();
-      const answers = await Promise.all(peers.map((peer) => inquire(peer, ID_PATH)));
+      const answers = await Promise.all(peers.map((peer) => requestPeer(peer, ID_PATH)));
       return peers.filter((_, index) => answers[index]?.status === 200);
     },
   };
@@ -218,12 +219,12 @@ function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: 
 
 /** Waits for the former process of this node, which may still be answering its last requests. */
 async function openStore(directory: string, durability: Settings['durability'], log: Log, metrics: Metrics) {
-  const deadline = performance.now() + SUCCEED_WITHIN_MS;
-  const rarely = seldom(log);
+  const deadline = performance.now() + LOCK_TIMEOUT_MS;
+  const throttledLog = throttled(log);
   const wrote = (milliseconds: number, bytes: number) => {
     if (milliseconds > SLOW_FLUSH_MS) {
       const took = Math.round(milliseconds);
-      rarely('warn', 'disk is slow', { directory, milliseconds: took, advice: SLOW_DISK_ADVICE });
+      throttledLog('warn', 'disk is slow', { directory, milliseconds: took, advice: SLOW_DISK_ADVICE });
     }
     metrics.flushTimes.add(milliseconds / 1_000);
     metrics.journalBytes += bytes;
@@ -234,7 +235,7 @@ async function openStore(directory: string, durability: Settings['durability'], 
     } catch (error) {
       if (!(error instanceof StoreInUseError) || performance.now() > deadline) throw error;
       if (attempt === 1) log('warn', 'waiting for another process to end', { reason: explain(error) });
-      await pause(SUCCEED_PAUSE_MS);
+      await pause(LOCK_RETRY_INTERVAL_MS);
     }
   }
 }

@@ -31,7 +31,7 @@ import { existsAt, hasTtl, totalAt } from '../counter/state.ts';
 import type { NodeStore } from '../engine/ports.ts';
 import type { CoreReply } from '../engine/requests.ts';
 import { storedPage, valuesAlone } from '../engine/stored-page.ts';
-import { ISOLATION_GRACE, PENDING_LOOKED_AT, STATS_MAX_AGE_MS } from '../limits.ts';
+import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, STATS_MAX_AGE_MS } from '../limits.ts';
 import { reportOf, stalenessOf } from '../membership/report.ts';
 import { logGivenUp } from '../membership/store-contents.ts';
 import { explain } from '../observe/explain.ts';
@@ -223,7 +223,7 @@ export class Service implements CounterService {
 
   isolation(): Isolation | null {
     if (this.#node.core?.hasMajority) return null;
-    return { reason: this.readiness().reason, isLasting: this.#isolatedFor >= ISOLATION_GRACE };
+    return { reason: this.readiness().reason, isLasting: this.#isolatedFor >= ISOLATION_GRACE_TICKS };
   }
 
   stats(): NodeStats {
@@ -233,7 +233,7 @@ export class Service implements CounterService {
     this.#stats = {
       counters: this.#store.size(),
       led: this.#node.core?.cache.led ?? 0,
-      pending: this.#store.allPending(null, PENDING_LOOKED_AT).length,
+      pending: this.#store.allPending(null, MAX_PENDING_SCAN).length,
     };
     return this.#stats;
   }

@@ -1,8 +1,8 @@
 import { unavailable } from '../api/reasons.ts';
 import type { Outcome, Watcher } from '../api/service.ts';
-import { MAX_WATCHERS, WATCH_EVERY } from '../limits.ts';
+import { MAX_WATCHERS, WATCH_POLL_INTERVAL_TICKS } from '../limits.ts';
 
-/** Shows clients the counters that they watch, every WATCH_EVERY ticks. */
+/** Shows clients the counters that they watch, every WATCH_POLL_INTERVAL_TICKS ticks. */
 export class Watches {
   readonly #value: (counter: string, done: (outcome: Outcome) => void) => void;
   readonly #watched = new Map<string, Set<Watcher>>();
@@ -28,7 +28,7 @@ export class Watches {
 
   tick(): void {
     this.#ticks += 1;
-    if (this.#ticks % WATCH_EVERY !== 0) return;
+    if (this.#ticks % WATCH_POLL_INTERVAL_TICKS !== 0) return;
     for (const [counter, watchers] of this.#watched) this.#show(counter, watchers);
   }
 

@@ -1,4 +1,4 @@
-import { NOTIFY_INTERVAL } from '../limits.ts';
+import { NOTIFY_INTERVAL_TICKS } from '../limits.ts';
 import { compareVotes, type NodeId, type Vote, type VoteId } from './ballot.ts';
 import { type Effect, send } from './effects.ts';
 import type { Environment } from './environment.ts';
@@ -49,7 +49,7 @@ interface Choice {
  *
  * A node that got the accept needs only the vote's identifier. The others need the state. An origin gets it
  * at once, so that its clients see their increments in `value`. The rest get the latest state every
- * NOTIFY_INTERVAL ticks.
+ * NOTIFY_INTERVAL_TICKS ticks.
  */
 export class DistinguishedLearner<T extends TypeConfig> {
   readonly #environment: Environment;
@@ -81,7 +81,7 @@ export class DistinguishedLearner<T extends TypeConfig> {
         unnotified.push(node);
       } else {
         // Only a message that was due starts a new pause: a busy origin must not delay the other nodes.
-        if (isDue) this.#notifyAt = now + NOTIFY_INTERVAL;
+        if (isDue) this.#notifyAt = now + NOTIFY_INTERVAL_TICKS;
         // A node that cannot be reached now asks for the changes when its link is back.
         if (this.#environment.isLinked(node))
           effects.push(send(node, { type: 'learn', chosen: vote }, 'lazily'));
@@ -97,7 +97,7 @@ export class DistinguishedLearner<T extends TypeConfig> {
     if (this.#unnotified.length === 0 || chosen === null || now < this.#notifyAt) return [];
     const unnotified = this.#unnotified.filter((node) => this.#environment.isLinked(node));
     this.#unnotified = [];
-    this.#notifyAt = now + NOTIFY_INTERVAL;
+    this.#notifyAt = now + NOTIFY_INTERVAL_TICKS;
     return unnotified.map((node) => send(node, { type: 'learn', chosen }, 'lazily'));
   }
 }

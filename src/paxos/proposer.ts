@@ -1,4 +1,4 @@
-import { MAX_PAUSE, MIN_PAUSE } from '../limits.ts';
+import { MAX_BACKOFF_TICKS, MIN_BACKOFF_TICKS } from '../limits.ts';
 import { type Ballot, compareBallots, compareVotes, highestVote, type NodeId, nextRound } from './ballot.ts';
 import { type Effect, joined, observe, send } from './effects.ts';
 import {
@@ -287,7 +287,9 @@ export class Proposer<T extends TypeConfig> {
     if (leader === null) {
       this.#phase = {
         name: 'pausing',
-        until: this.#environment.now + backoff(this.#environment, MIN_PAUSE, this.#preemptions, MAX_PAUSE),
+        until:
+          this.#environment.now +
+          backoff(this.#environment, MIN_BACKOFF_TICKS, this.#preemptions, MAX_BACKOFF_TICKS),
       };
       this.#preemptions += 1;
       return [];

@@ -1,4 +1,4 @@
-import { MAX_PAUSE, WATERMARK_PAUSE } from '../limits.ts';
+import { MAX_BACKOFF_TICKS, WATERMARK_POLL_INTERVAL_TICKS } from '../limits.ts';
 import { compareVotes, epochOf, highestVote, type NodeId, type VoteId } from './ballot.ts';
 import { type Effect, reply, send } from './effects.ts';
 import {
@@ -248,7 +248,7 @@ export class Reader<T extends TypeConfig> {
     const leader = round.tries === 0 ? null : this.#known.highest;
     round.wakeAt =
       this.#environment.now +
-      backoff(this.#environment, this.#environment.adaptiveTimeout, round.tries, MAX_PAUSE);
+      backoff(this.#environment, this.#environment.adaptiveTimeout, round.tries, MAX_BACKOFF_TICKS);
     const highest = { ballot, slot };
     return [send(self, { type: 'piggybackedRead', leader, reader: self, round: round.id, highest })];
   }
@@ -265,7 +265,7 @@ export class Reader<T extends TypeConfig> {
       }
     }
     if (missing.length > 0) {
-      round.wakeAt = Math.min(round.wakeAt, this.#environment.now + WATERMARK_PAUSE);
+      round.wakeAt = Math.min(round.wakeAt, this.#environment.now + WATERMARK_POLL_INTERVAL_TICKS);
       return missing;
     }
     this.#rounds.delete(round.id.sequence);

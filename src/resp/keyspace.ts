@@ -3,7 +3,7 @@
 import type { CounterService, ListOutcome } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { COUNTERS_A_LIST, LISTED_A_TURN } from '../limits.ts';
+import { COUNTERS_PER_LIST, LISTED_PER_TURN } from '../limits.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import type { Cursors } from './cursors.ts';
 import { Glob } from './glob.ts';
@@ -36,7 +36,7 @@ function* pagesOf({ service, client }: Keyspace, after: string | null, limit: nu
     do {
       // The token can lose rights between two pages.
       if (left === 0 || !client?.may('read', prefix)) break;
-      const page = service.list(last, Math.min(left, LISTED_A_TURN), prefix);
+      const page = service.list(last, Math.min(left, LISTED_PER_TURN), prefix);
       if (page.type !== 'list') throw new CommandError(`NOREPLICAS ${page.reason}`);
       left -= page.records.length;
       last = page.next;
@@ -86,7 +86,7 @@ function scanOptions(args: readonly string[]) {
     else throw new CommandError(SYNTAX);
   }
   if (count < 1) throw new CommandError(SYNTAX);
-  return { glob: new Glob(pattern), limit: Math.min(count, COUNTERS_A_LIST), wantsStrings };
+  return { glob: new Glob(pattern), limit: Math.min(count, COUNTERS_PER_LIST), wantsStrings };
 }
 
 const CURSOR = /^[1-9][0-9]{0,15}$/;
@@ -124,7 +124,7 @@ export function* countKeys(keyspace: Keyspace): Generator<number, number, void> 
     const estimate = estimateSize(service) - createdLater;
     yield SEEK_COST;
     // A node that has not joined a cluster can't list counters, but clients need its INFO to connect.
-    if (estimate >= COUNTERS_A_LIST || service.list(null, 1).type !== 'list') return estimate;
+    if (estimate >= COUNTERS_PER_LIST || service.list(null, 1).type !== 'list') return estimate;
   }
   let count = 0;
   for (const page of pagesOf(keyspace, null, Infinity)) {

@@ -3,8 +3,8 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import type { CounterService } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
 import { MAX_REDIS_CLIENTS_BYTES } from '../limits.ts';
-import type { Clients } from '../net/connection-limits.ts';
-import { Door } from '../net/listener.ts';
+import type { ConnectionLimits } from '../net/connection-limits.ts';
+import { Listener } from '../net/listener.ts';
 import type { Security } from '../net/security.ts';
 import { CommandError } from './arguments.ts';
 import { Connection, type Eviction } from './connection.ts';
@@ -18,7 +18,7 @@ export interface RespServer {
   /** Port 0 leaves the choice to the operating system. Rejects if the address cannot be listened on. */
   listen(port: number, host?: string): Promise<AddressInfo>;
   /**
-   * Call this every DISMISS_EVERY_MS. On a node that has no majority, it closes the connections that were already open at the
+   * Call this every ISOLATION_DISCONNECT_INTERVAL_MS. On a node that has no majority, it closes the connections that were already open at the
    * previous call, so that their clients move on. Each gets its outstanding replies first, so none has to resend a command
    * that ran. New connections are still served, to report the error.
    */
@@ -30,7 +30,7 @@ export interface RespServer {
 export interface RespServerOptions {
   readonly service: CounterService;
   readonly access: Access;
-  readonly clients: Clients;
+  readonly clients: ConnectionLimits;
   readonly security: Security;
   /** Bytes that all connections may hold together. Defaults to MAX_REDIS_CLIENTS_BYTES. */
   readonly memoryLimit?: number | undefined;
@@ -88,7 +88,7 @@ export function createRespServer({
       clients.leave(socket);
     });
   };
-  const door = new Door({ security, clients, serve, refuse: (socket) => socket.end(NO_TLS).resume() });
+  const door = new Listener({ security, clients, serve, reject: (socket) => socket.end(NO_TLS).resume() });
   const server = createServer({ allowHalfOpen: true }, (accepted) => door.enter(accepted));
   return {
     listen: (wanted, host) =>

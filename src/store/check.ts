@@ -3,11 +3,11 @@ import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Membership } from '../cluster/membership.ts';
 import { type Database, NODE } from './database.ts';
-import { expectRoom } from './directory.ts';
+import { assertFreeSpace } from './directory.ts';
 import { FullDiskError, NoStoreError, StoreError, StoreInUseError } from './errors.ts';
 import { DATA_FILE } from './lmdb-store.ts';
 import type { Manifested } from './manifest.ts';
-import { openToRead } from './reading.ts';
+import { openReadOnly } from './reading.ts';
 
 /** The most damages that are reported. More of them say nothing new. */
 const MOST = 10;
@@ -42,7 +42,7 @@ export async function checkStore(path: string): Promise<Checked> {
   const damaged = (error: StoreError) => void damages.push(error);
   let contents: StoreContents | null = null;
   try {
-    const { manifest, database, close } = await openToRead(directory, damaged);
+    const { manifest, database, close } = await openReadOnly(directory, damaged);
     try {
       contents = { manifest, ...examine(database, damaged) };
     } finally {
@@ -59,7 +59,7 @@ export async function checkStore(path: string): Promise<Checked> {
     contents,
     damages: damages.slice(0, MOST),
     moreDamages: Math.max(0, damages.length - MOST),
-    lack: await expectRoom(directory).then(
+    lack: await assertFreeSpace(directory).then(
       () => null,
       (error: unknown) => (error instanceof FullDiskError ? error : null),
     ),

@@ -32,7 +32,7 @@ export const GENERATION = 'generation';
  */
 const MAP_BYTES = 2 ** 32;
 /** Records per transaction of a checkpoint. A transaction blocks the main thread, so keep it short. */
-export const CHECKPOINTED_AT_ONCE = 1_024;
+export const RECORDS_PER_CHECKPOINT_COMMIT = 1_024;
 
 /** `readAt`: only reads, through this link to the file, beside which LMDB makes its lock file. */
 export function openDatabase(file: string, durability: Durability, readAt: string | null = null) {
@@ -99,7 +99,7 @@ export async function checkpoint(
   const puts: (() => void)[] = [];
   for (const table of checkpoints) {
     for (const put of table)
-      if (puts.push(put) === CHECKPOINTED_AT_ONCE) await timed(commit(root, puts.splice(0)));
+      if (puts.push(put) === RECORDS_PER_CHECKPOINT_COMMIT) await timed(commit(root, puts.splice(0)));
   }
   if (puts.length > 0) await timed(commit(root, puts));
   progress.apply(progress.put(GENERATION, generation));

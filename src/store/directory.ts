@@ -50,7 +50,7 @@ export async function freeBytes(directory: string): Promise<number | null> {
 }
 
 /** Rejects with a FullDiskError if the disk is full. `cause`: the failure that this may explain. */
-export async function expectRoom(directory: string, cause?: unknown): Promise<void> {
+export async function assertFreeSpace(directory: string, cause?: unknown): Promise<void> {
   const { files, ffree } = await statfs(directory);
   const room = await freeBytes(directory);
   const lacks = (expected: string, found: number) =>

@@ -2,7 +2,7 @@ import { compareNames } from '../counter/name-order.ts';
 import { type Stored, valuesAlone } from '../engine/stored-page.ts';
 import { type Database, NODE } from './database.ts';
 import type { Damaged } from './reading.ts';
-import { openToRead } from './reading.ts';
+import { openReadOnly } from './reading.ts';
 
 /** Counters in one page. */
 const PAGE = 4_096;
@@ -13,7 +13,7 @@ const NO_REGISTER = { promise: null, vote: null, chosen: null };
  * how many there are.
  */
 export async function* storedValues(directory: string, damaged: Damaged) {
-  const { manifest, database, close } = await openToRead(directory, damaged);
+  const { manifest, database, close } = await openReadOnly(directory, damaged);
   try {
     const self = database.meta.read(NODE)?.membership?.self ?? manifest.identification.identity;
     let page = new Map<string, Stored>();

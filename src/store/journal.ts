@@ -35,7 +35,7 @@ const writer = new ByteWriter();
 
 const fileOf = (directory: string, generation: number) => join(directory, `journal-${generation % 2}`);
 
-export interface JournalPlace {
+export interface JournalLocation {
   readonly directory: string;
   /** The identity of the store. */
   readonly identity: string;
@@ -45,7 +45,7 @@ export interface JournalPlace {
 }
 
 export class Journal {
-  readonly #place: JournalPlace;
+  readonly #place: JournalLocation;
   /** Keys are generations modulo 2. */
   readonly #descriptors = new Map<number, number>();
   #generation: number;
@@ -53,7 +53,7 @@ export class Journal {
   #end = 0;
   #next = 0;
 
-  private constructor(place: JournalPlace, generation: number) {
+  private constructor(place: JournalLocation, generation: number) {
     this.#place = place;
     this.#generation = generation;
   }
@@ -62,7 +62,7 @@ export class Journal {
    * Begins `generation` with the entry that describes it. LMDB must have everything that its file holds.
    * `before`: number of entries in the generation before.
    */
-  static async begin(place: JournalPlace, generation: number, before: number): Promise<Journal> {
+  static async begin(place: JournalLocation, generation: number, before: number): Promise<Journal> {
     const journal = new Journal(place, generation - 1);
     journal.#next = before;
     try {
@@ -162,7 +162,7 @@ interface Generation extends Omit<Recovered, 'generation'> {
  * Reads the journal from `generation` on, the first one that LMDB may lack. Flushes it first: a killed
  * process may have left it in the page cache, and LMDB is about to rely on it.
  */
-export async function recover(place: JournalPlace, generation: number): Promise<Recovered> {
+export async function recover(place: JournalLocation, generation: number): Promise<Recovered> {
   if (place.durability === 'disk') await syncDirectory(place.directory);
   const older = await read(place, generation);
   if (older === null) throw damaged(place, generation, `generation ${generation} is missing`);
@@ -177,7 +177,7 @@ export async function recover(place: JournalPlace, generation: number): Promise<
 }
 
 /** Null if the generation has not begun. */
-async function read(place: JournalPlace, generation: number): Promise<Generation | null> {
+async function read(place: JournalLocation, generation: number): Promise<Generation | null> {
   const bytes = await readDurably(place, generation).catch((cause: NodeJS.ErrnoException) => {
     // The second file appears when the store is first opened.
     if (cause.code === 'ENOENT' && generation <= FIRST_GENERATION + 1) return null;
@@ -200,7 +200,7 @@ async function read(place: JournalPlace, generation: number): Promise<Generation
   return { before, entries: contents.length, transactions };
 }
 
-async function readDurably({ directory, durability }: JournalPlace, generation: number): Promise<Buffer> {
+async function readDurably({ directory, durability }: JournalLocation, generation: number): Promise<Buffer> {
   const file = await open(fileOf(directory, generation), durability === 'disk' ? 'r+' : 'r');
   try {
     if (durability === 'disk') await file.datasync();
@@ -210,7 +210,7 @@ async function readDurably({ directory, durability }: JournalPlace, generation: 
   }
 }
 
-function contentsOf(place: JournalPlace, generation: number, bytes: Buffer): Buffer[] {
+function contentsOf(place: JournalLocation, generation: number, bytes: Buffer): Buffer[] {
   const contents: Buffer[] = [];
   let end = 0;
   for (;;) {
@@ -227,7 +227,7 @@ function contentsOf(place: JournalPlace, generation: number, bytes: Buffer): Buf
 
 /** Searches behind `start` for a whole entry with a higher number than `number`. Null if there is none. */
 function laterEntry(
-  place: JournalPlace,
+  place: JournalLocation,
   bytes: Buffer,
   start: number,
   generation: number,
@@ -254,7 +254,7 @@ function endOfWritten(bytes: Buffer): number {
 
 /** Valid until the next call. */
 function entry(
-  place: JournalPlace,
+  place: JournalLocation,
   generation: number,
   number: number,
   encode: (to: ByteWriter) => void,
@@ -271,7 +271,7 @@ function entry(
 
 /** Null if the entry is missing or incomplete. */
 function contentAt(
-  place: JournalPlace,
+  place: JournalLocation,
   bytes: Buffer,
   at: number,
   generation: number,
@@ -285,13 +285,13 @@ function contentAt(
   return bytes.subarray(at + HEADER_BYTES, end);
 }
 
-function checksum({ identity }: JournalPlace, number: number, bytes: Buffer): number {
+function checksum({ identity }: JournalLocation, number: number, bytes: Buffer): number {
   return crc32(bytes, number === 0 ? 0 : crc32(identity));
 }
 
 /** Content with a valid checksum that cannot be decoded is damage too. */
 function decoded<T>(
-  place: JournalPlace,
+  place: JournalLocation,
   generation: number,
   number: number,
   content: Buffer,
@@ -306,7 +306,7 @@ function decoded<T>(
 }
 
 function damaged(
-  { directory }: JournalPlace,
+  { directory }: JournalLocation,
   generation: number,
   what: string,
   options?: ErrorOptions,

@@ -1,12 +1,12 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import type { NodeNames } from '../codec/node-names.ts';
+import type { NodeCodec } from '../codec/node-names.ts';
 import { interned, type NodeId } from '../paxos/ballot.ts';
 
 /**
  * Stores the name of each node once, so that records refer to it by a number, its place. Places are never
  * reused, so old records stay valid when the node list changes.
  */
-export class NodeDictionary implements NodeNames {
+export class NodeDictionary implements NodeCodec {
   readonly #nodes: NodeId[] = [];
   readonly #places = new Map<NodeId, number>();
   /** Number of entries that takeNew() has returned. */

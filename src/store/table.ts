@@ -17,7 +17,7 @@ import {
 } from './codec.ts';
 import { CorruptStoreError, StoreError } from './errors.ts';
 import { type Found, Memtable } from './memtable.ts';
-import { expectName } from './name.ts';
+import { assertValidName } from './name.ts';
 
 export interface KeyFormat<K> {
   /** Throws if `key` is invalid. */
@@ -32,7 +32,7 @@ export interface KeyFormat<K> {
 
 /** Ordered by their bytes in UTF-8. */
 export const nameKeys: KeyFormat<string> = {
-  check: expectName,
+  check: assertValidName,
   // Strings all the way: with `keyEncoding: 'binary'`, lmdb-js makes a Buffer of each key.
   encoding: {
     keyEncoder: {

@@ -2,13 +2,13 @@ import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { PeerMessage, Store } from '../engine/ports.ts';
 import {
-  CATCH_UP_AT_EASE,
-  CATCH_UP_EVERY,
-  CATCH_UP_PAUSE,
-  CATCH_UP_TIMEOUT,
-  CHANGES_A_PAGE,
-  CHOSEN_FLUSH_AFTER,
-  KNOWN_CHANGES_PAUSE,
+  CATCH_UP_BACKLOG_INTERVAL_TICKS,
+  CATCH_UP_IDLE_INTERVAL_TICKS,
+  CATCH_UP_INTERVAL_TICKS,
+  CATCH_UP_TIMEOUT_TICKS,
+  CHANGES_PER_PAGE,
+  CHOSEN_FLUSH_DELAY_TICKS,
+  KNOWN_CHANGES_INTERVAL_TICKS,
 } from '../limits.ts';
 import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { type Environment, majority } from '../paxos/environment.ts';
@@ -107,7 +107,7 @@ export class CatchUp {
     const gap = this.#gap;
     if (gap === null) return 'current';
     // A crash loses the last few chosen notices at every node, so a handful of missed votes means nothing.
-    const isShared = 1 + gap.peersBehind.size >= this.#majority && gap.missed < CHANGES_A_PAGE;
+    const isShared = 1 + gap.peersBehind.size >= this.#majority && gap.missed < CHANGES_PER_PAGE;
     return isShared ? 'recovering' : 'behind';
   }
 
@@ -152,7 +152,7 @@ export class CatchUp {
     this.#mayHaveMissed = true;
     // Other nodes may miss messages of the lost peer, and will ask this node for them. So its chosen votes
     // have to be among the changes. One flush serves all links that are lost together.
-    this.#flushIn ||= CHOSEN_FLUSH_AFTER;
+    this.#flushIn ||= CHOSEN_FLUSH_DELAY_TICKS;
   }
 
   receive(from: NodeId, message: CatchUpMessage): void {
@@ -199,9 +199,9 @@ export class CatchUp {
 
   /** Ticks between two questions without a cut. */
   get #pause(): number {
-    if (!this.#allPeersUp) return CATCH_UP_EVERY;
-    if (this.#unfinished.size > 0) return CATCH_UP_PAUSE;
-    return this.#unreported.size > 0 ? CATCH_UP_EVERY : CATCH_UP_AT_EASE;
+    if (!this.#allPeersUp) return CATCH_UP_INTERVAL_TICKS;
+    if (this.#unfinished.size > 0) return CATCH_UP_BACKLOG_INTERVAL_TICKS;
+    return this.#unreported.size > 0 ? CATCH_UP_INTERVAL_TICKS : CATCH_UP_IDLE_INTERVAL_TICKS;
   }
 
   /** The next peer to ask: one with more pages, then one with untold changes, then each live one in turn. */
@@ -230,7 +230,7 @@ export class CatchUp {
 
   #answer(to: NodeId, since: number): void {
     const { store } = this.#options;
-    const page = store.changes(since, CHANGES_A_PAGE);
+    const page = store.changes(since, CHANGES_PER_PAGE);
     const until = page.at(-1)?.number ?? since;
     // Later changes reach the peer over its link. Without this limit it could chase a busy node forever.
     const horizon = this.#horizons.get(to) ?? 0;
@@ -262,7 +262,7 @@ export class CatchUp {
       if (isBehind && this.#options.environment.alive.has(from)) this.#gap.peersBehind.add(from);
     }
     const pause = more && missing.size === 0 ? this.#putOff() : 0;
-    const page = { identity, until, more, missing, pause, ticksLeft: CATCH_UP_TIMEOUT };
+    const page = { identity, until, more, missing, pause, ticksLeft: CATCH_UP_TIMEOUT_TICKS };
     this.#pages.set(from, page);
     this.#review(from, page);
   }
@@ -278,7 +278,7 @@ export class CatchUp {
     this.#mayHaveMissed = false;
     // The node is out of service until it is done, and a rolling update waits for it.
     if (this.freshness === 'behind') return 0;
-    return isCaughtUp() ? KNOWN_CHANGES_PAUSE : CATCH_UP_PAUSE;
+    return isCaughtUp() ? KNOWN_CHANGES_INTERVAL_TICKS : CATCH_UP_BACKLOG_INTERVAL_TICKS;
   }
 
   /** Whether another peer was asked for this state. After a cut, several peers tell of the same votes. */

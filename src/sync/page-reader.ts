@@ -6,7 +6,7 @@ import { type BatchNumber, type CounterState, counts, dependsOnTime, valueIn } f
 import type { Schedule, Store } from '../engine/ports.ts';
 import type { CoreReply, Done } from '../engine/requests.ts';
 import { type Page, type Stored, storedPage } from '../engine/stored-page.ts';
-import { COUNTERS_A_READ, PAGES_AT_ONCE, RECENT_EXPIRY_MS } from '../limits.ts';
+import { COUNTERS_PER_READ, MAX_CONCURRENT_PAGE_READS, RECENT_EXPIRY_MS } from '../limits.ts';
 import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import type { RoundId } from '../paxos/message.ts';
@@ -103,7 +103,7 @@ export class PageReader {
 
   read(after: string | null, limit: number, done: (reply: PageReply) => void): void {
     const { environment, readTimeout } = this.#options;
-    if (this.#rounds.size >= PAGES_AT_ONCE) done({ type: 'overloaded' });
+    if (this.#rounds.size >= MAX_CONCURRENT_PAGE_READS) done({ type: 'overloaded' });
     else this.#begin({ after: after ?? '', limit, done, deadline: environment.now + readTimeout });
   }
 
@@ -193,7 +193,7 @@ export class PageReader {
   #page(after: string, limit: number): Page<Stored> | null {
     const { store, environment, isCaughtUp, load } = this.#options;
     if (environment.isVoter && !isCaughtUp()) return null;
-    return storedPage(store, after === '' ? null : after, Math.min(limit, COUNTERS_A_READ), load);
+    return storedPage(store, after === '' ? null : after, Math.min(limit, COUNTERS_PER_READ), load);
   }
 
   #evaluate(sequence: number, round: Round): void {

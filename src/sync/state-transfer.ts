@@ -1,7 +1,7 @@
 import { compareNames } from '../counter/name-order.ts';
 import { type Cache, EMPTY } from '../engine/cache.ts';
 import type { Adopted, CounterRegister, MemberMessage, Store, StoredCounter } from '../engine/ports.ts';
-import { SWEEP_REPEATS_AFTER } from '../limits.ts';
+import { TRANSFER_RETRY_TICKS } from '../limits.ts';
 import { compareBallots, compareVotes, type NodeId, startOf } from '../paxos/ballot.ts';
 import { isMajority, majority } from '../paxos/environment.ts';
 import { type PaceOptions, TransferPace } from './transfer-pace.ts';
@@ -127,7 +127,7 @@ export class StateTransfer {
   #ask(): void {
     const { environment, send } = this.#options;
     const { self, before, nodes, now, epoch } = environment;
-    this.#askAgainAt = now + SWEEP_REPEATS_AFTER;
+    this.#askAgainAt = now + TRANSFER_RETRY_TICKS;
     this.#askedAt = now;
     const after = this.#cursor ?? '';
     if (before.includes(self) && !this.#pages.has(self))

@@ -1,13 +1,13 @@
 import {
-  COUNTERS_A_NEW_PAGE,
-  COUNTERS_A_PAGE,
-  NEW_NODE_MAKES_UP_MS,
-  NEW_PAGE_EVERY_MS,
-  OLD_NODES_YIELD_FOR,
-  PAGES_GROW_BY,
-  PAUSES_OF_OLD_NODES,
-  SWEEP_REPEATS_AFTER,
+  COUNTERS_PER_JOIN_PAGE,
+  COUNTERS_PER_PAGE,
+  JOIN_MAX_BURST_MS,
+  JOIN_PAGE_INTERVAL_MS,
+  PAGE_SIZE_INCREMENT,
   TICK_MS,
+  TRANSFER_PAUSE_FACTOR,
+  TRANSFER_RETRY_TICKS,
+  TRANSFER_YIELD_TICKS,
 } from '../limits.ts';
 
 export interface PaceOptions {
@@ -33,13 +33,16 @@ export class TransferPace {
   /** The counters in the next page that this node reads, for itself or for another node. */
   nextPageSize(isForNewNode: boolean): number {
     this.#pagesRead += 1;
-    return Math.min(this.#pagesRead * PAGES_GROW_BY, isForNewNode ? COUNTERS_A_NEW_PAGE : COUNTERS_A_PAGE);
+    return Math.min(
+      this.#pagesRead * PAGE_SIZE_INCREMENT,
+      isForNewNode ? COUNTERS_PER_JOIN_PAGE : COUNTERS_PER_PAGE,
+    );
   }
 
   /** The cluster lacks a copy until a new node is whole, so its rate does not depend on the load. */
   ofNewNode(time: number): number {
     // The clock may have been set back.
-    const due = Math.max(Math.min(this.#due, time) + NEW_PAGE_EVERY_MS, time - NEW_NODE_MAKES_UP_MS);
+    const due = Math.max(Math.min(this.#due, time) + JOIN_PAGE_INTERVAL_MS, time - JOIN_MAX_BURST_MS);
     this.#due = this.#options.isInUse() ? due : time;
     return Math.max(0, Math.ceil((this.#due - time) / TICK_MS));
   }
@@ -48,7 +51,7 @@ export class TransferPace {
   ofOldNode(took: number): number {
     const { isInUse, isNewNodeBehind } = this.#options;
     if (!isInUse()) return 0;
-    if (isNewNodeBehind()) return OLD_NODES_YIELD_FOR;
-    return Math.min(SWEEP_REPEATS_AFTER, PAUSES_OF_OLD_NODES * Math.max(1, took));
+    if (isNewNodeBehind()) return TRANSFER_YIELD_TICKS;
+    return Math.min(TRANSFER_RETRY_TICKS, TRANSFER_PAUSE_FACTOR * Math.max(1, took));
   }
 }

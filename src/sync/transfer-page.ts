@@ -2,7 +2,7 @@
 import { compareNames } from '../counter/name-order.ts';
 import type { CounterState } from '../counter/state.ts';
 import type { NamedRegister, NamedVote } from '../engine/ports.ts';
-import { BYTES_A_PAGE } from '../limits.ts';
+import { BYTES_PER_PAGE } from '../limits.ts';
 import { compareVotes, epochOf, type VoteId } from '../paxos/ballot.ts';
 
 const SMALL_TOTAL = 2n ** 64n;
@@ -30,7 +30,7 @@ export function pageOfVotes(found: readonly NamedVote[], pageSize: number) {
 /** The same with states. The page ends earlier if they are large. */
 export function pageOfStates(found: readonly NamedRegister[], pageSize: number, epoch: number) {
   const counters: TransferredCounter[] = [];
-  let bytesLeft = BYTES_A_PAGE;
+  let bytesLeft = BYTES_PER_PAGE;
   for (const { counter, register } of found) {
     const { chosen } = register;
     // A node that was not asked to vote has the latest state only as a chosen vote. The receiver needs that state.

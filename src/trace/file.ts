@@ -59,7 +59,7 @@ export class TraceFile {
   }
 
   /** Moves the clock past `clock`, because later events may depend on the sender's events. */
-  hear(clock: number): void {
+  observe(clock: number): void {
     if (clock > this.#clock) this.#clock = clock;
   }
 

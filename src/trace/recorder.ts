@@ -30,7 +30,7 @@ type Replied = Extract<OutputEffect, { type: 'reply' }>;
  * Notes the effects that a loop carries out as events of a trace. The roles do not know of it. A frame, a
  * write or an answer leaves only after the events before it have been flushed.
  */
-export class Tracing {
+export class TraceRecorder {
   readonly #tracer: Tracer;
   readonly #self: NodeId;
   /** An answer leaves at the end of this turn. */

@@ -8,30 +8,30 @@ import type { NodeId } from '../paxos/ballot.ts';
 import { Channel } from './channel.ts';
 import {
   type Admit,
+  checkHello,
   decodeHello,
   dials,
   encodeHello,
   FORBIDDEN,
-  HELLO_FIELD,
-  type HeardHello,
+  HELLO_HEADER,
+  type Hello,
   hello,
-  judgeHello,
   LINK_PROTOCOL,
   type LinkSettings,
-  type Refusal,
+  type Rejection,
   UNCONFIGURED,
 } from './hello.ts';
 
 /** The configured node that accepts links. */
-export interface Host {
+export interface LinkHost {
   readonly settings: LinkSettings;
   /** Ticks that the peer has to confirm the link after this node's hello. */
   readonly handshake: number;
-  established(channel: Channel, hello: HeardHello): void;
+  established(channel: Channel, hello: Hello): void;
 }
 
 /** This node's memory of its peers, with or without a config. */
-export interface Acquaintance {
+export interface PeerRegistry {
   /** Called for each hello, and again before a link opens. */
   readonly admit: Admit;
   /**
@@ -42,9 +42,9 @@ export interface Acquaintance {
 }
 
 /** The verdict on a hello. `answer` is this node's own hello, null if it has no config. */
-export type Judgement = { readonly answer: string | null } & (
-  | { readonly refusal: Refusal }
-  | { readonly refusal: null; readonly host: Host; readonly hello: HeardHello }
+export type Verdict = { readonly answer: string | null } & (
+  | { readonly refusal: Rejection }
+  | { readonly refusal: null; readonly host: LinkHost; readonly hello: Hello }
 );
 
 interface Caller {
@@ -52,28 +52,28 @@ interface Caller {
   ticks: number;
 }
 
-export class Reception {
+export class LinkAcceptor {
   readonly #callers = new Set<Caller>();
-  readonly #host: () => Host | null;
-  readonly #acquaintance: Acquaintance;
+  readonly #host: () => LinkHost | null;
+  readonly #acquaintance: PeerRegistry;
   readonly #security: Security;
 
   /** `host` returns null while this node has no config. */
-  constructor(host: () => Host | null, acquaintance: Acquaintance, security: Security) {
+  constructor(host: () => LinkHost | null, acquaintance: PeerRegistry, security: Security) {
     this.#host = host;
     this.#acquaintance = acquaintance;
     this.#security = security;
   }
 
-  judge({ headers }: IncomingMessage): Judgement {
+  judge({ headers }: IncomingMessage): Verdict {
     const host = this.#host();
-    const said = decodeHello(headers[HELLO_FIELD]);
+    const said = decodeHello(headers[HELLO_HEADER]);
     if ('reason' in said) return { answer: null, refusal: host === null ? NO_CONFIG : said };
     const { admit, known } = this.#acquaintance;
     if (host === null) return { answer: null, refusal: admit(said) ?? NO_CONFIG };
     const { settings } = host;
     const answer = encodeHello(hello(settings, said.from, known(said.from, said.id)));
-    const refusal = judgeHello(settings, said, admit);
+    const refusal = checkHello(settings, said, admit);
     if (refusal !== null) return { answer, refusal };
     if (settings.nodes.includes(said.from)) return { answer, refusal, host, hello: said };
     const reason = `${said.from} is not in the config of ${settings.self}`;
@@ -84,14 +84,14 @@ export class Reception {
   accept(request: IncomingMessage, socket: Duplex, early: Buffer): void {
     // The channel handles the `close` that follows.
     socket.on('error', () => {});
-    const stranger = this.#security.refusal(request.socket);
+    const stranger = this.#security.rejectionReason(request.socket);
     if (stranger !== null) {
       refuse(socket, { status: FORBIDDEN, reason: stranger }, {});
       return;
     }
     const judgement = this.judge(request);
     const answer: Record<string, string> = {};
-    if (judgement.answer !== null) answer[HELLO_FIELD] = judgement.answer;
+    if (judgement.answer !== null) answer[HELLO_HEADER] = judgement.answer;
     if (judgement.refusal !== null) {
       refuse(socket, judgement.refusal, answer);
       return;
@@ -138,14 +138,18 @@ export class Reception {
   }
 }
 
-const NO_CONFIG: Refusal = { status: UNCONFIGURED, reason: 'not configured' };
+const NO_CONFIG: Rejection = { status: UNCONFIGURED, reason: 'not configured' };
 
 function headOf(status: number, fields: Readonly<Record<string, string>>): string {
   const lines = Object.entries(fields).map(([name, value]) => `${name}: ${value}\r\n`);
   return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}\r\n`;
 }
 
-function refuse(socket: Duplex, { status, reason }: Refusal, answer: Readonly<Record<string, string>>): void {
+function refuse(
+  socket: Duplex,
+  { status, reason }: Rejection,
+  answer: Readonly<Record<string, string>>,
+): void {
   const text = `${reason}\n`;
   const fields = {
     Connection: 'close',

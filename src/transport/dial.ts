@@ -6,22 +6,22 @@ import { nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { RememberedInstance } from '../cluster/instance.ts';
 import { beat } from '../codec/frame.ts';
-import { StrangerError } from '../net/challenge-response.ts';
+import { PeerAuthError } from '../net/challenge-response.ts';
 import type { Security } from '../net/security.ts';
 import { Channel } from './channel.ts';
 import type { LinkFailure } from './failures.ts';
 import {
   type Admit,
+  checkHello,
   decodeHello,
   encodeHello,
   FORBIDDEN,
-  HELLO_FIELD,
-  type HeardHello,
+  HELLO_HEADER,
+  type Hello,
   hello,
-  judgeHello,
   LINK_PROTOCOL,
   type LinkSettings,
-  type Refusal,
+  type Rejection,
 } from './hello.ts';
 import { ownAddress, peerUrl } from './hosts.ts';
 
@@ -35,7 +35,7 @@ export interface DialOptions {
   /** The peer has answered: its machine first, and then for each step that secures the connection. The hellos come last. */
   readonly connected: () => void;
   /** Both sides have admitted each other. */
-  readonly established: (channel: Channel, hello: HeardHello) => void;
+  readonly established: (channel: Channel, hello: Hello) => void;
   readonly failed: (failure: LinkFailure) => void;
 }
 
@@ -68,7 +68,7 @@ export function dial(options: DialOptions): Attempt {
       stream = request(opened);
     },
     (error: Error) =>
-      fail({ status: error instanceof StrangerError ? FORBIDDEN : null, reason: error.message }),
+      fail({ status: error instanceof PeerAuthError ? FORBIDDEN : null, reason: error.message }),
   );
 
   function fail(failure: LinkFailure): void {
@@ -91,7 +91,7 @@ export function dial(options: DialOptions): Attempt {
       headers: {
         connection: 'Upgrade',
         upgrade: LINK_PROTOCOL,
-        [HELLO_FIELD]: encodeHello(hello(settings, peer, options.known)),
+        [HELLO_HEADER]: encodeHello(hello(settings, peer, options.known)),
       },
     });
     request.on('request', (sent: ClientRequest) => {
@@ -105,7 +105,7 @@ export function dial(options: DialOptions): Attempt {
     request.on('close', () => fail({ status: null, reason: 'connection lost' }));
     request.once('response', ({ statusCode, headers }: Pick<Response, 'statusCode' | 'headers'>) => {
       // A refusal may carry a hello too. It can tell this node that the peer knows it by another store.
-      const said = decodeHello(headers[HELLO_FIELD]);
+      const said = decodeHello(headers[HELLO_HEADER]);
       if (!settled && !('reason' in said)) refuse(said);
       if (!settled) readRefusal(request, (reason) => fail({ status: statusCode, reason }));
     });
@@ -113,7 +113,7 @@ export function dial(options: DialOptions): Attempt {
   }
 
   function greet(connection: Socket, { headers }: IncomingMessage, early: Buffer): void {
-    const said = decodeHello(headers[HELLO_FIELD]);
+    const said = decodeHello(headers[HELLO_HEADER]);
     if ('reason' in said) {
       fail(said);
       return;
@@ -131,9 +131,9 @@ export function dial(options: DialOptions): Attempt {
     options.established(channel, said);
   }
 
-  function refuse(said: HeardHello): Refusal | null {
+  function refuse(said: Hello): Rejection | null {
     if (said.from !== peer) return { status: 409, reason: `expected ${peer}, but ${said.from} answered` };
-    return judgeHello(settings, said, options.admit);
+    return checkHello(settings, said, options.admit);
   }
 
   return { abandon: (reason) => fail({ status: null, reason }) };

@@ -1,14 +1,14 @@
 /** Keeps a link to one peer open: dials, and dials again after a loss or a failure. */
 
-import type { Acquaintance } from './accept.ts';
+import type { PeerRegistry } from './accept.ts';
 import { type Attempt, type DialOptions, dial } from './dial.ts';
-import type { Pace } from './pace.ts';
+import type { LinkTimings } from './timings.ts';
 
 export interface DialerOptions extends Omit<DialOptions, 'known' | 'connected'> {
   /** A function, because the pace changes with the number of nodes. */
-  readonly pace: () => Pace;
+  readonly pace: () => LinkTimings;
   readonly random: () => number;
-  readonly known: Acquaintance['known'];
+  readonly known: PeerRegistry['known'];
 }
 
 type State =

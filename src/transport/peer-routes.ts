@@ -9,14 +9,14 @@ import { addressSchema, configurationSchema, factsSchema, parseJson } from '../c
 import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import type { Security } from '../net/security.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import type { Reception } from './accept.ts';
+import type { LinkAcceptor } from './accept.ts';
 import { INVITATION_PATH, type Invitation } from './gossip.ts';
-import { HELLO_PATH } from './greeting.ts';
-import { FORBIDDEN, HELLO_FIELD, LINK_PROTOCOL, type Refusal } from './hello.ts';
-import { type Asked, QUESTION_PATH, questionSchema } from './questions.ts';
+import { FORBIDDEN, HELLO_HEADER, LINK_PROTOCOL, type Rejection } from './hello.ts';
+import { HELLO_PATH } from './hello-exchange.ts';
+import { QUERY_PATH, type QueryHandler, querySchema } from './queries.ts';
 
 /** Takes an invitation to a cluster, or refuses it. `status` and `reason` are the answer. */
-export type Invited = (invitation: Invitation) => Promise<Refusal>;
+export type Invited = (invitation: Invitation) => Promise<Rejection>;
 
 const invitationSchema = z.object({
   address: addressSchema,
@@ -28,10 +28,10 @@ const invitationSchema = z.object({
 interface PeerRoutesOptions {
   readonly nonce: string;
   readonly id: () => NodeId;
-  readonly reception: Reception;
+  readonly reception: LinkAcceptor;
   readonly security: Security;
   readonly invited: Invited;
-  readonly asked: Asked | undefined;
+  readonly onQuery: QueryHandler | undefined;
 }
 
 export const NONCE_PATH = '/peer/nonce';
@@ -39,10 +39,10 @@ export const ID_PATH = '/peer/id';
 
 export function addPeerRoutes(
   router: Router,
-  { nonce, id, reception, security, invited, asked }: PeerRoutesOptions,
+  { nonce, id, reception, security, invited, onQuery: asked }: PeerRoutesOptions,
 ): void {
   router.use('/peer', (ctx, next) => {
-    const refusal = security.refusal(ctx.req.socket);
+    const refusal = security.rejectionReason(ctx.req.socket);
     if (refusal === null) return next();
     ctx.status = FORBIDDEN;
     ctx.body = `${refusal}\n`;
@@ -50,7 +50,7 @@ export function addPeerRoutes(
   });
   router.get(HELLO_PATH, (ctx) => {
     const { answer, refusal } = reception.judge(ctx.req);
-    if (answer !== null) ctx.set(HELLO_FIELD, answer);
+    if (answer !== null) ctx.set(HELLO_HEADER, answer);
     ctx.status = refusal?.status ?? 200;
     ctx.body = `${refusal?.reason ?? 'hello'}\n`;
   });
@@ -74,14 +74,18 @@ export function addPeerRoutes(
     ctx.body = `${reason}\n`;
   });
   if (asked === undefined) return;
-  router.post(QUESTION_PATH, async (ctx) => {
-    const question = await bodyOf(ctx.req, questionSchema, 'question');
+  router.post(QUERY_PATH, async (ctx) => {
+    const question = await bodyOf(ctx.req, querySchema, 'question');
     ctx.status = 'status' in question ? question.status : 200;
     ctx.body = 'status' in question ? `${question.reason}\n` : await asked(question);
   });
 }
 
-async function bodyOf<T>(request: IncomingMessage, schema: z.ZodType<T>, what: string): Promise<T | Refusal> {
+async function bodyOf<T>(
+  request: IncomingMessage,
+  schema: z.ZodType<T>,
+  what: string,
+): Promise<T | Rejection> {
   // Without this field, a body could be endless.
   const length = Number(request.headers['content-length'] ?? Infinity);
   if (!(length <= MAX_INVITATION_BODY)) {

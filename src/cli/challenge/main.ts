@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { idArgument, type Settings, settingOptions } from '../../settings.ts';
-import { tryStore } from '../../store/trial.ts';
+import { checkFileSystem } from '../../store/trial.ts';
 import { runNode, runProgram } from '../run.ts';
 import { choosePlace, extractionKey, places } from './data-directory.ts';
 
@@ -45,7 +45,7 @@ async function findPlace(id: string): Promise<string> {
     environment: process.env,
     cwd: workingDirectory(),
   });
-  return choosePlace({ places: candidates, id, uid, attempt: tryStore });
+  return choosePlace({ places: candidates, id, uid, attempt: checkFileSystem });
 }
 
 function workingDirectory(): string | null {

@@ -1,6 +1,6 @@
 /** The operations on one counter. */
 import {
-  KEY_LIVES_MS,
+  KEY_RETENTION_MS,
   MAX_DIGITS,
   MAX_INCREMENT_BODY,
   MAX_LIMITS,
@@ -27,7 +27,7 @@ export const idempotencyKey = {
   name: 'Idempotency-Key',
   in: 'header',
   description: `Makes a repeat safe: the request counts once, and a repeat gets the first answer. The key is a new
-UUIDv7. A counter remembers it for at least ${KEY_LIVES_MS / 1_000} seconds. One key can serve many requests: add a number
+UUIDv7. A counter remembers it for at least ${KEY_RETENTION_MS / 1_000} seconds. One key can serve many requests: add a number
 that grows, and send it only after the answer to the number before. \`X-Idempotency-Key\` means the same.`,
   schema: { type: 'string', pattern: `^"?${UUID7}(/[1-9][0-9]{0,14})?"?$` },
   example: '"0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d/1"',

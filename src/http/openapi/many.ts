@@ -2,10 +2,10 @@
 
 import { RESTORE_OUTCOMES } from '../../api/backup.ts';
 import {
-  COUNTERS_A_BATCH,
-  COUNTERS_A_LIST,
-  COUNTERS_A_READ,
-  COUNTERS_AN_IMPORT,
+  COUNTERS_PER_BATCH,
+  COUNTERS_PER_IMPORT,
+  COUNTERS_PER_LIST,
+  COUNTERS_PER_READ,
   MAX_IMPORT_BODY,
   MAX_IMPORT_DIGITS,
   MAX_NAME_BYTES,
@@ -37,7 +37,7 @@ counter are then added up first. Counter-Outcome is that of all lines, or unknow
   parameters: [idempotencyKey],
   requestBody: {
     required: true,
-    description: `1 to ${COUNTERS_A_BATCH} lines in at most ${MAX_IMPORT_BODY} bytes, as text or as JSON. Names in text are percent-encoded. The \`Content-Type\` does not matter.`,
+    description: `1 to ${COUNTERS_PER_BATCH} lines in at most ${MAX_IMPORT_BODY} bytes, as text or as JSON. Names in text are percent-encoded. The \`Content-Type\` does not matter.`,
     content: {
       'text/plain': { schema: TEXT, example: 'apples 5\nshop%2Fpears 7\n' },
       'application/x-ndjson': { schema: TEXT, example: '{"name": "apples", "amount": "5"}\n' },
@@ -84,7 +84,7 @@ const list = {
       name: 'limit',
       in: 'query',
       description: 'How many counters a page has at most.',
-      schema: { type: 'integer', minimum: 1, maximum: COUNTERS_A_LIST, default: COUNTERS_A_LIST },
+      schema: { type: 'integer', minimum: 1, maximum: COUNTERS_PER_LIST, default: COUNTERS_PER_LIST },
       example: 100,
     },
     {
@@ -121,7 +121,7 @@ const list = {
     400: refused(
       400,
       'A parameter is malformed or unknown.',
-      `limit must be a number from 1 to ${COUNTERS_A_LIST}; got "0"`,
+      `limit must be a number from 1 to ${COUNTERS_PER_LIST}; got "0"`,
     ),
     503: refused(
       503,
@@ -167,7 +167,7 @@ const exportPage = {
       name: 'limit',
       in: 'query',
       description: 'How many counters a page has at most.',
-      schema: { type: 'integer', minimum: 1, maximum: COUNTERS_A_READ, default: COUNTERS_A_READ },
+      schema: { type: 'integer', minimum: 1, maximum: COUNTERS_PER_READ, default: COUNTERS_PER_READ },
       example: 100,
     },
     {
@@ -193,7 +193,7 @@ const exportPage = {
     400: refused(
       400,
       'A parameter is malformed.',
-      `limit must be a number from 1 to ${COUNTERS_A_READ}; got "0"`,
+      `limit must be a number from 1 to ${COUNTERS_PER_READ}; got "0"`,
     ),
     503: refused(
       503,
@@ -215,7 +215,7 @@ transaction, but safe to retry at any node.`,
     content: {
       'application/json': {
         schema: object(
-          { counters: { type: 'array', maxItems: COUNTERS_AN_IMPORT, items: RECORD } },
+          { counters: { type: 'array', maxItems: COUNTERS_PER_IMPORT, items: RECORD } },
           { overwrite: { type: 'boolean', default: false, description: 'Replace existing counters.' } },
         ),
         example: { counters: [APPLES, PEARS] },

@@ -1,6 +1,6 @@
 /** The operations on nodes, and the documents for developers. */
 import manifest from '../../../package.json' with { type: 'json' };
-import { MAX_CONFIG_BODY, MAX_NODES, PENDING_LOOKED_AT } from '../../limits.ts';
+import { MAX_CONFIG_BODY, MAX_NODES, MAX_PENDING_SCAN } from '../../limits.ts';
 import { BOUNDS } from '../../observe/histogram.ts';
 import { PROBLEMS, typeOf } from '../problems.ts';
 import {
@@ -175,7 +175,7 @@ const status = {
           led: { ...COUNT, description: 'How many of those in memory the node leads.' },
           pending: {
             ...COUNT,
-            maximum: PENDING_LOOKED_AT,
+            maximum: MAX_PENDING_SCAN,
             description: 'How many have increments that are recorded at this node and not counted yet.',
           },
           waiting: { ...COUNT, description: 'Requests that have no outcome yet.' },

@@ -4,7 +4,7 @@ import type { Log } from './log.ts';
 const PAUSE_MS = 60_000;
 
 /** A log for events that can happen with each request or message. `omitted` counts those that were left out before. */
-export function seldom(log: Log, clock: () => number = () => performance.now()): Log {
+export function throttled(log: Log, clock: () => number = () => performance.now()): Log {
   const events = new Map<string, { readonly at: number; omitted: number }>();
   return (level, event, fields = {}) => {
     const about = `${event} ${fields.peer ?? ''}`;

@@ -1,20 +1,20 @@
 /** Short HTTP requests to peers, outside the links. */
 import got, { RequestError } from 'got';
 import type { Address } from '../cluster/configuration.ts';
-import { MAX_PEER_ANSWER, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
-import { StrangerError } from '../net/challenge-response.ts';
+import { MAX_PEER_RESPONSE_BYTES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
+import { PeerAuthError } from '../net/challenge-response.ts';
 import { OPEN, type Security } from '../net/security.ts';
-import { FORBIDDEN, HELLO_FIELD } from './hello.ts';
+import { FORBIDDEN, HELLO_HEADER } from './hello.ts';
 import { peerUrl } from './hosts.ts';
 
-export interface Answered {
+export interface PeerResponse {
   readonly status: number;
   readonly body: string;
   /** The peer's hello, still encoded. */
   readonly hello: unknown;
 }
 
-export interface Inquiry {
+export interface PeerRequest {
   /** The body of a POST. Without it the request is a GET. */
   readonly json?: unknown;
   readonly hello?: string;
@@ -23,29 +23,33 @@ export interface Inquiry {
 }
 
 /**
- * Never rejects. Null if no answer came in time, or one of more than MAX_PEER_ANSWER bytes. The status is also
+ * Never rejects. Null if no answer came in time, or one of more than MAX_PEER_RESPONSE_BYTES bytes. The status is also
  * FORBIDDEN if this node did not ask, because the other one cannot prove to be a node of the cluster.
  */
-export type Inquire = (node: Address, path: string, inquiry?: Inquiry) => Promise<Answered | null>;
+export type RequestPeer = (
+  node: Address,
+  path: string,
+  inquiry?: PeerRequest,
+) => Promise<PeerResponse | null>;
 
-export interface Inquiries {
-  readonly inquire: Inquire;
+export interface PeerClient {
+  readonly requestPeer: RequestPeer;
   /** Aborts open requests and waits until they have ended. */
   close(): Promise<void>;
 }
 
-export function createInquiries(security: Security = OPEN): Inquiries {
+export function createPeerClient(security: Security = OPEN): PeerClient {
   const agent = { http: security.agent({ keepAlive: false }) };
   const closing = new AbortController();
   const underWay = new Set<Promise<unknown>>();
 
-  async function ask(node: Address, path: string, inquiry: Inquiry): Promise<Answered | null> {
+  async function ask(node: Address, path: string, inquiry: PeerRequest): Promise<PeerResponse | null> {
     const { json, hello, authorization, timeoutMs = PEER_REQUEST_TIMEOUT_MS } = inquiry;
     const tooLong = new AbortController();
     try {
       const request = got(peerUrl(node, path), {
         ...(json === undefined ? {} : { method: 'POST', json }),
-        headers: { [HELLO_FIELD]: hello, authorization },
+        headers: { [HELLO_HEADER]: hello, authorization },
         retry: { limit: 0 },
         timeout: { request: timeoutMs },
         decompress: false,
@@ -55,20 +59,20 @@ export function createInquiries(security: Security = OPEN): Inquiries {
         signal: AbortSignal.any([closing.signal, tooLong.signal]),
       });
       request.on('downloadProgress', ({ transferred }) => {
-        if (transferred > MAX_PEER_ANSWER) tooLong.abort();
+        if (transferred > MAX_PEER_RESPONSE_BYTES) tooLong.abort();
       });
       const { statusCode, body, headers } = await request;
-      return { status: statusCode, body, hello: headers[HELLO_FIELD] };
+      return { status: statusCode, body, hello: headers[HELLO_HEADER] };
     } catch (error) {
       const cause = error instanceof RequestError ? error.cause : null;
-      if (!(cause instanceof StrangerError)) return null;
+      if (!(cause instanceof PeerAuthError)) return null;
       const body = `${node} cannot prove to be a node of this cluster: ${cause.message}`;
       return { status: FORBIDDEN, body, hello: undefined };
     }
   }
 
   return {
-    inquire(node, path, inquiry = {}) {
+    requestPeer(node, path, inquiry = {}) {
       const asked = ask(node, path, inquiry).finally(() => underWay.delete(asked));
       underWay.add(asked);
       return asked;

@@ -1,15 +1,15 @@
 import test from 'ava';
-import { MAX_PEER_ANSWER } from '../../src/limits.ts';
-import { createInquiries } from '../../src/transport/inquiry.ts';
+import { MAX_PEER_RESPONSE_BYTES } from '../../src/limits.ts';
+import { createPeerClient } from '../../src/transport/peer-client.ts';
 import { startNode } from './nodes.ts';
 import { serve } from './raw.ts';
 
 test('an answer is taken as it is, if it is not longer than one of a peer can be', async (t) => {
-  const inquiries = createInquiries();
+  const inquiries = createPeerClient();
   const answers = [
     'nonce',
-    'x'.repeat(MAX_PEER_ANSWER),
-    'x'.repeat(MAX_PEER_ANSWER + 1),
+    'x'.repeat(MAX_PEER_RESPONSE_BYTES),
+    'x'.repeat(MAX_PEER_RESPONSE_BYTES + 1),
     'x'.repeat(5_000_000),
   ];
   const stub = await serve('127.0.0.1', {
@@ -19,9 +19,9 @@ test('an answer is taken as it is, if it is not longer than one of a peer can be
   });
   const lengths: (number | null)[] = [];
   for (const index of answers.keys()) {
-    lengths.push((await inquiries.inquire(stub.node, `/${index}`))?.body.length ?? null);
+    lengths.push((await inquiries.requestPeer(stub.node, `/${index}`))?.body.length ?? null);
   }
-  t.deepEqual(lengths, [5, MAX_PEER_ANSWER, null, null]);
+  t.deepEqual(lengths, [5, MAX_PEER_RESPONSE_BYTES, null, null]);
   await inquiries.close();
   stub.close();
 });

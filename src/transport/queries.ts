@@ -5,17 +5,17 @@ import type { Address } from '../cluster/configuration.ts';
 import { addressSchema, idSchema, parseJson } from '../codec/configuration.ts';
 import { PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { instanceSchema } from './hello.ts';
-import type { Inquire } from './inquiry.ts';
+import type { RequestPeer } from './peer-client.ts';
 
-export const QUESTION_PATH = '/peer/question';
+export const QUERY_PATH = '/peer/query';
 
-export const questionSchema = z.discriminatedUnion('type', [
+export const querySchema = z.discriminatedUnion('type', [
   /** Can the receiver join a cluster? With `reservedBy`, it must stay able to: that node is about to propose it. */
   z.object({ type: z.literal('joinStatus'), reservedBy: addressSchema.nullable() }),
   /** Does the receiver hear another process of the node `id`? With `isLinked`, it must hear no earlier one any more. */
   z.object({ type: z.literal('cloneCheck'), id: idSchema, instance: instanceSchema, isLinked: z.boolean() }),
 ]);
-export type PeerQuestion = z.infer<typeof questionSchema>;
+export type PeerQuery = z.infer<typeof querySchema>;
 
 export const joinStatusSchema = z.object({
   /** The address that the node goes by. Null if it takes no part in a cluster. */
@@ -35,17 +35,17 @@ export const cloneReportSchema = z.object({
 });
 export type CloneReport = z.infer<typeof cloneReportSchema>;
 
-export type Asked = (question: PeerQuestion) => Promise<JoinStatus | CloneReport>;
+export type QueryHandler = (question: PeerQuery) => Promise<JoinStatus | CloneReport>;
 
 /** Null if the node does not answer in time. */
-export async function askPeer<T>(
-  inquire: Inquire,
+export async function queryPeer<T>(
+  requestPeer: RequestPeer,
   node: Address,
-  question: PeerQuestion,
+  question: PeerQuery,
   schema: z.ZodType<T>,
   timeoutMs = PEER_REQUEST_TIMEOUT_MS,
 ): Promise<T | null> {
-  const answer = await inquire(node, QUESTION_PATH, { json: question, timeoutMs });
+  const answer = await requestPeer(node, QUERY_PATH, { json: question, timeoutMs });
   try {
     return answer?.status === 200 ? parseJson(schema, 'answer', answer.body) : null;
   } catch (error) {

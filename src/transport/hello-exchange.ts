@@ -1,7 +1,7 @@
 /** Exchanges hellos without opening a link: before a node joins its cluster, and while a link is down. */
 
 import type { Address } from '../cluster/configuration.ts';
-import type { Acquaintance } from './accept.ts';
+import type { PeerRegistry } from './accept.ts';
 import {
   type Admit,
   decodeHello,
@@ -9,26 +9,26 @@ import {
   FORBIDDEN,
   hello,
   type LinkSettings,
-  type Refusal,
+  type Rejection,
   TOO_EARLY,
   UNCONFIGURED,
 } from './hello.ts';
-import type { Inquire } from './inquiry.ts';
+import type { RequestPeer } from './peer-client.ts';
 
 /** A peer's answer to a hello. */
-export type GreetingResult = 'admitted' | 'unconfigured' | Refusal;
+export type HelloResult = 'admitted' | 'unconfigured' | Rejection;
 /** `silent`: no answer in time, or not from a node of Quorate. */
-export type Greeting = GreetingResult | 'silent';
+export type HelloOutcome = HelloResult | 'silent';
 
-export type Greet = (peer: Address) => Promise<Greeting>;
+export type SendHello = (peer: Address) => Promise<HelloOutcome>;
 
-export interface GreetingOptions {
+export interface HelloSenderOptions {
   readonly settings: LinkSettings;
-  readonly inquire: Inquire;
+  readonly requestPeer: RequestPeer;
   readonly admit: Admit;
-  readonly known: Acquaintance['known'];
+  readonly known: PeerRegistry['known'];
   /** Receives each peer's latest answer. */
-  readonly greetings: Map<Address, GreetingResult>;
+  readonly helloResults: Map<Address, HelloResult>;
 }
 
 export const HELLO_PATH = '/peer/hello';
@@ -36,9 +36,15 @@ export const HELLO_PATH = '/peer/hello';
 /** Characters of a refusal that are kept. */
 const MAX_REASON = 512;
 
-export function greeter({ settings, inquire, admit, known, greetings }: GreetingOptions): Greet {
+export function helloSender({
+  settings,
+  requestPeer,
+  admit,
+  known,
+  helloResults: greetings,
+}: HelloSenderOptions): SendHello {
   return async (peer) => {
-    const answer = await inquire(peer, HELLO_PATH, {
+    const answer = await requestPeer(peer, HELLO_PATH, {
       hello: encodeHello(hello(settings, peer, known(peer, null))),
     });
     if (answer === null) return 'silent';
@@ -55,7 +61,7 @@ export function greeter({ settings, inquire, admit, known, greetings }: Greeting
   };
 }
 
-function greetingOf(status: number, body: string): GreetingResult {
+function greetingOf(status: number, body: string): HelloResult {
   if (status < 400) return 'admitted';
   return status === UNCONFIGURED ? 'unconfigured' : { status, reason: body.slice(0, MAX_REASON).trim() };
 }
