@@ -25,6 +25,7 @@ const LAYERS = [
   'net',
   'observe',
   'bytes',
+  'error-codes',
   'limits',
 ];
 

@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'ava';
+import { ERRORS, PEER_REJECTED } from '../src/error-codes.ts';
 import { settingOptions } from '../src/settings.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -77,6 +78,16 @@ test('the reference has every option with its environment variable', (t) => {
   for (const { long, envVar } of settingOptions()) {
     t.regex(reference, new RegExp(`\`${long} [^\`]+\` +\\| \`${envVar}\``), `${long}`);
   }
+});
+
+test('the reference lists every error code with its status, and no others', (t) => {
+  const [, section = ''] = reference.split('\n### Error codes\n');
+  const [table = ''] = section.split('\n#');
+  const listed = [...table.matchAll(/^\| `([\w-]+)` +\| (\w+)/gm)].map(
+    ([, code, status]) => `${code} ${status}`,
+  );
+  const defined = Object.entries(ERRORS).map(([code, { status }]) => `${code} ${status}`);
+  t.deepEqual(listed, [...defined, `${PEER_REJECTED} varies`]);
 });
 
 test('the reference has every event of the log, and no other', (t) => {

@@ -38,6 +38,8 @@ export class Change {
   isInDoubt = false;
   /** Why there is no answer yet. */
   reason = 'the client waited for other requests';
+  /** The error code of the latest attempt. */
+  code = 'no-response';
 
   constructor(method: Change['method'], query: string, timeoutMs: number) {
     this.method = method;
@@ -86,10 +88,9 @@ export class Change {
 
   /** The error for a change without an answer: `Unknown` if a node may count it, otherwise `NotCounted`. */
   failure(reason: string): Error {
-    const why = reason.replace(/; nothing was changed$/, '');
     return this.isInDoubt
-      ? new Unknown(`the change may be counted once or not at all: ${why}`)
-      : new NotCounted(`nothing was changed: ${why}`);
+      ? new Unknown(`the write may or may not be applied; last attempt: ${reason}`)
+      : new NotCounted(this.code, `the write was not applied: ${reason}`);
   }
 
   #giveUp(call: Call): void {

@@ -58,7 +58,10 @@ export class Changes {
 
   async #call(begin: () => Promise<Written>): Promise<Written> {
     if (this.#calls >= MAX_CALLS)
-      throw new NotCounted(`nothing was changed: ${MAX_CALLS} calls wait for an answer already`);
+      throw new NotCounted(
+        'too-many-calls',
+        `nothing was changed: ${MAX_CALLS} calls wait for an answer already`,
+      );
     this.#calls += 1;
     try {
       return await begin();
@@ -82,8 +85,9 @@ export class Changes {
       change.isInDoubt = true;
       const reply = await this.#nodes.ask(turn, requestOf(path, change, key));
       const outcome = outcomeOf(reply);
-      const isKeyRefused = KEY_REFUSED.test(String(reply.members.type));
+      const isKeyRefused = KEY_REJECTED.includes(reply.code);
       change.reason = reply.reason;
+      change.code = reply.code;
       if (outcome === 'counted' || outcome === 'refused') {
         this.#keys.giveBack(name, key);
         if (outcome === 'counted') change.counted(addedOf(reply, change));
@@ -101,7 +105,7 @@ export class Changes {
   }
 }
 
-const KEY_REFUSED = /^\/problems\/key-(ahead|too-old|superseded)$/;
+const KEY_REJECTED = ['key-ahead', 'key-too-old', 'key-superseded'];
 
 function requestOf(path: string, { method, query, sum }: Change, { id, number }: Key): Request {
   const headers = { Accept: 'application/json', 'Idempotency-Key': `"${id}/${number}"` };
@@ -138,8 +142,13 @@ function addedOf({ headers, members }: Reply, { sum }: Change): Written {
   };
 }
 
-function refusalOf({ headers, members, reason }: Reply): OutOfBounds {
+function refusalOf({ code, headers, members, reason }: Reply): OutOfBounds {
   const { value, detail = reason } = members;
   const seconds = headers.get('Retry-After');
-  return new OutOfBounds(String(detail), BigInt(String(value)), seconds === null ? null : Number(seconds));
+  return new OutOfBounds(
+    code,
+    String(detail),
+    BigInt(String(value)),
+    seconds === null ? null : Number(seconds),
+  );
 }

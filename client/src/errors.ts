@@ -1,31 +1,45 @@
-/** A class for each outcome that a caller has to treat in its own way. */
+/** One error class for each outcome that callers handle differently. */
 
-/** The base of all errors of the client. A read that fails throws this one. */
+/** The base class of all client errors. Failed reads throw it directly. */
 export class QuorateError extends Error {
   override name = 'QuorateError';
+  /**
+   * A stable identifier to match on instead of the message. It is the node's error code, or one of the client's own:
+   * `invalid-argument`, `too-many-calls`, `no-response` or `bad-response`.
+   */
+  readonly code: string;
+
+  constructor(code: string, message: string) {
+    super(message);
+    this.code = code;
+  }
 }
 
-/** A bound or a limit left no room for the change. Nothing was changed. */
+/** A bound or a rate limit rejected the write. Nothing was changed. */
 export class OutOfBounds extends QuorateError {
   override name = 'OutOfBounds';
-  /** The value of the counter, which is unchanged. */
+  /** The counter's current value. */
   readonly value: bigint;
-  /** Seconds until the full window ends; null if no window caused the refusal. */
+  /** Seconds until the exhausted window resets; null if the rejection was not caused by a window. */
   readonly retryAfter: number | null;
 
-  constructor(message: string, value: bigint, retryAfter: number | null) {
-    super(message);
+  constructor(code: string, message: string, value: bigint, retryAfter: number | null) {
+    super(code, message);
     this.value = value;
     this.retryAfter = retryAfter;
   }
 }
 
-/** Nothing was changed, and nothing will be: the change may be made again. */
+/** The write was not applied and never will be, so it is safe to retry. */
 export class NotCounted extends QuorateError {
   override name = 'NotCounted';
 }
 
-/** The change may be counted once, even later, or not at all. To make it again could count it twice. */
+/** The write is applied once or not at all, possibly later. Retrying could apply it twice. */
 export class Unknown extends QuorateError {
   override name = 'Unknown';
+
+  constructor(message: string) {
+    super('outcome-unknown', message);
+  }
 }

@@ -26,6 +26,8 @@ export interface Reply {
   readonly text: string;
   /** The members of the JSON object in `text`; empty if `text` is no JSON object. */
   readonly members: Readonly<Record<string, unknown>>;
+  /** The error code, if the request failed. */
+  readonly code: string;
   /** For error messages: the node and its answer. */
   readonly reason: string;
 }
@@ -117,6 +119,7 @@ export class Nodes {
         headers,
         text,
         members,
+        code: codeOf(headers),
         reason: `${node.url} answered ${status}: ${detail}`,
       };
     } catch (error) {
@@ -124,7 +127,15 @@ export class Nodes {
         ? `${node.url} did not answer within ${Math.round(timeoutMs)} ms`
         : `${node.url} could not be reached: ${causeOf(error)}`;
       const isSent = !isBeforeSending(error);
-      return { status: 0, isSent, headers: new Headers(), text: '', members: {}, reason };
+      return {
+        status: 0,
+        isSent,
+        headers: new Headers(),
+        text: '',
+        members: {},
+        code: 'no-response',
+        reason,
+      };
     } finally {
       clearTimeout(timer);
     }
@@ -151,7 +162,10 @@ function baseOf(text: string): string {
   const isBase =
     url !== null && /^https?:$/.test(url.protocol) && url.search + url.hash + url.username === '';
   if (isBase) return url.href.replace(/\/+$/, '');
-  throw new QuorateError(`a node must be a URL like http://10.0.0.1:7777; got ${JSON.stringify(text)}`);
+  throw new QuorateError(
+    'invalid-argument',
+    `a node must be a URL like http://10.0.0.1:7777; got ${JSON.stringify(text)}`,
+  );
 }
 
 /** FNV-1a (Fowler, Noll and Vo), of characters. */
@@ -178,6 +192,11 @@ function causeOf(error: unknown): string {
 
 /** Characters of an answer in an error. */
 const SHOWN = 200;
+
+/** The error code of a response. One that doesn't come from a node, such as a proxy's error page, has none. */
+export function codeOf(headers: Headers): string {
+  return headers.get('Quorate-Error') ?? 'bad-response';
+}
 
 /** Milliseconds until the counter in a response expires; null if it has no TTL. */
 export function ttlOf(headers: Headers): number | null {

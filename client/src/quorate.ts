@@ -56,10 +56,16 @@ export class Quorate {
     ...options
   }: QuorateOptions) {
     if (!Array.isArray(nodes) || nodes.length === 0)
-      throw new QuorateError("nodes must be a list of the nodes' URLs, like ['http://10.0.0.1:7777']");
+      throw new QuorateError(
+        'invalid-argument',
+        "nodes must be a list of the nodes' URLs, like ['http://10.0.0.1:7777']",
+      );
     // A token that is invalid in a header would fail at each node in turn, as if none could be reached.
     if (token !== undefined && !/^[!-~]+$/.test(token))
-      throw new QuorateError('token must be one that `quorate tokens add` has printed, without white space');
+      throw new QuorateError(
+        'invalid-argument',
+        'token must be one that `quorate tokens add` has printed, without white space',
+      );
     this.#timeoutMs = timeOf('timeout', timeout, MIN_TIMEOUT_MS, MAX_TIMEOUT_MS);
     const attemptMs = timeOf('attemptTimeout', attemptTimeout, 1, MAX_ATTEMPT_TIMEOUT_MS);
     // A browser's `fetch` has to be called as a function of its window.
@@ -135,5 +141,8 @@ export class Quorate {
 
 function timeOf(name: string, milliseconds: number, least: number, most: number): number {
   if (milliseconds >= least && milliseconds <= most) return milliseconds;
-  throw new QuorateError(`${name} must be ${least} to ${most} milliseconds; got ${show(milliseconds)}`);
+  throw new QuorateError(
+    'invalid-argument',
+    `${name} must be ${least} to ${most} milliseconds; got ${show(milliseconds)}`,
+  );
 }

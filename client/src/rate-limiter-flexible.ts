@@ -35,7 +35,10 @@ export class RateLimiterQuorate extends StoreAbstract {
   constructor(options: RateLimiterQuorateOptions) {
     super(options);
     if (typeof options.storeClient?.add !== 'function')
-      throw new QuorateError('storeClient must be a client: new Quorate({ nodes: [...] })');
+      throw new QuorateError(
+        'invalid-argument',
+        'storeClient must be a client: new Quorate({ nodes: [...] })',
+      );
     this.#quorate = options.storeClient;
   }
 
@@ -71,5 +74,5 @@ export class RateLimiterQuorate extends StoreAbstract {
 /** Like the library's Redis store, accepts integers and strings of digits. */
 function amountOf(points: number | string): bigint {
   if (typeof points === 'string' ? /^[0-9]+$/.test(points) : Number.isInteger(points)) return BigInt(points);
-  throw new QuorateError(`points must be an integer; got ${points}`);
+  throw new QuorateError('invalid-argument', `points must be an integer; got ${points}`);
 }

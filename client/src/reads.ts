@@ -42,7 +42,8 @@ export class Reads {
   }
 
   async *list({ prefix, after, limit = Number.POSITIVE_INFINITY }: ListOptions): AsyncGenerator<Counter> {
-    if (!(limit >= 1)) throw new QuorateError(`the limit of a list must be 1 or more; got ${limit}`);
+    if (!(limit >= 1))
+      throw new QuorateError('invalid-argument', `the limit of a list must be 1 or more; got ${limit}`);
     const query = new URLSearchParams({ limit: String(Math.min(PAGE, limit)) });
     if (prefix !== undefined) query.set('prefix', prefix);
     if (after !== undefined) query.set('after', after);
@@ -61,30 +62,31 @@ export class Reads {
 
   #get(name: string, path: string, accept: string): Promise<Reply> {
     if (this.#queue.size >= MAX_CALLS)
-      throw new QuorateError(`${MAX_CALLS} reads wait for an answer already`);
+      throw new QuorateError('too-many-calls', `${MAX_CALLS} reads wait for an answer already`);
     const deadline = performance.now() + this.#timeoutMs;
     return this.#queue.run(() => this.#repeat(name, path, accept, deadline));
   }
 
   async #repeat(name: string, path: string, accept: string, deadline: number): Promise<Reply> {
     let reason = 'the client waited for other reads';
+    let code = 'no-response';
     let stale: Reply | null = null;
     for await (const turn of this.#nodes.turns(name, deadline)) {
       const reply = await this.#nodes.ask(turn, { method: 'GET', path, headers: { Accept: accept } });
       if (reply.status === 200 && !isStale(reply.headers)) return reply;
       if (reply.status === 200) stale = reply;
       if (stale !== null && !this.#nodes.hasHealthy) return stale;
-      if (isFinal(reply.status)) throw new QuorateError(reply.reason);
-      reason = reply.reason;
+      if (isFinal(reply.status)) throw new QuorateError(reply.code, reply.reason);
+      ({ code, reason } = reply);
     }
     if (stale !== null) return stale;
-    throw new QuorateError(`no node answered within ${this.#timeoutMs} ms: ${reason}`);
+    throw new QuorateError(code, `no node answered within ${this.#timeoutMs} ms: ${reason}`);
   }
 }
 
 function integerIn(text: string, reason: string): bigint {
   if (/^-?[0-9]+$/.test(text)) return BigInt(text);
-  throw new QuorateError(`instead of a value, ${reason}`);
+  throw new QuorateError('bad-response', `instead of a value, ${reason}`);
 }
 
 /** The query of the next page; null at the end. Any node can answer it. */

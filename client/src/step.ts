@@ -50,15 +50,19 @@ export function setQueryOf(options: SetOptions): string {
 /** Ignoring a misspelled option would silently drop a bound or a TTL. */
 function checkOptions(options: object, known: readonly string[]): void {
   // In `set(name, value, 60)`, the number has no keys.
-  if (typeof options !== 'object') throw new NotCounted(`options must be an object; got ${show(options)}`);
+  if (typeof options !== 'object')
+    throw new NotCounted('invalid-argument', `options must be an object; got ${show(options)}`);
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown !== undefined)
-    throw new NotCounted(`there is no option ${show(unknown)}, only ${known.join(', ')}`);
+    throw new NotCounted('invalid-argument', `there is no option ${show(unknown)}, only ${known.join(', ')}`);
 }
 
 export function integerOf(what: string, value: Integer): bigint {
   if (typeof value === 'bigint' || Number.isSafeInteger(value)) return BigInt(value);
-  throw new NotCounted(`${what} must be a bigint, or a number that is an exact integer; got ${show(value)}`);
+  throw new NotCounted(
+    'invalid-argument',
+    `${what} must be a bigint, or a number that is an exact integer; got ${show(value)}`,
+  );
 }
 
 function durationOf(duration: Duration): string {
@@ -67,17 +71,24 @@ function durationOf(duration: Duration): string {
 
 /** The path of a counter. */
 export function pathOf(name: string): string {
-  if (typeof name !== 'string') throw new NotCounted(`a counter's name must be a string; got ${show(name)}`);
+  if (typeof name !== 'string')
+    throw new NotCounted('invalid-argument', `a counter's name must be a string; got ${show(name)}`);
   const bytes = new TextEncoder().encode(name).length;
   if (bytes === 0 || bytes > MAX_NAME_BYTES)
-    throw new NotCounted(`a counter's name must have 1 to ${MAX_NAME_BYTES} bytes; this one has ${bytes}`);
+    throw new NotCounted(
+      'invalid-argument',
+      `a counter's name must have 1 to ${MAX_NAME_BYTES} bytes; this one has ${bytes}`,
+    );
   // URLs have no such segments: `fetch` would ask for another path.
   if (name === '.' || name === '..')
-    throw new NotCounted(`a counter's name cannot be ${show(name)} in a URL`);
+    throw new NotCounted('invalid-argument', `a counter's name cannot be ${show(name)} in a URL`);
   try {
     return `/counter/${encodeURIComponent(name)}`;
   } catch {
-    throw new NotCounted(`a counter's name must be well-formed Unicode; got ${show(name)}`);
+    throw new NotCounted(
+      'invalid-argument',
+      `a counter's name must be well-formed Unicode; got ${show(name)}`,
+    );
   }
 }
 

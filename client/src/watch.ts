@@ -1,7 +1,7 @@
 /** The states of one counter as they come, from one node after the other. */
 import { QuorateError } from './errors.ts';
 import { MAX_EVENT, PAUSE_MS, SILENCE_MS } from './limits.ts';
-import { isFinal, type Nodes, sleep, type Turn } from './nodes.ts';
+import { codeOf, isFinal, type Nodes, sleep, type Turn } from './nodes.ts';
 
 export interface State {
   readonly value: bigint;
@@ -40,7 +40,7 @@ export async function* watch(
       if (isHeard) break;
     }
     if (!isHeard && !signal?.aborted)
-      throw new QuorateError(`no node answered within ${timeoutMs} ms: ${reason}`);
+      throw new QuorateError('no-response', `no node answered within ${timeoutMs} ms: ${reason}`);
   }
 }
 
@@ -78,7 +78,10 @@ async function* states(
     const { status, body } = response;
     const isStream = response.headers.get('Content-Type')?.startsWith('text/event-stream');
     if (isFinal(status) || (status === 200 && !isStream))
-      throw new QuorateError(`${node.url} answered ${status} and no events: ${await response.text()}`);
+      throw new QuorateError(
+        codeOf(response.headers),
+        `${node.url} answered ${status} and no events: ${await response.text()}`,
+      );
     if (status !== 200 || body === null)
       throw new Error(`it answered ${status}: ${(await response.text()).trim()}`);
     const reader = body.pipeThrough(new TextDecoderStream()).getReader();

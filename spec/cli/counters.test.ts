@@ -55,7 +55,7 @@ test.serial('the exit code tells whether an increment was counted', async (t) =>
   t.is(malformedCode, 1);
   const [port = 0] = await freePorts(1);
   const nowhere = await quorate('add', 'stock', '--timeout', '2s', '--node', `127.0.0.1:${port}`);
-  t.regex(nowhere.errors, /^quorate: nothing was changed: .*ECONNREFUSED/);
+  t.regex(nowhere.errors, /^quorate: the write was not applied: .*ECONNREFUSED/);
   t.is(nowhere.code, 1);
   t.deepEqual(await run('get', 'stock'), ['0', 0]);
 });

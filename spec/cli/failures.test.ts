@@ -24,16 +24,16 @@ test('a bench whose node ends does not claim that nothing was changed', async (t
   t.like(failure, { kind: 'unknown' });
 });
 
-test('the advice of a node is told as a command or an option', async (t) => {
-  for (const [detail, message] of [
-    [
-      'not configured yet: POST /config {"actors": ["10.0.0.1", …]} first',
-      /quorate members add ADDRESS… first$/,
-    ],
-    ['a negative amount needs min, like ?min=0', /like --min 0$/],
+test('hints for the command line depend on the error code, not on the message', async (t) => {
+  for (const [code, status, message] of [
+    ['not-configured', 503, /quorate members add ADDRESS…$/],
+    ['min-required', 400, /--min 0.$/],
+    ['token-needed', 401, /Set QUORATE_TOKEN/],
   ] as const) {
-    const node = await nodeThat(t, (_, response) => response.writeHead(400).end(JSON.stringify({ detail })));
-    await t.throwsAsync(add('a', 1n, { node, timeout: 60_000 }), { message });
+    const node = await nodeThat(t, (_, response) =>
+      response.writeHead(status, { 'Quorate-Error': code }).end('any text'),
+    );
+    await t.throwsAsync(add('a', 1n, { node, timeout: status === 503 ? 100 : 60_000 }), { message });
   }
 });
 

@@ -82,6 +82,7 @@ test('a change within bounds is a request of its own; beyond them it is OutOfBou
   t.is(new Set(asked.map(({ key }) => key.id)).size, 5);
   const error = await t.throwsAsync(quorate.add('seats', 2, { max: 7 }), { instanceOf: OutOfBounds });
   t.deepEqual([error?.value, error?.retryAfter], [6n, null]);
+  t.is(error?.code, 'out-of-bounds');
   t.is(error?.message, 'the value is 6: to add 2 would exceed max=7; nothing was changed');
   t.like(await quorate.add('seats', 5, { max: 7, saturate: true }), { value: 7n, applied: 1n });
   t.like(await quorate.add('seats', -3, { min: 0 }), { value: 4n, applied: -3n });

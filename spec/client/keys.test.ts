@@ -13,8 +13,8 @@ function answeredBy(...answers: Answer[]) {
 /** What a node says whose clock is an hour ahead or behind. */
 const refused = (type: string, status: number, outcome: string, ahead: number) => () =>
   Response.json(
-    { type: `/problems/${type}`, detail: type, time: new Date(Date.now() + ahead).toISOString() },
-    { status, headers: { 'Counter-Outcome': outcome } },
+    { detail: type, time: new Date(Date.now() + ahead).toISOString() },
+    { status, headers: { 'Counter-Outcome': outcome, 'Quorate-Error': type } },
   );
 
 for (const [type, status, outcome, ahead] of [

@@ -37,7 +37,8 @@ test.serial(
     const answers = { now: silent };
     const { quorate, sent } = scripted((one) => answers.now(one), { timeout: 2_000 });
     const from = now;
-    const message = /^the change may be counted once or not at all: http:.* did not answer within [0-9]+ ms/;
+    const message =
+      /^the write may or may not be applied; last attempt: http:.* did not answer within [0-9]+ ms/;
     await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: Unknown, message });
     t.true(now - from > 1_900 && now - from <= 2_000, `${now - from}`);
     t.is(new Set(sent.slice(0, 3).map(hostOf)).size, 3);
@@ -54,7 +55,7 @@ test.serial('a change that all nodes refuse is NotCounted, and its key is used a
   const { quorate, sent } = scripted((one) => answers.now(one));
   await t.throwsAsync(later(quorate.add('seats', 2)), {
     instanceOf: NotCounted,
-    message: /^nothing was changed: http:.* answered 503: no majority/,
+    message: /^the write was not applied: http:.* answered 503: no majority/,
   });
   t.true(sent.length > 10 && sent.length < 50, `${sent.length} requests in 5 s`);
   answers.now = counted;
@@ -75,8 +76,8 @@ for (const [what, first] of [
 test.serial('a key that is refused at first leaves no doubt', async (t) => {
   const tooOld = () =>
     Response.json(
-      { type: '/problems/key-too-old', time: new Date().toISOString() },
-      { status: 409, headers: { 'Counter-Outcome': 'unknown' } },
+      { time: new Date().toISOString() },
+      { status: 409, headers: { 'Counter-Outcome': 'unknown', 'Quorate-Error': 'key-too-old' } },
     );
   const { quorate, sent } = scripted((one) => (sent.length === 1 ? tooOld : refused)(one));
   await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: NotCounted });
@@ -92,7 +93,7 @@ test.serial('a slow cluster gets more time with each round', async (t) => {
 
 test.serial('without any connection a change is NotCounted', async (t) => {
   const { quorate } = scripted(failed('ECONNREFUSED'));
-  const message = /^nothing was changed: http:.* could not be reached: ECONNREFUSED/;
+  const message = /^the write was not applied: http:.* could not be reached: ECONNREFUSED/;
   await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: NotCounted, message });
 });
 

@@ -237,9 +237,9 @@ test('the same problems are RFC 9457 problems for who asks for JSON', async (t) 
       headers: { ...headers, Accept: 'application/json' },
     });
     t.is(reply.headers['content-type'], 'application/problem+json', request);
-    const { type, title, status: inBody, detail, ...rest } = JSON.parse(reply.text);
-    const isBadChange = status === 400 && reply.headers['counter-outcome'] !== undefined;
-    t.is(type, isBadChange ? '/problems/bad-request' : 'about:blank');
+    const { type, code, title, status: inBody, detail, ...rest } = JSON.parse(reply.text);
+    t.is(code, reply.headers['quorate-error']);
+    t.is(type, `/problems/${code}`);
     t.is(typeof title, 'string');
     t.is(inBody, status);
     t.is(reply.status, status);

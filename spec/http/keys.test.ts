@@ -97,7 +97,10 @@ test('a request with a key that the node does not try says nothing of earlier on
     t.is(answer.status, 503);
     t.is(answer.headers['counter-outcome'], 'unknown');
   }
-  t.is((await ask(port, 'POST', '/counters', { body: 'c 5', headers })).text, 'c unknown no majority\n');
+  t.is(
+    (await ask(port, 'POST', '/counters', { body: 'c 5', headers })).text,
+    'c unknown unavailable no majority\n',
+  );
   t.is(
     (await ask(port, 'POST', '/counter/c?max=9', { body: '5' })).headers['counter-outcome'],
     'not-counted',

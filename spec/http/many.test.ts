@@ -29,7 +29,7 @@ test('a counter that was not counted says why, the others count', async (t) => {
       ),
   });
   const answer = await ask(port, 'POST', '/counters', { body: 'a 1\nb 1\nc 1' });
-  t.is(answer.text, 'a not-counted no majority\nb recorded\nc 1\n');
+  t.is(answer.text, 'a not-counted unavailable no majority\nb recorded\nc 1\n');
 });
 
 test('with a key, the lines of a counter are one change that can be repeated', async (t) => {

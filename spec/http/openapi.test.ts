@@ -4,10 +4,10 @@ import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
 import type { CounterService, Outcome } from '../../src/api/service.ts';
 import { NO_TOKENS } from '../../src/auth/access.ts';
+import { ERRORS } from '../../src/error-codes.ts';
 import { createApp } from '../../src/http/app.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { DOCUMENT } from '../../src/http/openapi/document.ts';
-import { PROBLEMS } from '../../src/http/problems.ts';
 import { MAX_HEADER_BYTES, MAX_IMPORT_BODY, MAX_URL_BYTES } from '../../src/limits.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { type Ask, ask, connectRaw, plain, type Reply, serve, stubService } from './harness.ts';
@@ -106,7 +106,7 @@ test('a refused parameter is told which ones there are: those of the document', 
 
 test('each type of problem has a text', async (t) => {
   const { port } = await serve(t);
-  for (const [name, text] of Object.entries(PROBLEMS))
+  for (const [name, { description: text }] of Object.entries(ERRORS))
     t.like(await ask(port, 'GET', `/problems/${name}`), { status: 200, text: `${text}\n` });
 });
 

@@ -23,6 +23,7 @@ test('as JSON a refusal is an RFC 9457 problem with a type of its own, the value
   t.is(status, 409);
   t.deepEqual(JSON.parse(text), {
     type: '/problems/out-of-bounds',
+    code: 'out-of-bounds',
     title: 'Conflict',
     status: 409,
     detail: 'the value is 0: to add -1 would go below min=0; nothing was changed',

@@ -5,6 +5,7 @@ import { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import got, { RequestError } from 'got';
 import type { Address } from '../cluster/configuration.ts';
+import { ERROR_HEADER, type ErrorCode, isErrorCode } from '../error-codes.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
 import { checkCredentials, readCredentials } from '../net/credentials.ts';
 import { OPEN, Security } from '../net/security.ts';
@@ -54,6 +55,8 @@ export const fetchNode: typeof fetch = async (url, init = {}) => {
 
 export interface NodeResponse {
   readonly status: number;
+  /** Undefined on success, and for errors that come from a proxy. */
+  readonly code: ErrorCode | undefined;
   readonly body: string;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
@@ -91,7 +94,8 @@ export async function ask(
       followRedirect: false,
       agent,
     });
-    return { status: statusCode, body, headers };
+    const code = headers[ERROR_HEADER.toLowerCase()];
+    return { status: statusCode, code: isErrorCode(code) ? code : undefined, body, headers };
   } catch (error) {
     const cause = error instanceof RequestError ? error.cause : null;
     if (cause instanceof PeerAuthError)
@@ -120,6 +124,15 @@ export function expectOk(node: Address, answer: NodeResponse): NodeResponse {
   if (answer.status === 401) throw new Error(`${node} needs a token: set QUORATE_TOKEN to one that it knows`);
   const reason = reasonIn(answer) || `${node} answered ${answer.status}`;
   throw TRANSIENT.includes(answer.status) ? new UnavailableError(reason) : new Error(reason);
+}
+
+/** The fields of a JSON body. Empty for any other body. */
+export function jsonOf({ body }: NodeResponse): Record<string, unknown> {
+  try {
+    return { ...JSON.parse(body) };
+  } catch {
+    return {};
+  }
 }
 
 /** Empty for the error page of a proxy. */

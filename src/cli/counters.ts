@@ -1,7 +1,8 @@
 /** `quorate add`, `set`, `get`, `reset`, `ls` and `watch`. */
-import { NotCounted, OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
+import { OutOfBounds, Quorate, QuorateError, Unknown } from '../../client/src/quorate.ts';
 import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
+import { ERROR_HEADER, type ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
 import { fetchNode, token, urlOf } from './ask.ts';
 import { Failure } from './failure.ts';
@@ -97,25 +98,40 @@ function shown(name: string): string {
   return name.replace(/\p{C}/gu, (character) => quote(character).slice(1, -1));
 }
 
-/** The advice of a node is for clients of HTTP. */
-function forCommands(advice: string): string {
-  return advice
-    .replace('send "Authorization: Bearer TOKEN"', 'set QUORATE_TOKEN')
-    .replace(/POST \/config \{.*\}/, 'quorate members add ADDRESS…')
-    .replace('like ?min=0', 'like --min 0');
-}
+/** A node's messages give advice for HTTP clients. This is the equivalent for the command line. */
+const HINTS: Readonly<Record<string, string>> = {
+  'token-needed': 'Set QUORATE_TOKEN to a valid token.',
+  'tls-required': 'Pass the CA certificate with --tls-ca.',
+  'min-required': 'Pass the lowest allowed value with --min, such as --min 0.',
+  'not-configured': 'To create a cluster, run: quorate members add ADDRESS…',
+} satisfies Partial<Record<ErrorCode, string>>;
 
 /** Milliseconds that a failed command spends on asking the node for a reason. */
 const PROBE_MS = 500;
 
-/** A read without a majority times out here before the node answers it. Empty if the node is ready or doesn't respond. */
-async function whyNotReady(node: Address): Promise<string> {
+/** A read without a majority times out before the node explains why. Null if the node is ready or doesn't respond. */
+async function whyNotReady(node: Address): Promise<{ code: string; detail: string } | null> {
   try {
     const response = await fetchNode(urlOf(node, '/readyz'), { signal: AbortSignal.timeout(PROBE_MS) });
-    return response.status === 503 ? (await response.text()).trim() : '';
+    const code = response.headers.get(ERROR_HEADER) ?? '';
+    return response.status === 503 ? { code, detail: (await response.text()).trim() } : null;
   } catch {
-    return '';
+    return null;
   }
+}
+
+async function failureOf(error: unknown, node: Address): Promise<Failure> {
+  const message = explain(error).trim();
+  if (error instanceof OutOfBounds) return new Failure(message, 'refused');
+  const code = error instanceof QuorateError ? error.code : '';
+  const why = ['unavailable', 'no-response', 'outcome-unknown'].includes(code)
+    ? await whyNotReady(node)
+    : null;
+  // A 503 already has the node's explanation.
+  const report = why === null || code === 'unavailable' ? '' : `; the node reports: ${why.detail}`;
+  const hint = HINTS[why?.code ?? code];
+  const text = `${message}${report}${hint === undefined ? '' : `\n${hint}`}`;
+  return new Failure(text, error instanceof Unknown ? 'unknown' : 'not changed');
 }
 
 type Print = (text: string, content: object) => void;
@@ -138,13 +154,7 @@ async function ask(
       process.stdout.write(`${json ? JSON.stringify(content) : text}\n`);
     });
   } catch (error) {
-    const isRefused = error instanceof OutOfBounds;
-    const message = explain(error).trim();
-    const why = isRefused || error instanceof NotCounted ? '' : await whyNotReady(node);
-    throw new Failure(
-      forCommands(message.includes(why) ? message : `${message}; the node reports: ${why}`),
-      isRefused ? 'refused' : error instanceof Unknown ? 'unknown' : 'not changed',
-    );
+    throw await failureOf(error, node);
   } finally {
     answered();
   }

@@ -4,7 +4,7 @@ import * as z from 'zod';
 import { parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { majority } from '../paxos/environment.ts';
-import { ask, expect, NoAnswer } from './ask.ts';
+import { ask, expect, jsonOf, NoAnswer } from './ask.ts';
 import { Failure } from './failure.ts';
 import { Progress } from './progress.ts';
 import { table } from './table.ts';
@@ -56,9 +56,9 @@ export function removeMembers(addresses: readonly Address[], options: MembersOpt
 
 /** `next` may be `former`: then the node there has lost its disk. */
 export async function replaceMember(former: Address, next: Address, options: MembersOptions): Promise<void> {
-  // An emptied node does not know its cluster. Its refusal ends with a node that does.
-  const { body } = await ask(options.node, '/readyz');
-  const [, node = options.node] = / --node (\S+)$/.exec(body.trim()) ?? [];
+  // A node that lost its data doesn't know its cluster, but it knows which member rejected it.
+  const { rejectedBy } = jsonOf(await ask(options.node, '/readyz', undefined, 'application/json'));
+  const node = typeof rejectedBy === 'string' ? rejectedBy : options.node;
   return change({ ...options, node }, (report) => {
     expectMember(report, former);
     return { actors: [...report.actors.filter((actor) => actor !== former && actor !== next), next] };

@@ -1,6 +1,6 @@
 /** `quorate` without a command: suggests the next steps. */
 import type { Address } from '../cluster/configuration.ts';
-import { ask, type NodeResponse, urlOf } from './ask.ts';
+import { ask, jsonOf, type NodeResponse, urlOf } from './ask.ts';
 import { table } from './table.ts';
 
 export async function welcome(node: Address, version: string): Promise<void> {
@@ -22,9 +22,10 @@ function stepsAfter(answer: NodeResponse | null, node: Address): string[][] {
       ['quorate cluster', 'runs three nodes on this machine, to try things out'],
       ['quorate start 1', 'runs one node, and keeps its data'],
     ];
-  if (answer.status === 401) return [['export QUORATE_TOKEN=…', 'the node asks for a token that it knows']];
-  if (answer.body.includes('TLS only')) return [['export QUORATE_TLS_CA=ca.pem', 'the node speaks TLS only']];
-  if (/"epoch": *0/.test(answer.body))
+  if (answer.code === 'token-needed')
+    return [['export QUORATE_TOKEN=…', 'the node asks for a token that it knows']];
+  if (answer.code === 'tls-required') return [['export QUORATE_TLS_CA=ca.pem', 'the node speaks TLS only']];
+  if (jsonOf(answer).epoch === 0)
     return [
       [`quorate members add ${node}`, 'makes it a cluster of one node'],
       ['quorate members add ADDRESS…', 'makes a cluster of several nodes that run'],

@@ -5,9 +5,9 @@ import type { Context } from 'koa';
 import type { ConfigResult, CounterService, Outcome, Readiness, Unavailable } from '../api/service.ts';
 import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { valueIn } from '../counter/state.ts';
+import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../error-codes.ts';
 import { LINGER_MS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import { typeOf } from './problems.ts';
 
 export type Headers = Readonly<Record<string, string>>;
 
@@ -35,10 +35,16 @@ export function reasonPhrase(status: number): string {
   return status === OUTCOME_UNKNOWN ? 'Outcome Unknown' : (STATUS_CODES[status] ?? 'Error');
 }
 
-/** An answer that says why the request was not served. `detail` begins with the fault. The JSON follows RFC 9457. */
-export function problem(status: number, detail: string, headers: Headers = {}): Answer {
-  const title = reasonPhrase(status);
-  return { status, headers, text: `${detail}\n`, json: { type: 'about:blank', title, status, detail } };
+/** An error response. `detail` is the message for people. The JSON form follows RFC 9457, extended by `code` and `members`. */
+export function problem(
+  code: ErrorCode,
+  detail: string,
+  headers: Headers = {},
+  members: Answer['json'] = {},
+): Answer {
+  const { status } = ERRORS[code];
+  const json = { type: problemType(code), code, title: reasonPhrase(status), status, detail, ...members };
+  return { status, headers: { [ERROR_HEADER]: code, ...headers }, text: `${detail}\n`, json };
 }
 
 export type Form = 'text' | 'json';
@@ -168,7 +174,7 @@ export function outcomeAnswer(
     case 'unknown': {
       const { reason = 'it was not seen to be counted' } = outcome;
       const detail = `${reason}; the increment may be counted once or not at all`;
-      return problem(OUTCOME_UNKNOWN, detail, byNode(self));
+      return problem('outcome-unknown', detail, byNode(self));
     }
     case 'keyed':
     case 'applied':
@@ -199,15 +205,15 @@ export function configAnswer(nodes: readonly NodeId[], outcome: ConfigResult): A
         json: { reason: outcome.reason, nodes },
       };
     case 'conflict':
-      return problem(409, outcome.reason, outcome.isPassing ? { 'Retry-After': RETRY_AFTER } : {});
-    case 'unconfirmed': {
-      const answer = problem(428, outcome.reason);
-      return { ...answer, json: { ...answer.json, type: typeOf('epoch-required') } };
-    }
+      return outcome.isPassing
+        ? problem('change-in-progress', outcome.reason, { 'Retry-After': RETRY_AFTER })
+        : problem('config-conflict', outcome.reason);
+    case 'unconfirmed':
+      return problem('epoch-required', outcome.reason);
     case 'undecided':
-      return problem(OUTCOME_UNKNOWN, outcome.reason);
+      return problem('outcome-unknown', outcome.reason);
     case 'unidentified':
-      return problem(400, outcome.reason);
+      return problem('address-mismatch', outcome.reason);
     case 'unavailable':
       return refusal(outcome, {});
     default:
@@ -215,10 +221,10 @@ export function configAnswer(nodes: readonly NodeId[], outcome: ConfigResult): A
   }
 }
 
-export function readinessAnswer({ ready, reason }: Readiness): Answer {
+export function readinessAnswer({ ready, reason, code, rejectedBy }: Readiness): Answer {
   return ready
     ? { status: 200, headers: {}, text: `${reason}\n`, json: { ready, reason } }
-    : problem(503, reason);
+    : problem(code ?? 'not-ready', reason, {}, { rejectedBy });
 }
 
 /** `value`: of the counter right after the change that is answered. */
@@ -235,21 +241,12 @@ export function countedAnswer(name: string, self: NodeId | null, value: bigint, 
 /** The node refused to work on the request. That says nothing of earlier requests with the same key. */
 const NOT_TRIED = [401, 403, 408, 503];
 
-/** The problem type for each status, for failed changes that have no more exact type. */
-const TYPES: Readonly<Record<number, string>> = {
-  400: typeOf('bad-request'),
-  503: typeOf('unavailable'),
-  [OUTCOME_UNKNOWN]: typeOf('outcome-unknown'),
-};
-
 /** Adds `Counter-Outcome` to the answer to a change. With `isKeyed`, the outcome covers all requests with the key. */
 export function toChange(answer: Answer, isKeyed = false): Answer {
   if (answer.headers['Counter-Outcome'] !== undefined) return answer;
   const isUnknown = answer.status === OUTCOME_UNKNOWN || (isKeyed && NOT_TRIED.includes(answer.status));
   const outcome = isUnknown ? 'unknown' : 'not-counted';
-  const type = answer.json.type === 'about:blank' ? TYPES[answer.status] : undefined;
-  const json = type === undefined ? answer.json : { ...answer.json, type };
-  return { ...answer, json, headers: { ...answer.headers, 'Counter-Outcome': outcome } };
+  return { ...answer, headers: { ...answer.headers, 'Counter-Outcome': outcome } };
 }
 
 function valueAnswer(name: string, value: bigint, slot: number, headers: Headers): Answer {
@@ -259,7 +256,7 @@ function valueAnswer(name: string, value: bigint, slot: number, headers: Headers
 }
 
 export function refusal({ reason, isIsolated }: Unavailable, headers: Headers): Answer {
-  const answer = problem(503, reason, { 'Retry-After': RETRY_AFTER, ...headers });
+  const answer = problem('unavailable', reason, { 'Retry-After': RETRY_AFTER, ...headers });
   return isIsolated ? { ...answer, closes: true } : answer;
 }
 

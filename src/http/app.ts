@@ -120,14 +120,14 @@ const answerUnrouted: Middleware = (ctx) => {
   const matched: Router['stack'] = ctx.matched ?? [];
   const methods = [...new Set(matched.flatMap((layer) => layer.methods))];
   if (methods.length === 0) {
-    throw new HttpProblem(404, `no such path: ${quote(targetOf(ctx.url).path)}\n${PATHS}`);
+    throw new HttpProblem('not-found', `no such path: ${quote(targetOf(ctx.url).path)}\n${PATHS}`);
   }
   const allow = methods.join(', ');
   if (ctx.method === 'OPTIONS') {
     respond(ctx, { status: 200, headers: { Allow: allow }, text: `${allow}\n`, json: { allow: methods } });
     return;
   }
-  throw new HttpProblem(405, `${ctx.method} is not allowed on this path, only ${allow}`, {
+  throw new HttpProblem('method-not-allowed', `${ctx.method} is not allowed on this path, only ${allow}`, {
     headers: { Allow: allow },
   });
 };

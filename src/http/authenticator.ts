@@ -4,7 +4,6 @@ import type { Middleware } from 'koa';
 import { quote } from '../api/quote.ts';
 import type { Access, Client } from '../auth/access.ts';
 import { HttpProblem, isRead } from './errors.ts';
-import { typeOf } from './problems.ts';
 import { targetOf } from './target.ts';
 
 interface Known {
@@ -73,14 +72,13 @@ export class Authenticator {
 
 function unknown(isMissing: boolean): HttpProblem {
   const what = isMissing ? 'this node asks for a token' : 'this node does not know that token';
-  return new HttpProblem(401, `${what}: send "Authorization: Bearer TOKEN"; nothing was changed`, {
+  return new HttpProblem('token-needed', `${what}: send "Authorization: Bearer TOKEN"; nothing was changed`, {
     headers: { 'WWW-Authenticate': CHALLENGE },
-    members: { type: typeOf('token-needed') },
   });
 }
 
 function forbidden(reason: string): HttpProblem {
-  return new HttpProblem(403, `${reason}; nothing was changed`, { members: { type: typeOf('not-allowed') } });
+  return new HttpProblem('not-allowed', `${reason}; nothing was changed`);
 }
 
 const VERBS = { read: 'read', add: 'change' };

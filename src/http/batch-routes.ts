@@ -26,15 +26,18 @@ function additionsOf(body: string): Addition[] {
   const lines = body.split(/\r?\n/, COUNTERS_PER_BATCH + 2);
   if (lines.at(-1) === '') lines.pop();
   if (lines.length === 0 || lines.length > COUNTERS_PER_BATCH)
-    throw new HttpProblem(400, `${EXPECTED}; got ${lines.length === 0 ? 0 : 'more'}; nothing was changed`);
+    throw new HttpProblem(
+      'bad-request',
+      `${EXPECTED}; got ${lines.length === 0 ? 0 : 'more'}; nothing was changed`,
+    );
   return lines.map((line, at) => {
     try {
       if (line.length > MAX_BATCH_LINE)
-        throw new HttpProblem(400, `a line may have at most ${MAX_BATCH_LINE} characters`);
+        throw new HttpProblem('bad-request', `a line may have at most ${MAX_BATCH_LINE} characters`);
       return line.startsWith('{') ? fromJson(line) : fromText(line);
     } catch (error) {
       if (!(error instanceof HttpProblem)) throw error;
-      throw new HttpProblem(error.status, `line ${at + 1}: ${error.message}; nothing was changed`);
+      throw new HttpProblem(error.code, `line ${at + 1}: ${error.message}; nothing was changed`);
     }
   });
 }
@@ -45,7 +48,7 @@ const LINE = /^[ \t]*([^ \t]+)[ \t]+([^ \t]+)[ \t]*$/;
 function fromText(line: string): Addition {
   const [, name, amount] = LINE.exec(Buffer.from(line).toString('latin1')) ?? [];
   if (name === undefined || amount === undefined)
-    throw new HttpProblem(400, `expected a name and a number, like "apples 5"; got ${quote(line)}`);
+    throw new HttpProblem('bad-request', `expected a name and a number, like "apples 5"; got ${quote(line)}`);
   return { name: decodeName(name), amount: parseAmount(amount) };
 }
 
@@ -55,16 +58,16 @@ function fromJson(line: string): Addition {
   try {
     value = JSON.parse(line);
   } catch (cause) {
-    throw new HttpProblem(400, `${expected}; got ${quote(line)}`, { cause });
+    throw new HttpProblem('bad-request', `${expected}; got ${quote(line)}`, { cause });
   }
   const { name, amount, ...others } = value as { readonly name?: unknown; readonly amount?: unknown };
   const isWhole = typeof amount === 'string' || Number.isSafeInteger(amount);
   if (typeof name !== 'string' || name === '' || !name.isWellFormed() || !isWhole)
-    throw new HttpProblem(400, `${expected}; got ${quote(line)}`);
+    throw new HttpProblem('bad-request', `${expected}; got ${quote(line)}`);
   // To ignore a bound would count too much.
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)
-    throw new HttpProblem(400, `unknown field ${quote(unknown)}; there are name, amount`);
+    throw new HttpProblem('bad-request', `unknown field ${quote(unknown)}; there are name, amount`);
   return { name: decodeName(encodeURIComponent(name)), amount: parseAmount(String(amount)) };
 }
 
@@ -98,7 +101,8 @@ function batchAnswer(changes: readonly Change[], answers: readonly Answer[]): An
   const lines = changes.map(({ name }, at) => {
     const { status = 520, text = '', headers, json } = answers[at] ?? {};
     const outcome = headers?.['Counter-Outcome'] ?? (status === 520 ? 'unknown' : 'not-counted');
-    const told = outcome === 'counted' || outcome === 'recorded' ? text : `${outcome} ${text}`.trim();
+    const told =
+      outcome === 'counted' || outcome === 'recorded' ? text : `${outcome} ${json?.code} ${text}`.trim();
     return { text: `${encodeURIComponent(name)} ${told}\n`, json: { name, outcome, ...json } };
   });
   const [first = 'unknown', ...others] = new Set(lines.map(({ json }) => json.outcome));

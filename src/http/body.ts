@@ -15,7 +15,10 @@ export async function readBody(
   const { headers, httpVersion } = request;
   const encoding = headers['content-encoding'];
   if (encoding !== undefined && encoding.toLowerCase() !== 'identity') {
-    throw new HttpProblem(415, 'a body must not be compressed; send it without Content-Encoding');
+    throw new HttpProblem(
+      'unsupported-encoding',
+      'a body must not be compressed; send it without Content-Encoding',
+    );
   }
   if (Number(headers['content-length'] ?? 0) > maxBytes) throw tooLarge(maxBytes);
   // Sent only after the checks: a client that waits for 100 Continue does not send a body that would be refused.
@@ -28,7 +31,7 @@ export function textOf(body: Buffer, expected: string): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(body);
   } catch (cause) {
-    throw new HttpProblem(400, `the body is not UTF-8; ${expected}`, { cause });
+    throw new HttpProblem('bad-request', `the body is not UTF-8; ${expected}`, { cause });
   }
 }
 
@@ -47,7 +50,7 @@ function collect(request: IncomingMessage, maxBytes: number, timeoutMs: number):
       reject(problem);
     };
     const timer = setTimeout(() => {
-      fail(new HttpProblem(408, `the body did not arrive within ${timeoutMs / 1_000} seconds`));
+      fail(new HttpProblem('request-timeout', `the body did not arrive within ${timeoutMs / 1_000} seconds`));
     }, timeoutMs);
     const take = (chunk: Buffer) => {
       size += chunk.length;
@@ -65,10 +68,10 @@ function collect(request: IncomingMessage, maxBytes: number, timeoutMs: number):
       chunks.length = 0;
     });
     // Also when the client goes away before the end.
-    request.once('error', (cause) => fail(new HttpProblem(400, 'the body was cut off', { cause })));
+    request.once('error', (cause) => fail(new HttpProblem('bad-request', 'the body was cut off', { cause })));
   });
 }
 
 function tooLarge(maxBytes: number): HttpProblem {
-  return new HttpProblem(413, `the body may have at most ${maxBytes} bytes`);
+  return new HttpProblem('body-too-large', `the body may have at most ${maxBytes} bytes`);
 }

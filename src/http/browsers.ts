@@ -9,8 +9,8 @@ import type { Middleware } from 'koa';
 import { quote } from '../api/quote.ts';
 import type { CounterService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
+import type { ErrorCode } from '../error-codes.ts';
 import { HttpProblem, isRead, OF_COUNTERS } from './errors.ts';
-import { type ProblemName, typeOf } from './problems.ts';
 
 /** The headers that `isFromBrowser` reads. */
 export const BROWSER_HEADERS = [
@@ -120,8 +120,8 @@ function hostNameOf(url: string): string {
   return (URL.parse(url)?.hostname ?? url).replace(/^\[|[\].]$/g, '');
 }
 
-function rejection(name: ProblemName, detail: string): HttpProblem {
-  return new HttpProblem(403, `${detail}; nothing was changed`, { members: { type: typeOf(name) } });
+function rejection(code: ErrorCode, detail: string): HttpProblem {
+  return new HttpProblem(code, `${detail}; nothing was changed`);
 }
 
 /** A page sends a token of its own. The password that a browser keeps for the dashboard is not allowed. */

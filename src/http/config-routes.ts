@@ -77,7 +77,7 @@ function parseConfig(body: Buffer): ConfigRequest {
     return { addresses, forget: forget.map(normalised), epoch };
   }
   const faults = result.error.issues.map(({ path, message }) => `${place(path)} ${message}`.trim());
-  throw new HttpProblem(400, `${faults.join('; ')}; ${EXPECTED}`);
+  throw new HttpProblem('bad-request', `${faults.join('; ')}; ${EXPECTED}`);
 }
 
 /** Leavers are named by id or address. */
@@ -87,13 +87,13 @@ function normalised(name: string): string {
 }
 
 export function parseBody(body: Buffer, expected = EXPECTED): unknown {
-  if (body.length === 0) throw new HttpProblem(400, `the body is empty; ${expected}`);
+  if (body.length === 0) throw new HttpProblem('bad-request', `the body is empty; ${expected}`);
   const text = textOf(body, expected);
   try {
     return JSON.parse(text);
   } catch (cause) {
     const where = cause instanceof SyntaxError ? `: ${oneLine(cause.message)}` : '';
-    throw new HttpProblem(400, `the body is not JSON${where}; ${expected}`, { cause });
+    throw new HttpProblem('bad-request', `the body is not JSON${where}; ${expected}`, { cause });
   }
 }
 

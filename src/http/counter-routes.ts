@@ -115,7 +115,7 @@ function demandsAll(query: string): boolean {
   const other = demands.find((demand) => demand !== 'all');
   if (other !== undefined) {
     throw new HttpProblem(
-      400,
+      'bad-request',
       `nodes in a query can only be "all" (to hear every node); got ${quote(other)}`,
     );
   }
@@ -128,7 +128,7 @@ const PRECONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since'];
 function rejectPreconditions(headers: IncomingHttpHeaders): void {
   const header = PRECONDITIONS.find((name) => name in headers);
   if (header !== undefined)
-    throw new HttpProblem(400, `the ${header} header is not supported; nothing was changed`);
+    throw new HttpProblem('bad-request', `the ${header} header is not supported; nothing was changed`);
 }
 
 export function mountCounters(
@@ -204,14 +204,14 @@ export function parseAmount(body: string): bigint {
   if (digits === undefined) {
     const got = body === '' ? 'an empty body' : quote(Buffer.from(body, 'latin1').toString());
     throw new HttpProblem(
-      400,
+      'bad-request',
       `the body must be a non-negative integer in decimal digits, like 42; got ${got}`,
     );
   }
   const significant = digits.replace(LEADING_ZEROS, '').length;
   if (significant > MAX_DIGITS) {
     throw new HttpProblem(
-      400,
+      'bad-request',
       `an increment may have at most ${MAX_DIGITS} digits; this one has ${significant}`,
     );
   }

@@ -78,7 +78,7 @@ export function dashboard({
    */
   async function askOthers(path: string, authorization: string | undefined): Promise<object> {
     if (inFlight >= MAX_CONCURRENT_DASHBOARD_QUERIES)
-      throw new HttpProblem(503, 'too many dashboard queries are in flight', {
+      throw new HttpProblem('unavailable', 'too many dashboard queries are in flight', {
         headers: { 'Retry-After': '1' },
       });
     const others = service.configuration().nodes.filter(({ address }) => address !== service.self);

@@ -1,10 +1,10 @@
 /** The routes that describe the API: the OpenAPI document and the types of problems. */
 import type Router from '@koa/router';
 import { quote } from '../api/quote.ts';
+import { ERRORS, isErrorCode, problemType } from '../error-codes.ts';
 import { respond, sendAnswer } from './answer.ts';
 import { HttpProblem } from './errors.ts';
 import { DOCUMENT } from './openapi/document.ts';
-import { PROBLEMS, type ProblemName, typeOf } from './problems.ts';
 
 export function mountDocuments(router: Router): void {
   // Serialized once, because anyone can request it without a token.
@@ -17,13 +17,9 @@ export function mountDocuments(router: Router): void {
   });
   router.get('/problems/:name', (ctx) => {
     const { name = '' } = ctx.params;
-    if (!isProblem(name)) throw new HttpProblem(404, `no such type of problem: ${quote(name)}`);
-    const description = PROBLEMS[name];
-    const json = { type: typeOf(name), description };
+    if (!isErrorCode(name)) throw new HttpProblem('not-found', `no such type of problem: ${quote(name)}`);
+    const { description } = ERRORS[name];
+    const json = { type: problemType(name), description };
     respond(ctx, { status: 200, headers: {}, text: `${description}\n`, json });
   });
-}
-
-function isProblem(name: string): name is ProblemName {
-  return Object.hasOwn(PROBLEMS, name);
 }

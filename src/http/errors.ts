@@ -1,29 +1,23 @@
 /** Everything that keeps a request from being served ends here and becomes one answer. */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Middleware } from 'koa';
-import { type Answer, type Headers, OUTCOME_UNKNOWN, problem, respond, toChange } from './answer.ts';
+import type { ErrorCode } from '../error-codes.ts';
+import { type Answer, type Headers, problem, respond, toChange } from './answer.ts';
 
-/** Thrown where a request is found to be bad, before anything was changed. The message is for the client. */
+/** Rejects a request before it has changed anything. The message is sent to the client. */
 export class HttpProblem extends Error {
-  readonly status: number;
-  readonly headers: Headers;
-  /** Members of the problem document beside those that every one has. */
-  readonly members: Answer['json'];
+  override readonly name = 'HttpProblem';
+  readonly code: ErrorCode;
+  readonly answer: Answer;
 
   constructor(
-    status: number,
+    code: ErrorCode,
     detail: string,
-    {
-      headers = {},
-      members = {},
-      cause,
-    }: { headers?: Headers; members?: Answer['json']; cause?: unknown } = {},
+    { headers, members, cause }: { headers?: Headers; members?: Answer['json']; cause?: unknown } = {},
   ) {
     super(detail, { cause });
-    this.name = 'HttpProblem';
-    this.status = status;
-    this.headers = headers;
-    this.members = members;
+    this.code = code;
+    this.answer = problem(code, detail, headers, members);
   }
 }
 
@@ -34,13 +28,10 @@ export type OnError = (error: unknown) => void;
  * have taken effect: one that `reads` cannot.
  */
 export function answerTo(error: unknown, reads: boolean, onError: OnError): Answer {
-  if (error instanceof HttpProblem) {
-    const answer = problem(error.status, error.message, error.headers);
-    return { ...answer, json: { ...answer.json, ...error.members } };
-  }
+  if (error instanceof HttpProblem) return error.answer;
   onError(error);
-  if (reads) return problem(500, 'internal error; nothing was changed');
-  return problem(OUTCOME_UNKNOWN, 'internal error; it is unknown whether the request took effect');
+  if (reads) return problem('internal-error', 'internal error; nothing was changed');
+  return problem('outcome-unknown', 'internal error; it is unknown whether the request took effect');
 }
 
 /** By its method alone, a request changes nothing. */

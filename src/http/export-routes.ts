@@ -13,13 +13,22 @@ function parsePage(query: string): PageRequest {
   const parameters = new URLSearchParams(query);
   const after = parameters.get('after') ?? '';
   if (Buffer.byteLength(after) > MAX_NAME_BYTES)
-    throw new HttpProblem(400, `after must be the name of a counter, of at most ${MAX_NAME_BYTES} bytes`);
+    throw new HttpProblem(
+      'bad-request',
+      `after must be the name of a counter, of at most ${MAX_NAME_BYTES} bytes`,
+    );
   const limit = parameters.get('limit') ?? String(COUNTERS_PER_READ);
   if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > COUNTERS_PER_READ)
-    throw new HttpProblem(400, `limit must be a number from 1 to ${COUNTERS_PER_READ}; got ${quote(limit)}`);
+    throw new HttpProblem(
+      'bad-request',
+      `limit must be a number from 1 to ${COUNTERS_PER_READ}; got ${quote(limit)}`,
+    );
   const consistency = parameters.get('consistency') ?? 'linearizable';
   if (consistency !== 'linearizable' && consistency !== 'local')
-    throw new HttpProblem(400, `consistency must be linearizable or local; got ${quote(consistency)}`);
+    throw new HttpProblem(
+      'bad-request',
+      `consistency must be linearizable or local; got ${quote(consistency)}`,
+    );
   return { after: after === '' ? null : after, limit: Number(limit), isLocal: consistency === 'local' };
 }
 

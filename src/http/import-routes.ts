@@ -16,12 +16,11 @@ import { NO_TIME } from '../api/reasons.ts';
 import type { CounterService, Operation, Outcome, Value } from '../api/service.ts';
 import { applyOperation, NOTHING } from '../counter/operation.ts';
 import { COUNTERS_PER_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
-import { type Answer, OUTCOME_UNKNOWN, problem, refusal, respond } from './answer.ts';
+import { type Answer, problem, respond } from './answer.ts';
 import type { Authenticator } from './authenticator.ts';
 import { readBody } from './body.ts';
 import { parseBody } from './config-routes.ts';
 import { HttpProblem } from './errors.ts';
-import { type ProblemName, typeOf } from './problems.ts';
 import { RoundRobin } from './round-robin.ts';
 
 const Import = z.strictObject({
@@ -32,7 +31,7 @@ const Import = z.strictObject({
 const EXPECTED = 'expected a JSON object like {"counters": [{"name": "apples", "value": "5"}]}';
 
 function badRequest(detail: string): HttpProblem {
-  return new HttpProblem(400, `${detail}; nothing was changed`, { members: { type: typeOf('bad-request') } });
+  return new HttpProblem('bad-request', `${detail}; nothing was changed`);
 }
 
 function parseImport(body: Buffer): { readonly records: CounterRecord[]; readonly overwrite: boolean } {
@@ -83,16 +82,12 @@ function importAnswer(results: readonly Restored[]): Answer {
   const failed = results.filter(({ outcome }) => outcome === 'unavailable' || outcome === 'unknown');
   if (failed.length === 0)
     return { status: 200, headers: {}, text: counters.map(jsonLine).join(''), json: { counters } };
-  const typed = (type: ProblemName, answer: Answer) => ({
-    ...answer,
-    json: { ...answer.json, type: typeOf(type), counters },
-  });
   const reason =
     failed.find((result) => result.reason !== undefined)?.reason ?? 'timed out waiting for a majority';
   if (!results.some(({ outcome }) => ['created', 'overwritten', 'unknown'].includes(outcome)))
-    return typed('unavailable', refusal({ type: 'unavailable', reason }, {}));
+    return problem('unavailable', reason, { 'Retry-After': '1' }, { counters });
   const detail = `${failed.length} of ${results.length} counters may not be restored, so retry the request: ${reason}`;
-  return typed('outcome-unknown', problem(OUTCOME_UNKNOWN, detail));
+  return problem('outcome-unknown', detail, {}, { counters });
 }
 
 /** Only administrators get here (`admit`), and they may also reset any counter. */

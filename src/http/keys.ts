@@ -3,9 +3,9 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { keyId } from '../api/keys.ts';
 import { quote } from '../api/quote.ts';
 import type { Key, KeyVerdict } from '../api/service.ts';
+import type { ErrorCode } from '../error-codes.ts';
 import { type Answer, type Headers, type Here, problem } from './answer.ts';
 import { HttpProblem } from './errors.ts';
-import { type ProblemName, typeOf } from './problems.ts';
 
 const EXAMPLE = '"0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d/1"';
 /** A string of a structured field has quotes, but many clients leave them out. */
@@ -21,13 +21,13 @@ export function keyOf(headers: IncomingHttpHeaders, here: Here): Key | null {
   if ('id' in found) return { id: found.id, number: Number(number) };
   if (found.problem === 'no UUIDv7') {
     const expected = `an Idempotency-Key must be a UUIDv7, and may have a number, like ${EXAMPLE}`;
-    throw new HttpProblem(400, `${expected}; got ${quote(String(text))}; nothing was changed`);
+    throw new HttpProblem('bad-request', `${expected}; got ${quote(String(text))}; nothing was changed`);
   }
   const time = new Date(now).toISOString();
   const detail = `the Idempotency-Key was made ahead of this node's clock, which says ${time}: set the client's clock`;
-  throw new HttpProblem(400, `${detail}; this request changed nothing`, {
+  throw new HttpProblem('key-ahead', `${detail}; this request changed nothing`, {
     headers: UNKNOWN,
-    members: { type: typeOf('key-ahead'), time },
+    members: { time },
   });
 }
 
@@ -36,22 +36,12 @@ type KeyProblem = Exclude<KeyVerdict, { readonly type: 'answered' }>;
 const UNKNOWN: Headers = { 'Counter-Outcome': 'unknown' };
 const NOT_KNOWN = 'whether this request counted is not known';
 
-const problems: Readonly<Record<KeyProblem['type'], readonly [ProblemName, number, string, Headers?]>> = {
-  'other content': [
-    'key-reused',
-    422,
-    'this Idempotency-Key was used for another request; nothing was changed',
-  ],
-  superseded: [
-    'key-superseded',
-    409,
-    `a later number of this Idempotency-Key was used: ${NOT_KNOWN}`,
-    UNKNOWN,
-  ],
-  'too old': ['key-too-old', 409, `this Idempotency-Key is too old: ${NOT_KNOWN}. Use a new one`, UNKNOWN],
+const problems: Readonly<Record<KeyProblem['type'], readonly [ErrorCode, string, Headers?]>> = {
+  'other content': ['key-reused', 'this Idempotency-Key was used for another request; nothing was changed'],
+  superseded: ['key-superseded', `a later number of this Idempotency-Key was used: ${NOT_KNOWN}`, UNKNOWN],
+  'too old': ['key-too-old', `this Idempotency-Key is too old: ${NOT_KNOWN}. Use a new one`, UNKNOWN],
   'no room': [
     'too-many-keys',
-    429,
     'this counter has no room for another Idempotency-Key now: send the request again with its key',
     { ...UNKNOWN, 'Retry-After': '1' },
   ],
@@ -59,8 +49,7 @@ const problems: Readonly<Record<KeyProblem['type'], readonly [ProblemName, numbe
 
 /** `now`: milliseconds since 1970. */
 export function keyProblem({ type: verdict }: KeyProblem, now: number): Answer {
-  const [name, status, reason, headers] = problems[verdict];
+  const [code, reason, headers] = problems[verdict];
   const time = new Date(now).toISOString();
-  const answer = problem(status, verdict === 'too old' ? `${reason}; it is ${time} here` : reason, headers);
-  return { ...answer, json: { ...answer.json, type: typeOf(name), time } };
+  return problem(code, verdict === 'too old' ? `${reason}; it is ${time} here` : reason, headers, { time });
 }

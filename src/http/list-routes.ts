@@ -25,17 +25,20 @@ function listRequest(query: string): ListRequest {
   const unknown = [...parameters.keys()].find((name) => !PARAMETERS.includes(name));
   if (unknown !== undefined)
     throw new HttpProblem(
-      400,
+      'bad-request',
       `unknown query parameter ${quote(unknown)}; there are ${PARAMETERS.join(', ')}`,
     );
   const [prefix, after] = [parameters.get('prefix') ?? '', parameters.get('after') ?? ''];
   for (const [what, name] of Object.entries({ prefix, after })) {
     if (Buffer.byteLength(name) > MAX_NAME_BYTES)
-      throw new HttpProblem(400, `${what} may have at most ${MAX_NAME_BYTES} bytes`);
+      throw new HttpProblem('bad-request', `${what} may have at most ${MAX_NAME_BYTES} bytes`);
   }
   const limit = parameters.get('limit') ?? `${COUNTERS_PER_LIST}`;
   if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > COUNTERS_PER_LIST)
-    throw new HttpProblem(400, `limit must be a number from 1 to ${COUNTERS_PER_LIST}; got ${quote(limit)}`);
+    throw new HttpProblem(
+      'bad-request',
+      `limit must be a number from 1 to ${COUNTERS_PER_LIST}; got ${quote(limit)}`,
+    );
   return {
     prefix,
     after,

@@ -3,8 +3,8 @@ import type { Socket } from 'node:net';
 import { LINGER_MS, MAX_HEADER_BYTES, MAX_URL_BYTES } from '../limits.ts';
 import { type Answer, problem, reasonPhrase } from './answer.ts';
 
-export const LATE = problem(408, 'the request did not arrive in time');
-export const CUT_OFF = problem(400, 'the connection ended in the middle of the request');
+export const LATE = problem('request-timeout', 'the request did not arrive in time');
+export const CUT_OFF = problem('bad-request', 'the connection ended in the middle of the request');
 
 /** The answer to an error of node:http's parser. */
 export function headProblem(error: Error): Answer {
@@ -12,18 +12,18 @@ export function headProblem(error: Error): Answer {
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':
       if (requestLineIsTooLong(error)) {
-        return problem(414, `a path and query may have at most ${MAX_URL_BYTES} bytes`);
+        return problem('uri-too-long', `a path and query may have at most ${MAX_URL_BYTES} bytes`);
       }
-      return problem(431, `the head of a request may have at most ${MAX_HEADER_BYTES} bytes`);
+      return problem('headers-too-large', `the head of a request may have at most ${MAX_HEADER_BYTES} bytes`);
     case 'HPE_CHUNK_EXTENSIONS_OVERFLOW':
-      return problem(413, 'the extensions of the chunks of the body are too long');
+      return problem('body-too-large', 'the extensions of the chunks of the body are too long');
     case 'HPE_INVALID_URL':
       return problem(
-        400,
+        'bad-request',
         'malformed HTTP: a path and query may only have ASCII characters; percent-encode all others',
       );
     default:
-      return problem(400, `malformed HTTP: ${reasonOf(error)}`);
+      return problem('bad-request', `malformed HTTP: ${reasonOf(error)}`);
   }
 }
 
@@ -40,13 +40,14 @@ function reasonOf(error: Error): string {
 }
 
 /** Answers in text and closes. It reads further bytes for a while, so that a reset does not overtake the answer. */
-export function refuseConnection(socket: Socket, { status, text }: Answer): void {
+export function refuseConnection(socket: Socket, { status, headers, text }: Answer): void {
   if (!socket.writable) {
     socket.destroy();
     return;
   }
   const head = [
     `HTTP/1.1 ${status} ${reasonPhrase(status)}`,
+    ...Object.entries(headers).map(([name, value]) => `${name}: ${value}`),
     'Connection: close',
     'Cache-Control: no-store',
     'Content-Type: text/plain; charset=utf-8',

@@ -4,6 +4,7 @@ import { ownString } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
 import type { Operation, OperationResult, Outcome, Rejection, Value } from '../api/service.ts';
 import { birthOf, resultKept } from '../counter/keys.ts';
+import type { ErrorCode } from '../error-codes.ts';
 import { MAX_LIMITS, MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS } from '../limits.ts';
 import {
   type Answer,
@@ -17,7 +18,6 @@ import {
 } from './answer.ts';
 import { HttpProblem } from './errors.ts';
 import { keyProblem } from './keys.ts';
-import { QUOTA_EXCEEDED, typeOf } from './problems.ts';
 
 type Add = Operation & { readonly type: 'add' };
 
@@ -43,7 +43,10 @@ export function operationOf(query: string, body: string): Add {
   }
   const amount = integer('the body', body);
   if (amount < 0n && bounds.min === null)
-    throw bad(`a negative amount needs min, like ?min=0: the lowest value that is allowed; got ${amount}`);
+    throw bad(
+      `a negative amount needs min, like ?min=0: the lowest value that is allowed; got ${amount}`,
+      'min-required',
+    );
   const { min, max, saturates, limits, expiry, only } = bounds;
   return { type: 'add', expiry, only, saturates, amount, min, max, limits };
 }
@@ -135,8 +138,8 @@ function limitsOf(texts: readonly string[]): Add['limits'] {
   return limits;
 }
 
-function bad(detail: string): HttpProblem {
-  return new HttpProblem(400, `${detail}; nothing was changed`);
+function bad(detail: string, code: ErrorCode = 'bad-request'): HttpProblem {
+  return new HttpProblem(code, `${detail}; nothing was changed`);
 }
 
 const NO_HEADERS: Headers = {};
@@ -213,9 +216,9 @@ export function setAnswer(name: string, here: Here, outcome: Outcome): Answer {
   return before === null ? { ...answer, headers: { ...answer.headers, ...MISSING } } : answer;
 }
 
-const TYPES: Partial<Record<Rejection, string>> = {
-  'too large': typeOf('value-too-large'),
-  'too many windows': typeOf('too-many-windows'),
+const CODES: Partial<Record<Rejection, ErrorCode>> = {
+  'too large': 'value-too-large',
+  'too many windows': 'too-many-windows',
 };
 
 function refusalOf(
@@ -227,11 +230,10 @@ function refusalOf(
   const { min, max } = step;
   const detail = `${reasons[reason](step, value)}; nothing was changed`;
   const wait: Headers = retryAt === null ? {} : { 'Retry-After': String(secondsOf(retryAt - now)) };
-  const answer = problem(409, detail, { 'Counter-Outcome': 'refused', ...wait });
-  const type = TYPES[reason] ?? (retryAt === null ? typeOf('out-of-bounds') : QUOTA_EXCEEDED);
+  const code = CODES[reason] ?? (retryAt === null ? 'out-of-bounds' : 'quota-exceeded');
   const bounds = { ...(min === null ? {} : { min: `${min}` }), ...(max === null ? {} : { max: `${max}` }) };
   const known = reason === 'too large' ? {} : { value: `${value.total}` };
-  return { ...answer, json: { ...answer.json, type, name, ...known, ...bounds } };
+  return problem(code, detail, { 'Counter-Outcome': 'refused', ...wait }, { name, ...known, ...bounds });
 }
 
 /** A repeat gets the first answer, though there may be room again. */

@@ -16,7 +16,7 @@ export class RoundRobin {
     return new Promise((resolve, reject) => {
       const leave = () => {
         this.#queue.delete(run);
-        reject(new HttpProblem(400, 'the connection is closed; nothing was changed'));
+        reject(new HttpProblem('bad-request', 'the connection is closed; nothing was changed'));
       };
       const run = () => {
         socket?.off('close', leave);

@@ -48,15 +48,26 @@ export interface HttpServerOptions {
   readonly headTimeoutMs?: number;
 }
 
-const NO_TLS = problem(400, 'this port speaks TLS only: use https://, or --tls-ca FILE with quorate');
+const NO_TLS = problem(
+  'tls-required',
+  'this port speaks TLS only: use https://, or --tls-ca FILE with quorate',
+);
 
-const FULL = problem(503, 'too many clients are connected to this node, and none of them is idle', {
-  'Retry-After': '1',
-});
+const FULL = problem(
+  'too-many-connections',
+  'too many clients are connected to this node, and none of them is idle',
+  {
+    'Retry-After': '1',
+  },
+);
 
-const TOKEN_FULL = problem(503, 'this token has half of the connections of this node, and none is idle', {
-  'Retry-After': '1',
-});
+const TOKEN_FULL = problem(
+  'too-many-connections',
+  'this token has half of the connections of this node, and none is idle',
+  {
+    'Retry-After': '1',
+  },
+);
 
 function refuseRequest(request: IncomingMessage, response: ServerResponse, answer: Answer): void {
   sendAnswer(request, response, withOutcome(request, answer), 'text');
@@ -125,10 +136,14 @@ export function createHttpServer(
   server.on('checkContinue', serve);
   server.on('checkExpectation', (request, response) => {
     if (!connections.track(response)) return;
-    refuseRequest(request, response, problem(417, 'the only expectation that is met is 100-continue'));
+    refuseRequest(
+      request,
+      response,
+      problem('expectation-failed', 'the only expectation that is met is 100-continue'),
+    );
   });
   server.on('connect', ({ socket }: IncomingMessage) => {
-    refuseConnection(socket.resume(), problem(501, 'CONNECT is for proxies, and this is none'));
+    refuseConnection(socket.resume(), problem('not-implemented', 'CONNECT is for proxies, and this is none'));
   });
   server.on('clientError', answerMalformed);
 
@@ -159,7 +174,11 @@ export function createHttpServer(
     const hasRoom = claim(request.socket, request.headers.authorization);
     if (!hasRoom) response.shouldKeepAlive = false;
     if (request.headers.host === undefined && request.httpVersion === '1.1') {
-      refuseRequest(request, response, problem(400, 'a request of HTTP/1.1 must have a Host header'));
+      refuseRequest(
+        request,
+        response,
+        problem('bad-request', 'a request of HTTP/1.1 must have a Host header'),
+      );
     } else if (!hasRoom && request.url?.startsWith('/counter') === true) {
       refuseRequest(request, response, spare.has(request.socket) ? FULL : TOKEN_FULL);
     } else {

@@ -13,13 +13,16 @@ export function statusOf(service: CounterService, { http, redis, flushTimes, jou
   const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis);
   const times = (of: (served: ProtocolMetrics) => Histogram) =>
     of(http).counts.map((count, place) => count + (of(redis).counts[place] ?? 0));
+  const { ready, reason, claimedBy } = service.readiness();
   return {
     node: service.self,
     version: manifest.version,
     started: new Date(performance.timeOrigin).toISOString(),
     /** Seconds. */
     uptime: performance.now() / 1_000,
-    ...service.readiness(),
+    ready,
+    reason,
+    claimedBy,
     ...service.configuration(),
     ...service.stats(),
     waiting: sum(({ waiting }) => waiting),

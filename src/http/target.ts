@@ -15,13 +15,13 @@ export interface Target {
 export function targetOf(url: string): Target {
   if (url.length > MAX_URL_BYTES) {
     throw new HttpProblem(
-      414,
+      'uri-too-long',
       `a path and query may have at most ${MAX_URL_BYTES} bytes; these have ${url.length}`,
     );
   }
   if (url.includes('#')) {
     throw new HttpProblem(
-      400,
+      'bad-request',
       "a '#' begins a fragment, which is not sent; inside a counter's name it is written %23",
     );
   }
@@ -36,7 +36,7 @@ export function refuseParameters(query: string): void {
   if (query === '') return;
   const [unknown] = new URLSearchParams(query).keys();
   if (unknown === undefined) return;
-  throw new HttpProblem(400, `unknown query parameter ${quote(unknown)}; nothing was changed`);
+  throw new HttpProblem('bad-request', `unknown query parameter ${quote(unknown)}; nothing was changed`);
 }
 
 const STRAY_PERCENT = /%(?![0-9a-f]{2})/i;
@@ -47,9 +47,9 @@ export function decodeName(segment: string): string {
     return nameFromBytes(segment.includes('%') ? unescaped(segment) : segment);
   } catch (error) {
     if (!(error instanceof InvalidName)) throw error;
-    if (error.isTooLong) throw new HttpProblem(414, error.message, { cause: error });
+    if (error.isTooLong) throw new HttpProblem('uri-too-long', error.message, { cause: error });
     const expected = "a counter's name must be UTF-8, percent-encoded";
-    throw new HttpProblem(400, `${expected}; got ${quote(segment)}`, { cause: error });
+    throw new HttpProblem('bad-request', `${expected}; got ${quote(segment)}`, { cause: error });
   }
 }
 
@@ -58,7 +58,7 @@ function unescaped(segment: string): string {
   // A replacer function is so slow that one batch of escaped names stalls the node. `%uXXXX` counts as a stray percent.
   if (!STRAY_PERCENT.test(segment)) return unescape(segment);
   throw new HttpProblem(
-    400,
+    'bad-request',
     `in a counter's name % must be followed by two hex digits; got ${quote(segment)}`,
   );
 }

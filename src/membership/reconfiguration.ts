@@ -22,7 +22,7 @@ import {
   probe,
   reserve,
 } from './probe.ts';
-import { handOn, STILL_CHANGING } from './relay.ts';
+import { handOn } from './relay.ts';
 
 interface ReconfigurationOptions extends ProbeOptions {
   /** Null if this node has left the cluster meanwhile. */
@@ -110,7 +110,7 @@ export class Reconfiguration {
     );
     return {
       type: 'conflict',
-      reason: `${STILL_CHANGING} (${shares.join(', ')}); nothing was changed`,
+      reason: `the nodes are still carrying the counters over after the last change (${shares.join(', ')}); nothing was changed`,
       isPassing: true,
     };
   }

@@ -3,13 +3,22 @@ import * as z from 'zod';
 import { unavailable } from '../api/reasons.ts';
 import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
+import { isErrorCode } from '../error-codes.ts';
 import { FORWARDED_CHANGE_TIMEOUT_MS } from '../limits.ts';
 import type { RequestPeer } from '../transport/peer-client.ts';
 
 const report = z.object({ actors: z.array(z.string()), epoch: z.int().min(1) });
 
-/** The beginning of the reason of a conflict that passes by itself. */
-export const STILL_CHANGING = 'the nodes are still carrying the counters over after the last change';
+/** The JSON response to POST /config: `changed` and `note` with 200, `reason` with 202, and otherwise a problem. */
+const result = z
+  .object({
+    changed: z.boolean(),
+    note: z.string(),
+    reason: z.string(),
+    code: z.string().refine(isErrorCode),
+    detail: z.string(),
+  })
+  .partial();
 
 /**
  * Asks `to` to take this refused node in again, if `request` is the list that is in force there. Another list may come
@@ -24,14 +33,14 @@ export async function relay(
   const { addresses, authorization } = request;
   // The token goes only to a node that the operator has named.
   if (!addresses.includes(to)) return refusal;
-  const present = reportIn((await requestPeer(to, '/config', { authorization }))?.body);
+  const present = parse(report, (await requestPeer(to, '/config', { authorization }))?.body);
   const isInForce =
     present?.actors.length === addresses.length && present.actors.every((one) => addresses.includes(one));
   if (present === null || !isInForce) return refusal;
   return handOn(requestPeer, to, { ...request, epoch: request.epoch ?? present.epoch });
 }
 
-/** Posts the request to `to`, and reads the outcome from the text of its answer. */
+/** Posts the request to `to`, and converts its response back into an outcome. */
 export async function handOn(
   requestPeer: RequestPeer,
   to: Address,
@@ -42,34 +51,39 @@ export async function handOn(
   const answer = await requestPeer(to, '/config', {
     json,
     authorization,
+    accept: 'application/json',
     timeoutMs: FORWARDED_CHANGE_TIMEOUT_MS,
   });
-  const reason =
-    answer?.body.trim() ?? `no answer from ${to}; the change may still happen, or not: GET /config tells`;
-  switch (answer?.status) {
-    case 200: {
-      const [, note] = reason.split('\n');
-      return { type: 'configured', self: to, changed: !reason.startsWith('configured already'), note };
-    }
-    case 202:
-      return { type: 'changing', reason };
-    case 400:
+  if (answer === null)
+    return { type: 'undecided', reason: `${to} did not respond; outcome unknown, check GET /config` };
+  const {
+    changed = true,
+    note,
+    code,
+    detail,
+    reason = detail ?? answer.body.trim(),
+  } = parse(result, answer.body) ?? {};
+  if (answer.status === 200) return { type: 'configured', self: to, changed, note };
+  if (answer.status === 202) return { type: 'changing', reason };
+  switch (code) {
+    case 'bad-request':
+    case 'address-mismatch':
       return { type: 'unidentified', reason };
-    case 409:
-      return { type: 'conflict', reason, isPassing: reason.startsWith(STILL_CHANGING) };
-    case 428:
+    case 'config-conflict':
+    case 'change-in-progress':
+      return { type: 'conflict', reason, isPassing: code === 'change-in-progress' };
+    case 'epoch-required':
       return { type: 'unconfirmed', reason };
-    case 520:
-    case undefined:
+    case 'outcome-unknown':
       return { type: 'undecided', reason };
     default:
       return unavailable(reason);
   }
 }
 
-function reportIn(body = ''): z.infer<typeof report> | null {
+function parse<T>(schema: z.ZodType<T>, body = ''): T | null {
   try {
-    return report.safeParse(JSON.parse(body)).data ?? null;
+    return schema.safeParse(JSON.parse(body)).data ?? null;
   } catch {
     return null;
   }

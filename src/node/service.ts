@@ -209,7 +209,12 @@ export class Service implements CounterService {
   readiness(): Readiness {
     const { failure, readiness } = this.#node;
     if (failure !== null) return { ready: false, reason: storeFailed(failure) };
-    if (readiness === null) return { ready: false, reason: this.#absence };
+    if (readiness === null) {
+      const absent = { ready: false, reason: this.#absence };
+      const { refusal } = this.#node.admission;
+      if (refusal !== null) return { ...absent, code: 'node-rejected', rejectedBy: refusal.by };
+      return this.#bootstrap.dormancy === null ? { ...absent, code: 'not-configured' } : absent;
+    }
     const claimedBy = this.#node.admission.claims.claimant;
     if (claimedBy === null) return readiness;
     const warning = `${claimedBy} belongs to another cluster that lists this node as a member`;

@@ -1,8 +1,10 @@
 /** The accepting side of a link: answers the hello of the dialing peer with its own, or a refusal. */
+
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Address } from '../cluster/configuration.ts';
 import type { RememberedInstance } from '../cluster/instance.ts';
+import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import type { Security } from '../net/security.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { Channel } from './channel.ts';
@@ -153,6 +155,7 @@ function refuse(
   const text = `${reason}\n`;
   const fields = {
     Connection: 'close',
+    [ERROR_HEADER]: PEER_REJECTED,
     'Content-Type': 'text/plain; charset=utf-8',
     'Content-Length': `${Buffer.byteLength(text)}`,
     ...answer,

@@ -19,6 +19,7 @@ export interface PeerRequest {
   readonly json?: unknown;
   readonly hello?: string;
   readonly authorization?: string | undefined;
+  readonly accept?: string;
   readonly timeoutMs?: number;
 }
 
@@ -44,12 +45,12 @@ export function createPeerClient(security: Security = OPEN): PeerClient {
   const underWay = new Set<Promise<unknown>>();
 
   async function ask(node: Address, path: string, inquiry: PeerRequest): Promise<PeerResponse | null> {
-    const { json, hello, authorization, timeoutMs = PEER_REQUEST_TIMEOUT_MS } = inquiry;
+    const { json, hello, authorization, accept, timeoutMs = PEER_REQUEST_TIMEOUT_MS } = inquiry;
     const tooLong = new AbortController();
     try {
       const request = got(peerUrl(node, path), {
         ...(json === undefined ? {} : { method: 'POST', json }),
-        headers: { [HELLO_HEADER]: hello, authorization },
+        headers: { [HELLO_HEADER]: hello, authorization, accept },
         retry: { limit: 0 },
         timeout: { request: timeoutMs },
         decompress: false,

@@ -6,6 +6,7 @@ import type Router from '@koa/router';
 import * as z from 'zod';
 import { MalformedError } from '../bytes.ts';
 import { addressSchema, configurationSchema, factsSchema, parseJson } from '../codec/configuration.ts';
+import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import type { Security } from '../net/security.ts';
 import type { NodeId } from '../paxos/ballot.ts';
@@ -41,12 +42,14 @@ export function addPeerRoutes(
   router: Router,
   { nonce, id, reception, security, invited, onQuery: asked }: PeerRoutesOptions,
 ): void {
-  router.use('/peer', (ctx, next) => {
+  router.use('/peer', async (ctx, next) => {
     const refusal = security.rejectionReason(ctx.req.socket);
-    if (refusal === null) return next();
-    ctx.status = FORBIDDEN;
-    ctx.body = `${refusal}\n`;
-    return undefined;
+    if (refusal === null) await next();
+    else {
+      ctx.status = FORBIDDEN;
+      ctx.body = `${refusal}\n`;
+    }
+    if (ctx.status >= 400) ctx.set(ERROR_HEADER, PEER_REJECTED);
   });
   router.get(HELLO_PATH, (ctx) => {
     const { answer, refusal } = reception.judge(ctx.req);

@@ -9,7 +9,6 @@ import {
   MAX_WATCHERS,
   MAX_WINDOW_MS,
 } from '../../limits.ts';
-import { typeOf } from '../problems.ts';
 import { answer, type Header, NAME, READ, refused, schema, TEXT, WITH_BODY, WITH_RIGHT } from './parts.ts';
 
 const name = {
@@ -92,45 +91,45 @@ const LIMITS: readonly Header[] = ['RateLimit-Policy?', 'RateLimit?'];
 /** A change that was not made, or perhaps not. */
 const CHANGE = {
   400: refused(
-    400,
+    'bad-request',
     'The request is malformed. The body says what was expected. Nothing was changed.',
     'max must be an integer in decimal digits, like 42 or -42; got "x"; nothing was changed',
     { headers: ['Counter-Outcome'] },
   ),
   422: refused(
-    422,
+    'key-reused',
     'The Idempotency-Key was used for another request. Nothing was changed by this one.',
     'this Idempotency-Key was used for another request; nothing was changed',
     {
       headers: ['Counter-Outcome'],
-      fields: { type: typeOf('key-reused'), time: '2026-01-31T12:00:00.000Z' },
+      fields: { time: '2026-01-31T12:00:00.000Z' },
     },
   ),
   429: refused(
-    429,
+    'too-many-keys',
     'The counter has no room for another Idempotency-Key now. Send the request again with its key.',
     'this counter has no room for another Idempotency-Key now: send the request again with its key',
     {
       headers: ['Counter-Outcome', 'Retry-After'],
-      fields: { type: typeOf('too-many-keys'), time: '2026-01-31T12:00:00.000Z' },
+      fields: { time: '2026-01-31T12:00:00.000Z' },
     },
   ),
   503: refused(
-    503,
+    'unavailable',
     `The node cannot serve the request now. This request changed nothing. The outcome is \`unknown\` if it has an
 Idempotency-Key: an earlier request with the key may count.`,
     'no majority of the nodes can be reached, and this change needs one',
     { headers: ['Counter-Outcome', 'Counter-Node?', 'Retry-After'] },
   ),
   520: refused(
-    520,
+    'outcome-unknown',
     'The change counts once or not at all. With an Idempotency-Key, a repeat is safe and tells.',
     'it was not seen to be counted; the increment may be counted once or not at all',
     { headers: ['Counter-Outcome', 'Counter-Node?'] },
   ),
 };
 
-const LOST_KEY = `an Idempotency-Key is too old or superseded (\`${typeOf('key-too-old')}\`, \`${typeOf('key-superseded')}\`).
+const LOST_KEY = `an Idempotency-Key is too old or superseded (\`key-too-old\`, \`key-superseded\`).
 Then the outcome is \`unknown\``;
 
 const add = {
@@ -163,12 +162,12 @@ ${MAX_DIGITS} digits. With them it has up to ${MAX_OPERATION_DIGITS}.`,
       schema: schema('Line'),
     }),
     409: refused(
-      409,
+      'out-of-bounds',
       `A bound or a limit left no room, and nothing was changed. With \`Retry-After\` there is room later. Or ${LOST_KEY}.`,
       'the value is 300: to add 5 would exceed max=300; nothing was changed',
       {
         headers: ['Counter-Outcome', 'Retry-After?', ...LIMITS],
-        fields: { type: typeOf('out-of-bounds'), name: 'apples', value: '300', max: '300' },
+        fields: { name: 'apples', value: '300', max: '300' },
       },
     ),
   },
@@ -176,12 +175,12 @@ ${MAX_DIGITS} digits. With them it has up to ${MAX_OPERATION_DIGITS}.`,
 
 /** The only conflict that an unconditional write can have. */
 const KEY_CONFLICT = refused(
-  409,
+  'key-superseded',
   `The write may or may not have been applied: ${LOST_KEY}.`,
   'a later number of this Idempotency-Key was used: whether this request counted is not known',
   {
     headers: ['Counter-Outcome'],
-    fields: { type: typeOf('key-superseded'), time: '2026-01-31T12:00:00.000Z' },
+    fields: { time: '2026-01-31T12:00:00.000Z' },
   },
 );
 
@@ -230,7 +229,7 @@ const reset = {
 };
 
 const BAD_READ = refused(
-  400,
+  'bad-request',
   'The request is malformed. The body says what was expected.',
   `in a counter's name % must be followed by two hex digits; got "%zz"`,
 );
@@ -249,7 +248,7 @@ answer goes on: an event for the value now, and one whenever it changes at this 
     }),
     400: BAD_READ,
     503: refused(
-      503,
+      'unavailable',
       `The node has no config yet, or ${MAX_WATCHERS} clients that watch counters.`,
       `this node has ${MAX_WATCHERS} clients that watch counters; ask another one`,
       { headers: ['Counter-Node?', 'Retry-After?'] },
@@ -279,7 +278,7 @@ const consistentRead = {
     }),
     400: BAD_READ,
     503: refused(
-      503,
+      'unavailable',
       'Too few nodes answered in time.',
       'too few nodes answered in time; no answer from 10.0.0.2, 10.0.0.3',
       { headers: ['Counter-Node?', 'Retry-After'] },

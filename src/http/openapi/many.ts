@@ -13,7 +13,6 @@ import {
   MAX_WINDOW_MS,
   MAX_WINDOWS,
 } from '../../limits.ts';
-import { typeOf } from '../problems.ts';
 import { idempotencyKey } from './counters.ts';
 import { answer, NAME, object, READ, refused, schema, TEXT, WITH_BODY } from './parts.ts';
 
@@ -23,7 +22,7 @@ const APPLES = { name: 'apples', value: '5' };
 const PEARS = { name: 'pears', value: '7' };
 
 const BUG_IN_CHANGE = refused(
-  520,
+  'outcome-unknown',
   'A bug: please report it. The request may have taken effect or not.',
   'internal error; it is unknown whether the request took effect',
   { headers: ['Counter-Outcome?'] },
@@ -47,12 +46,12 @@ counter are then added up first. Counter-Outcome is that of all lines, or unknow
     ...WITH_BODY,
     200: answer('A line for each line: the new value, or the outcome and the reason.', {
       headers: ['Counter-Outcome'],
-      text: 'apples 5\nshop%2Fpears not-counted this node is overloaded; retry later\n',
+      text: 'apples 5\nshop%2Fpears not-counted unavailable this node is overloaded; retry later\n',
       json: { counters: [{ name: 'apples', outcome: 'counted', value: '5', slot: 1 }] },
       schema: object({ counters: { type: 'array', items: schema('Line') } }),
     }),
     400: refused(
-      400,
+      'bad-request',
       'A line is malformed. Nothing was changed.',
       'line 2: expected a name and a number, like "apples 5"; got "pears"; nothing was changed',
       { headers: ['Counter-Outcome'] },
@@ -119,12 +118,12 @@ const list = {
       },
     }),
     400: refused(
-      400,
+      'bad-request',
       'A parameter is malformed or unknown.',
       `limit must be a number from 1 to ${COUNTERS_PER_LIST}; got "0"`,
     ),
     503: refused(
-      503,
+      'unavailable',
       'The node cannot read its counters now.',
       'this node is not configured yet: POST /config {"actors": ["10.0.0.1", …]} first',
       {
@@ -191,12 +190,12 @@ const exportPage = {
       }),
     }),
     400: refused(
-      400,
+      'bad-request',
       'A parameter is malformed.',
       `limit must be a number from 1 to ${COUNTERS_PER_READ}; got "0"`,
     ),
     503: refused(
-      503,
+      'unavailable',
       'Too few nodes answered in time.',
       'too few nodes answered in time; no answer from 10.0.0.2, 10.0.0.3',
       { headers: ['Retry-After'] },
@@ -238,20 +237,22 @@ transaction, but safe to retry at any node.`,
       },
     ),
     400: refused(
-      400,
+      'bad-request',
       'The body is malformed. Nothing was changed.',
       'counters.1.name: "apples" is a duplicate; nothing was changed',
-      { fields: { type: typeOf('bad-request') } },
     ),
-    503: refused(503, 'Nothing was changed. Retry at any node.', 'this node is overloaded; retry later', {
-      headers: ['Retry-After'],
-      fields: { type: typeOf('unavailable') },
-    }),
+    503: refused(
+      'unavailable',
+      'Nothing was changed. Retry at any node.',
+      'this node is overloaded; retry later',
+      {
+        headers: ['Retry-After'],
+      },
+    ),
     520: refused(
-      520,
+      'outcome-unknown',
       'Some counters may not be restored. Retry those whose outcome in `counters` is `unavailable` or `unknown`, or all.',
       '1 of 2 counters may not be restored, so retry the request: timed out waiting for a majority',
-      { fields: { type: typeOf('outcome-unknown') } },
     ),
   },
 };

@@ -1,8 +1,8 @@
 /** The operations on nodes, and the documents for developers. */
 import manifest from '../../../package.json' with { type: 'json' };
+import { ERRORS, problemType } from '../../error-codes.ts';
 import { MAX_CONFIG_BODY, MAX_NODES, MAX_PENDING_SCAN } from '../../limits.ts';
 import { BOUNDS } from '../../observe/histogram.ts';
-import { PROBLEMS, typeOf } from '../problems.ts';
 import {
   ALWAYS,
   answer,
@@ -75,29 +75,28 @@ const configure = {
       },
     ),
     400: refused(
-      400,
+      'bad-request',
       'The body is malformed, or no address is that of this node. Nothing was changed.',
       'actors is missing; expected a JSON object like {"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}',
     ),
     409: refused(
-      409,
+      'config-conflict',
       'Another change was first, or a listed node cannot be a member. Nothing was changed.',
       'another change was decided first: the nodes are 10.0.0.1, 10.0.0.4',
     ),
     428: refused(
-      428,
+      'epoch-required',
       'The list keeps less than a majority of the current nodes, and `epoch` is missing. Nothing was changed.',
       'this list keeps only 1 of the 5 current nodes; to confirm it, add "epoch": 1 to the request',
-      { fields: { type: typeOf('epoch-required') } },
     ),
     503: refused(
-      503,
+      'unavailable',
       'A listed node or a majority does not answer. Nothing was changed.',
       'no answer from 10.0.0.3',
       { headers: ['Retry-After'] },
     ),
     520: refused(
-      520,
+      'outcome-unknown',
       'Too few nodes answered in time. The change may still happen: `GET /config` tells.',
       'too few nodes answered in time',
     ),
@@ -246,7 +245,7 @@ const ready = {
       schema: object({ ready: { const: true }, reason: TEXT }),
     }),
     503: refused(
-      503,
+      'not-ready',
       'It cannot. The body says why.',
       'this node is not configured yet: POST /config {"actors": ["10.0.0.1", …]} first',
     ),
@@ -274,18 +273,18 @@ const explainProblem = {
       name: 'name',
       in: 'path',
       required: true,
-      schema: { enum: Object.keys(PROBLEMS) },
+      schema: { enum: Object.keys(ERRORS) },
       example: 'out-of-bounds',
     },
   ],
   responses: {
     ...ALWAYS,
     200: answer('A paragraph.', {
-      text: `${PROBLEMS['out-of-bounds']}\n`,
-      json: { type: typeOf('out-of-bounds'), description: PROBLEMS['out-of-bounds'] },
+      text: `${ERRORS['out-of-bounds'].description}\n`,
+      json: { type: problemType('out-of-bounds'), description: ERRORS['out-of-bounds'].description },
       schema: object({ type: TEXT, description: TEXT }),
     }),
-    404: refused(404, 'There is no such type.', 'no such type of problem: "none"'),
+    404: refused('not-found', 'There is no such type.', 'no such type of problem: "none"'),
   },
 };
 

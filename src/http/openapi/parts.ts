@@ -1,4 +1,6 @@
 /** Parts of the OpenAPI document that several operations use: headers, schemas and common answers. */
+
+import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../../error-codes.ts';
 import {
   MAX_HEADER_BYTES,
   MAX_INCREMENT_BODY,
@@ -6,8 +8,7 @@ import {
   MAX_URL_BYTES,
   REQUEST_TIMEOUT_MS,
 } from '../../limits.ts';
-import { problem, toChange } from '../answer.ts';
-import { PROBLEMS, type ProblemName, QUOTA_EXCEEDED, typeOf } from '../problems.ts';
+import { problem } from '../answer.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -15,7 +16,13 @@ export const TEXT = { type: 'string' };
 const INTEGER = { type: 'string', pattern: '^-?[0-9]+$' };
 export const NAME = { type: 'string', minLength: 1, maxLength: MAX_NAME_BYTES };
 
+const CODES = Object.keys(ERRORS) as ErrorCode[];
+
 const HEADERS = {
+  [ERROR_HEADER]: {
+    description: 'The stable error code. Match on it, not on the message.',
+    schema: { enum: CODES },
+  },
   'Counter-Outcome': {
     description: `What became of the change.
 
@@ -136,16 +143,15 @@ interface Refused {
 
 /** An answer that says why the request was not served. `detail` is an example. */
 export function refused(
-  status: number,
+  code: ErrorCode,
   description: string,
   detail: string,
   { headers = [], fields = {} }: Refused = {},
 ): Json {
-  const plain = problem(status, detail);
-  const { text, json } = headers.includes('Counter-Outcome') ? toChange(plain) : plain;
+  const { text, json } = problem(code, detail);
   return {
     description,
-    headers: headersOf(headers),
+    headers: headersOf([ERROR_HEADER, ...headers]),
     content: {
       'text/plain': { schema: TEXT, example: text },
       'application/problem+json': { schema: schema('Problem'), example: { ...json, ...fields } },
@@ -162,12 +168,9 @@ const SLOT = { type: 'integer', minimum: 0 };
 const PROBLEM = {
   type: {
     description: 'The paths are those of `GET /problems/{name}`.',
-    enum: [
-      'about:blank',
-      QUOTA_EXCEEDED,
-      ...Object.keys(PROBLEMS).map((name) => typeOf(name as ProblemName)),
-    ],
+    enum: CODES.map(problemType),
   },
+  code: HEADERS[ERROR_HEADER].schema,
   title: TEXT,
   status: { type: 'integer' },
   detail: { type: 'string', description: 'What is wrong, for a person.' },
@@ -213,7 +216,14 @@ export const SCHEMAS = {
   Counter: object(COUNTER),
   Value: object({ ...COUNTER, slot: SLOT }, { applied: INTEGER }),
   Problem: {
-    ...object(PROBLEM, { ...COUNTER, min: INTEGER, max: INTEGER, time: TIME, counters: { type: 'array' } }),
+    ...object(PROBLEM, {
+      ...COUNTER,
+      min: INTEGER,
+      max: INTEGER,
+      time: TIME,
+      rejectedBy: TEXT,
+      counters: { type: 'array' },
+    }),
     description:
       'RFC 9457. A refusal by a bound also has the value and the bounds. A failed import has the outcome of each counter.',
   },
@@ -234,54 +244,58 @@ const EARLY = { headers: ['Counter-Outcome?'] } as const;
 
 export const RESPONSES = {
   NoToken: refused(
-    401,
+    'token-needed',
     'The node was started with `--tokens`, and knows no token like that of the request. Nothing was changed.',
     'this node asks for a token: send "Authorization: Bearer TOKEN"; nothing was changed',
-    { headers: ['Counter-Outcome?', 'WWW-Authenticate'], fields: { type: typeOf('token-needed') } },
+    { headers: ['Counter-Outcome?', 'WWW-Authenticate'] },
   ),
   NoRight: refused(
-    403,
+    'not-allowed',
     'The token has no right to this, or a web page sent it from an origin or host name that is not allowed. Nothing was changed.',
     'the token "shop" may not read "pears", only what begins with "shop/"; nothing was changed',
-    { ...EARLY, fields: { type: typeOf('not-allowed') } },
+    EARLY,
   ),
   Late: refused(
-    408,
+    'request-timeout',
     `The head or the body took longer than ${REQUEST_TIMEOUT_MS / 1_000} seconds. Nothing was changed.`,
     'the request did not arrive in time',
     EARLY,
   ),
   BodyTooLong: refused(
-    413,
+    'body-too-large',
     'The body is too long. Nothing was changed.',
     `the body may have at most ${MAX_INCREMENT_BODY} bytes`,
     EARLY,
   ),
   PathTooLong: refused(
-    414,
+    'uri-too-long',
     `The path and query have more than ${MAX_URL_BYTES} bytes, or a name has more than ${MAX_NAME_BYTES}. Nothing was changed.`,
     `a counter's name may have at most ${MAX_NAME_BYTES} bytes; this one has 600`,
     EARLY,
   ),
   Compressed: refused(
-    415,
+    'unsupported-encoding',
     'The body is compressed. Nothing was changed.',
     'a body must not be compressed; send it without Content-Encoding',
     EARLY,
   ),
   Expectation: refused(
-    417,
+    'expectation-failed',
     'The request has an `Expect` header other than `100-continue`. Nothing was changed.',
     'the only expectation that is met is 100-continue',
     EARLY,
   ),
   HeadTooLong: refused(
-    431,
+    'headers-too-large',
     `The head has more than ${MAX_HEADER_BYTES} bytes. Nothing was changed.`,
     `the head of a request may have at most ${MAX_HEADER_BYTES} bytes`,
     EARLY,
   ),
-  Bug: refused(500, 'A bug: please report it. Nothing was changed.', 'internal error; nothing was changed'),
+  Bug: refused(
+    'internal-error',
+    'A bug: please report it. Nothing was changed.',
+    'internal error; nothing was changed',
+  ),
 };
 
 function response(name: keyof typeof RESPONSES): Json {
