@@ -15,10 +15,10 @@ const LAYERS = [
   'settings',
   'sync',
   'trace',
+  'engine',
   'transport',
   'store',
   'codec',
-  'engine',
   'cluster',
   'counter',
   'paxos',
@@ -29,17 +29,6 @@ const LAYERS = [
   'limits',
 ];
 
-/** Files that still import a type from a higher layer. */
-const UPWARD = [
-  'codec/page-messages.ts',
-  'engine/engine.ts',
-  'engine/ports.ts',
-  'engine/values.ts',
-  'membership/probe.ts',
-  'membership/reconfiguration.ts',
-  'membership/report.ts',
-];
-
 /** Code that only computes, so it behaves the same in the server, the simulator and the trace checker. */
 const PURE = ['paxos', 'counter', 'cluster', 'bytes', 'limits'];
 
@@ -47,7 +36,8 @@ const PURE = ['paxos', 'counter', 'cluster', 'bytes', 'limits'];
 const PURE_PACKAGES = ['ipaddr.js', 'node:buffer', 'node:net'];
 
 /** Code that the simulator runs. It receives its clock, its random numbers and its I/O as arguments. */
-const DETERMINISTIC = /^(engine\/|sync\/|node\/core\.ts|membership\/(members|next-configuration)\.ts)/;
+const DETERMINISTIC =
+  /^(engine\/|sync\/|store\/(store|stored-page)\.ts|node\/core\.ts|membership\/(members|next-configuration)\.ts)/;
 
 const IMPURE =
   /\b(Date|Math\.random|setTimeout|setInterval|setImmediate|queueMicrotask|performance|console|process|crypto|globalThis)\b/;
@@ -101,7 +91,7 @@ test('imports only point down the list of layers', (t) => {
       .filter(importsUpward)
       .map(({ path }) => path)
       .sort(),
-    UPWARD,
+    [],
   );
 });
 

@@ -1,5 +1,5 @@
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { Origins } from '../../src/counter/state.ts';
-import type { PeerMessage } from '../../src/engine/ports.ts';
 import { during } from '../during.ts';
 import type { Worker } from '../load/measured.ts';
 import { endChild, startChild } from './child.ts';

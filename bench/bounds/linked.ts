@@ -8,7 +8,7 @@ import Router from '@koa/router';
 import Koa from 'koa';
 import { normalizeNode } from '../../src/cluster/addresses.ts';
 import { firstConfiguration } from '../../src/cluster/configuration.ts';
-import type { PeerMessage } from '../../src/engine/ports.ts';
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { TICK_MS } from '../../src/limits.ts';
 import { createLinks } from '../../src/transport/links.ts';
 

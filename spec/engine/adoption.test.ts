@@ -2,8 +2,9 @@
 
 import test from 'ava';
 import { NodeEnvironment } from '../../src/cluster/environment.ts';
-import { Cache, EMPTY } from '../../src/engine/cache.ts';
+import { Cache } from '../../src/engine/cache.ts';
 import { GroupCommit } from '../../src/engine/group-commit.ts';
+import { EMPTY } from '../../src/store/store.ts';
 import { synchronizedClock } from '../clock.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 import { chosen } from '../store/samples.ts';

@@ -1,7 +1,7 @@
 import test from 'ava';
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import type { Operation } from '../../src/counter/operation.ts';
 import { existsAt } from '../../src/counter/state.ts';
-import type { PeerMessage } from '../../src/engine/ports.ts';
 import { RECENT_EXPIRY_MS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { PLAIN } from '../counter/operations.ts';

@@ -1,6 +1,7 @@
 /** Messages that a loop may get, about counters. */
+
+import type { CounterMessage, PeerMessage } from '../../src/cluster/messages.ts';
 import { apply, type CounterState, zero } from '../../src/counter/state.ts';
-import type { CounterMessage, PeerMessage } from '../../src/engine/ports.ts';
 import type { NodeId, Vote } from '../../src/paxos/ballot.ts';
 import { ballot } from '../paxos/notes.ts';
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { PeerMessage } from '../../src/engine/ports.ts';
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import {
   CHOSEN_FLUSH_DELAY_TICKS,
   MAX_ADAPTIVE_TIMEOUT_TICKS,

@@ -1,6 +1,6 @@
 /** Several loops whose messages arrive and whose writes finish at once, for tests that take many turns. */
 import { invited } from '../../src/cluster/membership.ts';
-import type { PeerMessage } from '../../src/engine/ports.ts';
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { MemoryDisk } from '../store/memory-store.ts';
 import { instanceOn, TestNode, type TestNodeOptions } from './test-node.ts';

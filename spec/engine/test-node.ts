@@ -2,11 +2,12 @@
 
 import type { Instance } from '../../src/cluster/instance.ts';
 import type { Membership } from '../../src/cluster/membership.ts';
-import type { PeerMessage, StoreWrite } from '../../src/engine/ports.ts';
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { GROUP_COMMIT_SIZE } from '../../src/limits.ts';
 import { Core } from '../../src/node/core.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { StoreWrite } from '../../src/store/store.ts';
 import { synchronizedClock } from '../clock.ts';
 import { answerWords, counting } from '../counter/words.ts';
 import { membershipOf } from '../membership.ts';

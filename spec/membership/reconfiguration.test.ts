@@ -71,7 +71,7 @@ test('a change that comes before the last one is carried over is told the progre
   const { core } = cluster.testNode('a');
   core.propose({ voters: [{ address: 'a', id: 'a' }], drained: [] });
   cluster.tick(200);
-  Object.defineProperty(core.members, 'isWhole', { value: false });
+  Object.defineProperty(core.members, 'isCaughtUp', { value: false });
   core.members.carriedOver = () => 0.5;
   const { status, headers, text } = configAnswer([], await change(cluster, ['a', 'e'], () => {}));
   t.like({ status, headers }, { status: 409, headers: { 'Retry-After': '1' } });

@@ -69,14 +69,14 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
   },
   {
     name: 'admission: a store with votes is a newcomer',
-    file: 'node/bootstrap.ts',
+    file: 'membership/bootstrap.ts',
     from: 'return holdsVotes(this.#store) ?',
     to: 'return false ?',
     test: ['membership/changes.test.ts', 'a refused store that holds votes'],
   },
   {
     name: 'admission: a new node takes a list that names a node of another cluster',
-    file: 'node/bootstrap.ts',
+    file: 'membership/bootstrap.ts',
     from: 'if (foreign !== null) return',
     to: 'if (false) return',
     test: ['cluster/admission.test.ts', 'the list of a change that is posted to the new node'],

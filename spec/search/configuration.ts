@@ -1,4 +1,4 @@
-import type { CounterMessage } from '../../src/engine/ports.ts';
+import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Setting } from './node.ts';
 

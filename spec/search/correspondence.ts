@@ -2,10 +2,11 @@
  * Which step of a role is which action of spec/tla/Quorate.tla, and which events of a trace tell of it. The compiler keeps it
  * complete: every input of every role, every message, every effect and every event has to be in some row.
  */
+
+import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { CounterEffect, CounterInput, CounterReply } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
 import type { SumBatcher } from '../../src/counter/sum-batcher.ts';
-import type { CounterMessage } from '../../src/engine/ports.ts';
 import type { AcceptorInput } from '../../src/paxos/acceptor.ts';
 import type { Learner } from '../../src/paxos/learner.ts';
 import type { ProposerInput } from '../../src/paxos/proposer.ts';

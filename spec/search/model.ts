@@ -1,6 +1,6 @@
 /** A state of the search as a state of spec/tla/Quorate.tla: where both take the same steps, they have as many. */
 
-import type { CounterMessage } from '../../src/engine/ports.ts';
+import type { CounterMessage } from '../../src/cluster/messages.ts';
 import { compareBallots, compareVotes, type NodeId } from '../../src/paxos/ballot.ts';
 import { type Configuration, configuration } from './configuration.ts';
 import { textOf } from './graph.ts';

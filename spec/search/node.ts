@@ -3,11 +3,12 @@
  * It stands in for src/engine/engine.ts and flushes.ts. Each input is a turn of its own.
  */
 
+import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { CounterEffect, CounterInput, CounterReply } from '../../src/counter/counter.ts';
 import type { Pending } from '../../src/counter/sum-batcher.ts';
-import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
 import { compareBallots, compareVotes, type NodeId } from '../../src/paxos/ballot.ts';
 import { majority } from '../../src/paxos/environment.ts';
+import type { CounterRegister } from '../../src/store/store.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import { FIRST_EPOCH } from '../membership.ts';
 import type { Roles } from './shipped.ts';

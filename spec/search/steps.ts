@@ -1,7 +1,8 @@
 /** The steps of a node, computed once for each state and input: a step depends on nothing else. */
+
+import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { CounterReply } from '../../src/counter/counter.ts';
 import type { CounterState } from '../../src/counter/state.ts';
-import type { CounterMessage } from '../../src/engine/ports.ts';
 import type { NodeId, Vote } from '../../src/paxos/ballot.ts';
 import type { Configuration } from './configuration.ts';
 import { read, textOf, write } from './graph.ts';

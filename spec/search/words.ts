@@ -1,7 +1,7 @@
 /** Describes the steps of a search in words, for the lines of a counterexample. */
 
+import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { CounterState } from '../../src/counter/state.ts';
-import type { CounterMessage } from '../../src/engine/ports.ts';
 import type { NodeId, Vote } from '../../src/paxos/ballot.ts';
 import { counting } from '../counter/words.ts';
 import type { NodeInput } from './node.ts';

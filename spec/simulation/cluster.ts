@@ -1,9 +1,9 @@
 import { restoreOperation } from '../../src/api/backup.ts';
 import { type Configuration, formerNode, type Member, nameOf } from '../../src/cluster/configuration.ts';
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { type Key, resultKept } from '../../src/counter/keys.ts';
 import type { Expiry, OperationResult, Operation as Step } from '../../src/counter/operation.ts';
 import { Origins } from '../../src/counter/state.ts';
-import type { PeerMessage } from '../../src/engine/ports.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { MAX_WINDOW_MS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';

@@ -1,7 +1,8 @@
 import type { Configuration } from '../../src/cluster/configuration.ts';
+import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { CounterState } from '../../src/counter/state.ts';
-import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
 import { compareVotes, epochOf, type NodeId, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
+import type { CounterRegister } from '../../src/store/store.ts';
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
 import { Violation } from './violation.ts';
 

@@ -1,10 +1,11 @@
 import { type ClockMessage, ClusterClock } from '../../src/cluster/clocks.ts';
 import type { Address, Configuration } from '../../src/cluster/configuration.ts';
 import { type ClusterState, firstMembership, invited } from '../../src/cluster/membership.ts';
-import type { StoreWrite, Transport } from '../../src/engine/ports.ts';
+import type { Transport } from '../../src/cluster/messages.ts';
 import { GROUP_COMMIT_DELAY_MS, INPUTS_PER_TURN, TICK_MS, ticks } from '../../src/limits.ts';
 import { Core, type CoreOptions } from '../../src/node/core.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { StoreWrite } from '../../src/store/store.ts';
 import { synchronizedClock } from '../clock.ts';
 import type { Operation } from '../history/operation.ts';
 import type { SeededRandom } from '../history/random.ts';

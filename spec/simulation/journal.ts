@@ -1,5 +1,5 @@
+import type { CounterMessage, PeerMessage } from '../../src/cluster/messages.ts';
 import type { CounterState } from '../../src/counter/state.ts';
-import type { CounterMessage, PeerMessage } from '../../src/engine/ports.ts';
 import type { Ballot, NodeId, VoteId } from '../../src/paxos/ballot.ts';
 import { counting } from '../counter/words.ts';
 import type { Agenda } from './agenda.ts';

@@ -1,6 +1,6 @@
 import type { ClockMessage } from '../../src/cluster/clocks.ts';
 import { type Instance, objection } from '../../src/cluster/instance.ts';
-import type { PeerMessage } from '../../src/engine/ports.ts';
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
 import type { Host } from './host.ts';

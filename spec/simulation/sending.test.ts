@@ -1,6 +1,7 @@
 import test from 'ava';
+import type { CounterMessage } from '../../src/cluster/messages.ts';
 import { zero } from '../../src/counter/state.ts';
-import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
+import type { CounterRegister } from '../../src/store/store.ts';
 import { told } from '../history/notes.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import { ballot } from '../paxos/notes.ts';

@@ -1,5 +1,6 @@
-import type { CounterMessage, CounterRegister } from '../../src/engine/ports.ts';
+import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { CounterRegister } from '../../src/store/store.ts';
 import type { History } from './history.ts';
 
 /** A message about one counter at the moment in which it leaves, with the sender's state. */

@@ -1,5 +1,5 @@
-import type { Store } from '../../src/engine/ports.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { Store } from '../../src/store/store.ts';
 import type { TraceRecorder } from '../../src/trace/recorder.ts';
 import { SeededRandom } from '../history/random.ts';
 import type { Agenda } from './agenda.ts';

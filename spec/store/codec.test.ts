@@ -3,7 +3,6 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { Membership } from '../../src/cluster/membership.ts';
 import { byName } from '../../src/codec/node-names.ts';
-import type { CounterRegister } from '../../src/engine/ports.ts';
 import {
   bytesOf,
   changeRecords,
@@ -20,8 +19,10 @@ import {
 } from '../../src/store/codec.ts';
 import { CorruptStoreError } from '../../src/store/errors.ts';
 import { NodeDictionary } from '../../src/store/node-dictionary.ts';
+import type { CounterRegister } from '../../src/store/store.ts';
 import { ballot, batchNumber, integer, natural, node, vote } from '../codec/arbitraries.ts';
 import { fields } from '../codec/written.ts';
+import { membershipOf } from '../membership.ts';
 import { chosen, vote as sampleVote } from './samples.ts';
 
 const TABLE = { file: 'quorate.mdb', name: 'registers' };
@@ -40,8 +41,6 @@ function roundTrip<V>(title: string, format: RecordFormat<V>, values: fc.Arbitra
     );
   });
 }
-
-import { membershipOf } from '../membership.ts';
 
 const orNull = <T>(values: fc.Arbitrary<T>) => fc.option(values, { nil: null });
 const register: fc.Arbitrary<CounterRegister> = fc.oneof(

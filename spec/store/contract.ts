@@ -1,7 +1,7 @@
 /** The contract of a store with the runtime: one suite for all implementations. */
 import test, { type ExecutionContext } from 'ava';
 import type { Membership } from '../../src/cluster/membership.ts';
-import type { Store } from '../../src/engine/ports.ts';
+import type { Store } from '../../src/store/store.ts';
 import { membershipOf } from '../membership.ts';
 import { allPendingOf, chosen, counterWrite, nothing, pending, persist, vote, writeOf } from './samples.ts';
 

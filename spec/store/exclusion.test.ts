@@ -1,9 +1,9 @@
 import { cp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import type { Store } from '../../src/engine/ports.ts';
 import { StoreInUseError } from '../../src/store/errors.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
+import type { Store } from '../../src/store/store.ts';
 import { firstLine, kill, run, start } from './programs/child.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';

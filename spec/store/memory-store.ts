@@ -1,5 +1,8 @@
 /** A store in memory, for tests and the simulation. Its MemoryDisk survives it. */
 import type { Membership } from '../../src/cluster/membership.ts';
+import type { CounterRecord } from '../../src/store/codec.ts';
+import { StoreError } from '../../src/store/errors.ts';
+import { assertValidName } from '../../src/store/name.ts';
 import type {
   Change,
   Chosen,
@@ -9,10 +12,7 @@ import type {
   Store,
   StoredCounter,
   StoreWrite,
-} from '../../src/engine/ports.ts';
-import type { CounterRecord } from '../../src/store/codec.ts';
-import { StoreError } from '../../src/store/errors.ts';
-import { assertValidName } from '../../src/store/name.ts';
+} from '../../src/store/store.ts';
 
 /** The content that survives a power cut. Records are immutable, so they are not copied. */
 export class MemoryDisk {

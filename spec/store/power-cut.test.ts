@@ -7,7 +7,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import type { CounterRegister, Store, StoreWrite } from '../../src/engine/ports.ts';
+import type { CounterRegister, Store, StoreWrite } from '../../src/store/store.ts';
 import { isFull } from '../extent.ts';
 import { membershipOf } from '../membership.ts';
 import { chosen, counterWrite, pending, persist, writeOf } from './samples.ts';

@@ -1,5 +1,6 @@
 /** Registers and writes for the tests of the stores. */
 import { type CounterState, Origins } from '../../src/counter/state.ts';
+import type { Vote } from '../../src/paxos/ballot.ts';
 import type {
   CounterRegister,
   CounterWrite,
@@ -7,8 +8,7 @@ import type {
   PendingWrite,
   Store,
   StoreWrite,
-} from '../../src/engine/ports.ts';
-import type { Vote } from '../../src/paxos/ballot.ts';
+} from '../../src/store/store.ts';
 
 export const nothing: StoreWrite = { counters: [], allPending: [], membership: null };
 

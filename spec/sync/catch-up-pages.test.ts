@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { PeerMessage } from '../../src/engine/ports.ts';
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import {
   CATCH_UP_BACKLOG_INTERVAL_TICKS,
   CATCH_UP_IDLE_INTERVAL_TICKS,

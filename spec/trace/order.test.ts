@@ -1,6 +1,7 @@
 /** What others can see is in the trace before they can see it. */
 import test from 'ava';
-import type { Store, Transport } from '../../src/engine/ports.ts';
+import type { Transport } from '../../src/cluster/messages.ts';
+import type { Store } from '../../src/store/store.ts';
 import type { TraceEvent } from '../../src/trace/events.ts';
 import { TraceRecorder } from '../../src/trace/recorder.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';

@@ -1,8 +1,8 @@
 /** Traces of simulated clusters: the loop and the roles of production, in a world that a seed decides. */
 import { nameOf } from '../../src/cluster/configuration.ts';
 import { firstMembership } from '../../src/cluster/membership.ts';
-import type { Store } from '../../src/engine/ports.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
+import type { Store } from '../../src/store/store.ts';
 import type { TraceEvent } from '../../src/trace/events.ts';
 import { TraceRecorder } from '../../src/trace/recorder.ts';
 import { drawPlan, type Plan } from '../simulation/plan.ts';

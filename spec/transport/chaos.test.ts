@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
-import type { PeerMessage } from '../../src/engine/ports.ts';
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { linked, startNode, type TestNode, tick, turn } from './nodes.ts';
 import { type Cable, type RawServer, startProxy } from './raw.ts';
 

@@ -1,6 +1,6 @@
 import test from 'ava';
+import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { beat } from '../../src/codec/frame.ts';
-import type { PeerMessage } from '../../src/engine/ports.ts';
 import { CONGESTED_BYTES, MAX_OUTBOX_BYTES, MAX_OUTBOX_MESSAGES } from '../../src/limits.ts';
 import { reader } from './messages.ts';
 import { link, numbered, received, startNode, type TestNode, tick, turn, until } from './nodes.ts';

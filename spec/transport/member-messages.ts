@@ -1,8 +1,7 @@
 /** Any message about the nodes of a cluster, for properties. */
 import fc from 'fast-check';
 import type { Configuration, Member } from '../../src/cluster/configuration.ts';
-import type { MemberMessage } from '../../src/engine/ports.ts';
-import type { NextConfigurationMessage } from '../../src/membership/next-configuration.ts';
+import type { MemberMessage, NextConfigurationMessage } from '../../src/cluster/messages.ts';
 import type { NodeId, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import { state, voteId } from '../codec/arbitraries.ts';
 

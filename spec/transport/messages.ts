@@ -1,14 +1,13 @@
 /** Any message that travels between nodes, for properties. */
 
 import fc from 'fast-check';
+import type { CounterMessage, PageMessage, PeerMessage } from '../../src/cluster/messages.ts';
 import { decodeFrame } from '../../src/codec/messages.ts';
 import { ReceivedNames } from '../../src/codec/name-table.ts';
 import type { NodeCodec } from '../../src/codec/node-names.ts';
 import type { BatchNumber, Counted, CounterState } from '../../src/counter/state.ts';
-import type { CounterMessage, PeerMessage } from '../../src/engine/ports.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import type { RoundId } from '../../src/paxos/message.ts';
-import type { PageMessage } from '../../src/sync/page-reader.ts';
 import * as arbitrary from '../codec/arbitraries.ts';
 import { numbered } from '../codec/numbered.ts';
 import { originsOf } from '../counter/origins.ts';

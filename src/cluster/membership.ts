@@ -1,5 +1,5 @@
 import type { NodeId } from '../paxos/ballot.ts';
-import type { Register } from '../paxos/message.ts';
+import { EMPTY_REGISTER, type Register } from '../paxos/message.ts';
 import {
   type Address,
   type Configuration,
@@ -37,8 +37,6 @@ export interface Membership extends GossipState {
   readonly hasLeft: boolean;
 }
 
-export const NOTHING_DECIDED: Membership['next'] = { promise: null, vote: null, chosen: null };
-
 /** The membership of a node that was just given its first list. */
 export function firstMembership(self: NodeId, address: Address, addresses: readonly Address[]): Membership {
   const configuration = firstConfiguration(addresses);
@@ -50,7 +48,7 @@ export function firstMembership(self: NodeId, address: Address, addresses: reado
     configuration,
     ...NO_GOSSIP,
     stores: { [address]: [self] },
-    next: NOTHING_DECIDED,
+    next: EMPTY_REGISTER,
     cursor: null,
     peers: {},
     hasLeft: false,
@@ -73,7 +71,7 @@ export function invited(self: NodeId, address: Address, state: ClusterState): Me
     stores,
     moves,
     drained,
-    next: NOTHING_DECIDED,
+    next: EMPTY_REGISTER,
     cursor,
     peers: {},
     hasLeft: false,

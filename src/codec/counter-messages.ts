@@ -1,8 +1,8 @@
 /** Encodes the body of each message about one counter. codec.ts writes the code and the counter before it. */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
+import type { CounterMessage } from '../cluster/messages.ts';
 import type { CounterState } from '../counter/state.ts';
-import type { CounterMessage } from '../engine/ports.ts';
 import { type Ballot, compareVotes, type Vote } from '../paxos/ballot.ts';
 import type { NodeCodec } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';

@@ -1,7 +1,7 @@
 /** Encodes the messages about the nodes of the cluster, each behind its code. codec.ts has the others. */
 import * as z from 'zod';
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import type { MemberMessage } from '../engine/ports.ts';
+import type { MemberMessage } from '../cluster/messages.ts';
 import { MAX_EPOCH, MAX_INTERNED_NAME_LENGTH, MAX_NAME_BYTES } from '../limits.ts';
 import { configurationSchema, factsSchema, idSchema, parseJson } from './configuration.ts';
 import type { NodeCodec } from './node-names.ts';

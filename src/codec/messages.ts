@@ -4,7 +4,7 @@
 
 import { ByteReader, ByteWriter } from '../bytes.ts';
 import type { ClockMessage } from '../cluster/clocks.ts';
-import type { PeerMessage } from '../engine/ports.ts';
+import type { PeerMessage } from '../cluster/messages.ts';
 import { MAX_NAME_BYTES, MAX_TIME_MS } from '../limits.ts';
 import { codecOf, decoderOf } from './counter-messages.ts';
 import { fillHeader, HEADER_BYTES } from './frame.ts';

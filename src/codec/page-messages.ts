@@ -1,9 +1,9 @@
 /** Encodes the messages that read many counters at once, each behind its code. codec.ts has the others. */
 
 import type { ByteReader, ByteWriter } from '../bytes.ts';
+import type { CounterAnswer, PageMessage } from '../cluster/messages.ts';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import { compareVotes } from '../paxos/ballot.ts';
-import type { CounterAnswer, PageMessage } from '../sync/page-reader.ts';
 import type { NodeCodec } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
 import { decodeCounter, decodeVoteId, encodeVoteId } from './protocol.ts';

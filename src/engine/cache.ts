@@ -1,66 +1,21 @@
-import { Counter, type Durable } from '../counter/counter.ts';
+import { Counter } from '../counter/counter.ts';
 import { compareNames, placeBehind } from '../counter/name-order.ts';
 import type { Minority } from '../counter/sum-batcher.ts';
 import { EVICTIONS_PER_TURN, IN_DOUBT_TIMEOUT_TICKS, INPUTS_PER_TURN } from '../limits.ts';
 import { compareVotes, epochOf } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
+import {
+  type Adopted,
+  type Chosen,
+  type CounterRegister,
+  type CounterWrite,
+  EMPTY,
+  type NamedRegister,
+  type Store,
+  type StoredCounter,
+} from '../store/store.ts';
+import type { Entry } from './entry.ts';
 import type { GroupCommit } from './group-commit.ts';
-import type {
-  Adopted,
-  Chosen,
-  CounterRegister,
-  CounterWrite,
-  NamedRegister,
-  Store,
-  StoredCounter,
-} from './ports.ts';
-
-/** A counter in memory. Each group of fields belongs to one file. */
-export interface Entry {
-  readonly name: string;
-  readonly counter: Counter;
-
-  // counters.ts
-  /** Whether this node has heard of the counter since it was loaded. */
-  isConfirmed: boolean;
-  /** Whether the counter was used since `evict` last looked at it. */
-  isHot: boolean;
-  /** Whether the counter has queued inputs, or was busy at the end of its last turn. */
-  isInFlight: boolean;
-
-  // turns.ts
-  /** Whether the counter takes part in the current turn. */
-  isTouched: boolean;
-  /** How many of its inputs are in the inbox. */
-  queued: number;
-  /** Whether one of them is a change of liveness. */
-  isLivenessQueued: boolean;
-
-  // alarms.ts
-  alarmAt: number | null;
-
-  // flushes.ts: how far the store is behind the counter
-  /** The durable part. `value` shows its chosen vote, and a read round gets its vote. */
-  durable: Durable;
-  /** The part that the store got last, and the number of that change of the chosen vote. */
-  written: Durable;
-  change: number;
-  /** Whether there are changes that the store has not got. `later` if nothing waits for them. */
-  unwritten: 'nothing' | 'later' | 'now';
-  recordsAreUnwritten: boolean;
-  registerIsUnwritten: boolean;
-  /** The store has got changes that are not durable yet. */
-  isFlushing: boolean;
-  /** The last tick in which something waited for a change of this counter. */
-  urgentAt: number;
-}
-
-/** A counter that the store has never held. */
-export const EMPTY: StoredCounter = {
-  register: { promise: null, vote: null, chosen: null },
-  change: 0,
-  pending: null,
-};
 
 const compareToName = ({ counter }: CounterWrite, name: string) => compareNames(counter, name);
 

@@ -1,15 +1,30 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
+import type { PeerMessage, Transport } from '../cluster/messages.ts';
 import type { CounterInput } from '../counter/counter.ts';
 import { INPUTS_PER_TURN, MIN_INPUTS_PER_TURN, SLOW_TURN_MS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import type { TraceRecorder } from '../trace/recorder.ts';
+import { type Chosen, StoreReadError } from '../store/store.ts';
 import { Alarms } from './alarms.ts';
-import type { Cache, Entry } from './cache.ts';
+import type { Cache } from './cache.ts';
+import type { Entry } from './entry.ts';
 import { GroupCommit, type GroupCommitOptions, type OutputEffect } from './group-commit.ts';
 import { Outgoing } from './outgoing.ts';
-import type { PeerMessage, Schedule, Transport } from './ports.ts';
 import type { Requests } from './requests.ts';
-import { UnreadableStore } from './store-errors.ts';
+
+/** Calls `run` once, after all input that can be read now has been handed over. */
+export type Schedule = (run: () => void) => void;
+
+/** The hooks through which the engine reports to the trace recorder (src/trace). */
+export interface EngineTracer {
+  /** A counter has handled an input. None of the resulting effects has been executed yet. */
+  stepped(entry: Entry): void;
+  /** A message or a reply is about to be sent. */
+  left(entry: Entry, effect: OutputEffect): void;
+  /** A local read is about to return `vote`. */
+  shown(counter: string, vote: Chosen): void;
+  /** The turn has ended, and its replies are about to be delivered. */
+  turn(): void;
+}
 
 interface EngineOptions extends Pick<GroupCommitOptions, 'store' | 'delay' | 'flushGroup'> {
   readonly environment: NodeEnvironment;
@@ -17,7 +32,7 @@ interface EngineOptions extends Pick<GroupCommitOptions, 'store' | 'delay' | 'fl
   readonly requests: Requests;
   readonly transport: Transport;
   readonly schedule: Schedule;
-  readonly tracing?: TraceRecorder | undefined;
+  readonly tracing?: EngineTracer | undefined;
   readonly inputsPerTurn?: number;
   /** The store has failed, and nothing more is sent or written. */
   readonly failed: (error: Error) => void;
@@ -237,7 +252,7 @@ export class Engine {
     try {
       return act();
     } catch (error) {
-      if (!(error instanceof UnreadableStore)) throw error;
+      if (!(error instanceof StoreReadError)) throw error;
       this.#fail(error);
       return null;
     }

@@ -7,8 +7,8 @@ import {
   MAX_CHOSEN_FLUSH_DELAY_TICKS,
   SLOW_DISK_TICKS,
 } from '../limits.ts';
-import type { Entry } from './cache.ts';
-import type { CounterWrite, Delay, Store, StoreWrite } from './ports.ts';
+import type { CounterWrite, Store, StoreWrite } from '../store/store.ts';
+import type { Entry } from './entry.ts';
 
 /** A message or a reply. */
 export type OutputEffect = Exclude<CounterEffect, { type: 'persist' | 'observe' }>;
@@ -39,6 +39,9 @@ const emptyFlush = (): Flush => ({
   isNeeded: false,
   gathering: 'not',
 });
+
+/** Calls `run` once, after GROUP_COMMIT_DELAY_MS. */
+export type Delay = (run: () => void) => void;
 
 export interface GroupCommitOptions {
   readonly store: Store;

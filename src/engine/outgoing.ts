@@ -1,5 +1,5 @@
+import type { PeerMessage, Transport } from '../cluster/messages.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import type { PeerMessage, Transport } from './ports.ts';
 
 /** The messages of the next frame to one peer. */
 interface Frame {

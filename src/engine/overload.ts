@@ -1,8 +1,8 @@
+import type { CounterMessage } from '../cluster/messages.ts';
 import { MAX_IN_FLIGHT, MAX_IN_FLIGHT_SLOW_DISK, MAX_INBOX, MAX_UNFLUSHED } from '../limits.ts';
 import { type Environment, majorityAlive } from '../paxos/environment.ts';
 import type { Cache } from './cache.ts';
 import type { Engine } from './engine.ts';
-import type { CounterMessage } from './ports.ts';
 
 /**
  * Load shedding (docs/how-it-works.md, "Overload"). It limits how many counters have work in flight, since each one holds

@@ -1,7 +1,7 @@
 import { MAX_CONCURRENT_RESUBMISSIONS } from '../limits.ts';
 import { type Environment, majorityAlive } from '../paxos/environment.ts';
-import type { Entry } from './cache.ts';
-import type { Store } from './ports.ts';
+import type { Store } from '../store/store.ts';
+import type { Entry } from './entry.ts';
 
 /**
  * Sends pending increments again, after a restart and when a majority is back. It loads some counters at a

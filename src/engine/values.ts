@@ -2,9 +2,8 @@ import type { ClusterTime } from '../cluster/clocks.ts';
 import { type CounterState, hasTtl } from '../counter/state.ts';
 import type { Vote } from '../paxos/ballot.ts';
 import type { Environment } from '../paxos/environment.ts';
-import type { TraceRecorder } from '../trace/recorder.ts';
 import type { Cache } from './cache.ts';
-import type { Engine } from './engine.ts';
+import type { Engine, EngineTracer } from './engine.ts';
 import { Repairs } from './repairs.ts';
 import type { Done } from './requests.ts';
 
@@ -13,7 +12,7 @@ interface ValuesOptions {
   readonly clock: ClusterTime;
   readonly cache: Cache;
   readonly engine: Engine;
-  readonly tracing: TraceRecorder | undefined;
+  readonly tracing: EngineTracer | undefined;
   /** Reads the counter consistently. */
   readonly read: (counter: string, done: Done) => void;
 }

@@ -10,11 +10,13 @@ import {
 } from '../cluster/configuration.ts';
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import { type GossipState, mergeGossip, NO_GOSSIP } from '../cluster/gossip-state.ts';
-import { type Membership, NOTHING_DECIDED } from '../cluster/membership.ts';
-import type { MemberMessage } from '../engine/ports.ts';
+import type { Membership } from '../cluster/membership.ts';
+import type { MemberMessage } from '../cluster/messages.ts';
 import { STATUS_INTERVAL_TICKS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
+import { EMPTY_REGISTER } from '../paxos/message.ts';
+import type { Freshness } from '../sync/catch-up.ts';
 import { StateTransfer, type StateTransferOptions, type TransferMessage } from '../sync/state-transfer.ts';
 import { NextConfiguration } from './next-configuration.ts';
 
@@ -33,6 +35,17 @@ interface MembersOptions
   readonly hasPending: () => boolean;
   /** This node was removed, and nothing of it is left to count. */
   readonly left: () => void;
+}
+
+/** The part of a running node that bootstrap, reconfiguration and status reports use. `Core` implements it. */
+export interface LocalNode {
+  readonly members: Pick<Members, 'membership' | 'carriedOver' | 'isCaughtUp' | 'giveUp' | 'moved'>;
+  /** The reachable voters, including this node if it is one. */
+  readonly alive: ReadonlySet<NodeId>;
+  readonly hasMajority: boolean;
+  readonly freshness: Freshness;
+  propose(change: NodeChange): void;
+  receive(from: NodeId, messages: readonly MemberMessage[]): void;
 }
 
 /** How far a node has come in its epoch: from 0 to 1. */
@@ -220,7 +233,7 @@ export class Members {
   #enter(configuration: Configuration, gossip: GossipState): void {
     this.#isClosing = true;
     this.#know(gossip);
-    this.#update({ configuration, next: NOTHING_DECIDED, cursor: '' }, 'now');
+    this.#update({ configuration, next: EMPTY_REGISTER, cursor: '' }, 'now');
     this.#options.whenDurable(() => {
       if (this.#membership.configuration !== configuration) return;
       this.#isClosing = false;

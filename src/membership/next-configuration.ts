@@ -1,15 +1,13 @@
 import type { Configuration } from '../cluster/configuration.ts';
 import { type ConfigurationTypes, configurationMachine } from '../cluster/configuration-register.ts';
-import { NOTHING_DECIDED } from '../cluster/membership.ts';
+import type { NextConfigurationMessage } from '../cluster/messages.ts';
 import { RECONFIGURATION_RETRY_TICKS, RECONFIGURATION_TAKEOVER_TICKS } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import type { Effect } from '../paxos/effects.ts';
 import type { Environment } from '../paxos/environment.ts';
-import type { Message, Register } from '../paxos/message.ts';
+import { EMPTY_REGISTER, type Register } from '../paxos/message.ts';
 import type { ReadReply } from '../paxos/reader.ts';
 import { Replica } from '../paxos/replica.ts';
-
-export type NextConfigurationMessage = Message<ConfigurationTypes>;
 
 interface NextConfigurationOptions {
   readonly environment: Environment;
@@ -31,7 +29,7 @@ export class NextConfiguration {
   #wakeAt = Infinity;
   #isDecided = false;
 
-  constructor(options: NextConfigurationOptions, register: Register<ConfigurationTypes> = NOTHING_DECIDED) {
+  constructor(options: NextConfigurationOptions, register: Register<ConfigurationTypes> = EMPTY_REGISTER) {
     this.#options = options;
     this.#durable = register;
     this.#replica = new Replica<ConfigurationTypes>(

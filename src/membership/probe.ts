@@ -4,12 +4,12 @@ import type { ConfigResult } from '../api/service.ts';
 import type { Address, Member } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
 import { CLONE_CHECK_TIMEOUT_MS, MAX_CLONE_CHECK_PEERS } from '../limits.ts';
-import type { Core } from '../node/core.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { FORBIDDEN } from '../transport/hello.ts';
 import type { HelloResult } from '../transport/hello-exchange.ts';
 import type { Links } from '../transport/links.ts';
 import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/queries.ts';
+import type { LocalNode } from './members.ts';
 
 export interface ProbeOptions {
   readonly links: Pick<Links, 'identify' | 'helloResults' | 'requestPeer'>;
@@ -35,7 +35,7 @@ export interface ProbeResult {
 /** Finds the node at each address. Nodes with a link are not asked. */
 export async function probe(
   { links, greet }: ProbeOptions,
-  core: Core,
+  core: LocalNode,
   addresses: readonly Address[],
 ): Promise<ProbeResult | ConfigResult> {
   const { membership } = core.members;
@@ -88,7 +88,7 @@ export async function probe(
 /** The latest epoch among this node and some of the listed ones. A node that was away hears of a change only on a link. */
 export async function latestEpoch(
   { links }: ProbeOptions,
-  { members, alive }: Core,
+  { members, alive }: LocalNode,
   { awaited }: ProbeResult,
 ): Promise<number> {
   const { self } = members.membership;

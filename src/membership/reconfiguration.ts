@@ -11,8 +11,8 @@ import {
   RECONFIGURATION_POLL_INTERVAL_MS,
   TRANSFER_TIMEOUT_MS,
 } from '../limits.ts';
-import type { Core } from '../node/core.ts';
 import { majority } from '../paxos/environment.ts';
+import type { LocalNode } from './members.ts';
 import {
   conflict,
   isSame,
@@ -26,7 +26,7 @@ import { handOn } from './relay.ts';
 
 interface ReconfigurationOptions extends ProbeOptions {
   /** Null if this node has left the cluster meanwhile. */
-  readonly core: () => Core | null;
+  readonly core: () => LocalNode | null;
 }
 
 const CHANGING =
@@ -83,7 +83,7 @@ export class Reconfiguration {
   }
 
   /** Whether the awaited nodes hold all counters in time, and all others that can be reached. */
-  async #transfer(core: Core, { awaited }: ProbeResult): Promise<boolean> {
+  async #transfer(core: LocalNode, { awaited }: ProbeResult): Promise<boolean> {
     const missing = () => awaited.filter((address) => !isAlive(core, address));
     const isDone = () => isTransferred(core) && missing().length === 0;
     for (let waited = 0; waited < TRANSFER_TIMEOUT_MS; waited += GOSSIP_INTERVAL_MS) {
@@ -95,7 +95,7 @@ export class Reconfiguration {
   }
 
   /** Why there cannot be a change now; null if there can. */
-  #refusal(core: Core, { members, heard }: ProbeResult): ConfigResult | null {
+  #refusal(core: LocalNode, { members, heard }: ProbeResult): ConfigResult | null {
     const { membership } = core.members;
     if (core.alive.size < majority(membership.configuration.voters.length))
       return unavailable(
@@ -117,7 +117,7 @@ export class Reconfiguration {
 
   /** Asks the voters of `epoch` to decide. Returns null if they took this change. */
   async #decide(
-    core: Core,
+    core: LocalNode,
     epoch: number,
     found: ProbeResult,
     change: NodeChange,
@@ -161,19 +161,19 @@ function listOf(members: readonly Member[]): string {
 }
 
 /** The voters that can be reached and hold all counters. */
-function caughtUpVoters({ members, alive }: Core): KnownNode[] {
+function caughtUpVoters({ members, alive }: LocalNode): KnownNode[] {
   return membersOf(members.membership).voters.filter(
     ({ name }) => alive.has(name) && members.carriedOver(name) === 1,
   );
 }
 
-function isAlive({ members, alive }: Core, address: Address): boolean {
+function isAlive({ members, alive }: LocalNode, address: Address): boolean {
   const voter = membersOf(members.membership).voters.find((member) => member.address === address);
   return voter !== undefined && alive.has(voter.name);
 }
 
 /** Whether all voters that can be reached hold all counters, and a majority at least. */
-function isTransferred({ members, alive }: Core): boolean {
+function isTransferred({ members, alive }: LocalNode): boolean {
   const { voters } = membersOf(members.membership);
   const reached = voters.filter(({ name }) => alive.has(name));
   return (

@@ -3,9 +3,9 @@ import { SEE_RECOVERY } from '../api/reasons.ts';
 import type { ConfigReport, Readiness } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { type Membership, membersOf } from '../cluster/membership.ts';
-import type { Core } from '../node/core.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
+import type { LocalNode } from './members.ts';
 
 /** Tracks since when each node has been reachable or unreachable. */
 export class Reachability {
@@ -37,7 +37,7 @@ export class Reachability {
 
 export function reportOf(
   membership: Membership | null,
-  core: Core | null,
+  core: LocalNode | null,
   reachability: Reachability,
 ): ConfigReport {
   if (membership === null) return { actors: [], epoch: 0, nodes: [], leavers: [] };
@@ -60,7 +60,7 @@ export function reportOf(
 
 const CATCHING_UP = 'this node is catching up on changes that it may have missed';
 
-export function readinessOf({ members, alive, freshness }: Core, doubts: string): Readiness {
+export function readinessOf({ members, alive, freshness }: LocalNode, doubts: string): Readiness {
   const { self } = members.membership;
   const { voters, before } = membersOf(members.membership);
   if (!voters.some(({ name }) => name === self)) {
@@ -81,7 +81,7 @@ export function readinessOf({ members, alive, freshness }: Core, doubts: string)
 }
 
 /** Why a list of this node's counters could lack some of them, or have old values. Null if there is no such reason. */
-export function stalenessOf(core: Core): string | null {
+export function stalenessOf(core: LocalNode): string | null {
   if (core.hasMajority && core.freshness === 'current' && core.members.isCaughtUp) return null;
   const { ready, reason } = readinessOf(core, '');
   if (!ready) return reason;

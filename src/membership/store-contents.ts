@@ -1,9 +1,9 @@
 /** Examines the contents of a store when its node enters or leaves a cluster. */
 import { counts, zero } from '../counter/state.ts';
-import type { Store } from '../engine/ports.ts';
 import { COUNTERS_PER_PAGE } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import type { NodeId } from '../paxos/ballot.ts';
+import type { Store } from '../store/store.ts';
 
 const GIVEN_UP_ADVICE =
   'This node answered them 202, and will not send them any more. The cluster may have counted them before.';

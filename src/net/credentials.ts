@@ -1,9 +1,9 @@
 /** The certificates and the secret by which a node proves itself. They are read from files, and checked before use. */
+
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import type { SecureContext } from 'node:tls';
 import { MIN_SECRET_BYTES } from '../limits.ts';
-import { clientContext } from './handshake.ts';
+import { clientContext, type Tls } from './handshake.ts';
 
 /** The paths. */
 export interface CredentialFiles {
@@ -11,15 +11,6 @@ export interface CredentialFiles {
   readonly tlsKey?: string | undefined;
   readonly tlsCa?: string | undefined;
   readonly secret?: string | undefined;
-}
-
-export interface Tls {
-  /** `ca`: the authority of all nodes. Without it, the authorities that Node.js knows are those of the nodes. */
-  readonly pem: { readonly cert?: string; readonly key?: string; readonly ca?: string };
-  /** The same certificates as a context, for connections to other nodes. */
-  readonly context: SecureContext;
-  /** The earliest expiry in the chain from the node's certificate to its CA. Null without a certificate. */
-  readonly expiresAt: Date | null;
 }
 
 export interface Credentials {

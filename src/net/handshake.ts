@@ -11,7 +11,15 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import { SECURE_CONNECT_TIMEOUT_MS } from '../limits.ts';
-import type { Tls } from './credentials.ts';
+
+export interface Tls {
+  /** `ca`: the authority of all nodes. Without it, the authorities that Node.js knows are those of the nodes. */
+  readonly pem: { readonly cert?: string; readonly key?: string; readonly ca?: string };
+  /** The same certificates as a context, for connections to other nodes. */
+  readonly context: SecureContext;
+  /** The earliest expiry in the chain from the node's certificate to its CA. Null without a certificate. */
+  readonly expiresAt: Date | null;
+}
 
 /** The context of a server. node:tls sets this field, but its types do not declare it. */
 interface WithContext {

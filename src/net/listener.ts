@@ -7,8 +7,7 @@ import type { TLSSocket } from 'node:tls';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { PeerAuthError, PROOF, untilReadable, verify } from './challenge-response.ts';
 import type { ConnectionLimits } from './connection-limits.ts';
-import type { Tls } from './credentials.ts';
-import { tlsServer } from './handshake.ts';
+import { type Tls, tlsServer } from './handshake.ts';
 import { asPeerAuthError, type Security } from './security.ts';
 import { adopt, limitReadAhead } from './sockets.ts';
 

@@ -13,22 +13,23 @@ import {
   nameAt,
   relocated,
 } from '../cluster/membership.ts';
-import type { NodeStore } from '../engine/ports.ts';
 import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE, ticks } from '../limits.ts';
 import { Admission, doubts } from '../membership/admission.ts';
+import { Bootstrap } from '../membership/bootstrap.ts';
 import { CloneDetector } from '../membership/clone-detection.ts';
 import { Reachability, readinessOf } from '../membership/report.ts';
 import { isHere, linkSettingsOf, locate } from '../membership/self-discovery.ts';
+import { logGivenUp } from '../membership/store-contents.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
+import type { NodeStore } from '../store/store.ts';
 import type { TraceFile } from '../trace/file.ts';
 import { TraceRecorder } from '../trace/recorder.ts';
 import { INVITATION_PATH } from '../transport/gossip.ts';
 import type { Hello, LinkSettings } from '../transport/hello.ts';
 import type { Links, LinksListener } from '../transport/links.ts';
-import type { QueryHandler } from '../transport/queries.ts';
 import { Core } from './core.ts';
 
 const WRONG_CLOCK =
@@ -50,13 +51,12 @@ export interface ClusterNodeOptions {
   /** The address that the server is bound to, with its real port. */
   readonly listening: () => ListenAddress;
   readonly createLinks: (listener: LinksListener) => Links;
-  readonly invited: LinksListener['invited'];
-  readonly asked: QueryHandler;
 }
 
 export class ClusterNode {
   readonly links: Links;
   readonly admission: Admission;
+  readonly bootstrap: Bootstrap;
   readonly cloneDetector: CloneDetector;
   readonly reachability = new Reachability();
   readonly clock: ClusterClock;
@@ -100,6 +100,7 @@ export class ClusterNode {
       moved: (hello) => void this.#moved(hello),
       refused: (reason) => this.#leave(reason),
     });
+    this.bootstrap = new Bootstrap(this, options);
     this.clock = this.#createClock();
     this.links = options.createLinks({
       up: (peer, hello) => {
@@ -122,8 +123,11 @@ export class ClusterNode {
         return name === null ? null : this.cloneDetector.known(name);
       },
       clusterState,
-      onQuery: options.asked,
-      invited: options.invited,
+      onQuery: (query) =>
+        query.type === 'cloneCheck'
+          ? this.cloneDetector.answerCheck(query)
+          : this.bootstrap.joinStatus(query.reservedBy),
+      invited: (invitation) => this.bootstrap.invited(invitation),
     });
   }
 
@@ -162,7 +166,7 @@ export class ClusterNode {
     this.#membership = membership;
     if (membership === null || this.admission.refusal !== null) return;
     if (membership.hasLeft) {
-      this.#options.left();
+      this.#left();
       return;
     }
     const { self, address } = membership;
@@ -251,7 +255,7 @@ export class ClusterNode {
   }
 
   #join(membership: Membership): void {
-    const { settings, store, trace, left } = this.#options;
+    const { settings, store, trace } = this.#options;
     const { self } = membership;
     const nodes = membersOf(membership).voters.map(({ name }) => name);
     const tracer = trace?.begin(self, membership.address, nodes, this.#instance.identity) ?? null;
@@ -274,7 +278,7 @@ export class ClusterNode {
       commitTimeout: ticks(settings.commitTimeout),
       readTimeout: ticks(settings.readTimeout),
       entered: (changed) => this.#entered(changed, false),
-      left,
+      left: () => this.#left(),
       failed: (error) => {
         tracing?.failed(error);
         this.#fail(error);
@@ -315,6 +319,13 @@ export class ClusterNode {
     if (found.get(from) !== id) return;
     this.#options.log('info', 'node moved', { peer: from, store: id });
     this.#core?.members.moved(id, from, incarnation);
+  }
+
+  #left(): void {
+    const { store, log, left } = this.#options;
+    logGivenUp(store, this.id, log);
+    // The operator may still be waiting for this node's response to the change that removed it.
+    void this.bootstrap.idle.then(left);
   }
 
   /** Stops taking part in the cluster. */

@@ -2,24 +2,24 @@ import { type Address, type NodeChange, viewOf } from '../cluster/configuration.
 import { NodeEnvironment, type NodeEnvironmentOptions } from '../cluster/environment.ts';
 import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
+import type { PeerMessage, Transport } from '../cluster/messages.ts';
 import type { CounterInput } from '../counter/counter.ts';
 import type { Key } from '../counter/keys.ts';
 import { type Operation, setsExpiry } from '../counter/operation.ts';
 import { dependsOnTime } from '../counter/state.ts';
 import { Cache } from '../engine/cache.ts';
-import { Engine } from '../engine/engine.ts';
+import { Engine, type Schedule } from '../engine/engine.ts';
 import { readExpiring } from '../engine/expiring-read.ts';
 import type { GroupCommitOptions } from '../engine/group-commit.ts';
 import { Overload } from '../engine/overload.ts';
-import type { NamedRegister, PeerMessage, Schedule, Store, Transport } from '../engine/ports.ts';
 import { type CoreReply, type Done, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
-import { readable } from '../engine/store-errors.ts';
 import { Values } from '../engine/values.ts';
 import { MAX_CACHED_COUNTERS, NOTIFY_INTERVAL_TICKS, OPERATIONS_PER_BATCH } from '../limits.ts';
-import { Members } from '../membership/members.ts';
+import { type LocalNode, Members } from '../membership/members.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
+import { type NamedRegister, type Store, withReadErrors } from '../store/store.ts';
 import { CatchUp, type Freshness } from '../sync/catch-up.ts';
 import { PageReader, type PageReply } from '../sync/page-reader.ts';
 import type { TraceRecorder } from '../trace/recorder.ts';
@@ -50,7 +50,7 @@ const NO_TIME: CoreReply = { type: 'no time' };
  * All counters of a node, and what keeps them in step with the other nodes (docs/how-it-works.md, "The loop").
  * `turns.ts` has the loop itself.
  */
-export class Core {
+export class Core implements LocalNode {
   readonly #options: CoreOptions;
   readonly #environment: NodeEnvironment;
   readonly #store: Store;
@@ -68,7 +68,7 @@ export class Core {
 
   constructor(options: CoreOptions) {
     const { membership } = options;
-    const store = readable(options.store);
+    const store = withReadErrors(options.store);
     this.#options = options;
     this.#store = store;
     this.#environment = new NodeEnvironment({
@@ -182,7 +182,7 @@ export class Core {
     return this.#catchUp.instanceOf(node);
   }
 
-  get members(): Pick<Members, 'membership' | 'carriedOver' | 'isCaughtUp' | 'giveUp' | 'moved'> {
+  get members(): LocalNode['members'] {
     return this.#members;
   }
 

@@ -28,16 +28,14 @@ import type {
 } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { existsAt, hasTtl, totalAt } from '../counter/state.ts';
-import type { NodeStore } from '../engine/ports.ts';
 import type { CoreReply } from '../engine/requests.ts';
-import { storedPage, valuesAlone } from '../engine/stored-page.ts';
 import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, STATS_MAX_AGE_MS } from '../limits.ts';
 import { reportOf, stalenessOf } from '../membership/report.ts';
-import { logGivenUp } from '../membership/store-contents.ts';
 import { explain } from '../observe/explain.ts';
+import type { NodeStore } from '../store/store.ts';
+import { storedPage, valuesAlone } from '../store/stored-page.ts';
 import type { PageReply } from '../sync/page-reader.ts';
 import type { Links } from '../transport/links.ts';
-import { Bootstrap } from './bootstrap.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
 import type { Core } from './core.ts';
 import { HealthLog } from './health.ts';
@@ -49,7 +47,6 @@ const UNCONFIGURED = 'this node is not configured yet: POST /config {"actors": [
 
 export class Service implements CounterService {
   readonly #node: ClusterNode;
-  readonly #bootstrap: Bootstrap;
   readonly #store: NodeStore;
   readonly #reasons: Reasons;
   readonly #watches = new Watches((counter, done) => {
@@ -66,22 +63,9 @@ export class Service implements CounterService {
   /** Null while this node stops. */
   #health: HealthLog | null;
 
-  constructor(options: Omit<ClusterNodeOptions, 'invited' | 'asked'>) {
+  constructor(options: ClusterNodeOptions) {
     this.#store = options.store;
-    this.#bootstrap = new Bootstrap(() => this.#node, options);
-    this.#node = new ClusterNode({
-      ...options,
-      invited: (invitation) => this.#bootstrap.invited(invitation),
-      asked: (question) =>
-        question.type === 'cloneCheck'
-          ? this.#node.cloneDetector.answerCheck(question)
-          : this.#bootstrap.joinStatus(question.reservedBy),
-      left: () => {
-        logGivenUp(options.store, this.#node.id, options.log);
-        // The operator may still wait for this node's answer to the change that removed it.
-        void this.#bootstrap.idle.then(options.left);
-      },
-    });
+    this.#node = new ClusterNode(options);
     this.#health = new HealthLog(options.log, () => this.readiness());
     this.#reasons = {
       addressOf: (node) => this.#node.addressOf(node),
@@ -105,7 +89,7 @@ export class Service implements CounterService {
 
   /** To be called when the server listens. */
   listens(): Promise<void> {
-    return this.#bootstrap.locate();
+    return this.#node.bootstrap.locate();
   }
 
   /** Call this every TICK_MS. */
@@ -198,7 +182,7 @@ export class Service implements CounterService {
   }
 
   configure(request: ConfigRequest): Promise<ConfigResult> {
-    return this.#bootstrap.configure(request);
+    return this.#node.bootstrap.configure(request);
   }
 
   configuration(): ConfigReport {
@@ -213,7 +197,7 @@ export class Service implements CounterService {
       const absent = { ready: false, reason: this.#absence };
       const { refusal } = this.#node.admission;
       if (refusal !== null) return { ...absent, code: 'node-rejected', rejectedBy: refusal.by };
-      return this.#bootstrap.dormancy === null ? { ...absent, code: 'not-configured' } : absent;
+      return this.#node.bootstrap.dormancy === null ? { ...absent, code: 'not-configured' } : absent;
     }
     const claimedBy = this.#node.admission.claims.claimant;
     if (claimedBy === null) return readiness;
@@ -245,7 +229,7 @@ export class Service implements CounterService {
 
   /** Why this node has no core. */
   get #absence(): string {
-    return this.#node.admission.refusal?.reason ?? this.#bootstrap.dormancy ?? UNCONFIGURED;
+    return this.#node.admission.refusal?.reason ?? this.#node.bootstrap.dormancy ?? UNCONFIGURED;
   }
 
   /** Makes the readiness check fail, so that load balancers send no more clients. */

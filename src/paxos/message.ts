@@ -56,6 +56,9 @@ export interface Register<T extends TypeConfig> {
   readonly chosen: VoteOf<T> | null;
 }
 
+/** A register that has never promised or voted. */
+export const EMPTY_REGISTER = { promise: null, vote: null, chosen: null } as const;
+
 export type Message<T extends TypeConfig> =
   | { readonly type: 'prepare'; readonly ballot: Ballot }
   | {

@@ -1,12 +1,11 @@
 import { compareNames } from '../counter/name-order.ts';
-import { type Stored, valuesAlone } from '../engine/stored-page.ts';
+import { EMPTY_REGISTER } from '../paxos/message.ts';
 import { type Database, NODE } from './database.ts';
-import type { Damaged } from './reading.ts';
-import { openReadOnly } from './reading.ts';
+import { type Damaged, openReadOnly } from './reading.ts';
+import { type Stored, valuesAlone } from './stored-page.ts';
 
 /** Counters in one page. */
 const PAGE = 4_096;
-const NO_REGISTER = { promise: null, vote: null, chosen: null };
 
 /**
  * The values in a data directory that no node uses, in byte order of their names, without damaged ones. `size`: about
@@ -40,10 +39,10 @@ function* storedCounters({ registers, allPending }: Database, damaged: Damaged):
     let pending: Stored['pending'] = null;
     for (; next !== undefined && compareNames(next[0], counter) <= 0; next = pendings.next().value) {
       if (next[0] === counter) [, pending] = next;
-      else yield [next[0], { register: NO_REGISTER, pending: next[1] }];
+      else yield [next[0], { register: EMPTY_REGISTER, pending: next[1] }];
     }
     yield [counter, { register, pending }];
   }
   for (; next !== undefined; next = pendings.next().value)
-    yield [next[0], { register: NO_REGISTER, pending: next[1] }];
+    yield [next[0], { register: EMPTY_REGISTER, pending: next[1] }];
 }

@@ -1,6 +1,6 @@
 import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
-import type { PeerMessage, Store } from '../engine/ports.ts';
+import type { PeerMessage } from '../cluster/messages.ts';
 import {
   CATCH_UP_BACKLOG_INTERVAL_TICKS,
   CATCH_UP_IDLE_INTERVAL_TICKS,
@@ -12,6 +12,7 @@ import {
 } from '../limits.ts';
 import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { type Environment, majority } from '../paxos/environment.ts';
+import type { Store } from '../store/store.ts';
 
 type Changed = PeerMessage & { readonly type: 'changed' };
 export type CatchUpMessage = PeerMessage & { readonly type: 'changes' | 'changed' };

@@ -1,41 +1,17 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { NodeEnvironment } from '../cluster/environment.ts';
+import type { CounterAnswer, PageAnswers, PageMessage } from '../cluster/messages.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
-import { type BatchNumber, type CounterState, counts, dependsOnTime, valueIn } from '../counter/state.ts';
-import type { Schedule, Store } from '../engine/ports.ts';
+import { type CounterState, counts, dependsOnTime, valueIn } from '../counter/state.ts';
+import type { Schedule } from '../engine/engine.ts';
 import type { CoreReply, Done } from '../engine/requests.ts';
-import { type Page, type Stored, storedPage } from '../engine/stored-page.ts';
 import { COUNTERS_PER_READ, MAX_CONCURRENT_PAGE_READS, RECENT_EXPIRY_MS } from '../limits.ts';
-import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
+import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
-import type { RoundId } from '../paxos/message.ts';
 import { judge } from '../paxos/reader.ts';
-
-/** A node's answer to a read of one counter, without the state of its vote. */
-export interface CounterAnswer {
-  readonly counter: string;
-  readonly vote: VoteId | null;
-  readonly chosen: VoteId | null;
-  readonly watermark: BatchNumber | null;
-}
-
-/** Counters in byte order, up to the name `until`; null if no counter follows. */
-interface Answers {
-  readonly until: string | null;
-  readonly counters: readonly CounterAnswer[];
-}
-
-export type PageMessage =
-  /** Asks for the durable votes and watermarks of the counters after the name `after`. */
-  | {
-      readonly type: 'readPage';
-      readonly epoch: number;
-      readonly round: RoundId;
-      readonly after: string;
-      readonly limit: number;
-    }
-  | ({ readonly type: 'readPageReply'; readonly round: RoundId } & Answers);
+import type { Store } from '../store/store.ts';
+import { type Page, type Stored, storedPage } from '../store/stored-page.ts';
 
 export type PageReply =
   | {
@@ -85,7 +61,7 @@ interface Round {
   /** Until then the round waits for all nodes that can be reached, then for a majority. */
   wakeAt: number;
   own: Page<Stored> | null;
-  readonly answers: Map<NodeId, Answers>;
+  readonly answers: Map<NodeId, PageAnswers>;
 }
 
 /**
@@ -298,7 +274,7 @@ function isExpiryUncertain(state: CounterState, { time, isSynchronized }: Round)
   return ends <= time && time < ends + RECENT_EXPIRY_MS;
 }
 
-function answersOf({ until, counters }: Page<Stored>): Answers {
+function answersOf({ until, counters }: Page<Stored>): PageAnswers {
   const answers = [...counters].map(
     ([counter, { register, pending }]): CounterAnswer => ({
       counter,

@@ -1,11 +1,12 @@
+import type { MemberMessage, TransferredCounter } from '../cluster/messages.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { type Cache, EMPTY } from '../engine/cache.ts';
-import type { Adopted, CounterRegister, MemberMessage, Store, StoredCounter } from '../engine/ports.ts';
+import type { Cache } from '../engine/cache.ts';
 import { TRANSFER_RETRY_TICKS } from '../limits.ts';
 import { compareBallots, compareVotes, type NodeId, startOf } from '../paxos/ballot.ts';
 import { isMajority, majority } from '../paxos/environment.ts';
+import { type Adopted, type CounterRegister, EMPTY, type Store, type StoredCounter } from '../store/store.ts';
 import { type PaceOptions, TransferPace } from './transfer-pace.ts';
-import { merged, pageOfStates, pageOfVotes, type TransferredCounter } from './transfer-page.ts';
+import { merged, pageOfStates, pageOfVotes } from './transfer-page.ts';
 
 export type TransferMessage = Extract<MemberMessage, { readonly type: 'transferRequest' | 'transferPage' }>;
 

@@ -1,23 +1,14 @@
 /** The pages in which nodes tell each other their votes, to carry all counters over (sweep.ts). */
+import type { TransferredCounter } from '../cluster/messages.ts';
 import { compareNames } from '../counter/name-order.ts';
 import type { CounterState } from '../counter/state.ts';
-import type { NamedRegister, NamedVote } from '../engine/ports.ts';
 import { BYTES_PER_PAGE } from '../limits.ts';
-import { compareVotes, epochOf, type VoteId } from '../paxos/ballot.ts';
+import { compareVotes, epochOf } from '../paxos/ballot.ts';
+import type { NamedRegister, NamedVote } from '../store/store.ts';
 
 const SMALL_TOTAL = 2n ** 64n;
 /** Of all windows that a value can have. */
 const WINDOWS_BYTES = 160;
-
-/** What a page tells of one counter. */
-export interface TransferredCounter {
-  readonly counter: string;
-  readonly vote: VoteId;
-  /** The state of `vote`, if the page was asked for with states. */
-  readonly state: CounterState | null;
-  /** Whether the sender knows `vote` to be chosen. Only a page with states tells it. */
-  readonly isChosen: boolean;
-}
 
 /** The votes in `found`, up to the name `until`. That is null if no counter follows. */
 export function pageOfVotes(found: readonly NamedVote[], pageSize: number) {

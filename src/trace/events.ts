@@ -11,8 +11,8 @@ import type { Address } from '../cluster/configuration.ts';
 import type { KeyUse } from '../counter/keys.ts';
 import type { Operation } from '../counter/operation.ts';
 import type { Batch, BatchNumber, CounterState } from '../counter/state.ts';
-import type { CounterRegister, Pending } from '../engine/ports.ts';
 import { type Ballot, epochOf, type NodeId, roundInEpoch, type Vote, type VoteId } from '../paxos/ballot.ts';
+import type { CounterRegister, Pending } from '../store/store.ts';
 
 /** Takes the events. It adds the node, its incarnation, a running number and the logical clock. */
 export interface Tracer {

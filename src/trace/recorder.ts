@@ -1,9 +1,10 @@
+import type { Transport } from '../cluster/messages.ts';
 import type { Command, CounterState } from '../counter/state.ts';
-import type { Entry } from '../engine/cache.ts';
+import type { Entry } from '../engine/entry.ts';
 import type { OutputEffect } from '../engine/group-commit.ts';
-import type { Store, StoreWrite, Transport } from '../engine/ports.ts';
 import type { NodeId, Vote } from '../paxos/ballot.ts';
-import type { RoundId } from '../paxos/message.ts';
+import { EMPTY_REGISTER, type RoundId } from '../paxos/message.ts';
+import { type Store, type StoreWrite, wrapStore } from '../store/store.ts';
 import {
   amountText,
   ballotText,
@@ -50,25 +51,12 @@ export class TraceRecorder {
 
   /** Wraps `store`: notes what it reads and writes. */
   store(store: Store): Store {
-    return {
-      identity: store.identity,
-      incarnation: store.incarnation,
-      membership: store.membership,
-      lastChange: () => store.lastChange(),
-      holdsCounters: () => store.holdsCounters(),
-      names: (after, limit) => store.names(after, limit),
-      registers: (after, limit, prefix) => store.registers(after, limit, prefix),
-      votes: (after, limit) => store.votes(after, limit),
-      size: () => store.size(),
-      chosen: (counter) => store.chosen(counter),
-      changes: (since, limit) => store.changes(since, limit),
-      allPending: (after, limit) => store.allPending(after, limit),
-      close: () => store.close(),
+    return wrapStore(store, {
       load: (counter) => {
         const stored = store.load(counter);
         this.#tracer.note(counter, {
           event: 'loaded',
-          ...registerText(stored?.register ?? { promise: null, vote: null, chosen: null }),
+          ...registerText(stored?.register ?? EMPTY_REGISTER),
           ...recordsText(stored?.pending ?? null),
         });
         return stored;
@@ -82,7 +70,7 @@ export class TraceRecorder {
           done(error);
         });
       },
-    };
+    });
   }
 
   /** Wraps `transport`: flushes the trace before each frame. */

@@ -1,4 +1,4 @@
-import type { CounterMessage } from '../../../src/engine/ports.ts';
+import type { CounterMessage } from '../../../src/cluster/messages.ts';
 import type { VoteId } from '../../../src/paxos/ballot.ts';
 import { InvariantViolation } from '../../history/operation.ts';
 import { nameOf } from '../history.ts';

@@ -1,21 +1,16 @@
-/** The interfaces that the runtime uses. Each has an implementation for production and one for simulation. */
+/** The storage interface. LmdbStore implements it in production, and MemoryStore in the simulation. */
 
-import type { Address, Configuration } from '../cluster/configuration.ts';
-import type { GossipState } from '../cluster/gossip-state.ts';
+import type { Address } from '../cluster/configuration.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { CounterShape } from '../counter/machine.ts';
 import type { Pending } from '../counter/sum-batcher.ts';
-import type { NextConfigurationMessage } from '../membership/next-configuration.ts';
-import type { NodeId, VoteId } from '../paxos/ballot.ts';
-import type { Message, Register } from '../paxos/message.ts';
-import type { PageMessage } from '../sync/page-reader.ts';
-import type { TransferredCounter } from '../sync/transfer-page.ts';
+import type { VoteId } from '../paxos/ballot.ts';
+import { EMPTY_REGISTER, type Register } from '../paxos/message.ts';
 
 export type { Pending, RecordedBatch } from '../counter/sum-batcher.ts';
 
 export type CounterRegister = Register<CounterShape>;
 export type Chosen = CounterRegister['chosen'];
-export type CounterMessage = Message<CounterShape>;
 
 export interface StoredCounter {
   readonly register: CounterRegister;
@@ -23,6 +18,9 @@ export interface StoredCounter {
   readonly change: number;
   readonly pending: Pending | null;
 }
+
+/** A counter that the store has never held. */
+export const EMPTY: StoredCounter = { register: EMPTY_REGISTER, change: 0, pending: null };
 
 export interface NamedRegister {
   readonly counter: string;
@@ -118,58 +116,33 @@ export interface StoreRefusal {
   readonly reason: string;
 }
 
-/** A message about the nodes of the cluster. */
-export type MemberMessage =
-  /** The sender's configuration, and its facts about the nodes. */
-  | ({ readonly type: 'configuration'; readonly configuration: Configuration } & GossipState)
-  /** How far the sender has come in its epoch: from 0 to 1. */
-  | { readonly type: 'status'; readonly epoch: number; readonly carriedOver: number }
-  | { readonly type: 'nextConfiguration'; readonly epoch: number; readonly message: NextConfigurationMessage }
-  /** Asks for the votes of the counters after the name `after`, with their states or without. */
-  | {
-      readonly type: 'transferRequest';
-      readonly epoch: number;
-      readonly after: string;
-      readonly withStates: boolean;
-    }
-  /** The answer, up to the name `until`; null if no counter follows. */
-  | {
-      readonly type: 'transferPage';
-      readonly epoch: number;
-      readonly after: string;
-      readonly until: string | null;
-      /** The sender is a voter, and has carried all of these over. */
-      readonly isTransferred: boolean;
-      /** About how many counters the sender has. */
-      readonly size: number;
-      readonly counters: readonly TransferredCounter[];
-    };
-
-/** A message between two nodes: about one counter, many counters or the nodes, or to catch up. */
-export type PeerMessage =
-  | MemberMessage
-  | PageMessage
-  | { readonly type: 'counter'; readonly counter: string; readonly message: CounterMessage }
-  /** Asks which chosen votes changed after `since` in the store with that `identity`. */
-  | { readonly type: 'changes'; readonly identity: string; readonly since: number }
-  /** The changes after `since` and up to `until`. `more` says whether there are later ones. */
-  | {
-      readonly type: 'changed';
-      readonly identity: string;
-      readonly since: number;
-      readonly until: number;
-      readonly more: boolean;
-      /** The sender is catching up itself. */
-      readonly isBehind?: true;
-      readonly changes: readonly { readonly counter: string; readonly chosen: VoteId }[];
-    };
-
-export interface Transport {
-  /** Sends `messages` in one frame. They are lost if the link to `to` is down or its outbox overflows. */
-  send(to: NodeId, messages: readonly PeerMessage[]): void;
+/** A read from the store threw: a record or the disk is damaged. */
+export class StoreReadError extends Error {
+  override readonly name = 'StoreReadError';
 }
-/** Calls `run` once, after all input that can be read now has been handed over. */
-export type Schedule = (run: () => void) => void;
 
-/** Calls `run` once, after GROUP_COMMIT_DELAY_MS. */
-export type Delay = (run: () => void) => void;
+/** Returns a view of `store` in which `overrides` replace some methods, and all other calls go through `around`. */
+export function wrapStore(
+  store: Store,
+  overrides: Partial<Store>,
+  around = (call: () => unknown) => call(),
+): Store {
+  return new Proxy(store, {
+    get(target, key: keyof Store) {
+      const member = target[key];
+      if (typeof member !== 'function') return member;
+      return overrides[key] ?? ((...args: unknown[]) => around(() => Reflect.apply(member, target, args)));
+    },
+  });
+}
+
+/** Makes failed reads throw a StoreReadError, so that the engine can distinguish them from bugs. */
+export function withReadErrors(store: Store): Store {
+  return wrapStore(store, { write: (write, done) => store.write(write, done) }, (read) => {
+    try {
+      return read();
+    } catch (cause) {
+      throw new StoreReadError('the store cannot be read', { cause });
+    }
+  });
+}

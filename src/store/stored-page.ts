@@ -3,7 +3,7 @@ import { compareNames } from '../counter/name-order.ts';
 import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { counts, valueIn, zero } from '../counter/state.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
-import type { Store, StoredCounter } from './ports.ts';
+import type { Store, StoredCounter } from './store.ts';
 
 /** The durable part of a counter at one node. */
 export type Stored = Pick<StoredCounter, 'register' | 'pending'>;

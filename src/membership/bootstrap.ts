@@ -13,33 +13,54 @@ import {
   membersOf,
 } from '../cluster/membership.ts';
 import { REMOVED } from '../cluster/membership-check.ts';
-import type { NodeStore } from '../engine/ports.ts';
 import { DECISION_TIMEOUT_MS } from '../limits.ts';
-import { isSame } from '../membership/probe.ts';
-import { Reconfiguration } from '../membership/reconfiguration.ts';
-import { relay } from '../membership/relay.ts';
-import { identify } from '../membership/self-discovery.ts';
-import { holdsVotes } from '../membership/store-contents.ts';
+import type { NodeId } from '../paxos/ballot.ts';
+import type { ListenAddress, Settings } from '../settings.ts';
+import type { NodeStore } from '../store/store.ts';
 import type { Invitation } from '../transport/gossip.ts';
 import { FOREIGN, type Rejection } from '../transport/hello.ts';
+import type { Links } from '../transport/links.ts';
 import type { JoinStatus } from '../transport/queries.ts';
-import type { ClusterNode, ClusterNodeOptions } from './cluster-node.ts';
+import type { Admission } from './admission.ts';
+import type { LocalNode } from './members.ts';
+import { isSame } from './probe.ts';
+import { Reconfiguration } from './reconfiguration.ts';
+import { relay } from './relay.ts';
+import { identify } from './self-discovery.ts';
+import { holdsVotes } from './store-contents.ts';
 
 const HAS_CONFIG: Rejection = { status: 200, reason: 'this node has a config' };
 
+/** The node that is being configured. `ClusterNode` implements it. */
+interface Host {
+  readonly id: NodeId;
+  readonly core: LocalNode | null;
+  readonly membership: Membership | null;
+  readonly failure: Error | null;
+  readonly admission: Admission;
+  readonly links: Links;
+  locate(): Promise<void>;
+  greet(membership: Membership, addresses: readonly Address[]): Promise<unknown>;
+  replace(membership: Membership): Promise<Error | null>;
+}
+
+interface BootstrapOptions {
+  readonly settings: Settings;
+  readonly store: NodeStore;
+  /** The address that the server is bound to, with its actual port. */
+  readonly listening: () => ListenAddress;
+}
+
 export class Bootstrap {
-  readonly #node: () => ClusterNode;
+  readonly #node: Host;
   readonly #store: NodeStore;
-  readonly #options: Pick<ClusterNodeOptions, 'settings' | 'listening'>;
+  readonly #options: BootstrapOptions;
   /** The last request. The next one waits for it. */
   #last: Promise<unknown> = Promise.resolve();
   /** The node that is about to add this one to its cluster. For so long this node takes no first list. */
   #reserved: { readonly by: Address; readonly until: number } | null = null;
 
-  constructor(
-    node: () => ClusterNode,
-    options: Pick<ClusterNodeOptions, 'settings' | 'listening' | 'store'>,
-  ) {
+  constructor(node: Host, options: BootstrapOptions) {
     this.#node = node;
     this.#store = options.store;
     this.#options = options;
@@ -49,7 +70,7 @@ export class Bootstrap {
   async configure(request: ConfigRequest): Promise<ConfigResult> {
     const asked = { ...request, addresses: [...request.addresses].sort() };
     let outcome = await this.#inTurn(() => this.#configure(asked));
-    const node = this.#node();
+    const node = this.#node;
     const { refusal } = node.admission;
     // The relay runs outside the queue: the other node is going to invite this one, and the invitation needs the queue.
     if (refusal !== null && outcome.type === 'conflict')
@@ -61,12 +82,12 @@ export class Bootstrap {
 
   /** Finds out where this node is reached. Lists and invitations wait for that. */
   locate(): Promise<void> {
-    return this.#inTurn(() => this.#node().locate());
+    return this.#inTurn(() => this.#node.locate());
   }
 
   /** Why this node has a config but takes no part, though no peer refuses it. Null if that is not so. */
   get dormancy(): string | null {
-    const { core, membership, admission } = this.#node();
+    const { core, membership, admission } = this.#node;
     if (core !== null || membership === null || admission.refusal !== null) return null;
     if (membership.hasLeft) return `this node ${REMOVED}`;
     return admission.isForgiven ? null : 'this node is starting, and finds out its address';
@@ -79,7 +100,7 @@ export class Bootstrap {
 
   /** Another node tells this one its configuration. This node may be new to it, or have missed a change. */
   async invited(invitation: Invitation): Promise<Rejection> {
-    const { core, id } = this.#node();
+    const { core, id } = this.#node;
     if (core === null || !isOwnCluster(core.members.membership, invitation))
       return this.#inTurn(() => this.#invited(invitation));
     const { configuration, stores, moves, drained } = invitation;
@@ -90,7 +111,7 @@ export class Bootstrap {
 
   /** Tells the driver of a change whether this store can join its cluster. */
   async joinStatus(reservedBy: Address | null): Promise<JoinStatus> {
-    const { core, admission } = this.#node();
+    const { core, admission } = this.#node;
     const obstacle = this.#obstacle();
     if (reservedBy !== null && obstacle === null) {
       this.#reserved = { by: reservedBy, until: performance.now() + DECISION_TIMEOUT_MS };
@@ -103,7 +124,7 @@ export class Bootstrap {
 
   /** Why this store cannot be a newcomer. Its votes would be taken for those of the cluster. */
   #obstacle(): string | null {
-    const { core, admission } = this.#node();
+    const { core, admission } = this.#node;
     if (admission.refusal?.isOldCopy) return 'runs on an old copy of its data';
     if (core !== null && !isUnmet(core.members.membership)) {
       const nodes = membersOf(core.members.membership).voters.map(({ address }) => address);
@@ -119,7 +140,7 @@ export class Bootstrap {
   }
 
   async #configure(request: ConfigRequest): Promise<ConfigResult> {
-    const node = this.#node();
+    const node = this.#node;
     const { addresses } = request;
     if (node.failure !== null) return unavailable(storeFailed(node.failure));
     if (this.dormancy !== null) return unavailable(this.dormancy);
@@ -155,14 +176,14 @@ export class Bootstrap {
    * Then it holds no vote, and never had a majority of its list.
    */
   #isFree(addresses: readonly Address[]): boolean {
-    const { core } = this.#node();
+    const { core } = this.#node;
     if (core === null) return true;
     const { membership } = core.members;
     return !isSame(membership.cluster, addresses) && isUnmet(membership) && !holdsVotes(this.#store);
   }
 
   #change(request: ConfigRequest): Promise<ConfigResult> {
-    const node = this.#node();
+    const node = this.#node;
     const reconfiguration = new Reconfiguration({
       links: node.links,
       greet: async (addresses) => {
@@ -174,7 +195,7 @@ export class Bootstrap {
   }
 
   async #invited({ address, ...state }: Invitation): Promise<Rejection> {
-    const node = this.#node();
+    const node = this.#node;
     const { epoch, voters } = state.configuration;
     if (this.dormancy !== null) return HAS_CONFIG;
     if (node.core !== null && (epoch === 1 || !isUnmet(node.core.members.membership))) return HAS_CONFIG;
@@ -194,7 +215,7 @@ export class Bootstrap {
   }
 
   async #take(membership: Membership): Promise<ConfigResult> {
-    const node = this.#node();
+    const node = this.#node;
     const error = await node.replace(membership);
     if (error !== null) return unavailable(storeFailed(error));
     if (node.admission.refusal !== null) return refused(node);
@@ -211,12 +232,12 @@ function wasMember(membership: Membership | null, state: ClusterState): boolean 
   );
 }
 
-function refused({ admission }: ClusterNode): ConfigResult {
+function refused({ admission }: Host): ConfigResult {
   return { type: 'conflict', reason: admission.refusal?.reason ?? 'the cluster refuses this node' };
 }
 
 /** Why this node may not start with a list: it would begin a second database beside one that has counters. */
-function foreignNode({ links }: ClusterNode, addresses: readonly Address[]): string | null {
+function foreignNode({ links }: Host, addresses: readonly Address[]): string | null {
   for (const address of addresses) {
     const answer = links.helloResults.get(address);
     if (typeof answer !== 'object' || answer.status !== FOREIGN) continue;

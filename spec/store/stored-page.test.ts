@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { Operation } from '../../src/counter/operation.ts';
 import { apply, zero } from '../../src/counter/state.ts';
-import { valuesAlone } from '../../src/engine/stored-page.ts';
+import { valuesAlone } from '../../src/store/stored-page.ts';
 import { PLAIN } from '../counter/operations.ts';
 
 test('a local export includes a vote that the node has accepted but not learned to be chosen', (t) => {
