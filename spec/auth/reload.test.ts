@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { followTokens, formatTokens, hashOf } from '../../src/auth/tokens.ts';
+import { formatTokens, hashOf, TokenReloader } from '../../src/auth/tokens.ts';
 
 async function directory(t: ExecutionContext): Promise<string> {
   const path = await mkdtemp(join(tmpdir(), 'quorate-tokens-'));
@@ -17,7 +17,7 @@ const text = (...names: string[]) =>
 async function follow(t: ExecutionContext, file: string) {
   const events: string[] = [];
   let told = () => {};
-  const { tokens, close } = await followTokens(
+  const reloader = await TokenReloader.start(
     file,
     (level, event, fields) => {
       events.push(`${level} ${event} ${fields?.tokens ?? fields?.reason}`);
@@ -25,21 +25,26 @@ async function follow(t: ExecutionContext, file: string) {
     },
     1,
   );
-  t.teardown(close);
+  // The reloader's own timer doesn't keep the process alive.
+  const keepAlive = setInterval(() => {}, 60_000);
+  t.teardown(() => {
+    clearInterval(keepAlive);
+    reloader.close();
+  });
   const next = async () => {
     if (events.length === 0) await new Promise<void>((resolve) => (told = resolve));
     return events.shift() ?? '';
   };
-  return { next, events, knows: (name: string) => tokens.clientWith(name, null) !== null };
+  return { next, events, knows: (name: string) => reloader.tokens.clientWith(name, null) !== null };
 }
 
 test('a node without a file that it can use does not start', async (t) => {
   const file = join(await directory(t), 'tokens.json');
-  const start = () => followTokens(file, () => {});
+  const start = () => TokenReloader.start(file, () => {});
   t.regex((await t.throwsAsync(start))?.message ?? '', /^cannot read the tokens in .*tokens\.json/);
   await writeFile(file, '[{}]');
   t.regex((await t.throwsAsync(start))?.message ?? '', /^cannot use the tokens in .*tokens\.json/);
-  await t.throwsAsync(followTokens(join(file, '..'), () => {}));
+  await t.throwsAsync(TokenReloader.start(join(file, '..'), () => {}));
 });
 
 test('the file is read again when it changes, and a broken one changes nothing', async (t) => {

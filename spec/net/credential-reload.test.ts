@@ -76,7 +76,7 @@ async function mounted(t: ExecutionContext, initial: Readonly<Record<string, str
   const renewal = await CredentialReloader.start({
     files: { tlsCert: at('cert'), tlsKey: at('key'), tlsCa: initial.ca && at('ca') },
     acceptsUnsecured: false,
-    log: (level, event, fields) => logged.push({ level, event, fields }),
+    log: (level, event, fields = {}) => logged.push({ level, event, fields }),
   });
   return {
     mount,

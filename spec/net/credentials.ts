@@ -86,7 +86,7 @@ export function securityOf(
   options: SecurityOptions = {},
 ): Security & { readonly logged: Logged[] } {
   const logged: Logged[] = [];
-  const log = (level: string, event: string, fields: Logged['fields']) =>
+  const log = (level: string, event: string, fields: Logged['fields'] = {}) =>
     logged.push({ level, event, fields });
   return Object.assign(new Security(checkCredentials(contentsOf(given)), { log, ...options }), { logged });
 }

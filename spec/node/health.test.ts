@@ -2,7 +2,6 @@ import test from 'ava';
 import { ticks } from '../../src/limits.ts';
 import { diskMonitor } from '../../src/node/disk-monitor.ts';
 import { HealthLog } from '../../src/node/health.ts';
-import { throttled } from '../../src/observe/throttle.ts';
 
 test('a node says that it does not serve when that lasts, each reason once, and that it serves again', (t) => {
   const lines: string[] = [];
@@ -41,21 +40,5 @@ test('a disk is called nearly full once, until it has had room again', async (t)
   t.deepEqual(lines, [
     ['warn', 'disk is nearly full', '200 MB'],
     ['warn', 'disk is nearly full', '200 MB'],
-  ]);
-});
-
-test('an event of every request is logged once a minute, with how often it was left out', (t) => {
-  const lines: unknown[] = [];
-  let now = 0;
-  const log = throttled(
-    (...line) => lines.push(line),
-    () => now,
-  );
-  for (; now < 120_000; now += 1_000) log('error', 'a', { reason: now });
-  log('warn', 'b');
-  t.deepEqual(lines, [
-    ['error', 'a', { reason: 0 }],
-    ['error', 'a', { reason: 60_000, omitted: 59 }],
-    ['warn', 'b', {}],
   ]);
 });

@@ -10,6 +10,7 @@ import {
   MAX_TOKENS_FILE_BYTES,
   TOKENS_RELOAD_INTERVAL_MS,
 } from '../limits.ts';
+import { FileReloader } from '../net/file-reloader.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { type Access, Client } from './access.ts';
@@ -129,49 +130,41 @@ function beginningOf(written: string): string {
 const ADVICE =
   'The tokens that this node knows stay valid. Correct the file: the node reads it within a second.';
 
-export interface TokenFile {
-  readonly tokens: Tokens;
-  close(): void;
-}
+/** Keeps `tokens` in sync with the tokens file. An invalid file is logged once and changes nothing. */
+export class TokenReloader extends FileReloader<string> {
+  readonly tokens = new Tokens();
+  readonly #file: string;
+  readonly #log: Log;
 
-/** Rejects if the file cannot be used. A later error in the file is logged once, and the tokens stay as they are. */
-export async function followTokens(
-  file: string,
-  log: Log,
-  everyMs = TOKENS_RELOAD_INTERVAL_MS,
-): Promise<TokenFile> {
-  const tokens = new Tokens();
-  let known = await textOf(file);
-  tokens.replace(parsed(known, file));
-  let fault = '';
-
-  async function look(): Promise<void> {
-    try {
-      // Compare the text, not the time: Kubernetes swaps a link far above the file, and two files can have the same time.
-      const text = await textOf(file);
-      if (text !== known || fault !== '') {
-        const read = parsed(text, file);
-        tokens.replace(read);
-        log('info', 'tokens read', { file, tokens: read.length });
-      }
-      known = text;
-      fault = '';
-    } catch (error) {
-      const reason = explain(error);
-      if (reason !== fault) log('error', 'tokens not read', { reason, advice: ADVICE });
-      fault = reason;
-    }
-    if (!isClosed) timer = setTimeout(look, everyMs);
+  private constructor(file: string, text: string, log: Log) {
+    super(text);
+    this.#file = file;
+    this.#log = log;
+    this.tokens.replace(parsed(text, file));
   }
-  let isClosed = false;
-  let timer = setTimeout(look, everyMs);
-  return {
-    tokens,
-    close() {
-      isClosed = true;
-      clearTimeout(timer);
-    },
-  };
+
+  /** Rejects if the file is missing or invalid. */
+  static async start(file: string, log: Log, intervalMs = TOKENS_RELOAD_INTERVAL_MS): Promise<TokenReloader> {
+    const reloader = new TokenReloader(file, await textOf(file), log);
+    reloader.poll(intervalMs);
+    return reloader;
+  }
+
+  protected read(): Promise<string> {
+    return textOf(this.#file);
+  }
+
+  protected apply(text: string): void {
+    const tokens = parsed(text, this.#file);
+    this.tokens.replace(tokens);
+    this.#log('info', 'tokens read', { file: this.#file, tokens: tokens.length });
+  }
+
+  protected onFailure(reason: string, isRepeated: boolean): void {
+    // Log the recovery even if the file goes back to its previous contents.
+    this.applied = null;
+    if (!isRepeated) this.#log('error', 'tokens not read', { reason, advice: ADVICE });
+  }
 }
 
 async function textOf(file: string): Promise<string> {

@@ -4,6 +4,8 @@ import {
   CREDENTIALS_WARNING_INTERVAL_MS,
   EXPIRY_WARNING_FRACTION,
 } from '../limits.ts';
+import type { Log } from '../observe/log.ts';
+import { throttled } from '../observe/throttle.ts';
 import {
   type Contents,
   type CredentialFiles,
@@ -11,16 +13,16 @@ import {
   checkCredentials,
   readCredentials,
 } from './credentials.ts';
+import { FileReloader } from './file-reloader.ts';
 import { clientContext, handshakeFailure } from './handshake.ts';
-import { Security, type SecurityLog } from './security.ts';
-import { Seldom } from './seldom.ts';
+import { Security } from './security.ts';
 
 export interface CredentialReloaderOptions {
   readonly files: CredentialFiles;
   readonly acceptsUnsecured: boolean;
   /** See SecurityOptions. */
   readonly requiresPeerAuth?: boolean;
-  readonly log: SecurityLog;
+  readonly log: Log;
 }
 
 /** What new credentials have to keep working with. */
@@ -31,19 +33,20 @@ export interface Peers {
   accepting(security: Security): Promise<readonly string[]>;
 }
 
-export class CredentialReloader {
+export class CredentialReloader extends FileReloader<Contents> {
   readonly security: Security;
   /** Set once the node knows its cluster. */
   peers: Peers = { host: () => null, accepting: async () => [] };
   readonly #options: CredentialReloaderOptions;
-  /** The contents of the files that are in use. */
-  #taken: string;
-  #problem: string | null = null;
-  readonly #warnings = new Seldom(CREDENTIALS_WARNING_INTERVAL_MS);
+  readonly #throttledLog: Log;
 
   private constructor(options: CredentialReloaderOptions, contents: Contents, credentials: Credentials) {
+    super(contents);
     this.#options = options;
-    this.#taken = JSON.stringify(contents);
+    this.#throttledLog = throttled(options.log, {
+      intervalMs: CREDENTIALS_WARNING_INTERVAL_MS,
+      by: ['reason', 'file', 'until'],
+    });
     this.security = new Security(credentials, options);
     this.#warnOfExpiry();
   }
@@ -59,40 +62,31 @@ export class CredentialReloader {
       options.log('warn', 'not secured yet', {
         advice: 'When all nodes have TLS or the secret, start without --unsecured.',
       });
-    // Events of the file system would not do: Kubernetes exchanges a link to a directory above the files.
-    if (renewal.security.isEnabled) renewal.#lookLater();
+    if (renewal.security.isEnabled) renewal.poll(CREDENTIALS_RELOAD_INTERVAL_MS);
     return renewal;
   }
 
-  #lookLater(): void {
-    setTimeout(() => this.reload().then(() => this.#lookLater()), CREDENTIALS_RELOAD_INTERVAL_MS).unref();
+  override async reload(): Promise<void> {
+    await super.reload();
+    this.#warnOfExpiry();
   }
 
-  /** Reads the files, and uses their contents if they are valid. Rejected files are checked again on the next call. */
-  async reload(): Promise<void> {
-    const { files, log } = this.#options;
-    try {
-      const contents = await readCredentials(files);
-      const text = JSON.stringify(contents);
-      if (text !== this.#taken) {
-        const credentials = await validated(contents, this.peers.host());
-        await this.#expectSamePeers(credentials);
-        this.security.credentials = credentials;
-        this.#taken = text;
-        log('info', 'credentials exchanged', {});
-      }
-      this.#problem = null;
-    } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
-      // Two files are never replaced at the same moment: a mismatch now may be gone at the next check.
-      if (reason === this.#problem && this.#warnings.isDue(reason))
-        log('warn', 'credentials not exchanged', {
-          reason,
-          advice: 'The node goes on with the former ones. Correct the files before it is started again.',
-        });
-      this.#problem = reason;
-    }
-    this.#warnOfExpiry();
+  protected read(): Promise<Contents> {
+    return readCredentials(this.#options.files);
+  }
+
+  protected async apply(contents: Contents): Promise<void> {
+    const credentials = await validated(contents, this.peers.host());
+    await this.#expectSamePeers(credentials);
+    this.security.credentials = credentials;
+    this.#options.log('info', 'credentials exchanged', {});
+  }
+
+  protected onFailure(reason: string, isRepeated: boolean): void {
+    // A certificate and its key are never replaced at the same instant, so a mismatch may be gone by the next reload.
+    if (!isRepeated) return;
+    const advice = 'The node keeps using the previous credentials. Fix the files before you restart it.';
+    this.#throttledLog('warn', 'credentials not exchanged', { reason, advice });
   }
 
   /**
@@ -123,11 +117,11 @@ export class CredentialReloader {
       const [from, until] = [certificate.validFromDate, certificate.validToDate];
       const isSoon =
         until.getTime() - Date.now() < EXPIRY_WARNING_FRACTION * (until.getTime() - from.getTime());
-      if (!isSoon || !this.#warnings.isDue(`${file} ${certificate.fingerprint256}`)) continue;
+      if (!isSoon) continue;
       const advice =
         'Nodes and clients refuse it from then on. Replace the file; the node needs no restart. ' +
         'For a node: quorate certs --renew ADDRESS';
-      this.#options.log('warn', 'certificate expires', { file, until: until.toISOString(), advice });
+      this.#throttledLog('warn', 'certificate expires', { file, until: until.toISOString(), advice });
     }
   }
 }

@@ -4,24 +4,19 @@ import { Agent, type ClientRequestArgs } from 'node:http';
 import { Socket, type TcpNetConnectOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls, TLSSocket } from 'node:tls';
-import { LOG_THROTTLE_MS, SECURE_CONNECT_TIMEOUT_MS } from '../limits.ts';
+import { SECURE_CONNECT_TIMEOUT_MS } from '../limits.ts';
+import type { Log } from '../observe/log.ts';
+import { throttled } from '../observe/throttle.ts';
 import { PeerAuthError, prove } from './challenge-response.ts';
 import { type Credentials, NO_CREDENTIALS } from './credentials.ts';
-import { Seldom } from './seldom.ts';
 import { connect } from './sockets.ts';
-
-export type SecurityLog = (
-  level: 'info' | 'warn',
-  event: string,
-  fields: Readonly<Record<string, unknown>>,
-) => void;
 
 export interface SecurityOptions {
   /** Also takes connections without TLS, and nodes without a certificate or the secret. */
   readonly acceptsUnsecured?: boolean;
   /** Limits `acceptsUnsecured`: a node still needs either a certificate or the secret. */
   readonly requiresPeerAuth?: boolean;
-  readonly log?: SecurityLog;
+  readonly log?: Log;
 }
 
 export interface Opening {
@@ -39,8 +34,7 @@ export class Security {
   credentials: Credentials;
   readonly acceptsUnsecured: boolean;
   readonly #requiresPeerAuth: boolean;
-  readonly #log: SecurityLog;
-  readonly #refusals = new Seldom(LOG_THROTTLE_MS);
+  readonly #log: Log;
   readonly #proven = new WeakSet<Socket>();
 
   constructor(
@@ -50,7 +44,7 @@ export class Security {
     this.credentials = credentials;
     this.acceptsUnsecured = acceptsUnsecured;
     this.#requiresPeerAuth = requiresPeerAuth;
-    this.#log = log;
+    this.#log = throttled(log, { by: ['reason'] });
   }
 
   get isEnabled(): boolean {
@@ -107,8 +101,7 @@ export class Security {
 
   /** Logs each reason once a while: strangers can call as often as they like. Returns `reason`. */
   logRejection(caller: Socket, reason: string): string {
-    if (this.#refusals.isDue(reason))
-      this.#log('warn', 'caller refused', { from: caller.remoteAddress, reason, advice: CALLER_ADVICE });
+    this.#log('warn', 'caller refused', { from: caller.remoteAddress, reason, advice: CALLER_ADVICE });
     return reason;
   }
 }

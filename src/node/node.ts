@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Metrics, metered } from '../api/metrics.ts';
 import { NO_TOKENS } from '../auth/access.ts';
-import { followTokens } from '../auth/tokens.ts';
+import { TokenReloader } from '../auth/tokens.ts';
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
 import { Authenticator } from '../http/authenticator.ts';
 import { createHandler } from '../http/handler.ts';
@@ -69,7 +69,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   });
   const { security } = renewal;
   const metrics = new Metrics();
-  const tokenFile = settings.tokens === undefined ? null : await followTokens(settings.tokens, log);
+  const tokenFile = settings.tokens === undefined ? null : await TokenReloader.start(settings.tokens, log);
   const access = tokenFile?.tokens ?? NO_TOKENS;
   const store = await openStore(directory, settings.durability, log, metrics);
   const trace = openTrace(settings, store.incarnation, log);

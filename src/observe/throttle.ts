@@ -1,24 +1,37 @@
+import { LOG_THROTTLE_MS } from '../limits.ts';
 import type { Log } from './log.ts';
 
-/** Milliseconds between two lines of the same event, and about the same peer. */
-const PAUSE_MS = 60_000;
+export interface ThrottleOptions {
+  /** The minimum time between two similar lines. */
+  readonly intervalMs?: number;
+  /** Lines are similar if they have the same event and the same values in these fields. */
+  readonly by?: readonly string[];
+  /** How many kinds of line are logged per interval. It bounds memory when a field comes from the network. */
+  readonly maxKinds?: number;
+  readonly clock?: () => number;
+}
 
-/** A log for events that can happen with each request or message. `omitted` counts those that were left out before. */
-export function throttled(log: Log, clock: () => number = () => performance.now()): Log {
-  const events = new Map<string, { readonly at: number; omitted: number }>();
+/**
+ * Wraps `log` for events that can occur on every request or message. The next line that gets through reports the
+ * number of suppressed lines in its `omitted` field.
+ */
+export function throttled(log: Log, options: ThrottleOptions = {}): Log {
+  const { intervalMs = LOG_THROTTLE_MS, by = ['peer'], maxKinds = 1_024 } = options;
+  const { clock = () => performance.now() } = options;
+  const kinds = new Map<string, { readonly at: number; omitted: number }>();
   return (level, event, fields = {}) => {
-    const about = `${event} ${fields.peer ?? ''}`;
-    const last = events.get(about);
+    const kind = [event, ...by.map((field) => fields[field])].join(' ');
+    const last = kinds.get(kind);
     const now = clock();
-    if (last !== undefined && now - last.at < PAUSE_MS) {
+    if (last !== undefined && now - last.at < intervalMs) {
       last.omitted += 1;
       return;
     }
-    events.set(about, { at: now, omitted: 0 });
-    log(
-      level,
-      event,
-      last === undefined || last.omitted === 0 ? fields : { ...fields, omitted: last.omitted },
-    );
+    if (last === undefined && kinds.size >= maxKinds) {
+      for (const [other, { at }] of kinds) if (now - at >= intervalMs) kinds.delete(other);
+      if (kinds.size >= maxKinds) return;
+    }
+    kinds.set(kind, { at: now, omitted: 0 });
+    log(level, event, last?.omitted ? { ...fields, omitted: last.omitted } : fields);
   };
 }

@@ -1,0 +1,50 @@
+import { isDeepStrictEqual } from 'node:util';
+import { explain } from '../observe/explain.ts';
+
+/**
+ * Applies configuration files again whenever their contents change. It polls and compares contents, because neither
+ * file system events nor modification times are reliable: Kubernetes updates a mounted secret by swapping a symlink
+ * to a parent directory.
+ */
+export abstract class FileReloader<Contents> {
+  /** The contents in effect. Null makes the next reload apply the files even if they have not changed. */
+  protected applied: Contents | null;
+  #failure: string | null = null;
+  #timer: NodeJS.Timeout | null = null;
+
+  protected constructor(applied: Contents) {
+    this.applied = applied;
+  }
+
+  protected abstract read(): Promise<Contents>;
+
+  /** Throws, and changes nothing, if `contents` is invalid. */
+  protected abstract apply(contents: Contents): Promise<void> | void;
+
+  /** @param isRepeated The previous reload failed for the same reason. */
+  protected abstract onFailure(reason: string, isRepeated: boolean): void;
+
+  /** Never rejects. Invalid files are tried again on the next call. */
+  async reload(): Promise<void> {
+    try {
+      const contents = await this.read();
+      if (!isDeepStrictEqual(contents, this.applied)) await this.apply(contents);
+      this.applied = contents;
+      this.#failure = null;
+    } catch (error) {
+      const reason = explain(error);
+      this.onFailure(reason, reason === this.#failure);
+      this.#failure = reason;
+    }
+  }
+
+  /** Reloads every `intervalMs` until `close`. The timer doesn't keep the process alive. */
+  protected poll(intervalMs: number): void {
+    this.#timer = setTimeout(() => this.reload().then(() => this.#timer?.refresh()), intervalMs).unref();
+  }
+
+  close(): void {
+    clearTimeout(this.#timer ?? undefined);
+    this.#timer = null;
+  }
+}
