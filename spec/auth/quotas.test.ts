@@ -1,12 +1,29 @@
 import test from 'ava';
-import type { CounterService, Outcome } from '../../src/api/service.ts';
-import { RESET } from '../../src/counter/operation.ts';
+import type { Result } from '../../src/api/execute.ts';
+import type { Client } from '../../src/auth/access.ts';
+import type { Key } from '../../src/counter/keys.ts';
+import { type Operation, RESET } from '../../src/counter/operation.ts';
 import { MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN } from '../../src/limits.ts';
 import { bounded } from '../../src/resp/operation.ts';
-import { stubService } from '../http/harness.ts';
+import { apiOf, type StubService, stubService } from '../http/harness.ts';
 import { listOf, tokensOf } from './access.ts';
 
 const ALL = { add: ['*'], read: ['*'] };
+
+type Done = (result: Result) => void;
+
+/** The requests that a client can make, within its quotas. */
+function limited(found: Client | null, service: StubService) {
+  const client = found as Client;
+  const execute = client.limit(apiOf(service));
+  return {
+    increment: (counter: string, amount: bigint, done: Done) =>
+      execute({ type: 'sum', counter, amount }, done),
+    apply: (counter: string, operations: Operation[], key: Key | null, done: Done) =>
+      execute({ type: 'operations', counter, operations, key }, done),
+    watch: (counter: string, done: Done) => client.watch(service, counter, done),
+  };
+}
 
 /** A service whose increments wait, and what each client gets of it. */
 function shared() {
@@ -16,16 +33,16 @@ function shared() {
     watch: () => () => {},
   });
   const tokens = tokensOf({ greedy: ALL, other: ALL });
-  const as = (name: string): CounterService => tokens.clientWith(name, null)?.use(service) ?? service;
+  const as = (name: string) => limited(tokens.clientWith(name, null), service);
   return { service, tokens, waiting, as };
 }
 
-const isRefused = (outcome: Outcome | undefined) =>
-  outcome?.type === 'unavailable' && /^the token "greedy" has .*try again later$/.test(outcome.reason);
+const isRefused = (outcome: Result | undefined) =>
+  outcome?.type === 'unavailable' && /^token "greedy" reached its limit of /.test(outcome.reason);
 
 test('one token cannot take all requests that a node can have under way', (t) => {
   const { as, waiting } = shared();
-  const told: Outcome[] = [];
+  const told: Result[] = [];
   const ask = (name: string) => as(name).increment('a', 1n, (outcome) => told.push(outcome));
   for (let count = 0; count < MAX_WAITING_PER_TOKEN; count += 1) ask('greedy');
   t.deepEqual(told, []);
@@ -41,7 +58,7 @@ test('one token cannot take all requests that a node can have under way', (t) =>
 
 test('one token cannot take all streams', (t) => {
   const { as } = shared();
-  const told: Outcome[] = [];
+  const told: Result[] = [];
   const watch = (name: string) => as(name).watch('a', (outcome) => told.push(outcome));
   const [end] = Array.from({ length: MAX_WATCHERS_PER_TOKEN }, () => watch('greedy'));
   watch('other');
@@ -56,9 +73,9 @@ test('one token cannot take all streams', (t) => {
 test('a token begins as many new counters in a minute as its limit says, and goes on with others', (t) => {
   const service = stubService();
   const tokens = tokensOf({ greedy: { ...ALL, newCounters: 2 } });
-  const own = tokens.clientWith('greedy', null)?.use(service) ?? service;
+  const own = limited(tokens.clientWith('greedy', null), service);
   const add = (name: string) => {
-    const told: Outcome[] = [];
+    const told: Result[] = [];
     own.increment(name, 1n, (outcome) => told.push(outcome));
     return told[0];
   };
@@ -83,9 +100,9 @@ test('increments that wait together for one new counter begin it once', (t) => {
 
 test('the limits of a token are those of the node, not of each protocol', (t) => {
   const { as, tokens, service } = shared();
-  const told: Outcome[] = [];
-  const tell = (outcome: Outcome) => told.push(outcome);
-  const [http, redis = service] = [as('greedy'), tokens.clientWith('greedy', null)?.use({ ...service })];
+  const told: Result[] = [];
+  const tell = (outcome: Result) => told.push(outcome);
+  const [http, redis] = [as('greedy'), limited(tokens.clientWith('greedy', null), { ...service })];
   for (let count = 0; count < MAX_WATCHERS_PER_TOKEN; count += 1) http.watch('a', tell);
   redis.watch('a', tell);
   t.true(isRefused(told.pop()), 'streams');
@@ -102,32 +119,31 @@ test('the limits of a token are those of the node, not of each protocol', (t) =>
 test("a transaction is admitted as a whole or not at all at a token's limit", (t) => {
   const { as, service } = shared();
   for (let count = 1; count < MAX_WAITING_PER_TOKEN; count += 1) as('greedy').increment('a', 1n, () => {});
-  const told: Outcome[] = [];
-  as('greedy').transact('b', [RESET, RESET], (outcomes) => told.push(...outcomes));
-  t.deepEqual(told.map(isRefused), [true, true]);
+  const told: Result[] = [];
+  as('greedy').apply('b', [RESET, RESET], null, (result) => told.push(result));
+  t.deepEqual(told.map(isRefused), [true]);
   t.false(service.calls.some((call) => call.startsWith('transact')));
 });
 
 test('only requests that can store a record use the quota of new counters', (t) => {
-  const own = tokensOf({ greedy: { ...ALL, newCounters: 1 } })
-    .clientWith('greedy', null)
-    ?.use(stubService());
-  const told: Outcome[] = [];
-  const tell = (outcome: Outcome) => told.push(outcome);
-  own?.step('a', RESET, null, tell);
-  own?.increment('b', 1n, tell);
-  own?.transact('c', [RESET], (outcomes) => told.push(...outcomes));
-  own?.step('d', RESET, { id: 'key', number: 1 }, tell);
-  own?.transact('e', [RESET, bounded(1n)], (outcomes) => told.push(...outcomes));
-  t.deepEqual(told.map(isRefused), [false, false, false, true, true, true]);
+  const own = limited(
+    tokensOf({ greedy: { ...ALL, newCounters: 1 } }).clientWith('greedy', null),
+    stubService(),
+  );
+  const told: Result[] = [];
+  const tell = (outcome: Result) => told.push(outcome);
+  own.apply('a', [RESET], null, tell);
+  own.increment('b', 1n, tell);
+  own.apply('c', [RESET], null, (result) => told.push(result));
+  own.apply('d', [RESET], { id: 'key', number: 1 }, tell);
+  own.apply('e', [RESET, bounded(1n)], null, (result) => told.push(result));
+  t.deepEqual(told.map(isRefused), [false, false, false, true, true]);
 });
 
 test('a counter that the node cannot look up counts as new', (t) => {
   const service = stubService({ value: (_, done) => done({ type: 'unavailable', reason: 'no majority' }) });
-  const own = tokensOf({ greedy: { ...ALL, newCounters: 1 } })
-    .clientWith('greedy', null)
-    ?.use(service);
-  const told: Outcome[] = [];
-  for (const name of 'ab') own?.increment(name, 1n, (outcome) => told.push(outcome));
+  const own = limited(tokensOf({ greedy: { ...ALL, newCounters: 1 } }).clientWith('greedy', null), service);
+  const told: Result[] = [];
+  for (const name of 'ab') own.increment(name, 1n, (outcome) => told.push(outcome));
   t.deepEqual(told.map(isRefused), [false, true]);
 });

@@ -231,5 +231,5 @@ test.serial('a truncated backup is rejected before anything is written, from a f
   service.increment('b', 7n, () => {});
   t.is((await piped(TWO)).stdout, '{"name":"b","value":"2","existing":{"name":"b","value":"7"}}\n');
   const listed = service.list(null, 10);
-  t.deepEqual(listed.type === 'list' && listed.values.find(([name]) => name === 'a')?.[1], 1n);
+  t.deepEqual(listed.type === 'page' && listed.values.find(([name]) => name === 'a')?.[1], 1n);
 });

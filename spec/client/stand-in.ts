@@ -1,11 +1,12 @@
 /** Nodes of one cluster in this process: the real HTTP, the real rules of steps and keys, and one state for all. */
 import type { ExecutionContext } from 'ava';
-import type { Operation, Outcome } from '../../src/api/service.ts';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import { type Key, type Keys, NO_KEYS, takeKeyed, verdictOn } from '../../src/counter/keys.ts';
+import type { Operation } from '../../src/counter/operation.ts';
 import { digestOf, NOTHING, type Value } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/state.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
+import type { Outcome } from '../http/harness.ts';
 import { serve } from '../http/harness.ts';
 
 export interface Asked {

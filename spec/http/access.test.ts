@@ -156,9 +156,14 @@ test('each request is within the limits of its token', async (t) => {
   const client = tokens.clientWith('shop', null);
   if (client === null) throw new TypeError('no such token');
   let used = 0;
-  client.use = (own) => {
+  const { limit, watch } = client;
+  client.limit = (...args) => {
     used += 1;
-    return own;
+    return limit.apply(client, args);
+  };
+  client.watch = (...args) => {
+    used += 1;
+    return watch.apply(client, args);
   };
   await as(bearer('shop'), 'GET', '/counter/a/consistent_value');
   await as(bearer('shop'), 'GET', '/export');

@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { PageRequest } from '../../src/api/service.ts';
+import type { PageRequest } from '../../src/api/execute.ts';
 import { COUNTERS_PER_READ, MAX_NAME_BYTES } from '../../src/limits.ts';
 import { ask, plain, serve } from './harness.ts';
 
@@ -31,8 +31,8 @@ test('an export is a line for each counter, and one that says where to go on', a
   const local = await ask(port, 'GET', '/export?consistency=local');
   t.is(local.headers['counter-consistency'], 'local');
   const requests: readonly PageRequest[] = [
-    { after: 'a+ b', limit: 2, isLocal: false },
-    { after: null, limit: COUNTERS_PER_READ, isLocal: true },
+    { type: 'page', after: 'a+ b', limit: 2, isLocal: false },
+    { type: 'page', after: null, limit: COUNTERS_PER_READ, isLocal: true },
   ];
   t.deepEqual(
     service.calls,

@@ -9,6 +9,7 @@ import { createHandler } from '../../src/http/handler.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
 import { adopt } from '../../src/net/sockets.ts';
 import {
+  apiOf,
   ask,
   connectRaw,
   get,
@@ -42,7 +43,7 @@ async function answersTo(pieces: readonly string[]): Promise<string> {
   const [client, accepted] = duplexPair();
   let [text, left] = ['', ''];
   client.on('data', (bytes: Buffer) => (text += bytes));
-  const { answer } = createHandler({ service: stubService(), onError: () => {} });
+  const { answer } = createHandler({ ...apiOf(stubService()), onError: () => {} });
   const plain = new HttpConnections({
     ...OPTIONS,
     // Some at once, some later, so that a later one may be known first.

@@ -1,6 +1,6 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import test from 'ava';
-import type { CounterService } from '../../src/api/service.ts';
+import type { Handlers } from './harness.ts';
 import { ask, readOutcome, serve } from './harness.ts';
 
 /** What a client may ask of the counters. */
@@ -39,7 +39,7 @@ function unexpected(): never {
   throw new Error('unexpected');
 }
 
-const SERVICES: Readonly<Record<string, Partial<CounterService>>> = {
+const SERVICES: Readonly<Record<string, Partial<Handlers>>> = {
   'that counts': {},
   'that is no majority': {
     increment: (_name, _amount, done) => done({ type: 'recorded' }),

@@ -3,10 +3,19 @@ import { once } from 'node:events';
 import { request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import type { ExecutionContext } from 'ava';
-import type { CounterService, Outcome } from '../../src/api/service.ts';
-import { NO_KEYS } from '../../src/counter/keys.ts';
+import type {
+  AppliedReply,
+  CounterResult,
+  Execute,
+  PageRequest,
+  Read,
+  Request,
+  Result,
+} from '../../src/api/execute.ts';
+import type { Api, NodeService } from '../../src/api/service.ts';
+import { type Key, NO_KEYS } from '../../src/counter/keys.ts';
 import { compareNames } from '../../src/counter/name-order.ts';
-import { applyOperation, type Value } from '../../src/counter/operation.ts';
+import { applyOperation, type Operation, type Value } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/state.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/handler.ts';
@@ -15,7 +24,7 @@ import { assertValidName } from '../../src/store/name.ts';
 import { operationsText } from '../../src/trace/events.ts';
 
 /** A counter that does not exist is in slot 0. */
-export function readOutcome(value: bigint, slot: number, unheard: readonly string[] = []): Outcome {
+export function readOutcome(value: bigint, slot: number, unheard: readonly string[] = []): Read {
   const state = { ...zero, total: value };
   return {
     type: 'read',
@@ -30,7 +39,23 @@ export function plain(total: bigint): Value {
   return { total, exists: true, period: null, spent: [] };
 }
 
-export interface StubService extends CounterService {
+/** What a handler responds with. The stub combines the replies to the operations of a request into one result. */
+export type Outcome = Exclude<CounterResult, { readonly type: 'applied' }> | AppliedReply;
+type Done = (outcome: Outcome) => void;
+
+/** The stub's `execute` dispatches to these, so that a test can replace the handling of one type of request. */
+export interface Handlers extends NodeService {
+  increment(counter: string, amount: bigint, done: Done): void;
+  step(counter: string, operation: Operation, key: Key | null, done: Done): void;
+  /** By default, it calls `step` for each operation. */
+  transact(request: Request & { readonly type: 'operations' }, done: (result: Result) => void): void;
+  value(counter: string, done: Done): void;
+  consistentValue(counter: string, options: { readonly all: boolean }, done: Done): void;
+  page(request: PageRequest, done: (result: Result<'page'>) => void): void;
+}
+
+export interface StubService extends Handlers {
+  readonly execute: Execute;
   /** The calls that it got, in order. */
   readonly calls: string[];
 }
@@ -46,7 +71,7 @@ const WALL_CLOCK: Clock = {
   },
 };
 
-export function stubService(overrides: Partial<CounterService> = {}, clock = WALL_CLOCK): StubService {
+export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOCK): StubService {
   const counters = new Map<string, { value: bigint; slot: number; windows?: Omit<Value, 'total'> }>();
   const calls: string[] = [];
   const look = (name: string) => counters.get(name) ?? { value: 0n, slot: 0 };
@@ -62,7 +87,7 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
       unheard: [],
     };
   };
-  const service: CounterService = {
+  const service: Handlers = {
     self: '10.0.0.1',
     get now() {
       return clock.now;
@@ -80,20 +105,19 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
       const number = { incarnation: 1, sequence: slot };
       done({ type: 'applied', result, slot: slot + 1, time: clock.now, number, place: 0 });
     },
-    transact(name, steps, done) {
+    transact({ counter, operations, key }, done) {
       const outcomes: Outcome[] = [];
-      for (const step of steps)
-        service.step(
-          name,
-          step,
-          null,
-          (outcome) => outcomes.push(outcome) === steps.length && done(outcomes),
-        );
+      const collect = (outcome: Outcome) => {
+        if (outcomes.push(outcome) < operations.length) return;
+        const isApplied = outcome.type === 'applied' || outcome.type === 'keyed';
+        done(isApplied ? { type: 'applied', replies: outcomes as AppliedReply[] } : outcome);
+      };
+      for (const operation of operations) service.step(counter, operation, key, collect);
     },
     value: (name, done) => done(read(name)),
     consistentValue: (name, _, done) => done(read(name)),
     watch(name, watcher) {
-      service.value(name, watcher);
+      service.value(name, watcher as Done);
       return () => {};
     },
     list(after, limit, prefix = '') {
@@ -104,8 +128,8 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
         .slice(0, limit);
       const values = records
         .filter((name) => look(name).windows?.exists ?? true)
-        .map((name) => [name, look(name).value] as const);
-      return { type: 'list', values, records, next: records[limit - 1] ?? null };
+        .map((name) => [name, plain(look(name).value)] as const);
+      return { type: 'page', values, records, next: records[limit - 1] ?? null };
     },
     page(_, done) {
       const values = [...counters].map(
@@ -122,47 +146,50 @@ export function stubService(overrides: Partial<CounterService> = {}, clock = WAL
     ...overrides,
   };
   return {
+    ...service,
     calls,
-    self: service.self,
     get now() {
       return service.now;
     },
-    increment(name, amount, done) {
-      calls.push(`increment ${name} ${amount}`);
-      service.increment(name, amount, done);
-    },
-    step(name, step, key, done) {
-      calls.push(`step ${name} ${operationsText([step])}${key === null ? '' : ` ${key.id}/${key.number}`}`);
-      service.step(name, step, key, done);
-    },
-    transact(name, steps, done) {
-      calls.push(`transact ${name} ${operationsText(steps)}`);
-      service.transact(name, steps, done);
-    },
-    value(name, done) {
-      calls.push(`value ${name}`);
-      service.value(name, done);
-    },
-    consistentValue(name, options, done) {
-      calls.push(`consistentValue ${name}${options.all ? ' all' : ''}`);
-      service.consistentValue(name, options, done);
-    },
-    watch: (name, watcher) => service.watch(name, watcher),
-    list: (...args) => service.list(...args),
-    page(request, done) {
-      calls.push(`page ${JSON.stringify(request)}`);
-      service.page(request, done);
+    execute(request, done) {
+      calls.push(describe(request));
+      dispatch(service, request, done as (result: Outcome | Result) => void);
     },
     configure(request) {
       calls.push(`configure ${request.addresses.join(' ')}`);
       return service.configure(request);
     },
-    configuration: () => service.configuration(),
-    readiness: () => service.readiness(),
-    clockStatus: () => service.clockStatus(),
-    isolation: () => service.isolation(),
-    stats: () => service.stats(),
   };
+}
+
+export function apiOf(service: StubService): Api {
+  return { service, execute: service.execute };
+}
+
+function dispatch(handlers: Handlers, request: Request, done: (result: Outcome | Result) => void): void {
+  if (request.type === 'sum') handlers.increment(request.counter, request.amount, done);
+  else if (request.type === 'operations') handlers.transact(request, done);
+  else if (request.type === 'local read') handlers.value(request.counter, done);
+  else if (request.type === 'linearizable read') handlers.consistentValue(request.counter, request, done);
+  else handlers.page(request, done);
+}
+
+function describe(request: Request): string {
+  switch (request.type) {
+    case 'sum':
+      return `increment ${request.counter} ${request.amount}`;
+    case 'operations': {
+      const { counter, operations, key } = request;
+      const text = `${operations.length === 1 ? 'step' : 'transact'} ${counter} ${operationsText(operations)}`;
+      return key === null ? text : `${text} ${key.id}/${key.number}`;
+    }
+    case 'local read':
+      return `value ${request.counter}`;
+    case 'linearizable read':
+      return `consistentValue ${request.counter}${request.all ? ' all' : ''}`;
+    case 'page':
+      return `page ${JSON.stringify(request)}`;
+  }
 }
 
 export interface Served {
@@ -173,7 +200,7 @@ export interface Served {
   stop(boundMs: number): Promise<{ readonly cut: number }>;
 }
 
-type ServeOptions = Partial<CounterService> &
+type ServeOptions = Partial<Handlers> &
   Pick<
     AppOptions,
     'authenticator' | 'certificateExpiry' | 'origins' | 'hosts' | 'peerRoutes' | 'bodyTimeoutMs'
@@ -199,7 +226,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
   const errors: unknown[] = [];
   const onError = (error: unknown) => errors.push(error);
   const handler = createHandler({
-    service,
+    ...apiOf(service),
     origins,
     hosts,
     certificateExpiry,
@@ -362,7 +389,7 @@ export function head(length: number, ...headers: string[]): string {
 
 /** Increments that settle when the test says so. */
 export function heldIncrements(): {
-  readonly increment: CounterService['increment'];
+  readonly increment: Handlers['increment'];
   /** Settles when that many increments have arrived. */
   arrived(count: number): Promise<void>;
   /** Answers the oldest that waits. */

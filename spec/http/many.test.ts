@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { MAX_CONCURRENT_LISTS } from '../../src/limits.ts';
 import { uuidBorn } from '../counter/born.ts';
-import { ask, readOutcome, serve } from './harness.ts';
+import { ask, plain, readOutcome, serve } from './harness.ts';
 
 test('lines add to many counters, and each gets a line with its value', async (t) => {
   const { port, service } = await serve(t);
@@ -215,7 +215,7 @@ test('however many sums are asked for at once, the node reads a page at a time, 
   const { port } = await serve(t, {
     list() {
       pages.push(round);
-      return { type: 'list', values: [['a', 1n]], records: ['a'], next: isLast ? null : 'a' };
+      return { type: 'page', values: [['a', plain(1n)]], records: ['a'], next: isLast ? null : 'a' };
     },
   });
   const sums = Array.from({ length: MAX_CONCURRENT_LISTS + 1 }, () => ask(port, 'GET', '/counters?sum'));

@@ -2,7 +2,6 @@
 import { registerSchema, validate } from '@hyperjump/json-schema/openapi-3-1';
 import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
-import type { CounterService, Outcome } from '../../src/api/service.ts';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import { ERRORS } from '../../src/error-codes.ts';
 import { createApp } from '../../src/http/app.ts';
@@ -10,7 +9,8 @@ import { Authenticator } from '../../src/http/authenticator.ts';
 import { DOCUMENT } from '../../src/http/openapi/document.ts';
 import { MAX_HEADER_BYTES, MAX_IMPORT_BODY, MAX_URL_BYTES } from '../../src/limits.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
-import { type Ask, ask, connectRaw, plain, type Reply, serve, stubService } from './harness.ts';
+import type { Handlers, Outcome } from './harness.ts';
+import { type Ask, apiOf, ask, connectRaw, plain, type Reply, serve, stubService } from './harness.ts';
 
 type Json = ReturnType<typeof JSON.parse>;
 
@@ -76,7 +76,7 @@ test('each example fits its schema', async (t) => {
 });
 
 test('the document has each route of the app, and no other', (t) => {
-  const { middleware } = createApp({ service: stubService(), onError: () => {} });
+  const { middleware } = createApp({ ...apiOf(stubService()), onError: () => {} });
   const [router] = middleware.flatMap((one) => ('router' in one ? [one.router as Router] : []));
   const routes = (router?.stack ?? []).flatMap(({ methods, regexp }) =>
     methods.filter((method) => method !== 'HEAD').map((method) => ({ method, regexp })),
@@ -114,13 +114,13 @@ interface Sent extends Ask {
   /** Instead of the path in the document. */
   readonly path?: string;
   readonly query?: string;
-  readonly service?: Partial<CounterService>;
+  readonly service?: Partial<Handlers>;
   readonly authenticator?: Authenticator;
 }
 
 /** A service that answers each request about a counter like this. */
 function answering(outcome: Outcome): Sent {
-  const service: Partial<CounterService> = {
+  const service: Partial<Handlers> = {
     increment: (_name, _amount, done) => done(outcome),
     step: (_name, _step, _key, done) => done(outcome),
     value: (_name, done) => done(outcome),
@@ -210,7 +210,14 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     { service: { list: () => UNAVAILABLE } },
     {
       query: 'limit=1',
-      service: { list: () => ({ type: 'list', values: VALUES, records: [], next: null }) },
+      service: {
+        list: () => ({
+          type: 'page',
+          values: VALUES.map(([name, total]) => [name, plain(total)]),
+          records: [],
+          next: null,
+        }),
+      },
     },
   ],
   'GET /export': [

@@ -5,7 +5,6 @@ import { setImmediate } from 'node:timers/promises';
 import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import type { CounterService } from '../../src/api/service.ts';
 import { Exchange } from '../../src/http/exchange.ts';
 import {
   ALL_HTTP_BYTES_PER_TURN,
@@ -13,6 +12,7 @@ import {
   MAX_HTTP_BUFFERED_BYTES,
   MAX_PIPELINED,
 } from '../../src/limits.ts';
+import type { Handlers } from './harness.ts';
 import {
   ask,
   connectRaw,
@@ -52,7 +52,7 @@ async function turns(count: number): Promise<void> {
 }
 
 /** Like a real node, it keeps the order within each kind of request, but one kind can overtake another. */
-function slowService([increments, steps, keyed, reads]: readonly number[]): Partial<CounterService> {
+function slowService([increments, steps, keyed, reads]: readonly number[]): Partial<Handlers> {
   const real = stubService();
   const later = (count = 0, run: () => void) => void turns(count).then(run);
   return {

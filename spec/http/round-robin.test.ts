@@ -4,7 +4,7 @@ import { type AddressInfo, Socket } from 'node:net';
 import test from 'ava';
 import { createHandler } from '../../src/http/handler.ts';
 import { RoundRobin } from '../../src/http/round-robin.ts';
-import { ask, stubService } from './harness.ts';
+import { apiOf, ask, stubService } from './harness.ts';
 
 test('a request leaves the queue as soon as its connection closes, and the others keep their order', async (t) => {
   const turns = new RoundRobin();
@@ -41,7 +41,7 @@ for (const [method, path, body] of [
       step: counted(stub.step),
       page: counted(stub.page),
     });
-    const handler = createHandler({ service, onError: (error) => t.fail(`${error}`) });
+    const handler = createHandler({ ...apiOf(service), onError: (error) => t.fail(`${error}`) });
     const server = createServer((request, response) => {
       handler.serve(request, response);
       if (request.headers.evict === undefined) return;

@@ -1,7 +1,17 @@
 import test from 'ava';
 import { createHandler } from '../../src/http/handler.ts';
 import { createHttpServer } from '../../src/http/server.ts';
-import { ask, connectRaw, head, heldIncrements, post, serve, stubService, TO_NODE_HTTP } from './harness.ts';
+import {
+  apiOf,
+  ask,
+  connectRaw,
+  head,
+  heldIncrements,
+  post,
+  serve,
+  stubService,
+  TO_NODE_HTTP,
+} from './harness.ts';
 
 /** Who serves the increments, and what makes it so. */
 const WAYS = [[''], [', by node:http', TO_NODE_HTTP]] as const;
@@ -298,7 +308,7 @@ test('a client that is gone before its answer is no error', async (t) => {
 test('a port that is taken is named', async (t) => {
   const { port } = await serve(t);
   const onError = () => {};
-  const second = createHttpServer(createHandler({ service: stubService(), onError }), { onError });
+  const second = createHttpServer(createHandler({ ...apiOf(stubService()), onError }), { onError });
   const error = await t.throwsAsync(second.listen(port, '127.0.0.1'));
   t.regex(error?.message ?? '', new RegExp(`^cannot listen on 127.0.0.1, port ${port}: .*EADDRINUSE`));
   t.true(error?.cause instanceof Error);

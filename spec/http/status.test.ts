@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { Metrics, metered } from '../../src/api/metrics.ts';
-import type { Outcome } from '../../src/api/service.ts';
 import { metricsOf } from '../../src/http/metrics.ts';
 import { exposition } from '../../src/observe/exposition.ts';
 import { BOUNDS, Histogram } from '../../src/observe/histogram.ts';
+import type { Outcome } from './harness.ts';
 import { ask, readOutcome, serve, stubService } from './harness.ts';
 
 const reference = readFileSync(join(import.meta.dirname, '../../docs/reference.md'), 'utf8');
@@ -80,10 +80,11 @@ test('each outcome is counted once, and a request waits until then', (t) => {
   const hold = (_name: string, _what: unknown, done: (outcome: Outcome) => void) => {
     answer = done;
   };
-  const { http: tally } = new Metrics();
-  const service = metered(
-    stubService({ increment: hold, consistentValue: hold, value: (_, done) => done(readOutcome(1n, 1)) }),
-    tally,
+  const { http: metrics } = new Metrics();
+  const execute = metered(
+    stubService({ increment: hold, consistentValue: hold, value: (_, done) => done(readOutcome(1n, 1)) })
+      .execute,
+    metrics,
   );
   const outcomes = [
     { type: 'counted', value: 1n, slot: 1 },
@@ -93,20 +94,20 @@ test('each outcome is counted once, and a request waits until then', (t) => {
   ] as const;
   const told: Outcome[] = [];
   for (const outcome of outcomes) {
-    service.increment('a', 1n, (one) => told.push(one));
-    t.is(tally.waiting, 1);
+    execute({ type: 'sum', counter: 'a', amount: 1n }, (one) => told.push(one));
+    t.is(metrics.waiting, 1);
     answer(outcome);
-    t.is(tally.waiting, 0);
+    t.is(metrics.waiting, 0);
   }
   t.deepEqual(told, [...outcomes]);
-  t.deepEqual(tally.changes, { counted: 1, recorded: 1, refused: 0, 'not-counted': 1, unknown: 1 });
-  service.consistentValue('a', { all: false }, () => {});
+  t.deepEqual(metrics.changes, { counted: 1, recorded: 1, refused: 0, 'not-counted': 1, unknown: 1 });
+  execute({ type: 'linearizable read', counter: 'a', all: false }, () => {});
   answer({ type: 'unavailable', reason: 'no majority' });
-  service.value('a', () => {});
-  t.deepEqual(tally.reads, {
+  execute({ type: 'local read', counter: 'a' }, () => {});
+  t.deepEqual(metrics.reads, {
     local: { answered: 1, failed: 0 },
     linearizable: { answered: 0, failed: 1 },
   });
   const count = ({ counts }: Histogram) => counts.reduce((sum, more) => sum + more, 0);
-  t.deepEqual([count(tally.changeTimes), count(tally.readTimes)], [4, 1]);
+  t.deepEqual([count(metrics.changeTimes), count(metrics.readTimes)], [4, 1]);
 });

@@ -97,6 +97,7 @@ export class Machine {
     const { addRoutes: peerRoutes, accept } = service.links;
     const { serve } = createHandler({
       service,
+      execute: service.execute,
       authenticator: new Authenticator(this.access),
       peerRoutes,
       onError: log,

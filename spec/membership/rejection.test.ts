@@ -74,7 +74,7 @@ test('a node that is refused while it stores its config acknowledges nothing', a
   });
   const { type } = await service.configure({ addresses: [SELF, PEER], forget: [], epoch: null });
   t.is(type, 'conflict');
-  service.increment('a', 1n, (outcome) => t.is(outcome.type, 'unavailable'));
+  service.execute({ type: 'sum', counter: 'a', amount: 1n }, (outcome) => t.is(outcome.type, 'unavailable'));
   t.regex(service.readiness().reason, /has lost its store/);
 });
 
@@ -132,7 +132,7 @@ test('a node that is taken in again goes on with the numbers of its batches', as
   await service.resume();
   const increment = (counter: string) =>
     new Promise<string>((resolve) => {
-      service.increment(counter, 1n, ({ type }) => resolve(type));
+      service.execute({ type: 'sum', counter, amount: 1n }, ({ type }) => resolve(type));
     });
   t.is(await increment('before'), 'recorded');
   const known = { ...instanceOn('the store before'), id: 'own', since: 0 };

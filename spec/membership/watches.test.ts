@@ -1,11 +1,11 @@
 import test from 'ava';
-import type { Outcome } from '../../src/api/service.ts';
+import type { Result } from '../../src/api/execute.ts';
 import { MAX_WATCHERS, WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { Watches } from '../../src/node/watches.ts';
 import { readOutcome } from '../http/harness.ts';
 
 test('a watcher that was told that there is no value is told nothing more, and leaves its place to others', (t) => {
-  let outcome: Outcome = readOutcome(5n, 1);
+  let outcome: Result<'local read'> = readOutcome(5n, 1);
   const watches = new Watches((_counter, done) => done(outcome));
   const told: string[] = [];
   const watch = () => watches.begin('c', ({ type }) => told.push(type));

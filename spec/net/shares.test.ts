@@ -7,7 +7,7 @@ import { MAX_CONCURRENT_LISTS, MIN_IDLE_MS, SPARE_CONNECTIONS } from '../../src/
 import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
-import { ask, connectRaw, post, serve, TO_NODE_HTTP } from '../http/harness.ts';
+import { ask, connectRaw, plain, post, serve, TO_NODE_HTTP } from '../http/harness.ts';
 import { serveResp } from '../resp/harness.ts';
 
 /** Passes when a test says so. */
@@ -85,7 +85,7 @@ test.serial('a token has half of the lists and sums', async (t) => {
   let isLast = false;
   const { port } = await serve(t, {
     authenticator: new Authenticator(tokensOf(ALL)),
-    list: () => ({ type: 'list', values: [['a', 1n]], records: ['a'], next: isLast ? null : 'a' }),
+    list: () => ({ type: 'page', values: [['a', plain(1n)]], records: ['a'], next: isLast ? null : 'a' }),
   });
   const as = (token: string, query: string) =>
     ask(port, 'GET', `/counters?${query}`, { headers: { authorization: `Bearer ${token}` } });

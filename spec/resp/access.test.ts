@@ -154,7 +154,7 @@ test('each command is within the limits of its token', async (t) => {
   await expect([
     ['AUTH shop', '+OK'],
     ['INCR a', ':1'],
-    ['INCR b', /^-NOREPLICAS the token "shop" has begun 1 counters within a minute/],
+    ['INCR b', /^-NOREPLICAS token "shop" reached its limit of 1 new counters per minute/],
     ['SET b 1', /^-NOREPLICAS/],
     ['INCR a', ':2'],
   ]);

@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava';
 import { SEE_RECOVERY } from '../../src/api/reasons.ts';
-import type { Outcome } from '../../src/api/service.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
 import { uuidBorn } from '../counter/born.ts';
+import type { Outcome } from '../http/harness.ts';
 import { heldIncrements, readOutcome, stubService } from '../http/harness.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
@@ -146,7 +146,7 @@ test('a client for which there is no room is told so', async (t) => {
 
 /** Answers changes in a later turn, as a cluster does. `rounds`: how many changes were under way together. */
 async function serveInRounds(t: ExecutionContext) {
-  const { increment: _, ...counters } = stubService();
+  const { increment: _, transact: __, ...counters } = stubService();
   const rounds: number[] = [];
   const held: (() => void)[] = [];
   const release = () => rounds.push(held.splice(0).map((answer) => answer()).length);

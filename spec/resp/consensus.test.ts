@@ -1,13 +1,14 @@
 /** Redis commands against the real loops of an in-process cluster: atomicity, no-op commands and overflow. */
 import test, { type ExecutionContext } from 'ava';
-import { outcomeOf } from '../../src/api/reasons.ts';
-import type { Outcome } from '../../src/api/service.ts';
+import type { CounterRequest, CounterResult } from '../../src/api/execute.ts';
 import { HIGHEST, LOWEST, RESET } from '../../src/counter/operation.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { MAX_WAITING, OPERATIONS_PER_BATCH } from '../../src/limits.ts';
+import { submit } from '../../src/node/service.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { uuidBorn } from '../counter/born.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
+import type { Outcome } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const OVERFLOW = '-ERR increment or decrement would overflow';
@@ -22,18 +23,14 @@ function connected(): TestCluster {
 async function clientOf(t: ExecutionContext, cluster: TestCluster, node: string) {
   const { core } = cluster.testNode(node);
   const reasons = { addressOf: String, doubts: () => '', refusal: () => null };
-  const outcome = (reply: CoreReply) => outcomeOf(reply, reasons);
-  const answer = (done: (one: Outcome) => void) => {
+  const execute = (request: CounterRequest, done: (result: CounterResult) => void) => {
     setImmediate(() => cluster.quiet());
-    return (reply: CoreReply) => done(outcome(reply));
+    submit(core, request, reasons, done);
   };
   const { connect } = await serveResp(t, {
-    step: (name, step, key, done) => core.step(name, step, key, answer(done)),
-    consistentValue: (name, _, done) => core.read(name, false, answer(done)),
-    transact(name, steps, done) {
-      setImmediate(() => cluster.quiet());
-      core.transact(name, steps, (all) => done(all.map(outcome)));
-    },
+    transact: execute,
+    consistentValue: (counter, { all }, done) =>
+      execute({ type: 'linearizable read', counter, all }, (result) => done(result as Outcome)),
   });
   return async (...lines: string[]) => {
     const client = await connect();

@@ -1,6 +1,5 @@
 /** A server of the Redis protocol on a free port of the loopback, and a service in memory behind it. */
 import type { ExecutionContext } from 'ava';
-import type { CounterService } from '../../src/api/service.ts';
 import { type Access, NO_TOKENS } from '../../src/auth/access.ts';
 import { applyOperation, HIGHEST, NOTHING } from '../../src/counter/operation.ts';
 import {
@@ -13,7 +12,8 @@ import type { Eviction } from '../../src/resp/connection.ts';
 import { bounded } from '../../src/resp/operation.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';
 import { operationsText } from '../../src/trace/events.ts';
-import { connectRaw, type RawClient, type StubService, stubService } from '../http/harness.ts';
+import type { Handlers } from '../http/harness.ts';
+import { apiOf, connectRaw, type RawClient, type StubService, stubService } from '../http/harness.ts';
 
 export interface ServedResp {
   readonly server: RespServer;
@@ -27,7 +27,7 @@ export interface ServedResp {
 
 export async function serveResp(
   t: ExecutionContext,
-  overrides: Partial<CounterService> = {},
+  overrides: Partial<Handlers> = {},
   limits: ConnectionLimitsOptions = UNLIMITED,
   security: Security = OPEN,
   access: Access = NO_TOKENS,
@@ -38,7 +38,7 @@ export async function serveResp(
   const evictions: Eviction[] = [];
   const onError = (error: unknown) => errors.push(error);
   const server = createRespServer({
-    service,
+    ...apiOf(service),
     access,
     clients: new ConnectionLimits(limits),
     security,
@@ -53,7 +53,7 @@ export async function serveResp(
 }
 
 /** INCR is a bounded step. For brevity, a test can override `increment` to see and answer just those steps. */
-function interceptIncr({ increment, step: other }: Partial<CounterService>): Partial<CounterService> {
+function interceptIncr({ increment, step: other }: Partial<Handlers>): Partial<Handlers> {
   if (increment === undefined) return {};
   const fallback = other ?? stubService().step;
   return {

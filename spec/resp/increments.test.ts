@@ -1,9 +1,9 @@
 import test from 'ava';
-import type { CounterService } from '../../src/api/service.ts';
+import { Client } from '../../src/auth/access.ts';
 import { HIGHEST } from '../../src/counter/operation.ts';
 import { Increments } from '../../src/resp/increments.ts';
 import { OVERFLOW } from '../../src/resp/operation.ts';
-import { stubService } from '../http/harness.ts';
+import { apiOf, type StubService, stubService } from '../http/harness.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
 test('equal increments of a counter are merged across other counters, but not across other changes of it', async (t) => {
@@ -20,30 +20,41 @@ test('equal increments of a counter are merged across other counters, but not ac
 });
 
 /** Merges `count` times INCRBY a 2 from each caller, and returns each caller's replies. */
-function merged(callers: readonly (readonly [service: CounterService, count: number])[]): string[] {
-  const increments = new Increments((error) => {
+function merged(
+  service: StubService,
+  callers: readonly (readonly [client: Client, count: number])[],
+): string[] {
+  const increments = new Increments(apiOf(service), (error) => {
     throw error;
   });
   const operation = { type: 'add', counter: 'a', amount: 2n, reply: () => OVERFLOW } as const;
   const all: string[] = [];
-  for (const [service, count] of callers) increments.add(service, operation, count, (text) => all.push(text));
+  for (const [client, count] of callers) increments.add(client, operation, count, (text) => all.push(text));
   increments.flush();
   return all;
 }
 
+const clientNamed = (name: string) => new Client(name, { read: [], add: [''], admin: false });
+
 test('each client gets its own totals from a merged increment, and only the excess overflows', (t) => {
   const service = stubService();
   service.increment('a', HIGHEST - 7n, () => {});
-  t.deepEqual(merged([1, 3, 1].map((count) => [service, count])), [
-    `:${HIGHEST - 5n}\r\n`,
-    `:${HIGHEST - 3n}\r\n:${HIGHEST - 1n}\r\n${OVERFLOW}`,
-    OVERFLOW,
-  ]);
-  t.deepEqual(service.calls.slice(1), [incrCall('a', 2n, 5)]);
+  const client = clientNamed('shop');
+  t.deepEqual(
+    merged(
+      service,
+      [1, 3, 1].map((count) => [client, count]),
+    ),
+    [`:${HIGHEST - 5n}\r\n`, `:${HIGHEST - 3n}\r\n:${HIGHEST - 1n}\r\n${OVERFLOW}`, OVERFLOW],
+  );
+  t.deepEqual(service.calls, [incrCall('a', 2n, 5)]);
 });
 
 test('increments of different tokens are not merged, because each token has its own limits', (t) => {
-  const services = [stubService(), stubService()];
-  merged(services.map((service) => [service, 1]));
-  for (const { calls } of services) t.deepEqual(calls, [incrCall('a', 2n)]);
+  const service = stubService();
+  merged(
+    service,
+    ['shop', 'blog'].map((name) => [clientNamed(name), 1]),
+  );
+  t.deepEqual(service.calls, [incrCall('a', 2n), incrCall('a', 2n)]);
 });

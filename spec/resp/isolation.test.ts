@@ -1,7 +1,7 @@
 /** How a node without a majority sends Redis clients away. */
 import test from 'ava';
 import { isolated } from '../../src/api/reasons.ts';
-import type { Outcome } from '../../src/api/service.ts';
+import type { Outcome } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const reason = 'no majority';
@@ -10,9 +10,8 @@ const isolation = () => ({ reason, isLasting: true });
 test('commands get CLUSTERDOWN, except local reads and a transaction that may have partly run', async (t) => {
   const { client } = await serveResp(t, {
     isolation,
-    step: (_name, _step, _key, done) => done(isolated(reason)),
-    transact: (name, steps, done) =>
-      done(steps.map(() => (name === 'a' ? isolated(reason) : { type: 'unknown', reason: 'late' }))),
+    step: (name, _operation, _key, done) =>
+      done(name === 'a' ? isolated(reason) : { type: 'unknown', reason: 'late' }),
     list: () => isolated(reason),
   });
   const rejected = ['INCR a', 'GET a', 'CLUSTER SLOTS', 'CLUSTER SHARDS', 'CLUSTER NODES'];

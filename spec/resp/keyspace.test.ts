@@ -5,7 +5,7 @@ import { CACHED_CURSORS } from '../../src/limits.ts';
 import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { tokensOf } from '../auth/access.ts';
-import { type RawClient, stubService } from '../http/harness.ts';
+import { plain, type RawClient, stubService } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 /** Returns a function that sends a pipeline and resolves with its replies. */
@@ -39,7 +39,7 @@ async function serveCounters(t: ExecutionContext, names: readonly string[]) {
   const read: string[] = [];
   const list: typeof counters.list = (...range) => {
     const page = counters.list(...range);
-    if (page.type === 'list') read.push(...page.records);
+    if (page.type === 'page') read.push(...page.records);
     return page;
   };
   const served = await serveResp(t, { ...counters, list }, UNLIMITED, OPEN, tokensOf(TOKENS));
@@ -119,8 +119,8 @@ test('a cursor survives any number of other scans, and works on any connection',
       const records = all.slice(start, start + limit);
       recordsRead += records.length;
       // The counter at the cursor has been deleted.
-      const values = records.filter((name) => name !== all[1]).map((name) => [name, 1n] as const);
-      return { type: 'list', values, records, next: records[limit - 1] ?? null };
+      const values = records.filter((name) => name !== all[1]).map((name) => [name, plain(1n)] as const);
+      return { type: 'page', values, records, next: records[limit - 1] ?? null };
     },
   });
   const [send, other] = [pipelines(client), pipelines(await connect())];

@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import type { CounterService } from '../../src/api/service.ts';
 import {
   LISTED_PER_TURN,
   MAX_OPERATIONS_IN_FLIGHT,
@@ -16,7 +15,8 @@ import {
 import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
-import { rawClient, readOutcome, stubService } from '../http/harness.ts';
+import type { Handlers } from '../http/harness.ts';
+import { plain, rawClient, readOutcome, stubService } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
 
 const names = (count: number, prefix = 'k') => Array.from({ length: count }, (_, index) => prefix + index);
@@ -43,14 +43,14 @@ function turnMeter(t: ExecutionContext) {
 async function serveMetered(t: ExecutionContext) {
   const meter = turnMeter(t);
   const all = names(900).sort();
-  const overrides: Partial<CounterService> = {
+  const overrides: Partial<Handlers> = {
     list(after, limit) {
       const start = after === null ? 0 : all.indexOf(after) + 1;
       const records = all.slice(start, start + limit);
       meter.add(records.length);
       return {
-        type: 'list',
-        values: records.map((name) => [name, 1n]),
+        type: 'page',
+        values: records.map((name) => [name, plain(1n)]),
         records,
         next: records[limit - 1] ?? null,
       };
@@ -143,11 +143,12 @@ test("a large transaction submits one counter's operations together, even if the
   const finished = Promise.withResolvers<void>();
   const keys = names(20 * OPERATIONS_PER_SLICE);
   const { client } = await serveResp(t, {
-    transact(name, steps, done) {
+    transact(request, done) {
+      const { counter: name, operations } = request;
       if (name === 'a') client.reset();
-      if (name === 'a') sizes.push(steps.length);
+      if (name === 'a') sizes.push(operations.length);
       if (name === keys.at(-1)) finished.resolve();
-      setImmediate(() => counters.transact(name, steps, done));
+      setImmediate(() => counters.transact(request, done));
     },
   });
   client.write(['MULTI', 'INCR a', `DEL ${keys.join(' ')}`, 'EXPIRE a 9', 'EXEC'].map(command).join(''));
@@ -220,8 +221,8 @@ test('at the memory limit of all connections, the token that holds the most lose
 
 test('the names that scans in progress have collected count toward the memory limit', async (t) => {
   const records = names(LISTED_PER_TURN, 'a'.repeat(500));
-  const values = records.map((name) => [name, 1n] as const);
-  const list: CounterService['list'] = () => ({ type: 'list', values, records, next: 'a' });
+  const values = records.map((name) => [name, plain(1n)] as const);
+  const list: Handlers['list'] = () => ({ type: 'page', values, records, next: 'a' });
   const { client, evictions } = await serveResp(t, { list }, UNLIMITED, OPEN, undefined, 100_000);
   client.write(command('SCAN 0 COUNT 896'));
   t.is(await Promise.race([client.closed(), client.received('\r\n')]), '');

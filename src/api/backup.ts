@@ -1,5 +1,6 @@
 /** One counter in a backup: its JSON record, and the operation that restores it. See docs/backup.md, "File format". */
 import * as z from 'zod';
+import type { Operation, Value } from '../counter/operation.ts';
 import {
   MAX_IMPORT_DIGITS,
   MAX_NAME_BYTES,
@@ -9,7 +10,6 @@ import {
   MAX_WINDOWS,
 } from '../limits.ts';
 import { quote } from './quote.ts';
-import type { Operation, Value } from './service.ts';
 
 const isName = (name: string) =>
   name !== '' && Buffer.byteLength(name) <= MAX_NAME_BYTES && name.isWellFormed();

@@ -1,8 +1,6 @@
 /** Counts the requests of clients and their outcomes, since the node started. */
 import { Histogram } from '../observe/histogram.ts';
-import type { CounterService, Outcome } from './service.ts';
-
-type Done = (outcome: Outcome) => void;
+import type { AppliedReply, Execute, Request, Result } from './execute.ts';
 
 /** The requests of one protocol. A request that is malformed does not get here. */
 export class ProtocolMetrics {
@@ -24,79 +22,50 @@ export class Metrics {
   journalBytes = 0;
 }
 
-/** Wraps the service, and counts the requests of one protocol in `tally`. */
-export function metered(service: CounterService, tally: ProtocolMetrics): CounterService {
-  const { changes, reads, changeTimes, readTimes } = tally;
-  const change = (done: Done, requests: number): Done => {
-    const began = performance.now();
-    tally.waiting += requests;
-    return (outcome) => {
-      tally.waiting -= requests;
-      changes[resultOf(outcome)] += requests;
-      changeTimes.add((performance.now() - began) / 1_000, requests);
-      done(outcome);
-    };
-  };
-  return {
-    get self() {
-      return service.self;
-    },
-    get now() {
-      return service.now;
-    },
-    increment: (counter, amount, done) => service.increment(counter, amount, change(done, 1)),
-    step: (counter, step, key, done) =>
-      service.step(counter, step, key, change(done, step.type === 'add' ? (step.times ?? 1) : 1)),
-    transact(counter, steps, done) {
-      const meters = steps.map(() => change(() => {}, 1));
-      service.transact(counter, steps, (outcomes) => {
-        for (const [at, outcome] of outcomes.entries()) meters[at]?.(outcome);
-        done(outcomes);
+/** Wraps `execute` to record the requests of one protocol in `metrics`. */
+export function metered(execute: Execute, metrics: ProtocolMetrics): Execute {
+  const { changes, reads, changeTimes, readTimes } = metrics;
+  return (request, done) => {
+    if (request.type === 'page') return execute(request, done);
+    if (request.type === 'local read') {
+      return execute(request, (result) => {
+        reads.local[result.type === 'read' ? 'answered' : 'failed'] += 1;
+        done(result);
       });
-    },
-    value(counter, done) {
-      service.value(counter, (outcome) => {
-        reads.local[outcome.type === 'read' ? 'answered' : 'failed'] += 1;
-        done(outcome);
-      });
-    },
-    consistentValue(counter, options, done) {
-      const began = performance.now();
-      tally.waiting += 1;
-      service.consistentValue(counter, options, (outcome) => {
-        tally.waiting -= 1;
-        reads.linearizable[outcome.type === 'read' ? 'answered' : 'failed'] += 1;
-        readTimes.add((performance.now() - began) / 1_000);
-        done(outcome);
-      });
-    },
-    watch: (counter, watcher) => service.watch(counter, watcher),
-    list: (...args) => service.list(...args),
-    page: (request, done) => service.page(request, done),
-    configure: (request) => service.configure(request),
-    configuration: () => service.configuration(),
-    readiness: () => service.readiness(),
-    clockStatus: () => service.clockStatus(),
-    isolation: () => service.isolation(),
-    stats: () => service.stats(),
+    }
+    const count = commandsIn(request);
+    const start = performance.now();
+    metrics.waiting += count;
+    execute(request, (result) => {
+      const seconds = (performance.now() - start) / 1_000;
+      metrics.waiting -= count;
+      if (request.type === 'linearizable read') {
+        reads.linearizable[result.type === 'read' ? 'answered' : 'failed'] += 1;
+        readTimes.add(seconds);
+      } else {
+        countWrites(changes, result, count);
+        changeTimes.add(seconds, count);
+      }
+      done(result);
+    });
   };
 }
 
-/** The outcome under the name that the field `Counter-Outcome` gives it. */
-function resultOf(outcome: Outcome): keyof ProtocolMetrics['changes'] {
-  switch (outcome.type) {
-    case 'applied':
-      return outcome.result.type === 'counted' ? 'counted' : 'refused';
-    case 'keyed': {
-      const { verdict } = outcome;
-      if (verdict.type === 'answered') return verdict.answer.type === 'counted' ? 'counted' : 'refused';
-      return verdict.type === 'other content' ? 'not-counted' : 'unknown';
-    }
-    case 'unavailable':
-      return 'not-counted';
-    case 'read':
-      throw new TypeError('a change is not answered as a read');
-    default:
-      return outcome.type;
-  }
+function commandsIn(request: Request): number {
+  return request.type === 'operations' ? request.operations.length * (request.merged ?? 1) : 1;
+}
+
+function countWrites(changes: ProtocolMetrics['changes'], result: Result, count: number): void {
+  if (result.type === 'applied')
+    for (const reply of result.replies) changes[outcomeOf(reply)] += count / result.replies.length;
+  else if (result.type === 'unavailable') changes['not-counted'] += count;
+  else if (result.type !== 'read' && result.type !== 'page') changes[result.type] += count;
+}
+
+/** The same names as in the `Counter-Outcome` header. */
+function outcomeOf(reply: AppliedReply): keyof ProtocolMetrics['changes'] {
+  if (reply.type === 'applied') return reply.result.type === 'counted' ? 'counted' : 'refused';
+  const { verdict } = reply;
+  if (verdict.type === 'answered') return verdict.answer.type === 'counted' ? 'counted' : 'refused';
+  return verdict.type === 'other content' ? 'not-counted' : 'unknown';
 }

@@ -1,8 +1,12 @@
 /** The rights and limits of clients. Each protocol checks them before it calls the service. */
 
-import type { CounterService } from '../api/service.ts';
+import type { Execute, Unavailable, WriteRequest } from '../api/execute.ts';
+import { quote } from '../api/quote.ts';
+import { unavailable } from '../api/reasons.ts';
+import type { Api, NodeService, Watcher } from '../api/service.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { limited } from './quotas.ts';
+import { createsNothing } from '../counter/operation.ts';
+import { MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN, NEW_COUNTERS_PERIOD_MS } from '../limits.ts';
 
 export interface Permissions {
   /** Prefixes of the counters that the client may read. The empty prefix matches all names. */
@@ -23,9 +27,12 @@ export class Client {
   rights: Permissions | null;
   /** Lists and sums under way. */
   lists = 0;
-  /** What it has at this node, by all protocols together. `begun`: new counters `since` then, by `performance.now()`. */
-  readonly taken = { requests: 0, streams: 0, begun: new Set<string>(), since: -Infinity };
-  readonly #services = new WeakMap<CounterService, CounterService>();
+  /** This token's usage on this node, across protocols. */
+  #requests = 0;
+  #watches = 0;
+  /** The counters created in the current quota period, and when it started, by `performance.now()`. */
+  #created = new Set<string>();
+  #periodStart = -Infinity;
 
   constructor(name: string, rights: Permissions) {
     this.name = name;
@@ -50,16 +57,64 @@ export class Client {
     return prefixes;
   }
 
-  /** The service, with this client's limits, so that it leaves room for other clients. */
-  use(service: CounterService): CounterService {
-    if (this === anybody) return service;
-    let own = this.#services.get(service);
-    if (own === undefined) {
-      own = limited(service, this);
-      this.#services.set(service, own);
-    }
-    return own;
+  /** Wraps `execute` in this token's quotas, so that its clients cannot exhaust the node. */
+  limit({ execute, service }: Api): Execute {
+    if (this === anybody) return execute;
+    return (request, done) => {
+      if (request.type === 'local read') return execute(request, done);
+      const count = request.type === 'operations' ? request.operations.length : 1;
+      if (this.#requests + count > MAX_WAITING_PER_TOKEN)
+        return done(this.#exceeded(`${MAX_WAITING_PER_TOKEN} concurrent requests`));
+      this.#requests += count;
+      const finish: typeof done = (result) => {
+        this.#requests -= count;
+        done(result);
+      };
+      const quota = this.rights?.newCounters;
+      if (quota === undefined || (request.type !== 'sum' && request.type !== 'operations'))
+        return execute(request, finish);
+      // Writes that create nothing are looked up too: the lookup can wait for the disk, and they must not overtake others.
+      execute({ type: 'local read', counter: request.counter }, (found) => {
+        const exists = found.type === 'read' && found.vote !== null;
+        if (exists || !mayCreate(request, service.now) || this.#create(request.counter, quota))
+          execute(request, finish);
+        else finish(this.#exceeded(`${quota} new counters per minute`));
+      });
+    };
   }
+
+  /** `service.watch` within this token's quota. */
+  watch(service: NodeService, counter: string, watcher: Watcher): () => void {
+    if (this !== anybody && this.#watches >= MAX_WATCHERS_PER_TOKEN) {
+      watcher(this.#exceeded(`${MAX_WATCHERS_PER_TOKEN} event streams`));
+      return () => {};
+    }
+    this.#watches += 1;
+    const stop = service.watch(counter, watcher);
+    return () => {
+      this.#watches -= 1;
+      stop();
+    };
+  }
+
+  /** Charges a new counter to the quota, once per period. Returns false if the quota is used up. */
+  #create(counter: string, quota: number): boolean {
+    const now = performance.now();
+    if (now - this.#periodStart >= NEW_COUNTERS_PERIOD_MS)
+      [this.#created, this.#periodStart] = [new Set(), now];
+    if (this.#created.size < quota) this.#created.add(counter);
+    return this.#created.has(counter);
+  }
+
+  #exceeded(limit: string): Unavailable {
+    return unavailable(`token ${quote(this.name)} reached its limit of ${limit} on this node; retry later`);
+  }
+}
+
+/** Whether `request` stores a record for a counter that has none. An idempotency key stores even a rejection. */
+function mayCreate(request: WriteRequest, now: number): boolean {
+  if (request.type === 'sum' || request.key !== null) return true;
+  return !request.operations.every((operation) => createsNothing(operation, now));
 }
 
 export interface Access {

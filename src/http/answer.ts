@@ -2,7 +2,9 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import accepts from 'accepts';
 import type { Context } from 'koa';
-import type { ConfigResult, CounterService, Outcome, Readiness, Unavailable } from '../api/service.ts';
+import type { Read, Unavailable, Unknown } from '../api/execute.ts';
+import type { ConfigResult, NodeService, Readiness } from '../api/service.ts';
+import type { Address } from '../cluster/configuration.ts';
 import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { valueIn } from '../counter/state.ts';
 import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../error-codes.ts';
@@ -129,7 +131,7 @@ const RETRY_AFTER = '1';
 export type Consistency = 'local' | 'linearizable';
 
 /** The node that answers. */
-export type Here = Pick<CounterService, 'self' | 'now'>;
+export type Here = Pick<NodeService, 'self' | 'now'>;
 
 /** Distinguishes a counter that doesn't exist from one whose value is 0. */
 export const MISSING: Headers = { 'Counter-Exists': 'false' };
@@ -142,48 +144,32 @@ export function ttlHeader({ period }: Value, now: number): Headers {
   return period === null ? {} : { 'Counter-TTL-Ms': `${Math.max(0, Math.ceil(period.ends - now))}` };
 }
 
-/** The one place where an outcome becomes a status. `consistency`: of the value that is read. */
-export function outcomeAnswer(
+export function readAnswer(
   name: string,
-  here: Here,
-  outcome: Outcome,
-  consistency: Consistency = 'linearizable',
+  self: Address | null,
+  { vote, time, unheard }: Read,
+  consistency: Consistency,
 ): Answer {
-  const { self } = here;
-  switch (outcome.type) {
-    case 'counted':
-      return countedAnswer(name, self, outcome.value, outcome.slot);
-    case 'read': {
-      const { vote, time: now, unheard } = outcome;
-      const [value, slot] = vote === null ? [NOTHING, 0] : [valueAt(valueIn(vote.state), now), vote.slot];
-      const headers: Record<string, string> = {
-        'Counter-Slot': `${slot}`,
-        'Counter-Consistency': consistency,
-      };
-      if (self !== null) headers['Counter-Node'] = self;
-      if (unheard.length > 0) headers['Counter-Unreachable'] = unheard.join(', ');
-      if (!value.exists) Object.assign(headers, MISSING);
-      if (value.period !== null) Object.assign(headers, ttlHeader(value, now));
-      return valueAnswer(name, value.total, slot, headers);
-    }
-    case 'recorded': {
-      const headers = { 'Counter-Outcome': 'recorded', ...byNode(self) };
-      // Neither empty nor a number: a client that expects the value and parses this fails instead of taking it for 0.
-      return { status: 202, headers, text: 'recorded', json: { name, outcome: 'recorded' } };
-    }
-    case 'unknown': {
-      const { reason = 'it was not seen to be counted' } = outcome;
-      const detail = `${reason}; the increment may be counted once or not at all`;
-      return problem('outcome-unknown', detail, byNode(self));
-    }
-    case 'keyed':
-    case 'applied':
-      throw new TypeError('a step is answered by steps.ts');
-    case 'unavailable':
-      return refusal(outcome, byNode(self));
-    default:
-      return impossible(outcome);
-  }
+  const [value, slot] = vote === null ? [NOTHING, 0] : [valueAt(valueIn(vote.state), time), vote.slot];
+  const headers: Record<string, string> = { 'Counter-Slot': `${slot}`, 'Counter-Consistency': consistency };
+  if (self !== null) headers['Counter-Node'] = self;
+  if (unheard.length > 0) headers['Counter-Unreachable'] = unheard.join(', ');
+  if (!value.exists) Object.assign(headers, MISSING);
+  if (value.period !== null) Object.assign(headers, ttlHeader(value, time));
+  return valueAnswer(name, value.total, slot, headers);
+}
+
+export function recordedAnswer(name: string, self: Address | null): Answer {
+  const headers = { 'Counter-Outcome': 'recorded', ...byNode(self) };
+  // The body is neither empty nor a number, so a client that expects a value fails instead of reading 0.
+  return { status: 202, headers, text: 'recorded', json: { name, outcome: 'recorded' } };
+}
+
+export function failureAnswer(self: Address | null, failure: Unavailable | Unknown): Answer {
+  if (failure.type === 'unavailable') return refusal(failure, byNode(self));
+  const { reason = 'it was not seen to be counted' } = failure;
+  const detail = `${reason}; the increment may be counted once or not at all`;
+  return problem('outcome-unknown', detail, byNode(self));
 }
 
 export function configAnswer(nodes: readonly NodeId[], outcome: ConfigResult): Answer {

@@ -4,7 +4,7 @@ import Router from '@koa/router';
 import Koa, { type Middleware } from 'koa';
 import { Metrics } from '../api/metrics.ts';
 import { quote } from '../api/quote.ts';
-import type { CounterService } from '../api/service.ts';
+import type { Api } from '../api/service.ts';
 import { NO_TOKENS } from '../auth/access.ts';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { OPEN } from '../net/security.ts';
@@ -23,8 +23,7 @@ import { lister, mountLists } from './list-routes.ts';
 import { mountHealth, mountStatus } from './status-routes.ts';
 import { refuseParameters, targetOf } from './target.ts';
 
-export interface AppOptions {
-  readonly service: CounterService;
+export interface AppOptions extends Api {
   /** Checks the rights of clients. Without it, every client may do everything. */
   readonly authenticator?: Authenticator;
   /** The origins of the web pages that may use counters. */
@@ -45,6 +44,7 @@ export interface AppOptions {
 }
 
 export function createApp({
+  execute,
   service,
   authenticator = new Authenticator(NO_TOKENS),
   origins = [],
@@ -56,16 +56,17 @@ export function createApp({
   agent = OPEN.agent({ keepAlive: true }),
   bodyTimeoutMs = REQUEST_TIMEOUT_MS,
 }: AppOptions): Koa {
+  const api = { execute, service };
   const answerList = lister(service);
   const router = new Router({ sensitive: true, strict: true });
   router.use(refuseUnknownParameters);
-  mountCounters(router, service, authenticator, bodyTimeoutMs);
+  mountCounters(router, api, authenticator, bodyTimeoutMs);
   mountConfig(router, service, bodyTimeoutMs);
-  mountExport(router, service, authenticator);
-  mountImport(router, service, authenticator, bodyTimeoutMs);
+  mountExport(router, api, authenticator);
+  mountImport(router, api, authenticator, bodyTimeoutMs);
   mountHealth(router, service);
   mountLists(router, answerList, authenticator);
-  mountBatches(router, service, authenticator, bodyTimeoutMs);
+  mountBatches(router, api, authenticator, bodyTimeoutMs);
   mountStatus(router, service, metrics, certificateExpiry);
   mountDocuments(router);
   peerRoutes?.(router);

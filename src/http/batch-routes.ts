@@ -1,15 +1,17 @@
 /** Additions to many counters in one request. They are no transaction: each counter answers for itself. */
 import type Router from '@koa/router';
+import type { WriteRequest } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
-import type { CounterService, Key } from '../api/service.ts';
+import type { Api } from '../api/service.ts';
+import type { Key } from '../counter/keys.ts';
 import { COUNTERS_PER_BATCH, MAX_BATCH_LINE, MAX_IMPORT_BODY } from '../limits.ts';
-import { type Answer, outcomeAnswer, respond, toChange } from './answer.ts';
+import { type Answer, respond } from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
 import { readBody, textOf } from './body.ts';
-import { parseAmount } from './counter-routes.ts';
+import { answerOf, parseAmount } from './counter-routes.ts';
 import { HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
-import { operationAnswer, operationOf } from './operations.ts';
+import { operationOf } from './operations.ts';
 import { RoundRobin } from './round-robin.ts';
 import { decodeName } from './target.ts';
 
@@ -71,36 +73,23 @@ function fromJson(line: string): Addition {
   return { name: decodeName(encodeURIComponent(name)), amount: parseAmount(String(amount)) };
 }
 
-/** One change of one counter. */
-interface Change {
-  readonly name: string;
-  readonly ask: (answered: (answer: Answer) => void) => void;
-}
-
-function plainChange(service: CounterService, { name, amount }: Addition): Change {
-  const ask: Change['ask'] = (answered) =>
-    service.increment(name, amount, (outcome) => answered(outcomeAnswer(name, service, outcome)));
-  return { name, ask };
-}
-
-/** The key stands for one change of each counter, so the lines of a counter are merged. */
-function keyedChanges(service: CounterService, additions: readonly Addition[], key: Key): Change[] {
+/** A key covers one operation per counter, so with a key the lines of each counter are merged. */
+function requestsOf(additions: readonly Addition[], key: Key | null): WriteRequest[] {
+  if (key === null) return additions.map(({ name, amount }) => ({ type: 'sum', counter: name, amount }));
   const sums = new Map<string, bigint>();
   for (const { name, amount } of additions) sums.set(name, (sums.get(name) ?? 0n) + amount);
-  return [...sums].map(([name, amount]) => {
-    const step = operationOf('', `${amount}`);
-    const ask: Change['ask'] = (answered) =>
-      service.step(name, step, key, (outcome) =>
-        answered(toChange(operationAnswer(name, service, step, outcome), true)),
-      );
-    return { name, ask };
-  });
+  return [...sums].map(([counter, amount]) => ({
+    type: 'operations',
+    counter,
+    operations: [operationOf('', `${amount}`)],
+    key,
+  }));
 }
 
-function batchAnswer(changes: readonly Change[], answers: readonly Answer[]): Answer {
-  const lines = changes.map(({ name }, at) => {
-    const { status = 520, text = '', headers, json } = answers[at] ?? {};
-    const outcome = headers?.['Counter-Outcome'] ?? (status === 520 ? 'unknown' : 'not-counted');
+function batchAnswer(requests: readonly WriteRequest[], answers: readonly Answer[]): Answer {
+  const lines = requests.map(({ counter: name }, at) => {
+    const { text = '', headers, json } = answers[at] ?? {};
+    const outcome = headers?.['Counter-Outcome'] ?? 'unknown';
     const told =
       outcome === 'counted' || outcome === 'recorded' ? text : `${outcome} ${json?.code} ${text}`.trim();
     return { text: `${encodeURIComponent(name)} ${told}\n`, json: { name, outcome, ...json } };
@@ -116,23 +105,26 @@ function batchAnswer(changes: readonly Change[], answers: readonly Answer[]): An
 
 export function mountBatches(
   router: Router,
-  service: CounterService,
+  api: Api,
   authenticator: Authenticator,
   bodyTimeoutMs: number,
 ): void {
   const turns = new RoundRobin();
   router.post('/counters', async (ctx) => {
     const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };
-    const key = keyOf(ctx.req.headers, service);
+    const key = keyOf(ctx.req.headers, api.service);
     const body = await readBody(ctx.req, ctx.res, limits);
     await turns.next(ctx.req.socket);
     const asked = additionsOf(textOf(body, `${EXPECTED}; nothing was changed`));
     const client = authenticator.clientFrom(ctx.req);
     for (const { name } of asked) demand(client, 'add', name);
-    const own = client.use(service);
-    const changes = key === null ? asked.map((one) => plainChange(own, one)) : keyedChanges(own, asked, key);
-    // All of them reach the loop in one turn, and so leave in one frame and wait for one flush.
-    const answers = await Promise.all(changes.map(({ ask }) => new Promise(ask)));
-    respond(ctx, batchAnswer(changes, answers));
+    const execute = client.limit(api);
+    const requests = requestsOf(asked, key);
+    const answer = (request: WriteRequest) =>
+      new Promise<Answer>((resolve) =>
+        execute(request, (result) => resolve(answerOf(request, result, api.service))),
+      );
+    // They all reach the engine in one turn, so they share one frame and one flush.
+    respond(ctx, batchAnswer(requests, await Promise.all(requests.map(answer))));
   });
 }

@@ -7,7 +7,7 @@ import { isIP } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Middleware } from 'koa';
 import { quote } from '../api/quote.ts';
-import type { CounterService } from '../api/service.ts';
+import type { NodeService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { HttpProblem, isRead, OF_COUNTERS } from './errors.ts';
@@ -52,7 +52,7 @@ function isDomain(name: string): boolean {
 }
 
 export interface BrowserOptions {
-  readonly service: Pick<CounterService, 'configuration'>;
+  readonly service: Pick<NodeService, 'configuration'>;
   /** Origins whose pages may use counters. */
   readonly origins: readonly string[];
   /** Host names that browsers may use, in addition to private ones. A leading `*` matches any beginning. */

@@ -1,7 +1,7 @@
 import type Router from '@koa/router';
 import * as z from 'zod';
 import { quote } from '../api/quote.ts';
-import type { ConfigRequest, CounterService } from '../api/service.ts';
+import type { ConfigRequest, NodeService } from '../api/service.ts';
 import { parseNode } from '../cluster/addresses.ts';
 import { MAX_CONFIG_BODY, MAX_NODES } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
@@ -112,7 +112,7 @@ function kindOf(input: unknown): string {
   return typeof input === 'object' ? 'an object' : `a ${typeof input}`;
 }
 
-export function mountConfig(router: Router, service: CounterService, bodyTimeoutMs: number): void {
+export function mountConfig(router: Router, service: NodeService, bodyTimeoutMs: number): void {
   router.post('/config', async (ctx) => {
     const body = await readBody(ctx.req, ctx.res, { maxBytes: MAX_CONFIG_BODY, timeoutMs: bodyTimeoutMs });
     const { authorization } = ctx.req.headers;

@@ -4,18 +4,29 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type Router from '@koa/router';
-import type { RouterMiddleware } from '@koa/router';
+import type { RouterContext } from '@koa/router';
+import type { CounterRequest, CounterResult } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
-import type { CounterService, Outcome } from '../api/service.ts';
+import type { Api, NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { RESET } from '../counter/operation.ts';
 import { MAX_DIGITS, MAX_INCREMENT_BODY } from '../limits.ts';
-import { type Answer, outcomeAnswer, type Respond, respond, toChange } from './answer.ts';
+import {
+  type Answer,
+  countedAnswer,
+  failureAnswer,
+  type Here,
+  type Respond,
+  readAnswer,
+  recordedAnswer,
+  respond,
+  toChange,
+} from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
 import { readBody } from './body.ts';
 import { HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
-import { operationAnswer, operationOf, setAnswer, setOperationOf } from './operations.ts';
+import { appliedAnswer, operationOf, setOperationOf } from './operations.ts';
 import { decodeName, refuseParameters, targetOf } from './target.ts';
 import { EVENT_STREAM, watch } from './watch-route.ts';
 
@@ -24,89 +35,67 @@ export const INCREMENT_PATH = /^\/counter\/([^/]+)$/;
 const VALUE_PATH = /^\/counter\/([^/]+)(?:\/value)?$/;
 const CONSISTENT_VALUE_PATH = /^\/counter\/([^/]+)\/consistent_value$/;
 
-/** A POST or PUT to one counter. */
-export interface Write {
-  /** The path segment with the name, as it was sent. */
+/** An HTTP request for one counter, in the form that both the fast path and Koa produce. */
+export interface CounterCall {
+  readonly type: 'increment' | 'set' | 'delete' | 'value' | 'consistent_value';
+  /** The path segment with the counter's name, not yet decoded. */
   readonly segment: string;
   readonly query: string;
-  readonly headers: IncomingHttpHeaders;
-  /** The whole body, a character for each byte. */
+  readonly fields: { readonly headers: IncomingHttpHeaders };
+  /** The whole body, with one character per byte. */
   readonly body: string;
 }
 
-export function add(
-  service: CounterService,
-  client: Client,
-  { segment, query, headers, body }: Write,
-  done: Respond,
-): void {
-  const name = decodeName(segment);
-  demand(client, 'add', name);
-  const own = client.use(service);
-  const key = keyOf(headers, service);
-  if (query === '' && key === null) {
-    const amount = parseAmount(body);
-    own.increment(name, amount, (outcome) => done(toChange(outcomeAnswer(name, service, outcome))));
-    return;
+export function isReadCall({ type }: CounterCall): boolean {
+  return type === 'value' || type === 'consistent_value';
+}
+
+/** Throws an HttpProblem if the request is invalid or not allowed. */
+export function serveCounter(api: Api, client: Client, call: CounterCall, done: Respond): void {
+  const counter = decodeName(call.segment);
+  demand(client, isReadCall(call) ? 'read' : 'add', counter);
+  const request = requestOf(counter, call, api.service);
+  client.limit(api)(request, (result) => done(answerOf(request, result, api.service)));
+}
+
+function requestOf(counter: string, { type, query, fields, body }: CounterCall, here: Here): CounterRequest {
+  if (type === 'value') return { type: 'local read', counter };
+  if (type === 'consistent_value') return { type: 'linearizable read', counter, all: demandsAll(query) };
+  const key = keyOf(fields.headers, here);
+  if (type === 'increment' && query === '' && key === null)
+    return { type: 'sum', counter, amount: parseAmount(body) };
+  return { type: 'operations', counter, operations: [OPERATIONS[type](query, body)], key };
+}
+
+const OPERATIONS = { increment: operationOf, set: setOperationOf, delete: () => RESET };
+
+/** The one place where the result of a request for a counter becomes an HTTP response. */
+export function answerOf(request: CounterRequest, result: CounterResult, service: NodeService): Answer {
+  const { counter } = request;
+  const { self } = service;
+  const isKeyed = request.type === 'operations' && request.key !== null;
+  switch (result.type) {
+    case 'counted':
+      return countedAnswer(counter, self, result.value, result.slot);
+    case 'recorded':
+      return recordedAnswer(counter, self);
+    case 'applied': {
+      const [operation] = request.type === 'operations' ? request.operations : [];
+      const [reply] = result.replies;
+      if (operation === undefined || reply === undefined) throw new TypeError('expected one operation');
+      return toChange(appliedAnswer(counter, service, operation, reply), isKeyed);
+    }
+    case 'read': {
+      if (request.type !== 'local read') return readAnswer(counter, self, result, 'linearizable');
+      const answer = readAnswer(counter, self, result, 'local');
+      const isStale = service.isolation()?.isLasting === true;
+      return isStale ? { ...answer, headers: { ...answer.headers, 'Counter-Stale': 'true' } } : answer;
+    }
+    default: {
+      const answer = failureAnswer(self, result);
+      return request.type === 'sum' || request.type === 'operations' ? toChange(answer, isKeyed) : answer;
+    }
   }
-  const step = operationOf(query, body);
-  const told = (outcome: Outcome) =>
-    done(toChange(operationAnswer(name, service, step, outcome), key !== null));
-  own.step(name, step, key, told);
-}
-
-/** Replaces the counter's value and TTL in one operation, and responds with the new value. */
-export function set(
-  service: CounterService,
-  client: Client,
-  { segment, query, headers, body }: Write,
-  done: Respond,
-): void {
-  const name = decodeName(segment);
-  demand(client, 'add', name);
-  const key = keyOf(headers, service);
-  const respondWith = (outcome: Outcome) => done(toChange(setAnswer(name, service, outcome), key !== null));
-  client.use(service).step(name, setOperationOf(query, body), key, respondWith);
-}
-
-/** Sets the counter to 0, and answers its last value. */
-function remove(
-  service: CounterService,
-  client: Client,
-  segment: string,
-  headers: IncomingHttpHeaders,
-  done: Respond,
-): void {
-  const name = decodeName(segment);
-  demand(client, 'add', name);
-  const key = keyOf(headers, service);
-  const told = (outcome: Outcome) => done(toChange(setAnswer(name, service, outcome), key !== null));
-  client.use(service).step(name, RESET, key, told);
-}
-
-export function value(service: CounterService, client: Client, segment: string, done: Respond): void {
-  const name = decodeName(segment);
-  demand(client, 'read', name);
-  service.value(name, (outcome) => {
-    const answer = outcomeAnswer(name, service, outcome, 'local');
-    const isStale = outcome.type === 'read' && service.isolation()?.isLasting === true;
-    done(isStale ? { ...answer, headers: { ...answer.headers, 'Counter-Stale': 'true' } } : answer);
-  });
-}
-
-export function consistentValue(
-  service: CounterService,
-  client: Client,
-  segment: string,
-  query: string,
-  done: Respond,
-): void {
-  const name = decodeName(segment);
-  demand(client, 'read', name);
-  const all = demandsAll(query);
-  client
-    .use(service)
-    .consistentValue(name, { all }, (outcome) => done(outcomeAnswer(name, service, outcome)));
 }
 
 function demandsAll(query: string): boolean {
@@ -133,54 +122,39 @@ function rejectPreconditions(headers: IncomingHttpHeaders): void {
 
 export function mountCounters(
   router: Router,
-  service: CounterService,
+  api: Api,
   authenticator: Authenticator,
   bodyTimeoutMs: number,
 ): void {
   const limits = { maxBytes: MAX_INCREMENT_BODY, timeoutMs: bodyTimeoutMs };
-  const writing =
-    (write: typeof add): RouterMiddleware =>
-    async (ctx) => {
-      const segment = segmentOf(ctx.captures);
-      const { query } = targetOf(ctx.url);
-      const { headers } = ctx.req;
-      decodeName(segment);
-      rejectPreconditions(headers);
-      const body = (await readBody(ctx.req, ctx.res, limits)).toString('latin1');
-      const client = authenticator.clientFrom(ctx.req);
-      respond(ctx, await answered((done) => write(service, client, { segment, query, headers, body }, done)));
-    };
-  router.post(INCREMENT_PATH, writing(add));
-  router.put(INCREMENT_PATH, writing(set));
-  router.delete(INCREMENT_PATH, async (ctx) => {
+  const serve = async (ctx: RouterContext, type: CounterCall['type'], body = '') => {
+    const { query } = targetOf(ctx.url);
+    const call = { type, segment: segmentOf(ctx.captures), query, fields: ctx.req, body };
+    const client = authenticator.clientFrom(ctx.req);
+    respond(ctx, await new Promise<Answer>((done) => serveCounter(api, client, call, done)));
+  };
+  const serveWithBody = async (ctx: RouterContext, type: CounterCall['type']) => {
+    decodeName(segmentOf(ctx.captures));
+    rejectPreconditions(ctx.req.headers);
+    await serve(ctx, type, (await readBody(ctx.req, ctx.res, limits)).toString('latin1'));
+  };
+  router.post(INCREMENT_PATH, (ctx) => serveWithBody(ctx, 'increment'));
+  router.put(INCREMENT_PATH, (ctx) => serveWithBody(ctx, 'set'));
+  router.delete(INCREMENT_PATH, (ctx) => {
     refuseParameters(targetOf(ctx.url).query);
     rejectPreconditions(ctx.req.headers);
-    const segment = segmentOf(ctx.captures);
-    const client = authenticator.clientFrom(ctx.req);
-    respond(ctx, await answered((done) => remove(service, client, segment, ctx.req.headers, done)));
+    return serve(ctx, 'delete');
   });
   router.get(VALUE_PATH, async (ctx) => {
-    const segment = segmentOf(ctx.captures);
+    if (ctx.req.headers.accept?.includes(EVENT_STREAM) !== true || ctx.method !== 'GET')
+      return serve(ctx, 'value');
     const client = authenticator.clientFrom(ctx.req);
-    if (ctx.req.headers.accept?.includes(EVENT_STREAM) === true && ctx.method === 'GET') {
-      const name = decodeName(segment);
-      demand(client, 'read', name);
-      watch(service, client, name, ctx.req, ctx.res);
-      ctx.respond = false;
-      return;
-    }
-    respond(ctx, await answered((done) => value(service, client, segment, done)));
+    const name = decodeName(segmentOf(ctx.captures));
+    demand(client, 'read', name);
+    watch(api.service, client, name, ctx.req, ctx.res);
+    ctx.respond = false;
   });
-  router.get(CONSISTENT_VALUE_PATH, async (ctx) => {
-    const segment = segmentOf(ctx.captures);
-    const { query } = targetOf(ctx.url);
-    const client = authenticator.clientFrom(ctx.req);
-    respond(ctx, await answered((done) => consistentValue(service, client, segment, query, done)));
-  });
-}
-
-function answered(ask: (done: Respond) => void): Promise<Answer> {
-  return new Promise(ask);
+  router.get(CONSISTENT_VALUE_PATH, (ctx) => serve(ctx, 'consistent_value'));
 }
 
 function segmentOf(captures: string[] | undefined): string {

@@ -5,7 +5,7 @@
 import type { Agent } from 'node:http';
 import type { Middleware } from 'koa';
 import type { Metrics } from '../api/metrics.ts';
-import type { CounterService } from '../api/service.ts';
+import type { NodeService } from '../api/service.ts';
 import { MAX_CONCURRENT_DASHBOARD_QUERIES } from '../limits.ts';
 import { type Answer, type Headers, sendAnswer } from './answer.ts';
 import type { Authenticator } from './authenticator.ts';
@@ -27,7 +27,7 @@ const SECURITY: Headers = {
 };
 
 interface DashboardOptions {
-  readonly service: CounterService;
+  readonly service: NodeService;
   readonly metrics: Metrics;
   readonly answerList: Lister;
   readonly authenticator: Authenticator;

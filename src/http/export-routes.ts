@@ -1,7 +1,8 @@
 import type Router from '@koa/router';
 import { jsonLine, recordOf } from '../api/backup.ts';
+import type { PageRequest, Result } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
-import type { CounterService, PageOutcome, PageRequest } from '../api/service.ts';
+import type { Api } from '../api/service.ts';
 import { COUNTERS_PER_READ, MAX_NAME_BYTES } from '../limits.ts';
 import { type Answer, refusal, respond } from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
@@ -29,13 +30,18 @@ function parsePage(query: string): PageRequest {
       'bad-request',
       `consistency must be linearizable or local; got ${quote(consistency)}`,
     );
-  return { after: after === '' ? null : after, limit: Number(limit), isLocal: consistency === 'local' };
+  return {
+    type: 'page',
+    after: after === '' ? null : after,
+    limit: Number(limit),
+    isLocal: consistency === 'local',
+  };
 }
 
 /** A line for each counter. The last line says where the next page begins, so a cut answer is noticed. */
-function pageAnswer(outcome: PageOutcome, isLocal: boolean): Answer {
-  if (outcome.type === 'unavailable') return refusal(outcome, {});
-  const { values, next, size, unheard } = outcome;
+function pageAnswer(result: Result<'page'>, isLocal: boolean): Answer {
+  if (result.type === 'unavailable') return refusal(result, {});
+  const { values, next, size, unheard } = result;
   const counters = values.map(([name, value]) => recordOf(name, value));
   return {
     status: 200,
@@ -48,7 +54,7 @@ function pageAnswer(outcome: PageOutcome, isLocal: boolean): Answer {
   };
 }
 
-export function mountExport(router: Router, service: CounterService, authenticator: Authenticator): void {
+export function mountExport(router: Router, api: Api, authenticator: Authenticator): void {
   const turns = new RoundRobin();
   router.get('/export', async (ctx) => {
     const request = parsePage(targetOf(ctx.url).query);
@@ -56,7 +62,7 @@ export function mountExport(router: Router, service: CounterService, authenticat
     demand(client, 'read', '');
     // The node reads pages of other exports in the background.
     if (request.isLocal) await turns.next(ctx.req.socket);
-    const outcome = await new Promise<PageOutcome>((resolve) => client.use(service).page(request, resolve));
-    respond(ctx, pageAnswer(outcome, request.isLocal));
+    const result = await new Promise<Result<'page'>>((resolve) => client.limit(api)(request, resolve));
+    respond(ctx, pageAnswer(result, request.isLocal));
   });
 }

@@ -4,7 +4,7 @@ import { NO_TOKENS } from '../auth/access.ts';
 import { type Respond, toChange } from './answer.ts';
 import { type AppOptions, createApp } from './app.ts';
 import { Authenticator } from './authenticator.ts';
-import { add, consistentValue, set, value } from './counter-routes.ts';
+import { isReadCall, serveCounter } from './counter-routes.ts';
 import { answerTo, hasKey } from './errors.ts';
 import type { FastRequest } from './fast-parser.ts';
 
@@ -16,26 +16,18 @@ export interface Handler {
 }
 
 export function createHandler(options: AppOptions): Handler {
-  const { service, authenticator = new Authenticator(NO_TOKENS), onError } = options;
+  const { authenticator = new Authenticator(NO_TOKENS), onError } = options;
   return {
     serve: createApp({ ...options, authenticator }).callback(),
     tokenIn: (authorization) => authenticator.tokenIn(authorization),
-    answer({ type, segment, query, fields, body }, done) {
-      const reads = type === 'value' || type === 'consistent_value';
+    answer(request, done) {
+      const { headers } = request.fields;
+      const reads = isReadCall(request);
       try {
-        const client = authenticator.clientOf(fields.headers.authorization, reads);
-        if (type === 'value') value(service, client, segment, done);
-        else if (type === 'consistent_value') consistentValue(service, client, segment, query, done);
-        else
-          (type === 'set' ? set : add)(
-            service,
-            client,
-            { segment, query, headers: fields.headers, body },
-            done,
-          );
+        serveCounter(options, authenticator.clientOf(headers.authorization, reads), request, done);
       } catch (error) {
         const answer = answerTo(error, reads, onError);
-        done(reads ? answer : toChange(answer, hasKey(fields.headers)));
+        done(reads ? answer : toChange(answer, hasKey(headers)));
       }
     },
   };

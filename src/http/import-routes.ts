@@ -11,10 +11,11 @@ import {
   recordOf,
   restoreOperation,
 } from '../api/backup.ts';
+import type { Result } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
 import { NO_TIME } from '../api/reasons.ts';
-import type { CounterService, Operation, Outcome, Value } from '../api/service.ts';
-import { applyOperation, NOTHING } from '../counter/operation.ts';
+import type { Api } from '../api/service.ts';
+import { applyOperation, NOTHING, type Operation, type Value } from '../counter/operation.ts';
 import { COUNTERS_PER_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
 import { type Answer, problem, respond } from './answer.ts';
 import type { Authenticator } from './authenticator.ts';
@@ -50,7 +51,7 @@ function parseImport(body: Buffer): { readonly records: CounterRecord[]; readonl
 type Restored = RestoreResult & { readonly reason?: string };
 
 async function restore(
-  service: CounterService,
+  { execute, service }: Api,
   record: CounterRecord,
   overwrite: boolean,
 ): Promise<Restored> {
@@ -59,21 +60,23 @@ async function restore(
   if (hasTimes && !service.clockStatus().isSynchronized)
     return { name, outcome: 'unavailable', reason: NO_TIME };
   if (expiresAt <= service.now) return { name, outcome: 'expired' };
-  const step = restoreOperation(record, overwrite, service.now);
-  const outcome = await new Promise<Outcome>((done) => service.step(name, step, null, done));
-  if (outcome.type === 'unavailable') return { name, outcome: 'unavailable', reason: outcome.reason };
-  if (outcome.type !== 'applied') return { name, outcome: 'unknown' };
-  const { type, before, value } = outcome.result;
+  const operation = restoreOperation(record, overwrite, service.now);
+  const request = { type: 'operations', counter: name, operations: [operation], key: null } as const;
+  const result = await new Promise<Result<'operations'>>((done) => execute(request, done));
+  if (result.type === 'unavailable') return { name, outcome: 'unavailable', reason: result.reason };
+  const [reply] = result.type === 'applied' ? result.replies : [];
+  if (reply?.type !== 'applied') return { name, outcome: 'unknown' };
+  const { type, before, value } = reply.result;
   if (type === 'counted') return { name, outcome: before === null ? 'created' : 'overwritten' };
-  if (matches(value, step, service.now)) return { name, outcome: 'skipped' };
+  if (matches(value, operation, service.now)) return { name, outcome: 'skipped' };
   return { name, outcome: 'skipped', existing: recordOf(name, value) };
 }
 
-/** Whether a counter already has the state that `step` restores, as it does when an import is retried. */
-function matches(existing: Value, step: Operation, now: number): boolean {
+/** Whether a counter already has the state that `operation` restores, as it does when an import is retried. */
+function matches(existing: Value, operation: Operation, now: number): boolean {
   const current = (value: Value) =>
     recordOf('', { ...value, spent: value.spent.filter(({ ends }) => ends > now) });
-  return isDeepStrictEqual(current(existing), current(applyOperation(NOTHING, step, now).value));
+  return isDeepStrictEqual(current(existing), current(applyOperation(NOTHING, operation, now).value));
 }
 
 /** 200 only if every record is settled. An error still has the result of each, so that a client can retry the rest. */
@@ -93,7 +96,7 @@ function importAnswer(results: readonly Restored[]): Answer {
 /** Only administrators get here (`admit`), and they may also reset any counter. */
 export function mountImport(
   router: Router,
-  service: CounterService,
+  api: Api,
   authenticator: Authenticator,
   bodyTimeoutMs: number,
 ): void {
@@ -103,7 +106,7 @@ export function mountImport(
     const body = await readBody(ctx.req, ctx.res, limits);
     await turns.next(ctx.req.socket);
     const { records, overwrite } = parseImport(body);
-    const own = authenticator.clientFrom(ctx.req).use(service);
+    const own = { ...api, execute: authenticator.clientFrom(ctx.req).limit(api) };
     respond(ctx, importAnswer(await Promise.all(records.map((record) => restore(own, record, overwrite)))));
   });
 }

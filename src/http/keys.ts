@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { keyId } from '../api/keys.ts';
 import { quote } from '../api/quote.ts';
-import type { Key, KeyVerdict } from '../api/service.ts';
+import type { Key, KeyVerdict } from '../counter/keys.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { type Answer, type Headers, type Here, problem } from './answer.ts';
 import { HttpProblem } from './errors.ts';

@@ -1,7 +1,8 @@
 /** Lists and sums of many counters, from the values that this node knows. */
 import type Router from '@koa/router';
+import type { Unavailable } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
-import type { CounterService, ListOutcome } from '../api/service.ts';
+import type { Listing, NodeService } from '../api/service.ts';
 import { type Client, NO_TOKENS } from '../auth/access.ts';
 import { COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_CONCURRENT_LISTS, MAX_NAME_BYTES } from '../limits.ts';
 import { type Answer, refusal, respond } from './answer.ts';
@@ -50,37 +51,37 @@ function listRequest(query: string): ListRequest {
 
 /** The counters whose names begin with `prefix`, in byte order. */
 async function* pagesOf(
-  service: CounterService,
+  service: NodeService,
   turns: RoundRobin,
   { prefix, after, allowsStale }: ListRequest,
-): AsyncGenerator<ListOutcome> {
+): AsyncGenerator<Listing | Unavailable> {
   let last = after === '' ? null : after;
   do {
     await turns.next();
     const page = service.list(last, LISTED_PER_TURN, prefix, allowsStale);
     yield page;
-    last = page.type === 'list' ? page.next : null;
+    last = page.type === 'page' ? page.next : null;
   } while (last !== null);
 }
 
-async function sum(service: CounterService, turns: RoundRobin, request: ListRequest): Promise<Answer> {
+async function sum(service: NodeService, turns: RoundRobin, request: ListRequest): Promise<Answer> {
   let total = 0n;
   let count = 0;
   for await (const page of pagesOf(service, turns, request)) {
     if (page.type === 'unavailable') return refusal(page, {});
-    for (const [, value] of page.values) total += value;
+    for (const [, value] of page.values) total += value.total;
     count += page.values.length;
   }
   const text = total.toString();
   return { status: 200, headers: LOCAL, text, json: { sum: text, counters: count } };
 }
 
-async function list(service: CounterService, turns: RoundRobin, request: ListRequest): Promise<Answer> {
+async function list(service: NodeService, turns: RoundRobin, request: ListRequest): Promise<Answer> {
   const { prefix, limit } = request;
   const found: (readonly [string, bigint])[] = [];
   for await (const page of pagesOf(service, turns, request)) {
     if (page.type === 'unavailable') return refusal(page, {});
-    found.push(...page.values);
+    for (const [name, { total }] of page.values) found.push([name, total]);
     if (found.length > limit) break;
   }
   const values = found.slice(0, limit);
@@ -99,7 +100,7 @@ const LOCAL = { 'Counter-Consistency': 'local' };
 /** Answers queries of lists and sums. A few run at a time, in turns, since each reads all counters with its prefix. */
 export type Lister = (client: Client, query: string) => Promise<Answer>;
 
-export function lister(service: CounterService): Lister {
+export function lister(service: NodeService): Lister {
   const turns = new RoundRobin();
   return async (client, query) => {
     const request = listRequest(query);

@@ -3,11 +3,11 @@ import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import manifest from '../../package.json' with { type: 'json' };
 import type { Metrics, ProtocolMetrics } from '../api/metrics.ts';
-import type { CounterService } from '../api/service.ts';
+import type { NodeService } from '../api/service.ts';
 import type { Metric } from '../observe/exposition.ts';
 import { maxDescriptors } from '../observe/ulimit.ts';
 
-export function metricsOf(service: CounterService, metrics: Metrics): readonly Metric[] {
+export function metricsOf(service: NodeService, metrics: Metrics): readonly Metric[] {
   return [...requestMetrics(metrics), ...nodeMetrics(service, metrics), ...processMetrics()];
 }
 
@@ -57,7 +57,7 @@ function requestMetrics({ http, redis }: Metrics): readonly Metric[] {
   ];
 }
 
-function nodeMetrics(service: CounterService, metrics: Metrics): readonly Metric[] {
+function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] {
   const { epoch, nodes, leavers } = service.configuration();
   const { ready, claimedBy } = service.readiness();
   const { counters, led, pending } = service.stats();

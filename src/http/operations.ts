@@ -1,9 +1,10 @@
 /** Changes of a counter within bounds: the parameters of a request, and its answer. */
 
+import type { AppliedReply } from '../api/execute.ts';
 import { ownString } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
-import type { Operation, OperationResult, Outcome, Rejection, Value } from '../api/service.ts';
 import { birthOf, resultKept } from '../counter/keys.ts';
+import type { Operation, OperationResult, Rejection, Value } from '../counter/operation.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { MAX_LIMITS, MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS } from '../limits.ts';
 import {
@@ -12,7 +13,6 @@ import {
   type Headers,
   type Here,
   MISSING,
-  outcomeAnswer,
   problem,
   ttlHeader,
 } from './answer.ts';
@@ -147,8 +147,16 @@ const NO_HEADERS: Headers = {};
 /** The highest integer of a structured field (RFC 9651, section 3.3.1). */
 const MOST_UNITS = 999_999_999_999_999n;
 
-export function operationAnswer(name: string, here: Here, step: Add, outcome: Outcome): Answer {
-  if (outcome.type !== 'applied' && outcome.type !== 'keyed') return outcomeAnswer(name, here, outcome);
+export function appliedAnswer(name: string, here: Here, operation: Operation, reply: AppliedReply): Answer {
+  switch (operation.type) {
+    case 'add':
+      return addAnswer(name, here, operation, reply);
+    case 'set':
+      return setAnswer(name, here, reply);
+  }
+}
+
+function addAnswer(name: string, here: Here, step: Add, outcome: AppliedReply): Answer {
   const { self } = here;
   const now = timeOf(outcome, here);
   const result = resultOf(outcome, now);
@@ -185,7 +193,7 @@ function fitsNoWindow({ amount, max, saturates, limits }: Add, { total }: Value)
  * The time that TTLs and waits count from: when the step was applied. A keyed result may be the stored response to a
  * much earlier request, so it counts from now, but never from before its own time.
  */
-function timeOf(outcome: Outcome & { readonly type: 'applied' | 'keyed' }, here: Here): number {
+function timeOf(outcome: AppliedReply, here: Here): number {
   if (outcome.type === 'applied') return outcome.time;
   const { verdict } = outcome;
   if (verdict.type !== 'answered') return here.now;
@@ -194,18 +202,14 @@ function timeOf(outcome: Outcome & { readonly type: 'applied' | 'keyed' }, here:
   return age === 0 ? here.now : Math.max(here.now, birthOf(id) + age);
 }
 
-function resultOf(
-  outcome: Outcome & { readonly type: 'applied' | 'keyed' },
-  now: number,
-): OperationResult | Answer {
+function resultOf(outcome: AppliedReply, now: number): OperationResult | Answer {
   if (outcome.type === 'applied') return outcome.result;
   const { verdict } = outcome;
   return verdict.type === 'answered' ? resultKept(verdict.answer) : keyProblem(verdict, now);
 }
 
 /** The response to a PUT, which has the new value, or to a DELETE, which has the previous one. */
-export function setAnswer(name: string, here: Here, outcome: Outcome): Answer {
-  if (outcome.type !== 'applied' && outcome.type !== 'keyed') return outcomeAnswer(name, here, outcome);
+function setAnswer(name: string, here: Here, outcome: AppliedReply): Answer {
   const now = timeOf(outcome, here);
   const result = resultOf(outcome, now);
   if ('status' in result) return result;

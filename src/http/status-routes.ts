@@ -2,14 +2,14 @@
 import type Router from '@koa/router';
 import manifest from '../../package.json' with { type: 'json' };
 import type { Metrics, ProtocolMetrics } from '../api/metrics.ts';
-import type { CounterService } from '../api/service.ts';
+import type { NodeService } from '../api/service.ts';
 import { EXPOSITION, exposition } from '../observe/exposition.ts';
 import { BOUNDS, type Histogram } from '../observe/histogram.ts';
 import { type Answer, readinessAnswer, respond, sendAnswer } from './answer.ts';
 import { metricsOf, tlsMetrics } from './metrics.ts';
 
 /** The state of one node. Counts are those since its start. */
-export function statusOf(service: CounterService, { http, redis, flushTimes, journalBytes }: Metrics) {
+export function statusOf(service: NodeService, { http, redis, flushTimes, journalBytes }: Metrics) {
   const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis);
   const times = (of: (served: ProtocolMetrics) => Histogram) =>
     of(http).counts.map((count, place) => count + (of(redis).counts[place] ?? 0));
@@ -52,7 +52,7 @@ export type Status = ReturnType<typeof statusOf>;
 
 export function mountStatus(
   router: Router,
-  service: CounterService,
+  service: NodeService,
   metrics: Metrics,
   certificateExpiry: () => Date | null,
 ): void {
@@ -81,7 +81,7 @@ function readable(json: object): string {
   return JSON.stringify(json, null, 2).replace(/\[[\s\d.,]+\]/g, (list) => list.replace(/\s+/g, ' '));
 }
 
-export function mountHealth(router: Router, service: CounterService): void {
+export function mountHealth(router: Router, service: NodeService): void {
   router.get('/livez', (ctx) => {
     respond(ctx, { status: 200, headers: {}, text: 'ok', json: { alive: true } });
   });

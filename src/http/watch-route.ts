@@ -1,10 +1,10 @@
 /** The changes of a counter as server-sent events (WHATWG HTML, "Server-sent events"). */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { CounterService } from '../api/service.ts';
+import type { NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { totalAt } from '../counter/state.ts';
 import { WATCH_HEARTBEAT_INTERVAL_MS } from '../limits.ts';
-import { outcomeAnswer, sendAnswer } from './answer.ts';
+import { failureAnswer, sendAnswer } from './answer.ts';
 
 export const EVENT_STREAM = 'text/event-stream';
 /** `X-Accel-Buffering` tells nginx to forward each event immediately. */
@@ -12,7 +12,7 @@ const HEADERS = { 'Content-Type': EVENT_STREAM, 'Cache-Control': 'no-store', 'X-
 
 /** Sends the value now, and whenever it changes at this node. The id of an event is the slot. */
 export function watch(
-  service: CounterService,
+  service: NodeService,
   client: Client,
   name: string,
   request: IncomingMessage,
@@ -24,11 +24,11 @@ export function watch(
     clearInterval(beat);
     response.end();
   };
-  const end = client.use(service).watch(name, (outcome) => {
+  const end = client.watch(service, name, (result) => {
     // The watch lasts until the response is flushed, and writing to an ended response is an error.
     if (response.writableEnded) return;
-    if (outcome.type !== 'read') {
-      const answer = outcomeAnswer(name, service, outcome);
+    if (result.type !== 'read') {
+      const answer = failureAnswer(service.self, result);
       if (!response.headersSent) sendAnswer(request, response, answer, 'text');
       else if (!response.writableEnded) {
         response.write(`event: error\ndata: ${JSON.stringify(answer.json)}\n\n`);
@@ -43,7 +43,7 @@ export function watch(
       finish();
       return;
     }
-    const { vote, time } = outcome;
+    const { vote, time } = result;
     const value = vote === null ? 0n : totalAt(vote.state, time);
     const event = `id: ${vote?.slot ?? 0}\ndata: ${value}\n\n`;
     // A client that reads slowly is told the latest value later.

@@ -110,7 +110,8 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   };
   const { addRoutes, isLinkRequest: isCall, accept } = service.links;
   const handler = createHandler({
-    service: metered(service, metrics.http),
+    service,
+    execute: metered(service.execute, metrics.http),
     authenticator: new Authenticator(access),
     origins: settings.allowOrigins,
     hosts: settings.allowHosts,
@@ -131,7 +132,8 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     settings.redis === undefined
       ? null
       : createRespServer({
-          service: metered(service, metrics.redis),
+          service,
+          execute: metered(service.execute, metrics.redis),
           access,
           clients,
           security,

@@ -1,11 +1,20 @@
 /** One node as its clients see it. */
 
+import type {
+  AppliedReply,
+  CounterRequest,
+  CounterResult,
+  Execute,
+  PageRequest,
+  Result,
+  Unavailable,
+} from '../api/execute.ts';
 import {
   isolated,
   NO_TIME,
-  outcomeOf,
-  pageOutcomeOf,
+  pageResultOf,
   type Reasons,
+  resultOf,
   storeFailed,
   unavailable,
 } from '../api/reasons.ts';
@@ -14,38 +23,31 @@ import type {
   ConfigReport,
   ConfigRequest,
   ConfigResult,
-  CounterService,
   Isolation,
-  Key,
-  ListOutcome,
+  Listing,
+  NodeService,
   NodeStats,
-  Operation,
-  Outcome,
-  PageOutcome,
-  PageRequest,
   Readiness,
   Watcher,
 } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { existsAt, hasTtl, totalAt } from '../counter/state.ts';
+import { type Operation, valueAt } from '../counter/operation.ts';
+import { hasTtl, valueIn } from '../counter/state.ts';
 import type { CoreReply } from '../engine/requests.ts';
 import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, STATS_MAX_AGE_MS } from '../limits.ts';
 import { reportOf, stalenessOf } from '../membership/report.ts';
 import { explain } from '../observe/explain.ts';
 import type { NodeStore } from '../store/store.ts';
 import { storedPage, valuesAlone } from '../store/stored-page.ts';
-import type { PageReply } from '../sync/page-reader.ts';
 import type { Links } from '../transport/links.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
 import type { Core } from './core.ts';
 import { HealthLog } from './health.ts';
 import { Watches } from './watches.ts';
 
-type Done = (outcome: Outcome) => void;
-
 const UNCONFIGURED = 'this node is not configured yet: POST /config {"actors": ["10.0.0.1", …]} first';
 
-export class Service implements CounterService {
+export class Service implements NodeService {
   readonly #node: ClusterNode;
   readonly #store: NodeStore;
   readonly #reasons: Reasons;
@@ -53,12 +55,12 @@ export class Service implements CounterService {
     // A node without a majority learns of no changes, so its watchers would wait forever.
     const isolation = this.isolation();
     if (isolation?.isLasting) done(isolated(isolation.reason));
-    else this.value(counter, done);
+    else this.execute({ type: 'local read', counter }, done);
   });
   /** Consecutive ticks in which this node was not part of a majority. */
   #isolatedFor = 0;
 
-  #stats: NodeStats = { counters: 0, led: 0, pending: 0 };
+  #stats = { led: 0, pending: 0 };
   #statsAt = -Infinity;
   /** Null while this node stops. */
   #health: HealthLog | null;
@@ -107,78 +109,49 @@ export class Service implements CounterService {
     return this.#node.clock.now;
   }
 
-  increment(counter: string, amount: bigint, done: Done): void {
-    this.#ask(done, (core, told) => core.increment(counter, amount, told));
-  }
-
-  step(counter: string, step: Operation, key: Key | null, done: Done): void {
-    this.#ask(done, (core, told) => core.step(counter, step, key, told));
-  }
-
-  transact(counter: string, steps: readonly Operation[], done: (outcomes: readonly Outcome[]) => void): void {
+  readonly execute: Execute = (request, done) => {
+    // The compiler can't see that each branch produces the result type of its own request.
+    const respond = done as (result: Result) => void;
     const { core } = this.#node;
-    if (core === null) done(steps.map(() => isolated(this.#absence)));
+    if (request.type === 'page' && request.isLocal) respond(this.#storedPage(request));
+    else if (core === null) respond(isolated(this.#absence));
+    else if (request.type !== 'page') submit(core, request, this.#reasons, respond);
     else
-      core.transact(counter, steps, (replies) => done(replies.map((one) => outcomeOf(one, this.#reasons))));
-  }
-
-  value(counter: string, done: Done): void {
-    this.#ask(done, (core, told) => core.value(counter, told));
-  }
-
-  consistentValue(counter: string, { all }: { readonly all: boolean }, done: Done): void {
-    this.#ask(done, (core, told) => core.read(counter, all, told));
-  }
+      core.readPage(request.after, request.limit, (reply) =>
+        respond(pageResultOf(reply, this.#store.size(), this.#reasons)),
+      );
+  };
 
   watch(counter: string, watcher: Watcher): () => void {
     return this.#watches.begin(counter, watcher);
   }
 
-  list(after: string | null, limit: number, prefix = '', allowsStale = false): ListOutcome {
+  list(after: string | null, limit: number, prefix = '', allowsStale = false): Listing | Unavailable {
     const { core } = this.#node;
     if (core === null) return isolated(this.#absence);
     const staleness = allowsStale ? null : stalenessOf(core);
     if (staleness !== null) return core.hasMajority ? unavailable(staleness) : isolated(staleness);
-    try {
+    return scanned(() => {
       const registers = core.registers(after, limit, prefix);
       const { now, isSet } = this.#node.clock;
       if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(register.chosen?.state)))
         return unavailable(NO_TIME);
       const values = registers.flatMap(({ counter, register: { chosen } }) => {
-        const exists = chosen !== null && existsAt(chosen.state, now);
-        return exists ? [[counter, totalAt(chosen.state, now)] as const] : [];
+        const value = chosen === null ? null : valueAt(valueIn(chosen.state), now);
+        return value?.exists ? [[counter, value] as const] : [];
       });
-      const next = registers.length < limit ? null : (registers.at(-1)?.counter ?? null);
-      return { type: 'list', values, records: registers.map(({ counter }) => counter), next };
-    } catch (error) {
-      return unavailable(storeFailed(error instanceof Error ? error : new Error(String(error))));
-    }
+      const records = registers.map(({ counter }) => counter);
+      return { type: 'page', values, records, next: records[limit - 1] ?? null };
+    });
   }
 
-  page({ after, limit, isLocal }: PageRequest, done: (outcome: PageOutcome) => void): void {
-    const { core } = this.#node;
-    if (isLocal) done(this.#localPage(after, limit));
-    else if (core === null) done(isolated(this.#absence));
-    else {
-      const told = (reply: PageReply) => done(pageOutcomeOf(reply, this.#store.size(), this.#reasons));
-      core.readPage(after, limit, told);
-    }
-  }
-
-  #localPage(after: string | null, limit: number): PageOutcome {
-    try {
+  /** Unlike `list`, this needs no running core, and includes votes and sums that are not known to be committed. */
+  #storedPage({ after, limit }: PageRequest): Result<'page'> {
+    return scanned(() => {
       const { until, counters } = storedPage(this.#store, after, limit);
       const values = valuesAlone(counters, this.#node.id, this.#node.clock);
       return { type: 'page', values, next: until, size: this.#store.size(), unheard: [] };
-    } catch (error) {
-      return unavailable(`the store of this node cannot be read: ${explain(error)}`);
-    }
-  }
-
-  #ask(done: Done, ask: (core: Core, told: (reply: CoreReply) => void) => void): void {
-    const { core } = this.#node;
-    if (core === null) done(isolated(this.#absence));
-    else ask(core, (reply) => done(outcomeOf(reply, this.#reasons)));
+    });
   }
 
   configure(request: ConfigRequest): Promise<ConfigResult> {
@@ -217,14 +190,14 @@ export class Service implements CounterService {
 
   stats(): NodeStats {
     const now = performance.now();
-    if (now - this.#statsAt < STATS_MAX_AGE_MS) return this.#stats;
-    this.#statsAt = now;
-    this.#stats = {
-      counters: this.#store.size(),
-      led: this.#node.core?.cache.led ?? 0,
-      pending: this.#store.allPending(null, MAX_PENDING_SCAN).length,
-    };
-    return this.#stats;
+    if (now - this.#statsAt >= STATS_MAX_AGE_MS) {
+      this.#statsAt = now;
+      this.#stats = {
+        led: this.#node.core?.cache.led ?? 0,
+        pending: this.#store.allPending(null, MAX_PENDING_SCAN).length,
+      };
+    }
+    return { counters: this.#store.size(), ...this.#stats };
   }
 
   /** Why this node has no core. */
@@ -242,5 +215,50 @@ export class Service implements CounterService {
   /** Closes the links, so that no new work arrives, and makes everything durable. */
   stop(): Promise<void> {
     return this.#node.stop();
+  }
+}
+
+/** Passes a request to the core, and translates the reply into a result for the client. */
+export function submit(
+  core: Core,
+  request: CounterRequest,
+  reasons: Reasons,
+  done: (result: CounterResult) => void,
+): void {
+  const { counter } = request;
+  const respond = (reply: CoreReply) => done(resultOf(reply, reasons));
+  switch (request.type) {
+    case 'sum':
+      core.increment(counter, request.amount, respond);
+      break;
+    case 'operations': {
+      const { operations, key } = request;
+      if (operations.length === 1) core.step(counter, operations[0] as Operation, key, respond);
+      else
+        core.transact(counter, operations, (replies) => {
+          // The operations succeed or fail together.
+          const failure = replies.find(({ type }) => type !== 'applied');
+          if (failure === undefined) done({ type: 'applied', replies: replies as readonly AppliedReply[] });
+          else respond(failure);
+        });
+      break;
+    }
+    case 'local read':
+      core.value(counter, respond);
+      break;
+    case 'linearizable read':
+      core.read(counter, request.all, respond);
+      break;
+    default:
+      request satisfies never;
+  }
+}
+
+/** Runs a scan of the local store, and reports a read error as `unavailable`. */
+function scanned<T extends Listing | Result<'page'>>(scan: () => T): T | Unavailable {
+  try {
+    return scan();
+  } catch (error) {
+    return unavailable(`this node's store cannot be read: ${explain(error)}`);
   }
 }

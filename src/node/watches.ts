@@ -1,15 +1,16 @@
+import type { Result } from '../api/execute.ts';
 import { unavailable } from '../api/reasons.ts';
-import type { Outcome, Watcher } from '../api/service.ts';
+import type { Watcher } from '../api/service.ts';
 import { MAX_WATCHERS, WATCH_POLL_INTERVAL_TICKS } from '../limits.ts';
 
 /** Shows clients the counters that they watch, every WATCH_POLL_INTERVAL_TICKS ticks. */
 export class Watches {
-  readonly #value: (counter: string, done: (outcome: Outcome) => void) => void;
+  readonly #value: (counter: string, done: Watcher) => void;
   readonly #watched = new Map<string, Set<Watcher>>();
   #count = 0;
   #ticks = 0;
 
-  constructor(value: (counter: string, done: (outcome: Outcome) => void) => void) {
+  constructor(value: (counter: string, done: Watcher) => void) {
     this.#value = value;
   }
 
@@ -48,7 +49,7 @@ export class Watches {
     this.#value(counter, (outcome) => this.#notify(counter, watchers, outcome));
   }
 
-  #notify(counter: string, watchers: Iterable<Watcher>, outcome: Outcome): void {
+  #notify(counter: string, watchers: Iterable<Watcher>, outcome: Result<'local read'>): void {
     for (const watcher of watchers) {
       if (outcome.type !== 'read') this.#remove(counter, watcher);
       watcher(outcome);

@@ -3,7 +3,7 @@
  * slots, and that the others are its replicas: any of them serves every counter.
  */
 import { createHash } from 'node:crypto';
-import type { CounterService } from '../api/service.ts';
+import type { NodeService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import { CommandError } from './arguments.ts';
 import { array, bulk, integer, map, type Version } from './reply.ts';
@@ -18,7 +18,7 @@ interface Node {
 }
 
 /** The reachable nodes that serve clients of Redis, this one first. */
-function nodesOf({ self, configuration }: CounterService): readonly Node[] {
+function nodesOf({ self, configuration }: NodeService): readonly Node[] {
   return configuration()
     .nodes.toSorted((a, b) => Number(b.address === self) - Number(a.address === self))
     .flatMap(({ id, redis }) =>
@@ -32,70 +32,69 @@ function nodesOf({ self, configuration }: CounterService): readonly Node[] {
  * The nodes to give a client as the topology. Throws a CommandError on a node without a majority: a client replaces its
  * list with the reply, so it would forget the nodes that still work. After an error it asks the next node.
  */
-function topologyOf(service: CounterService): readonly Node[] {
+function topologyOf(service: NodeService): readonly Node[] {
   const isolation = service.isolation();
   if (isolation !== null) throw new CommandError(`CLUSTERDOWN ${isolation.reason}`);
   return nodesOf(service);
 }
 
 /** By the second word. */
-export const CLUSTER_COMMANDS: Readonly<
-  Record<string, (service: CounterService, version: Version) => string>
-> = {
-  SLOTS(service) {
-    const nodes = topologyOf(service);
-    const told = nodes.map(({ id, host, port }) => array([bulk(host), integer(port), bulk(id), array([])]));
-    return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...told])]);
-  },
-  SHARDS(service, version) {
-    const nodes = topologyOf(service).map(({ id, host, port }, index) =>
-      map(
-        [
-          ['id', bulk(id)],
-          ['port', integer(port)],
-          ['ip', bulk(host)],
-          ['endpoint', bulk(host)],
-          ['role', bulk(index === 0 ? 'master' : 'replica')],
-          ['replication-offset', integer(0)],
-          ['health', bulk('online')],
-        ],
-        version,
-      ),
-    );
-    const slots = array([integer(0), integer(LAST_SLOT)]);
-    return array([
-      map(
-        [
-          ['slots', slots],
-          ['nodes', array(nodes)],
-        ],
-        version,
-      ),
-    ]);
-  },
-  NODES(service) {
-    const [own, ...others] = topologyOf(service);
-    if (own === undefined) return bulk('');
-    const line = ({ id, host, port }: Node, role: string, primary: string, slots: string) =>
-      `${id} ${host}:${port}@${port} ${role} ${primary} 0 0 1 connected${slots}\n`;
-    const lines = others.map((node) => line(node, 'slave', own.id, ''));
-    return bulk(line(own, 'myself,master', '-', ` 0-${LAST_SLOT}`) + lines.join(''));
-  },
-  INFO(service) {
-    const nodes = nodesOf(service);
-    const told = {
-      cluster_state: service.readiness().ready ? 'ok' : 'fail',
-      cluster_slots_assigned: LAST_SLOT + 1,
-      cluster_slots_ok: LAST_SLOT + 1,
-      cluster_known_nodes: nodes.length,
-      cluster_size: 1,
-      cluster_current_epoch: service.configuration().epoch,
-    };
-    return bulk(
-      Object.entries(told)
-        .map(([name, value]) => `${name}:${value}\r\n`)
-        .join(''),
-    );
-  },
-  MYID: (service) => bulk(nodesOf(service)[0]?.id ?? ''),
-};
+export const CLUSTER_COMMANDS: Readonly<Record<string, (service: NodeService, version: Version) => string>> =
+  {
+    SLOTS(service) {
+      const nodes = topologyOf(service);
+      const told = nodes.map(({ id, host, port }) => array([bulk(host), integer(port), bulk(id), array([])]));
+      return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...told])]);
+    },
+    SHARDS(service, version) {
+      const nodes = topologyOf(service).map(({ id, host, port }, index) =>
+        map(
+          [
+            ['id', bulk(id)],
+            ['port', integer(port)],
+            ['ip', bulk(host)],
+            ['endpoint', bulk(host)],
+            ['role', bulk(index === 0 ? 'master' : 'replica')],
+            ['replication-offset', integer(0)],
+            ['health', bulk('online')],
+          ],
+          version,
+        ),
+      );
+      const slots = array([integer(0), integer(LAST_SLOT)]);
+      return array([
+        map(
+          [
+            ['slots', slots],
+            ['nodes', array(nodes)],
+          ],
+          version,
+        ),
+      ]);
+    },
+    NODES(service) {
+      const [own, ...others] = topologyOf(service);
+      if (own === undefined) return bulk('');
+      const line = ({ id, host, port }: Node, role: string, primary: string, slots: string) =>
+        `${id} ${host}:${port}@${port} ${role} ${primary} 0 0 1 connected${slots}\n`;
+      const lines = others.map((node) => line(node, 'slave', own.id, ''));
+      return bulk(line(own, 'myself,master', '-', ` 0-${LAST_SLOT}`) + lines.join(''));
+    },
+    INFO(service) {
+      const nodes = nodesOf(service);
+      const told = {
+        cluster_state: service.readiness().ready ? 'ok' : 'fail',
+        cluster_slots_assigned: LAST_SLOT + 1,
+        cluster_slots_ok: LAST_SLOT + 1,
+        cluster_known_nodes: nodes.length,
+        cluster_size: 1,
+        cluster_current_epoch: service.configuration().epoch,
+      };
+      return bulk(
+        Object.entries(told)
+          .map(([name, value]) => `${name}:${value}\r\n`)
+          .join(''),
+      );
+    },
+    MYID: (service) => bulk(nodesOf(service)[0]?.id ?? ''),
+  };

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { CounterService } from '../api/service.ts';
+import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import {
   MAX_IN_FLIGHT_BYTES,
@@ -130,9 +130,10 @@ export class Connection implements Consumer {
     return isAuthenticated(this.#session) ? this.#session.client : null;
   }
 
-  #service(): CounterService {
-    const { service } = this.#options;
-    return this.#session.client?.use(service) ?? service;
+  /** The API with the quotas of this connection's token. */
+  #api(): Api {
+    const { execute, service } = this.#options;
+    return { execute: this.#session.client?.limit(this.#options) ?? execute, service };
   }
 
   get isBusy(): boolean {
@@ -274,7 +275,7 @@ export class Connection implements Consumer {
     const waiting = this.#expect();
     this.#hold(waiting, INTEGER_REPLY_BYTES * count);
     this.#quota.spend(count >> 4);
-    this.#options.increments.add(this.#service(), operation, count, (replies) => {
+    this.#options.increments.add(this.#session.client as Client, operation, count, (replies) => {
       waiting.reply = replies;
       this.#reply();
     });
@@ -291,7 +292,7 @@ export class Connection implements Consumer {
         yield null;
       this.#operationsInFlight += places.length;
       const slice = places.map((place) => operations[place] as Action);
-      carryOut(this.#service(), slice, this.#session.readsLocally, (results) => {
+      carryOut(this.#api(), slice, this.#session.readsLocally, (results) => {
         for (const [at, told] of results.entries()) {
           all[places[at] as number] = told;
           this.#hold(waiting, told.reply.length);

@@ -2,8 +2,8 @@
 
 import { keyId } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
-import type { Key, Operation, OperationResult } from '../api/service.ts';
-import { LOWEST, RESET } from '../counter/operation.ts';
+import type { Key } from '../counter/keys.ts';
+import { LOWEST, type Operation, type OperationResult, RESET } from '../counter/operation.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { expiryOf, isExpiry, NEVER } from './expiry.ts';
 import { type Action, ADD, type Add, bounded, OVERFLOW, type Prepared, together } from './operation.ts';

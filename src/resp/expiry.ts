@@ -1,5 +1,5 @@
 /** Parses the times at which keys expire. */
-import type { Operation } from '../api/service.ts';
+import type { Operation } from '../counter/operation.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
 import { CommandError, integerIn } from './arguments.ts';
 

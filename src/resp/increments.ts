@@ -2,40 +2,44 @@
  * Merges the equal increments that arrive for a counter in one turn of the event loop, on any connections, into one
  * operation. INCR checks for overflow in consensus, where each operation is encoded, sent and applied separately.
  */
-import type { CounterService, Outcome } from '../api/service.ts';
-import { type Action, bounded, OVERFLOW, toldOf } from './operation.ts';
+import type { Result } from '../api/execute.ts';
+import type { Api } from '../api/service.ts';
+import type { Client } from '../auth/access.ts';
+import { type Action, bounded, OVERFLOW, resultOf } from './operation.ts';
 import { integer } from './reply.ts';
 
 type Increment = Action & { readonly type: 'add' };
 
 interface Run {
-  /** The service with the limits of the clients' token. */
-  readonly service: CounterService;
+  /** Each token has its own quotas. */
+  readonly client: Client;
   readonly operation: Increment;
   times: number;
   readonly callers: { readonly count: number; readonly done: (replies: string) => void }[];
 }
 
 export class Increments {
+  readonly #api: Api;
   readonly #onError: (error: unknown) => void;
   #runs: Run[] = [];
   /** Only a counter's last run may grow, or an increment would overtake a different one. */
   readonly #last = new Map<string, Run>();
   #isScheduled = false;
 
-  constructor(onError: (error: unknown) => void) {
+  constructor(api: Api, onError: (error: unknown) => void) {
+    this.#api = api;
     this.#onError = onError;
   }
 
   /** Applies `operation` `count` times. `done` gets all replies. Increments that would overflow are rejected one by one. */
-  add(service: CounterService, operation: Increment, count: number, done: (replies: string) => void): void {
+  add(client: Client, operation: Increment, count: number, done: (replies: string) => void): void {
     const last = this.#last.get(operation.counter);
-    if (last?.service === service && last.operation.amount === operation.amount) {
+    if (last?.client === client && last.operation.amount === operation.amount) {
       last.times += count;
       last.callers.push({ count, done });
       return;
     }
-    const run = { service, operation, times: count, callers: [{ count, done }] };
+    const run = { client, operation, times: count, callers: [{ count, done }] };
     this.#runs.push(run);
     this.#last.set(operation.counter, run);
     if (this.#isScheduled) return;
@@ -50,10 +54,13 @@ export class Increments {
     this.#runs = [];
     this.#last.clear();
     for (const run of runs) {
-      const { service, operation, times } = run;
+      const { client, operation, times } = run;
       const step = times === 1 ? bounded(operation.amount) : { ...bounded(operation.amount), times };
       try {
-        service.step(operation.counter, step, null, (outcome) => reply(run, outcome));
+        client.limit(this.#api)(
+          { type: 'operations', counter: operation.counter, operations: [step], key: null, merged: times },
+          (result) => reply(run, result),
+        );
       } catch (error) {
         this.#onError(error);
         reply(run, { type: 'unknown', reason: 'internal error' });
@@ -67,14 +74,15 @@ export class Increments {
   };
 }
 
-function reply({ service, operation, times, callers }: Run, outcome: Outcome): void {
-  if (outcome.type !== 'applied' || outcome.result.type !== 'counted') {
-    const failure = toldOf(operation, outcome, service.now).reply;
+function reply({ operation, times, callers }: Run, result: Result<'operations'>): void {
+  const first = result.type === 'applied' ? result.replies[0] : undefined;
+  if (first?.type !== 'applied' || first.result.type !== 'counted') {
+    const failure = resultOf(operation, result, 0, 0).reply;
     for (const { count, done } of callers) done(failure.repeat(count));
     return;
   }
   const { amount } = operation;
-  const { value, applied } = outcome.result;
+  const { value, applied } = first.result;
   let total = value.total - applied;
   let left = times === 1 || amount === 0n ? times : Number(applied / amount);
   for (const { count, done } of callers) {

@@ -1,6 +1,6 @@
 /** SCAN and DBSIZE. They read only the ranges of names that the client may read, one page at a time. */
 
-import type { CounterService, ListOutcome } from '../api/service.ts';
+import type { Listing, NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { COUNTERS_PER_LIST, LISTED_PER_TURN } from '../limits.ts';
@@ -12,7 +12,7 @@ import { array, bulk, integer } from './reply.ts';
 import type { Work } from './scheduler.ts';
 
 export interface Keyspace {
-  readonly service: CounterService;
+  readonly service: NodeService;
   readonly cursors: Cursors;
   readonly client: Client | null;
   /**
@@ -22,13 +22,15 @@ export interface Keyspace {
   readonly rewind: () => ReadonlyMap<string, boolean>;
 }
 
-type Page = Extract<ListOutcome, { readonly type: 'list' }>;
-
 /** Units of work for opening a range in the store. */
 const SEEK_COST = 8;
 
 /** Reads up to `limit` records after the name `after`. Throws a CommandError. */
-function* pagesOf({ service, client }: Keyspace, after: string | null, limit: number): Generator<Page, void> {
+function* pagesOf(
+  { service, client }: Keyspace,
+  after: string | null,
+  limit: number,
+): Generator<Listing, void> {
   let left = limit;
   for (const prefix of client?.readablePrefixes() ?? []) {
     if (after !== null && !after.startsWith(prefix) && compareNames(after, prefix) > 0) continue;
@@ -37,7 +39,7 @@ function* pagesOf({ service, client }: Keyspace, after: string | null, limit: nu
       // The token can lose rights between two pages.
       if (left === 0 || !client?.may('read', prefix)) break;
       const page = service.list(last, Math.min(left, LISTED_PER_TURN), prefix);
-      if (page.type !== 'list') throw new CommandError(`NOREPLICAS ${page.reason}`);
+      if (page.type !== 'page') throw new CommandError(`NOREPLICAS ${page.reason}`);
       left -= page.records.length;
       last = page.next;
       yield page;
@@ -45,7 +47,7 @@ function* pagesOf({ service, client }: Keyspace, after: string | null, limit: nu
   }
 }
 
-const costOf = ({ records }: Page) => SEEK_COST + records.length;
+const costOf = ({ records }: Listing) => SEEK_COST + records.length;
 
 /** https://redis.io/docs/latest/commands/scan/ */
 export function* scan(args: readonly string[], keyspace: Keyspace): Work {
@@ -121,10 +123,10 @@ export function* countKeys(keyspace: Keyspace): Generator<number, number, void> 
   const rewound = keyspace.rewind();
   if (client?.may('read', '')) {
     const createdLater = [...rewound.values()].filter((existed) => !existed).length;
-    const estimate = estimateSize(service) - createdLater;
+    const estimate = service.stats().counters - createdLater;
     yield SEEK_COST;
     // A node that has not joined a cluster can't list counters, but clients need its INFO to connect.
-    if (estimate >= COUNTERS_PER_LIST || service.list(null, 1).type !== 'list') return estimate;
+    if (estimate >= COUNTERS_PER_LIST || service.list(null, 1).type !== 'page') return estimate;
   }
   let count = 0;
   for (const page of pagesOf(keyspace, null, Infinity)) {
@@ -133,12 +135,4 @@ export function* countKeys(keyspace: Keyspace): Generator<number, number, void> 
     yield costOf(page);
   }
   return count;
-}
-
-function estimateSize(service: CounterService): number {
-  let size = 0;
-  service.page({ after: null, limit: 1, isLocal: true }, (page) => {
-    if (page.type === 'page') size = page.size;
-  });
-  return size;
 }

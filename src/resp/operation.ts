@@ -1,8 +1,17 @@
 /** The operations of a command on one counter, and their replies. */
+
+import type { AppliedReply, Result } from '../api/execute.ts';
 import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
-import type { CounterService, Key, KeyVerdict, Operation, OperationResult, Outcome } from '../api/service.ts';
-import { resultKept } from '../counter/keys.ts';
-import { HIGHEST, LOWEST, NOTHING, valueAt } from '../counter/operation.ts';
+import type { Api } from '../api/service.ts';
+import { type Key, type KeyVerdict, resultKept } from '../counter/keys.ts';
+import {
+  HIGHEST,
+  LOWEST,
+  NOTHING,
+  type Operation,
+  type OperationResult,
+  valueAt,
+} from '../counter/operation.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
 import { OPERATIONS_PER_SLICE } from '../limits.ts';
 import type { Keyspace } from './keyspace.ts';
@@ -20,6 +29,9 @@ export type Action = {
   /** `key`: if the client may repeat the step. */
   | { readonly type: 'step'; readonly step: Operation; readonly key: Key | null }
 );
+
+/** Redis commands never send sums, because those are not checked for overflow. */
+type RedisResult = Result<'operations' | 'local read' | 'linearizable read'>;
 
 /** The reply, and whether the counter has answered. If not, nothing was changed, or that is unknown. */
 export interface ActionResult {
@@ -111,39 +123,50 @@ function operationOf(operation: Action): Operation {
  * effect together or not at all. With `readsLocally`, reads return the value that this node knows.
  */
 export function carryOut(
-  service: CounterService,
-  operations: readonly Action[],
+  api: Api,
+  actions: readonly Action[],
   readsLocally: boolean,
-  done: (all: readonly ActionResult[]) => void,
+  done: (results: readonly ActionResult[]) => void,
 ): void {
-  const all = new Array<ActionResult>(operations.length);
-  let missing = operations.length;
-  if (missing === 0) done(all);
-  const settle = (place: number, outcome: Outcome) => {
-    all[place] = toldOf(operations[place] as Action, outcome, service.now);
-    missing -= 1;
-    if (missing === 0) done(all);
-  };
-  const transactions = new Map<string, { readonly places: number[]; readonly steps: Operation[] }>();
-  operations.forEach((operation, place) => {
-    const { counter } = operation;
-    const told = (outcome: Outcome) => settle(place, outcome);
-    if (operation.type === 'read') {
-      if (readsLocally) service.value(counter, told);
-      else readConsistently(service, counter, told);
-    } else if (operations.length === 1) {
-      service.step(counter, operationOf(operation), operation.type === 'step' ? operation.key : null, told);
-    } else {
-      const transaction = transactions.get(counter) ?? { places: [], steps: [] };
-      transactions.set(counter, transaction);
-      transaction.places.push(place);
-      transaction.steps.push(operationOf(operation));
-    }
-  });
-  for (const [counter, { places, steps }] of transactions) {
-    service.transact(counter, steps, (outcomes) => {
-      for (const [at, outcome] of outcomes.entries()) settle(places[at] as number, outcome);
+  const results = new Array<ActionResult>(actions.length);
+  let missing = actions.length;
+  for (const indexes of groupsOf(actions)) {
+    const group = indexes.map((index) => actions[index] as Action);
+    submit(api, group, readsLocally, (result) => {
+      for (const [at, action] of group.entries())
+        results[indexes[at] as number] = resultOf(action, result, at, api.service.now);
+      missing -= group.length;
+      if (missing === 0) done(results);
     });
+  }
+}
+
+/** The indexes of the actions that make up each request: one read, or all writes to one counter. */
+function groupsOf(actions: readonly Action[]): Iterable<readonly number[]> {
+  if (actions.length === 1) return [[0]];
+  return Map.groupBy(actions.keys(), (index) => {
+    const { type, counter } = actions[index] as Action;
+    return type === 'read' ? index : counter;
+  }).values();
+}
+
+function submit(
+  { execute, service }: Api,
+  group: readonly Action[],
+  readsLocally: boolean,
+  done: (result: RedisResult) => void,
+): void {
+  const first = group[0] as Action;
+  const { counter } = first;
+  if (first.type !== 'read') {
+    const key = first.type === 'step' ? first.key : null;
+    execute({ type: 'operations', counter, operations: group.map(operationOf), key }, done);
+  } else if (readsLocally) execute({ type: 'local read', counter }, done);
+  else {
+    // A node that is sending its clients away fails fast: waiting for a majority would only delay their failover.
+    const isolation = service.isolation();
+    if (isolation?.isLasting) done(isolated(isolation.reason));
+    else execute({ type: 'linearizable read', counter, all: false }, done);
   }
 }
 
@@ -152,24 +175,13 @@ export function carryOut(
  * All changes of one counter are in the same slice, in order, so that they stay atomic.
  */
 export function* slicesOf(operations: readonly Action[]): Generator<readonly number[], void> {
-  const groups = Map.groupBy(operations.keys(), (place) => {
-    const { type, counter } = operations[place] as Action;
-    return type === 'read' ? place : counter;
-  });
   let slice: number[] = [];
-  for (const places of groups.values()) {
+  for (const places of groupsOf(operations)) {
     if (slice.push(...places) < OPERATIONS_PER_SLICE) continue;
     yield slice;
     slice = [];
   }
   if (slice.length > 0) yield slice;
-}
-
-/** Fails fast on a node that sends its clients away: waiting for a majority would only delay their failover. */
-function readConsistently(service: CounterService, counter: string, done: (outcome: Outcome) => void): void {
-  const isolation = service.isolation();
-  if (isolation?.isLasting) done(isolated(isolation.reason));
-  else service.consistentValue(counter, { all: false }, done);
 }
 
 const KEY_PROBLEMS: Readonly<Record<Exclude<KeyVerdict['type'], 'answered'>, string>> = {
@@ -179,37 +191,34 @@ const KEY_PROBLEMS: Readonly<Record<Exclude<KeyVerdict['type'], 'answered'>, str
   'no room': 'this counter has no room for another key now: send the command again as it is',
 };
 
-export function toldOf(operation: Action, outcome: Outcome, now: number): ActionResult {
-  switch (outcome.type) {
+/** The one place where a result becomes a Redis reply. `index` is the position of `action` in its request. */
+export function resultOf(action: Action, result: RedisResult, index: number, now: number): ActionResult {
+  switch (result.type) {
     case 'applied':
-      return {
-        reply: operation.reply(outcome.result, outcome.time),
-        outcome: 'answered',
-        result: outcome.result,
-      };
+      return appliedResultOf(action, result.replies[index] as AppliedReply, now);
     case 'read': {
-      const { vote, time } = outcome;
-      return { reply: operation.reply(read(vote?.state ?? null, time), time), outcome: 'answered' };
+      const { vote, time } = result;
+      return { reply: action.reply(read(vote?.state ?? null, time), time), outcome: 'answered' };
     }
-    case 'keyed': {
-      const { verdict } = outcome;
-      if (verdict.type === 'answered')
-        return { reply: operation.reply(resultKept(verdict.answer), now), outcome: 'answered' };
-      return { reply: error(`ERR ${KEY_PROBLEMS[verdict.type]}`), outcome: 'unknown' };
-    }
-    case 'counted':
-    case 'recorded':
-      throw new TypeError('Redis commands make no unbounded increments');
     case 'unavailable': {
-      // On CLUSTERDOWN, cluster clients reload the topology and retry at another node.
-      const code = outcome.isIsolated ? 'CLUSTERDOWN' : 'NOREPLICAS';
-      return { reply: error(`${code} ${outcome.reason}`), outcome: 'unavailable' };
+      // On CLUSTERDOWN, cluster clients reload the topology and retry on another node.
+      const code = result.isIsolated ? 'CLUSTERDOWN' : 'NOREPLICAS';
+      return { reply: error(`${code} ${result.reason}`), outcome: 'unavailable' };
     }
     case 'unknown': {
-      const { reason = `no majority answered in time (${SEE_RECOVERY})` } = outcome;
+      const { reason = `no majority answered in time (${SEE_RECOVERY})` } = result;
       return { reply: error(`ERR ${reason}; the change may be made once or not at all`), outcome: 'unknown' };
     }
   }
+}
+
+function appliedResultOf(action: Action, reply: AppliedReply, now: number): ActionResult {
+  if (reply.type === 'applied')
+    return { reply: action.reply(reply.result, reply.time), outcome: 'answered', result: reply.result };
+  const { verdict } = reply;
+  if (verdict.type === 'answered')
+    return { reply: action.reply(resultKept(verdict.answer), now), outcome: 'answered' };
+  return { reply: error(`ERR ${KEY_PROBLEMS[verdict.type]}`), outcome: 'unknown' };
 }
 
 /** A counter that is read, as if a step had left it as it was. */

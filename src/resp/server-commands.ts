@@ -1,7 +1,7 @@
 /** The commands that ask the node or change the connection. */
 
 import { ownString } from '../api/names.ts';
-import type { CounterService } from '../api/service.ts';
+import type { Api } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
 import { MAX_CLIENT_NAME } from '../limits.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
@@ -14,8 +14,7 @@ import type { Work } from './scheduler.ts';
 import type { Session } from './session.ts';
 import { COMMANDS, type CommandInfo } from './table.ts';
 
-export interface CommandContext {
-  readonly service: CounterService;
+export interface CommandContext extends Api {
   readonly access: Access;
   readonly cursors: Cursors;
   readonly port: number;

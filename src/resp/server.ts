@@ -1,6 +1,6 @@
 /** Listens for clients of the Redis protocol (https://redis.io/docs/latest/develop/reference/protocol-spec/). */
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import type { CounterService } from '../api/service.ts';
+import type { Api } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
 import { MAX_REDIS_CLIENTS_BYTES } from '../limits.ts';
 import type { ConnectionLimits } from '../net/connection-limits.ts';
@@ -27,8 +27,7 @@ export interface RespServer {
   stop(boundMs: number): Promise<number>;
 }
 
-export interface RespServerOptions {
-  readonly service: CounterService;
+export interface RespServerOptions extends Api {
   readonly access: Access;
   readonly clients: ConnectionLimits;
   readonly security: Security;
@@ -43,6 +42,7 @@ const FULL = error('ERR max number of clients reached');
 const NO_TLS = error('ERR this port speaks TLS only');
 
 export function createRespServer({
+  execute,
   service,
   access,
   clients,
@@ -55,12 +55,13 @@ export function createRespServer({
   const dismissible = new WeakSet<Connection>();
   let port = 0;
   const options = {
+    execute,
     service,
     access,
     onEviction,
     onError,
     cursors: new Cursors(),
-    increments: new Increments(onError),
+    increments: new Increments({ execute, service }, onError),
     scheduler: new Scheduler(),
     memory: new MemoryBudget(memoryLimit),
     get port() {

@@ -1,0 +1,119 @@
+/**
+ * The one path from a client protocol to the counters. HTTP and Redis each turn bytes into a `Request`, pass it to
+ * `execute`, and turn the `Result` into bytes. Metrics and quotas wrap `execute`.
+ */
+import type { Address } from '../cluster/configuration.ts';
+import type { KeyedReply } from '../counter/keyed-origin.ts';
+import type { Key } from '../counter/keys.ts';
+import type { Operation, Value } from '../counter/operation.ts';
+import type { OperationReply } from '../counter/operation-batcher.ts';
+import type { CounterState } from '../counter/state.ts';
+import type { Vote } from '../paxos/ballot.ts';
+
+/** Calls `done` exactly once, possibly before it returns. A promise per request would be measurably slower. */
+export type Execute = <R extends Request>(request: R, done: (result: Result<R['type']>) => void) => void;
+
+export type Request = CounterRequest | PageRequest;
+
+export type CounterRequest =
+  | WriteRequest
+  /** Returns the latest value that this node knows to be chosen, without contacting other nodes. */
+  | { readonly type: 'local read'; readonly counter: string }
+  /** Returns the latest value in the cluster. With `all`, it waits for every node instead of a majority. */
+  | { readonly type: 'linearizable read'; readonly counter: string; readonly all: boolean };
+
+export type WriteRequest =
+  /** Adds a non-negative amount. If no majority commits it in time, this node records it and commits it later. */
+  | { readonly type: 'sum'; readonly counter: string; readonly amount: bigint }
+  /**
+   * Applies 1 to OPERATIONS_PER_BATCH operations in order, all or none. One that is rejected by its own bounds or
+   * conditions doesn't stop the others, as in a Redis transaction.
+   */
+  | {
+      readonly type: 'operations';
+      readonly counter: string;
+      readonly operations: readonly Operation[];
+      /** Makes a request with a single operation safe to retry. */
+      readonly key: Key | null;
+      /** How many client commands were merged into each operation, for metrics. Defaults to 1. */
+      readonly merged?: number;
+    };
+
+/** Reads up to `limit` counters in byte order of their names, each one linearizably. */
+export interface PageRequest {
+  readonly type: 'page';
+  /** The page starts after this name, or at the first counter if it is null. */
+  readonly after: string | null;
+  readonly limit: number;
+  /** Reads this node's disk instead, which works without a majority. */
+  readonly isLocal: boolean;
+}
+
+/** The result of a request of type `T`. */
+export type Result<T extends Request['type'] = Request['type']> =
+  | {
+      sum: Counted | Recorded | Unknown;
+      operations: Applied | Unknown;
+      'local read': Read | Unknown;
+      'linearizable read': Read | Unknown;
+      page: Page;
+    }[T]
+  | Unavailable;
+
+export type CounterResult = Result<CounterRequest['type']>;
+
+/** The sum is committed. `value` is the counter's value right after it. */
+interface Counted {
+  readonly type: 'counted';
+  readonly value: bigint;
+  readonly slot: number;
+}
+
+/** The sum is durable on this node, and will be counted exactly once when a majority is reachable. */
+interface Recorded {
+  readonly type: 'recorded';
+}
+
+/** The operations are committed. There is one reply for each, in order. */
+interface Applied {
+  readonly type: 'applied';
+  readonly replies: readonly AppliedReply[];
+}
+
+/** The result of one committed operation, which may be a rejection. */
+export type AppliedReply = Extract<OperationReply | KeyedReply, { readonly type: 'applied' | 'keyed' }>;
+
+export interface Read {
+  readonly type: 'read';
+  /** Null if the counter was never written. */
+  readonly vote: Vote<CounterState> | null;
+  /** The time at which to evaluate the TTL in `vote`, in milliseconds since 1970. Never use a later one. */
+  readonly time: number;
+  /** The nodes that did not respond to a linearizable read. They may hold recorded sums that the value lacks. */
+  readonly unheard: readonly Address[];
+}
+
+export interface Page {
+  readonly type: 'page';
+  /** Deleted and expired counters are left out. */
+  readonly values: readonly (readonly [counter: string, value: Value])[];
+  /** The `after` of the next page, or null if this is the last one. */
+  readonly next: string | null;
+  /** The approximate number of counters on this node. */
+  readonly size: number;
+  readonly unheard: readonly Address[];
+}
+
+/** The request takes effect once or not at all, possibly later. */
+export interface Unknown {
+  readonly type: 'unknown';
+  readonly reason?: string;
+}
+
+/** Nothing was changed, and nothing will be. */
+export interface Unavailable {
+  readonly type: 'unavailable';
+  readonly reason: string;
+  /** The cause is that this node is not part of a majority, so the client should move to another node. */
+  readonly isIsolated?: true;
+}
