@@ -1,5 +1,5 @@
-// Bundles the service into dist/: the launcher quorate.mjs, the program, lmdb's native addon, and the licences of all
-// packages. They run anywhere that has a Node, without node_modules.
+// Bundles Quorate into dist/: the launcher quorate.mjs, the program, LMDB's native addon, and the licenses of all
+// bundled packages. The result needs only Node.js, not node_modules.
 
 import { globSync, readFileSync } from 'node:fs';
 import { createRequire, stripTypeScriptTypes } from 'node:module';
@@ -9,14 +9,14 @@ import commonjs from '@rollup/plugin-commonjs';
 import json from '@rollup/plugin-json';
 import nodeResolve from '@rollup/plugin-node-resolve';
 
-// The very function that Node applies when it runs the sources, so the bundle cannot differ from them.
+// Node.js uses the same function to run the sources, so the bundle cannot behave differently.
 const typescript = {
   name: 'strip-types',
   transform: (code, id) => (id.endsWith('.ts') ? { code: stripTypeScriptTypes(code), map: null } : null),
 };
 
-// What a module reads as `new URL('./page.html', import.meta.url)` comes along, in the directory assets. Browsers get
-// TypeScript without its types.
+// Copies each file that a module references as `new URL('./page.html', import.meta.url)` into assets/. TypeScript files
+// are meant for browsers, so their types are stripped.
 const filesBeside = {
   name: 'files-beside',
   transform(code, id) {
@@ -33,7 +33,8 @@ const filesBeside = {
   },
 };
 
-// Importing node:http reads all its exports, and for one of them Node.js 26 loads its whole fetch, which no node uses.
+// Importing node:http evaluates all its exports, one of which makes Node.js 26 load its entire fetch implementation.
+// Quorate does not use it.
 const httpWithoutFetch = {
   name: 'http-without-fetch',
   resolveId: (source) =>
@@ -41,12 +42,12 @@ const httpWithoutFetch = {
   load: (id) => (id === '\0http' ? "export default process.getBuiltinModule('node:http');" : null),
 };
 
-// N-API builds work with every version of Node, and only Linux tells the C library in the name.
+// N-API builds work with every Node.js version. Only the Linux builds have the C library in their name.
 const addonOf = (platform, arch) =>
   `@lmdb/lmdb-${platform}-${arch}/node.napi${platform === 'linux' ? '.glibc' : ''}.node`;
 
-// lmdb looks its addon up in node_modules at run time. In the bundle that becomes a plain require of the file beside it.
-// The npm package lacks that file, and takes the one that npm has installed for the machine.
+// lmdb locates its addon in node_modules at run time. The bundle requires the copy next to it instead. The npm package
+// has no such copy, and falls back to the one that npm installed for the platform.
 const lmdbAddon = {
   name: 'lmdb-addon',
   resolveId: (source) => (source === 'node-gyp-build-optional-packages' ? `\0${source}` : null),
@@ -72,7 +73,7 @@ const lmdbAddon = {
   },
 };
 
-// Those of native code within packages too.
+// Collects the licenses of all bundled packages, including those of the native code inside them.
 const licences = {
   name: 'licences',
   generateBundle(_, bundle) {
@@ -95,8 +96,8 @@ export default {
     entryFileNames: '[name].mjs',
     chunkFileNames: '[name].mjs',
     assetFileNames: 'assets/[name][extname]',
-    // The launcher is by itself, since an old Node that shall say what it needs cannot even parse the rest. What makes
-    // certificates is, too: loading it takes as long as all the rest.
+    // The launcher is a separate chunk so that an old Node.js, which cannot parse the rest, can still print the version
+    // error. So is certificate generation, which takes as long to load as everything else combined.
     manualChunks(id) {
       if (id.endsWith('/src/quorate.mjs')) return null;
       const isOfCertificates =
@@ -115,7 +116,8 @@ export default {
     licences,
   ],
   onwarn(warning, warn) {
-    // What packages do inside (eval, circles, odd comments) is theirs to mend; all that concerns our files is shown.
+    // Ignore warnings about the internals of packages (eval, circular imports, odd comments), but show all about our
+    // files.
     const files = [warning.id ?? [], warning.ids ?? []].flat();
     if (files.length > 0 && files.every((file) => file.includes('node_modules'))) return;
     warn(warning);

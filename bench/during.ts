@@ -1,4 +1,4 @@
-/** Stops every started program: after its use, or when this process is interrupted. */
+/** Makes sure that every process and directory is cleaned up after use, or when this process is interrupted. */
 import { existsSync, statfsSync } from 'node:fs';
 import { chmod, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,10 @@ export class NotStarted extends Error {
   override readonly name = 'NotStarted';
 }
 
-/** Runs `use`, then stops the program. After an interrupt, a program that is still starting is stopped once it runs. */
+/**
+ * Runs `use` with the resource, then stops it. After an interrupt, a resource that is still starting is stopped once it
+ * is up.
+ */
 export async function during<R, T>(
   starting: Promise<R>,
   stop: (resource: R) => unknown,
@@ -27,7 +30,7 @@ export async function during<R, T>(
   stops.add(stopOnce);
   try {
     const resource = await starting.catch((cause: unknown) => {
-      throw cause instanceof NotStarted ? cause : new NotStarted('it does not start', { cause });
+      throw cause instanceof NotStarted ? cause : new NotStarted('failed to start', { cause });
     });
     return await use(resource);
   } finally {
@@ -36,14 +39,14 @@ export async function during<R, T>(
   }
 }
 
-/** Stops all programs, the latest first. */
+/** Stops all resources, newest first. */
 export async function stopAll(): Promise<void> {
   for (const stop of [...stops].reverse()) await stop().catch(() => {});
 }
 
 let ending: AbortController | null = null;
 
-/** Signals an interrupt of this process to `use`, which then ends in order with its results so far. */
+/** Passes interrupts to `use` as an abort signal, so that it can finish gracefully with partial results. */
 export async function endingEarly<T>(use: (interrupted: AbortSignal) => Promise<T>): Promise<T> {
   ending = new AbortController();
   try {
@@ -53,30 +56,30 @@ export async function endingEarly<T>(use: (interrupted: AbortSignal) => Promise<
   }
 }
 
-/** Signals the interrupt. Returns false if no running bench can end in order, or it was signalled before. */
+/** Aborts the running `interruptible` call. Returns false if there is none, or it was already aborted. */
 export function endEarly(): boolean {
   if (ending === null || ending.signal.aborted) return false;
   ending.abort();
   return true;
 }
 
-/** The `statfs` types of file systems in memory: tmpfs and ramfs. */
+/** The `statfs` types of the in-memory file systems tmpfs and ramfs. */
 const IN_MEMORY = [0x01021994, 0x858458f6];
 
 export class NoDisk extends Error {
   override readonly name = 'NoDisk';
 }
 
-/** Refuses a file system in memory: there, durability `disk` would seem to cost nothing. */
+/** Rejects an in-memory file system, on which durability `disk` would appear to be free. */
 export function demandDisk(directory = tmpdir(), type = statfsSync(directory).type): void {
   if (!IN_MEMORY.includes(type)) return;
-  const wanted = 'durability disk needs a directory on a disk: TMPDIR=DIRECTORY npm run bench …';
-  throw new NoDisk(`${directory} is in memory, where a flush costs nothing; ${wanted}`);
+  const wanted = 'durability disk requires a real disk: TMPDIR=DIRECTORY npm run bench …';
+  throw new NoDisk(`${directory} is in memory, where flushes are free; ${wanted}`);
 }
 
 const PREFIX = 'quorate-bench-';
 
-/** Runs `use` with one directory for all temporary files of this process, and removes it afterwards. */
+/** Points TMPDIR at a new directory while `use` runs, and removes it afterward. */
 export async function temporary<T>(use: () => Promise<T>): Promise<T> {
   await removeLeftovers();
   const parent = tmpdir();
@@ -85,14 +88,14 @@ export async function temporary<T>(use: () => Promise<T>): Promise<T> {
     await rm(directory, { recursive: true, force: true, maxRetries: 5 });
   };
   return during(mkdtemp(join(parent, `${PREFIX}${process.pid}-`)), remove, async (directory) => {
-    // Some servers do not run as root, and have to get through to their data.
+    // Some servers drop root privileges, and must still be able to reach their data.
     await chmod(directory, 0o711);
     process.env.TMPDIR = directory;
     return use();
   });
 }
 
-/** Removes the temporary directories of processes that were killed. */
+/** Removes the temporary directories that killed runs have left behind. */
 async function removeLeftovers(): Promise<void> {
   for (const name of await readdir(tmpdir())) {
     const pid = name.startsWith(PREFIX) ? name.slice(PREFIX.length).split('-')[0] : undefined;

@@ -10,7 +10,10 @@ import { Report } from './report/report.ts';
 
 const INTERRUPTED = 130;
 const USAGE = 2;
-/** Milliseconds in which two signals count as one: npm passes on a signal that the terminal has sent already. */
+/**
+ * Two signals within this many milliseconds count as one, because npm forwards the signal that the terminal already
+ * sent.
+ */
 const TOGETHER_MS = 1_000;
 
 interface Options extends Omit<Settings, 'durabilities' | 'isBrief' | 'isTraced' | 'seconds'> {
@@ -26,33 +29,49 @@ const names = benches.map(({ name }) => name);
 const list = benches.map(({ name, goal }) => `  ${name.padEnd(12)}${goal}`).join('\n');
 
 const program = new Command('bench')
-  .description('Puts load on a cluster of real processes, and measures it beside what bounds it.')
+  .description('Benchmark a cluster of real processes against baselines measured in the same run.')
   .argument(
     '[command...]',
-    'what to measure; all: everything but soak',
+    'benchmarks to run; "all" runs everything except soak',
     named(names, { all: names.filter((name) => name !== 'soak') }),
   )
-  .option('--seconds <count>', 'of each measurement; else as each command has it', number(0.1, 1_000_000))
-  .option('--hours <count>', 'the same in hours, for soak', number(0.001, 10_000))
-  .option('--run-in <seconds>', 'under load, after each start of what is measured', number(0, 3_600), 15)
-  .option('--warm-up <seconds>', 'before each measurement', number(0, 3_600), 1)
-  .option('--seed <number>', 'of the choice of counters', integer(0, 1_000_000), 1)
-  .option('--nodes <count>', 'of the cluster', integer(1, 128), 3)
-  .addOption(
-    new Option('--durability <kind>', 'of the nodes').choices(['disk', 'process', 'both']).default('both'),
+  .option(
+    '--seconds <count>',
+    'duration of each measurement (default: depends on the benchmark)',
+    number(0.1, 1_000_000),
   )
-  .option('--brief', 'leaves out what is not needed for the bars', false)
-  .option('--limit <counters>', 'at which scale ends', integer(10, 10_000_000), 1_000_000)
-  .option('--rate <count>', 'operations a second of soak, a tenth of them reads', integer(1, 100_000), 500)
-  .option('--against <commit>', 'that pairs compares this code with', 'HEAD')
-  .option('--traced', 'holds what the nodes did and told against the specification; slow', false)
+  .option('--hours <count>', 'the same in hours, for soak', number(0.001, 10_000))
+  .option(
+    '--run-in <seconds>',
+    'load applied to each freshly started server before measuring',
+    number(0, 3_600),
+    15,
+  )
+  .option('--warm-up <seconds>', 'warm-up before each measurement', number(0, 3_600), 1)
+  .option('--seed <number>', 'seed for choosing counters', integer(0, 1_000_000), 1)
+  .option('--nodes <count>', 'cluster size', integer(1, 128), 3)
   .addOption(
-    new Option('--results <directory>', 'gets the results').default(
+    new Option('--durability <kind>', 'durability setting of the nodes')
+      .choices(['disk', 'process', 'both'])
+      .default('both'),
+  )
+  .option('--brief', 'run only what the targets need', false)
+  .option(
+    '--limit <counters>',
+    'maximum number of counters for scale and join',
+    integer(10, 10_000_000),
+    1_000_000,
+  )
+  .option('--rate <count>', 'operations per second for soak, 10% of them reads', integer(1, 100_000), 500)
+  .option('--against <commit>', 'commit that pairs compares this code against', 'HEAD')
+  .option('--traced', 'check traces and responses against the specification (slow)', false)
+  .addOption(
+    new Option('--results <directory>', 'where to write the results').default(
       join(import.meta.dirname, 'results'),
       'bench/results',
     ),
   )
-  .addHelpText('after', `\nCommands:\n${list}\n\nWithout a command: latency and throughput, in brief.`)
+  .addHelpText('after', `\nCommands:\n${list}\n\nThe default is latency and throughput with --brief.`)
   .exitOverride();
 
 let interruptedAt = Number.NEGATIVE_INFINITY;
@@ -63,7 +82,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     const isSame = now - interruptedAt < TOGETHER_MS;
     interruptedAt = now;
     if (isSame) return;
-    if (endEarly()) console.error('Ending early. The verdict follows; a second signal ends without it.');
+    if (endEarly())
+      console.error('Stopping early to print the verdict. Interrupt again to exit immediately.');
     else void stopAll().finally(() => process.exit(INTERRUPTED));
   });
 }
@@ -84,7 +104,7 @@ async function main(): Promise<number> {
   const impossible = chosen.find(({ nodes = options.nodes }) => nodes !== options.nodes);
   if (impossible !== undefined) {
     const { name, nodes } = impossible;
-    console.error(`error: ${name} runs with --nodes ${nodes} only, not ${options.nodes}`);
+    console.error(`error: ${name} requires --nodes ${nodes}, not ${options.nodes}`);
     return USAGE;
   }
   try {

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# curl sends a POST twice, though nobody told it to retry, and reports no error.
+# curl sends a POST twice without being asked to retry, and reports no error.
 #
-# One would guess: curl repeats a POST only with --retry. Without it, a connection that breaks is an error.
-# What happens: this holds for a new connection only. If curl uses a connection again, and the server closes
-# it without an answer, curl sends the POST once more on a new connection. Its exit code is 0.
-# Seen with curl 8.23.0. Programs that use libcurl do the same.
-# Why it matters: the server may have done the work before it closed the connection, for example at a restart.
-# Then an order is placed twice, or a counter is one too high, and the client shows no trace of it.
+# Expected: curl retries a POST only with --retry. Without it, a broken connection is an error.
+# Actual: that holds only for a new connection. If curl reuses a connection and the server closes it without responding,
+# curl resends the POST on a new connection and exits with 0.
+# Seen with curl 8.23.0. Programs that use libcurl behave the same way.
+# Why it matters: the server may have done the work before it closed the connection, for example during a restart. An
+# order is then placed twice or a counter is off by one, and the client sees no sign of it.
 set -euo pipefail
 
 dir=$(mktemp -d)
@@ -24,19 +24,19 @@ const run = promisify(execFile)
 let orders = 0
 const server = createServer((request, response) => {
   orders += 1
-  // The second order is carried out, but its answer gets lost.
+  // The second order is processed, but its response is lost.
   if (orders === 2) request.socket.destroy()
   else response.end(`order ${orders} is placed\n`)
 })
 await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
 const url = `http://127.0.0.1:${server.address().port}/orders`
 
-// An exit code other than 0 would end this program with an error.
+// This throws if curl exits with a nonzero code.
 const { stdout } = await run('env/bin/curl', ['--silent', '--show-error', '--request', 'POST', url, url])
 server.close()
 server.closeAllConnections()
 
-console.log(`${stdout}curl was asked for 2 orders, and ended without an error. The server placed ${orders}.`)
+console.log(`${stdout}curl sent 2 orders and exited without an error. The server placed ${orders}.`)
 if (orders !== 3) throw new Error('This has changed: curl no longer sends the POST again.')
 JS
 NO_PROXY='*' node count.mjs

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Behind HAProxy, a POST runs twice when the server dies mid-request, although nobody is configured to retry.
+# Behind HAProxy, a POST runs twice when the server dies mid-request, even though nothing is configured to retry.
 #
 # Expected: when a server closes its connection without responding, HAProxy returns 502. With `retry-on none`,
 # `http-reuse never` and `option http-server-close`, no stale connection is involved and nothing is resent.

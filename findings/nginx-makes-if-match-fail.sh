@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Behind nginx with gzip, a change that a browser guards with If-Match is always refused.
+# Behind nginx with gzip, a browser's conditional write with If-Match is always rejected.
 #
-# One would guess: nginx hands on the ETag of the server as it is. A client sends it back in If-Match, and the
-# change goes through, unless somebody else was faster.
-# What happens: when nginx compresses an answer, it turns the ETag "7" into W/"7". If-Match must refuse each
-# tag that starts with W/ (RFC 9110), so the server answers 412 for ever.
+# Expected: nginx passes the server's ETag through unchanged. The client sends it back in If-Match, and the write
+# succeeds unless another client wrote first.
+# Actual: when nginx compresses a response, it turns the ETag "7" into W/"7". A weak ETag never satisfies If-Match (RFC
+# 9110), so the server returns 412 forever.
 # Seen with nginx 1.31.1.
-# Why it matters: it works with curl, which doesn't ask for compression. In a browser it fails as if somebody
-# else had changed the document, and trying again never helps.
+# Why it matters: it works with curl, which doesn't request compression. In a browser it fails as if someone else had
+# changed the document, and retrying never helps.
 set -euo pipefail
 
 dir=$(mktemp -d)
@@ -61,12 +61,12 @@ const send = (method, headers) =>
 const change = async (accepted) => {
   const { headers } = await send('GET', { 'accept-encoding': accepted })
   const { statusCode } = await send('PUT', { 'accept-encoding': accepted, 'if-match': headers.etag })
-  console.log(`Accept-Encoding: ${accepted}: the ETag is ${headers.etag}, and the change gets ${statusCode}`)
+  console.log(`Accept-Encoding: ${accepted}: the ETag is ${headers.etag}, and the write gets ${statusCode}`)
   return statusCode
 }
 const seen = [await change('identity'), await change('gzip')]
 server.close()
 server.closeAllConnections()
-if (seen.join() !== '200,412') throw new Error('This has changed: 200 and 412 were expected.')
+if (seen.join() !== '200,412') throw new Error('This has changed: expected 200 and 412.')
 JS
 node change.mjs

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# tls.createServer of Node.js silently ignores the option allowPartialTrustChain.
+# In Node.js, tls.createServer silently ignores the option allowPartialTrustChain.
 #
 # Expected: the manual says that createServer takes any option of tls.createSecureContext, so a server that trusts
 # an intermediate CA accepts the client certificates that this CA issued.

@@ -1,14 +1,12 @@
 #!/usr/bin/env bash
-# Prometheus loses hits that OpenTelemetry counted, if a label is a number in one place and a text in another.
+# Prometheus loses counts from OpenTelemetry if a label is a number in one place and a string in another.
 #
-# One would guess: { status: 200 } and { status: '200' } count together, since a label of Prometheus is always
-# a text.
-# What happens: OpenTelemetry keeps two counts, and writes two lines with the same labels. Prometheus keeps
-# the first line and drops the second. It reports the target as healthy.
-# Seen with @opentelemetry/sdk-metrics 2.12.1, @opentelemetry/exporter-prometheus 0.223.2 and Prometheus
-# 2.34.0.
-# Why it matters: one part of a program has the status as a number, another one as a text. Which count is lost
-# depends on which came first after the start. So a restart can change the picture, and no message tells why.
+# Expected: { status: 200 } and { status: '200' } are the same series, since Prometheus labels are always strings.
+# Actual: OpenTelemetry keeps two counts, and exports two lines with identical labels. Prometheus keeps the first, drops
+# the second, and reports the target as healthy.
+# Seen with @opentelemetry/sdk-metrics 2.12.1, @opentelemetry/exporter-prometheus 0.223.2 and Prometheus 2.34.0.
+# Why it matters: different parts of a program easily use different types for a status. Which count is lost depends on
+# which was recorded first, so a restart can change the graphs without any error.
 set -euo pipefail
 
 dir=$(mktemp -d)
@@ -60,11 +58,11 @@ for (let tries = 0; tries < 60 && sum === undefined; tries += 1) {
   await sleep(500)
   sum = await query('sum(hits_total)').catch(() => undefined)
 }
-console.log(`75 hits were counted. Prometheus knows of ${sum}, and says up = ${await query('up')}.`)
+console.log(`75 hits were counted. Prometheus reports ${sum}, with up = ${await query('up')}.`)
 prometheus.kill()
 await once(prometheus, 'exit')
 metrics.close()
 metrics.closeAllConnections()
-if (sum !== '5') throw new Error('This has changed: a sum of 5 was expected.')
+if (sum !== '5') throw new Error('This has changed: expected a sum of 5.')
 JS
 NO_PROXY='*' node count.mjs

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# A gauge of OpenTelemetry for Node.js goes on to report things that no longer exist.
+# An OpenTelemetry gauge for Node.js keeps reporting series that no longer exist.
 #
-# One would guess: an observable gauge reports what its callback names at that moment, and nothing else. The
-# specification of OpenTelemetry asks for that too.
-# What happens: each thing that the callback ever named stays in the output until the process ends, with its
-# last value.
+# Expected: an observable gauge reports only what its callback observes in the current collection, as the OpenTelemetry
+# specification requires.
+# Actual: every series that the callback ever observed stays in the output, with its last value, until the process
+# exits.
 # Seen with @opentelemetry/sdk-metrics 2.12.1 and @opentelemetry/exporter-prometheus 0.223.2.
-# Why it matters: a server that was removed still seems to be there. An alert on it never ends, sums over all
-# servers are too high, and the output grows with each new name.
+# Why it matters: a removed server still appears to exist. Its alerts never resolve, sums across servers are too high,
+# and the output grows with every new name.
 set -euo pipefail
 
 dir=$(mktemp -d)

@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# PostgreSQL hands out a number of a sequence twice, though the first caller had committed.
+# PostgreSQL returns the same sequence value twice, even though the first caller committed.
 #
-# One would guess: a sudden stop leaves gaps in a sequence, but a number from a committed transaction never
-# comes again. The manual advises a commit before a number is used outside the database.
-# What happens: one record in the log covers a batch of numbers. If a transaction that is still open has written
-# that record, other callers write nothing, and their commit flushes nothing. After an immediate stop, the
-# sequence goes back to before the batch. Without the open transaction, it only leaves a gap.
+# Expected: a crash leaves gaps in a sequence, but never repeats a value from a committed transaction. The manual
+# recommends committing before a value is used outside the database.
+# Actual: one WAL record covers a batch of values. If a transaction that is still open wrote that record, other callers
+# write nothing, so their commits flush nothing. After an immediate shutdown, the sequence goes back to before the
+# batch. Without the open transaction, there is only a gap.
 # Seen with PostgreSQL 18.6, with fsync and synchronous_commit on.
-# Why it matters: a service that takes only its invoice numbers from the database gives two invoices one number.
-# It takes a second client and a stop at the wrong moment, so tests do not show it.
+# Why it matters: a service that uses the database only for invoice numbers can give two invoices the same number. It
+# takes a second client and a crash at the wrong moment, so tests don't catch it.
 set -euo pipefail
 
 dir=$(mktemp -d)
@@ -27,7 +27,7 @@ chown "$(owner id -u)" db
 owner env/bin/initdb --no-sync --auth trust -U shop db/data >init.log
 server start
 
-# The writers in the background would flush the log sooner or later. These settings keep that moment away.
+# Background writers would eventually flush the WAL. These settings postpone that.
 sql -c "ALTER SYSTEM SET wal_writer_delay = '10s'" -c "ALTER SYSTEM SET bgwriter_delay = '10s'" \
   -c 'CREATE SEQUENCE alone' -c 'CREATE SEQUENCE shared'
 server restart
@@ -42,7 +42,7 @@ server restart -m immediate
 alone_after=$(take alone)
 shared_after="$(take shared) $(take shared) $(take shared)"
 
-echo "One client:  committed $alone. After the stop: $alone_after."
-echo "Two clients: one holds $open in an open transaction, the other committed $shared. After the stop: $shared_after."
+echo "One client:  committed $alone. After the crash: $alone_after."
+echo "Two clients: one holds $open in an open transaction, the other committed $shared. After the crash: $shared_after."
 [ "$alone, $alone_after, $shared, $shared_after" = '1, 34, 2 3, 1 2 3' ] ||
-  { echo "This has changed: 2 and 3 were expected twice."; exit 1; }
+  { echo "This has changed: expected 2 and 3 in both cases."; exit 1; }

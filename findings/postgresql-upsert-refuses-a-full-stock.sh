@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# PostgreSQL refuses to take 3 from a stock of 10, because a stock must not be negative.
+# PostgreSQL rejects taking 3 from a stock of 10, on the grounds that the stock must not be negative.
 #
-# One would guess: in INSERT ... ON CONFLICT DO UPDATE, a CHECK judges the row that is stored in the end.
-# What happens: it first judges the row that would have been inserted, also if the key exists and that row is
-# never stored. So the usual statement for "add this amount" fails for each negative amount. MERGE takes it.
+# Expected: in INSERT ... ON CONFLICT DO UPDATE, a CHECK constraint applies to the row that is finally stored.
+# Actual: it is first applied to the row that would have been inserted, even if the key exists and that row is never
+# stored. The usual "add this amount" upsert therefore fails for every negative amount. MERGE works.
 # Seen with PostgreSQL 18.6.
-# Why it matters: the error is the same as for a stock that is really too small, with the same code and the same
-# constraint. A program that reads it as "sold out" turns each customer away from a full shelf.
+# Why it matters: the error has the same code and constraint name as for a stock that really is too small. A program
+# that treats it as "sold out" turns every customer away from a full shelf.
 set -euo pipefail
 
 dir=$(mktemp -d)
@@ -43,4 +43,4 @@ MERGE adds -3: $(merge -3)
 MERGE adds -8: $(merge -8)"
 echo "$seen"
 [ "$(awk '{ print $NF }' <<<"$seen" | xargs)" = '4 10 23514 7 23514' ] ||
-  { echo "This has changed: ON CONFLICT was expected to refuse -3."; exit 1; }
+  { echo "This has changed: expected ON CONFLICT to reject -3."; exit 1; }

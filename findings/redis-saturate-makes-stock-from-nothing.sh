@@ -1,14 +1,13 @@
 #!/usr/bin/env bash
-# In Redis, taking from a stock with INCREX and SATURATE can make the stock larger.
+# In Redis, decrementing a stock with INCREX and SATURATE can increase it.
 #
-# One would guess: BYINT -1 LBOUND 10 SATURATE takes what there is above 10, so one item or none.
-# What happens: Redis moves the result to the bound, also if the counter was beyond it before. A stock of 3
-# becomes 10, and a key that did not exist becomes 10 too. In the same way an increment lowers a counter that
-# is above UBOUND.
+# Expected: BYINT -1 LBOUND 10 SATURATE takes only what is above 10, so either one item or none.
+# Actual: Redis clamps the result to the bound, even if the counter was already beyond it. A stock of 3 becomes 10, and
+# so does a missing key. Likewise, an increment lowers a counter that is above UBOUND.
 # Seen with Redis 8.8.0.
-# Why it matters: callers often have different bounds. If the shop must leave 10 items for the service desk, and
-# the desk has used 7 of them, the next order in the shop makes 7 items out of nothing. The only trace is the
-# sign of the second number in the answer.
+# Why it matters: different callers often use different bounds. If the shop must leave 10 items for the service desk,
+# and the desk has used 7 of them, the next shop order creates 7 items out of nothing. The only clue is the sign of the
+# second number in the reply.
 set -euo pipefail
 
 dir=$(mktemp -d)
@@ -27,8 +26,8 @@ redis set stock 10 >/dev/null
 desk=$(redis increx stock byint -7 lbound 0 saturate)
 shop=$(redis increx stock byint -1 lbound 10 saturate)
 unknown=$(redis increx never-stocked byint -1 lbound 10 saturate)
-echo "The stock is 10. Each answer is the new stock, and the change."
+echo "The stock is 10. Each reply is the new stock and the delta."
 echo "The desk takes 7, down to 0:                    $desk"
 echo "The shop takes 1, down to 10:                   $shop"
 echo "The shop takes 1 of an item that never existed: $unknown"
-[ "$desk $shop $unknown" = '3,-7 10,7 10,10' ] || { echo "This has changed: the stock was expected to grow."; exit 1; }
+[ "$desk $shop $unknown" = '3,-7 10,7 10,10' ] || { echo "This has changed: expected the stock to grow."; exit 1; }

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# A script in Redis that makes a name from a counter overwrites its own data once the counter has 15 digits.
+# A Redis script that builds key names from a counter overwrites its own data once the counter has 15 digits.
 #
-# One would guess: 'order-' .. id is exact as long as the number is, so up to 2^53, which has 16 digits.
-# What happens: joined to a text, a number keeps only 14 digits. So ten orders in a row share one or two
-# names. The same number is exact when the script returns it, or hands it to a command by itself.
+# Expected: 'order-' .. id is exact whenever the number is, which is up to 2^53 (16 digits).
+# Actual: concatenation keeps only 14 significant digits, so ten consecutive orders share one or two keys. The same
+# number is exact when the script returns it or passes it directly to a command.
 # Seen with Redis 8.8.0.
-# Why it matters: numbers that start with the date, or count microseconds, have 15 or 16 digits from the first
-# day. No command reports an error, and 8 of 10 orders are gone. To avoid it, write string.format('%d', id).
+# Why it matters: IDs that start with the date or count microseconds have 15 or 16 digits from day one. No command
+# reports an error, and 8 of 10 orders are lost. Use string.format('%d', id) instead.
 set -euo pipefail
 
 dir=$(mktemp -d)
@@ -21,7 +21,7 @@ server=$!
 redis() { env/bin/redis-cli -s "$dir/redis" "$@"; }
 for _ in $(seq 100); do redis ping >/dev/null 2>&1 && break; sleep 0.1; done
 
-# The date, and seven digits for the orders of that day.
+# The date, followed by a seven-digit order number.
 redis set last 202612230000000 >/dev/null
 for number in $(seq 10); do
   redis eval "local id = redis.call('INCR', KEYS[1])
@@ -31,4 +31,4 @@ done
 kept=$(redis --raw hkeys orders)
 echo "10 orders were stored. Redis has these:"
 echo "$kept"
-[ "$(wc -l <<<"$kept")" -eq 2 ] || { echo "This has changed: 2 orders were expected."; exit 1; }
+[ "$(wc -l <<<"$kept")" -eq 2 ] || { echo "This has changed: expected 2 orders."; exit 1; }

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Inside MULTI, the WAIT of Redis reports a replica that has not received the transaction.
+# Inside MULTI, Redis WAIT counts a replica that has not received the transaction.
 #
-# One would guess: WAIT cannot block inside a transaction. So it answers 0 or an error there, since no replica
-# can have the write yet.
-# What happens: WAIT counts the replicas that have what the connection wrote before the transaction. It answers
-# 1, although the only replica stands still. The same WAIT after EXEC answers 0.
+# Expected: WAIT cannot block inside a transaction, so it returns 0 or an error, since no replica can have the write
+# yet.
+# Actual: WAIT counts the replicas that have the connection's writes from before the transaction. It returns 1 even
+# though the only replica is paused. The same WAIT after EXEC returns 0.
 # Seen with Redis 8.8.0.
-# Why it matters: some clients wrap a pipeline in MULTI without being asked. A program that sends INCR and WAIT
-# together then checks the answer, finds it good, and confirms a count that a failover can lose.
+# Why it matters: some clients wrap pipelines in MULTI by default. A program that pipelines INCR and WAIT then sees a
+# success, and confirms a count that a failover can lose.
 set -euo pipefail
 
 dir=$(mktemp -d)
@@ -25,14 +25,14 @@ env/bin/redis-server --bind 127.0.0.1 --port "$port" --save '' --repl-diskless-s
 servers+=($!)
 env/bin/redis-server --port 0 --unixsocket "$dir/replica" --save '' --replicaof 127.0.0.1 "$port" >replica.log &
 servers+=($!)
-# Sends the commands on one connection, and prints the last answer.
+# Sends the commands on one connection, and prints the last reply.
 last() { printf '%s\n' "$@" | env/bin/redis-cli -p "$port" --csv 2>&1 | tail -n 1; }
 for _ in $(seq 100); do [ "$(last 'SET orders 0' 'WAIT 1 100')" = 1 ] && break; sleep 0.1; done
 
 kill -STOP "${servers[1]}"
 inside=$(last MULTI 'INCR orders' 'WAIT 1 500' EXEC)
 after=$(last MULTI 'INCR orders' EXEC 'WAIT 1 500')
-echo "The only replica stands still."
-echo "Replicas that have the increment, says WAIT before EXEC: ${inside#*,}"
-echo "Replicas that have the increment, says WAIT after EXEC:  $after"
-[ "$inside $after" = '1,1 0' ] || { echo "This has changed: 1 and 0 were expected."; exit 1; }
+echo "The only replica is paused."
+echo "Replicas reported by WAIT before EXEC: ${inside#*,}"
+echo "Replicas reported by WAIT after EXEC:  $after"
+[ "$inside $after" = '1,1 0' ] || { echo "This has changed: expected 1 and 0."; exit 1; }

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# In the SQLite of Node.js, a query gives other results with 3600 as a parameter than with 3600 in its text.
+# With node:sqlite, a query returns different results for 3600 as a parameter and 3600 as a literal.
 #
-# One would guess: a parameter does the same as the number in its place. The manual names INTEGER, too, for
-# numbers of JavaScript.
-# What happens: Node.js hands over each number as a REAL, also a whole one. So "at / ?" does not round down,
-# while "at / 3600" does. For the same reason 'user:' || ? gives "user:7.0".
+# Expected: a parameter behaves like the same literal. The manual lists INTEGER as one of the types for JavaScript
+# numbers.
+# Actual: Node.js binds every number as a REAL, even an integer. So "at / ?" does not truncate, while "at / 3600" does.
+# For the same reason, 'user:' || ? yields "user:7.0".
 # Seen with Node.js 26.15.1 (node:sqlite).
-# Why it matters: counts per hour fall apart into one group per event, without an error. It strikes those who
-# follow the usual advice to pass values as parameters. To avoid it, pass 3600n.
+# Why it matters: hourly counts silently fall apart into one group per event, and only for those who follow the usual
+# advice to use parameters. Pass 3600n instead.
 set -euo pipefail
 
 dir=$(mktemp -d)
@@ -27,7 +27,7 @@ const perHour = (divisor, ...values) =>
   database.prepare(`SELECT at / ${divisor} AS hour, count(*) AS hits FROM hits GROUP BY hour`).all(...values)
 const written = perHour('3600')
 const passed = perHour('?', 3600)
-console.log('Hits per hour, with 3600 in the text:')
+console.log('Hits per hour, with 3600 as a literal:')
 console.table(written)
 console.log('Hits per hour, with 3600 as a parameter:')
 console.table(passed)

@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# The npm package structured-headers writes some numbers in a form that no reader accepts, not even its own.
+# The npm package structured-headers serializes some numbers in a form that no parser accepts, not even its own.
 #
-# One would guess: it writes 59.9996 as 60.0, since the format (RFC 9651) keeps three decimals and wants at
-# least one.
-# What happens: it writes "60." with nothing after the point. A reader must then ignore the whole header. This
-# happens to each number that is less than 0.0005 away from a whole number, but is not whole.
+# Expected: 59.9996 is serialized as 60.0, since RFC 9651 keeps three decimal places and requires at least one.
+# Actual: it is serialized as "60." with no fractional digit, so a parser must ignore the whole header. This affects
+# every non-integer that is within 0.0005 of an integer.
 # Seen with structured-headers 2.1.0.
-# Why it matters: few measured values are like that, so tests pass. In production, about one answer in a
-# thousand loses the header, with all other values in it.
+# Why it matters: few measured values fall in that range, so tests pass. In production, about one response in a thousand
+# loses the header, along with all the other values in it.
 set -euo pipefail
 
 dir=$(mktemp -d)

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# In Node.js, values that pass through a long-lived Map end up in the old generation, although the Map was cleared.
+# In Node.js, values that pass through a long-lived Map are promoted to the old generation even after the Map is
+# cleared.
 #
-# One would guess: after `clear()` the values are young garbage, as they are after `map = new Map()`. To use one
-# Map again should be the cheaper way.
-# What happens: with `clear()`, the young collections keep the values and promote them. Only full collections
-# free them. With a new Map each time, next to nothing is promoted.
-# Seen with Node.js 26.10.0, on Linux x64.
-# Why it matters: a Map of the answers under way is an everyday pattern in servers. It costs full collections and
-# memory, and a heap snapshot shows no leak, because it begins with a full collection.
+# Expected: after `clear()`, the values are young garbage, just as after `map = new Map()`. Reusing a Map should be the
+# cheaper option.
+# Actual: with `clear()`, minor collections keep the values alive and promote them, so only a full collection frees
+# them. With a new Map each time, almost nothing is promoted.
+# Seen with Node.js 26.10.0 on Linux x64.
+# Why it matters: a Map of in-flight requests is a common pattern in servers. It costs full collections and memory, and
+# a heap snapshot shows no leak, because taking one triggers a full collection.
 set -euo pipefail
 
 dir=$(mktemp -d)
@@ -23,7 +24,7 @@ let answers = new Map()
 
 /** Megabytes that young collections have moved to the old generation. */
 function promoted(empty) {
-  // The Map is as old as one in a server that has run for a while.
+  // Promote the Map to the old generation, as in a long-running server.
   gc()
   gc()
   const profiler = new GCProfiler()

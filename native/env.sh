@@ -1,3 +1,3 @@
-# Node.js 26, which `npm ci` brings, needs libatomic.so.1, and slim images of Debian lack it. For scripts that run in the
-# folder above.
+# The Node.js 26 that `npm ci` installs needs libatomic.so.1, which slim Debian images lack. Source this file from the
+# repository root.
 export LD_LIBRARY_PATH="$PWD/native${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"

@@ -1,6 +1,6 @@
 /**
- * An archive with one folder that runs on Linux x64 with nothing installed: the bundled program, LMDB's addon, Node.js,
- * and the C library of this machine. The same sources on the same machine give the same bytes.
+ * Builds a self-contained archive for Linux x64: the bundled program, LMDB's addon, Node.js, and this machine's C
+ * library. The build is reproducible on the same machine.
  */
 import { randomUUID } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
@@ -13,30 +13,30 @@ import { type OutputAsset, type RollupOptions, rollup } from 'rollup';
 import { librariesOf, stripped } from './native.ts';
 
 export interface Entry {
-  /** In the folder. */
+  /** Relative to the archive's top-level directory. */
   readonly path: string;
   readonly content: Uint8Array | string;
   readonly executable?: boolean;
 }
 
 export interface Contents {
-  /** Its name. */
+  /** The name of the archive's top-level directory. */
   readonly folder: string;
-  /** What the program begins with, as a path in the repository. */
+  /** The entry point, relative to the repository root. */
   readonly input: string;
-  /** What it has beside the program: see `skeleton`. */
+  /** Files to include besides the program; see `skeleton`. */
   readonly files: readonly Entry[];
 }
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const SKELETON = join(root, 'challenge-skel/challenge');
-/** Tar wants a time; that of the build would be another each time. */
+/** A fixed modification time keeps the archive reproducible. */
 const MTIME = new Date('2026-01-01T00:00:00Z');
 
-/** `target` appears when it is complete, so several may build it at a time. */
+/** Writes `target` atomically, so concurrent builds are safe. */
 export async function buildArchive(target: string, { folder, input, files }: Contents): Promise<void> {
   if (process.platform !== 'linux' || process.arch !== 'x64') {
-    throw new Error(`the archive is built on Linux x64, this is ${process.platform} ${process.arch}`);
+    throw new Error(`the archive can only be built on Linux x64, not on ${process.platform} ${process.arch}`);
   }
   const parts = await Promise.all([files, program(input), native()]);
   const archive = await promisify(gzip)(await pack(folder, parts.flat()));
@@ -50,7 +50,7 @@ export async function buildArchive(target: string, { folder, input, files }: Con
   }
 }
 
-/** The launcher, the licences of GNU, and a README. */
+/** The launcher script, the GNU licenses and a README. */
 export async function skeleton(): Promise<Entry[]> {
   const found = await readdir(SKELETON, { recursive: true, withFileTypes: true });
   const files = found.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name));
@@ -64,8 +64,8 @@ export async function skeleton(): Promise<Entry[]> {
 }
 
 /**
- * Bundled as `npm run build` does it, but to CommonJS, which starts with a quarter less CPU: for an ES module Node.js
- * loads its own fetch, as one of the exports of node:http. With the licences of all of it.
+ * Bundles the program and its licenses as `npm run build` does, but as CommonJS. That starts with 25% less CPU, because
+ * importing node:http from an ES module loads Node's fetch implementation.
  */
 async function program(input: string): Promise<Entry[]> {
   const { default: config }: { default: RollupOptions } = await import(join(root, 'rollup.config.mjs'));
@@ -74,7 +74,7 @@ async function program(input: string): Promise<Entry[]> {
     file: 'quorate.cjs',
     format: 'cjs',
     assetFileNames: 'assets/[name][extname]',
-    // Whatever is imported late would else be a file of its own.
+    // Otherwise each dynamic import would become a separate file.
     inlineDynamicImports: true,
   });
   return [
@@ -124,7 +124,7 @@ async function pack(folder: string, entries: readonly Entry[]): Promise<Uint8Arr
   ]);
 }
 
-/** The directories above `path`, the highest first. */
+/** The ancestor directories of `path`, outermost first. */
 function ancestors(path: string): string[] {
   const above = dirname(path);
   return above === '.' ? [] : [...ancestors(above), above];

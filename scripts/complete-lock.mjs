@@ -1,14 +1,14 @@
-// Completes package-lock.json after a change of a dependency:
+// Completes package-lock.json after a dependency change:
 //
 //     npm install --save-exact some-package
 //     node scripts/complete-lock.mjs
 //     npm ci
 //
-// Why: rollup, Biome and msgpackr-extract name one optional package per platform. A registry mirror need not carry
-// those of platforms nobody there uses; `npm install` then silently leaves them out of the lock, and `npm ci` refuses
-// that lock ("Missing: … from lock file"). This adds a stub for each: its version, and its platform as its name tells
-// it, so that npm skips it on all others. It also drops download addresses, which may be a mirror's: without them npm
-// asks the registry it is set up for, and the integrity hashes still hold.
+// Rollup, Biome and msgpackr-extract declare one optional package per platform. A registry mirror may lack some of
+// them. `npm install` then silently omits those from the lock file, and `npm ci` rejects it ("Missing: … from lock
+// file"). This script adds a stub for each, with the version and the platform from its name, so that npm skips it on
+// other platforms. It also removes download URLs, which may point to a mirror. npm then uses its configured registry,
+// and still verifies the integrity hashes.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 
@@ -16,16 +16,16 @@ const LOCK = new URL('../package-lock.json', import.meta.url);
 
 const OS = ['android', 'darwin', 'freebsd', 'linux', 'openbsd', 'openharmony', 'win32'];
 const CPU = ['arm', 'arm64', 'ia32', 'loong64', 'ppc64', 'riscv64', 's390x', 'x64'];
-// Names say the ABI, npm says the C library; on Windows "gnu" is a compiler and no library at all.
+// Maps the ABI in a package name to npm's `libc` field. Linux only: on Windows, "gnu" names a compiler.
 const LIBC = { gnu: 'glibc', gnueabihf: 'glibc', musl: 'musl', musleabihf: 'musl' };
 
 function stub(name, version, parent) {
   const words = name.split('/').at(-1).split('-');
   const os = words.find((word) => OS.includes(word));
   const cpu = words.find((word) => CPU.includes(word));
-  // A stub without a platform would be installed everywhere: better no lock than that.
+  // A stub without a platform would be installed everywhere, so fail instead.
   if (!os || !cpu || !/^\d+\.\d+\.\d+$/.test(version))
-    throw new Error(`cannot tell the platform of ${name}@${version}`);
+    throw new Error(`cannot determine the platform of ${name}@${version}`);
   const libc = os === 'linux' ? words.flatMap((word) => LIBC[word] ?? []) : [];
   return {
     version,
@@ -44,13 +44,13 @@ for (const [path, parent] of Object.entries(lock.packages)) {
   for (const [name, version] of Object.entries(parent.optionalDependencies ?? {})) {
     const hoisted = `node_modules/${name}`;
     const known = lock.packages[`${path}/${hoisted}`] ?? lock.packages[hoisted];
-    // What npm found has a hash; a stub may be of the version before.
+    // Entries that npm resolved have a hash. A stub has none, and may be left over from the previous version.
     if (path === '' || known?.integrity || known?.version === version) continue;
     lock.packages[hoisted] = stub(name, version, parent);
     added.push(name);
   }
 }
-// npm's own order, so that its next run leaves no diff.
+// Sort the way npm does, so that its next run produces no diff.
 const byPath = ([a], [b]) => a.localeCompare(b, 'en');
 lock.packages = Object.fromEntries(Object.entries(lock.packages).sort(byPath));
 writeFileSync(LOCK, `${JSON.stringify(lock, null, 2)}\n`);

@@ -1,6 +1,6 @@
 /**
- * `npm run release`: makes dist/release with all that users install: the npm packages of Quorate and its client, the
- * archive for Linux x64, and their checksums. Twice from the same sources, on the same machine, they are the same bytes.
+ * `npm run release`: builds dist/release with the npm packages of Quorate and its client, the Linux x64 archive, and
+ * their checksums. The build is reproducible on the same machine.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -15,15 +15,15 @@ const client = join(root, 'client');
 const target = join(root, 'dist/release');
 const folder = `quorate-${manifest.version}-linux-x64`;
 
-const README = `Quorate ${manifest.version}: a replicated database of counters. This folder runs as it is on Linux on x86-64: it brings its own
+const README = `Quorate ${manifest.version}: a replicated counter database. This directory runs as is on x86-64 Linux, because it includes its own
 Node.js and C library.
 
-    bin/quorate cluster      three nodes on this machine, to try things out
-    bin/quorate start 1      one node; its data are in quorate-data/1
+    bin/quorate cluster      start a three-node demo cluster on this machine
+    bin/quorate start 1      start one node, with its data in quorate-data/1
     bin/quorate --help
 
-bin/quorate may be linked from a directory in PATH. quorate.service runs a node under systemd, and says how.
-The licences of all that is in here are in licences/.
+You can symlink bin/quorate into a directory on your PATH. To run a node under systemd, see quorate.service.
+The licenses of all included software are in licences/.
 `;
 
 const BACKUP_FILES = ['docs/backup.md', 'deploy/quorate-backup.service', 'deploy/quorate-backup.timer'];
@@ -32,7 +32,7 @@ function npm(directory: string, ...args: readonly string[]): void {
   execFileSync('npm', args, { cwd: directory, stdio: ['ignore', 'ignore', 'inherit'] });
 }
 
-/** What the archive has in common with that of the challenge has other names here. */
+/** The release archive reuses the challenge's skeleton, with the launcher renamed. */
 async function files(): Promise<Entry[]> {
   const shared = (await skeleton()).filter(({ path }) => path !== 'README');
   return [
@@ -46,14 +46,14 @@ async function files(): Promise<Entry[]> {
   ];
 }
 
-// npm packs files with the modes that they have.
+// npm packs files with their current modes.
 process.umask(0o022);
-// Nothing of an earlier build may come along.
+// Keep files from earlier builds out of the release.
 for (const directory of ['dist', 'client/dist'])
   await rm(join(root, directory), { recursive: true, force: true });
 await mkdir(target, { recursive: true });
 npm(root, 'run', 'build');
-// By its name, since .npmrc keeps npm from running it by itself.
+// Run it explicitly, because .npmrc disables lifecycle scripts.
 npm(client, 'run', 'prepack');
 for (const directory of [root, client]) npm(directory, 'pack', '--pack-destination', target);
 await buildArchive(join(target, `${folder}.tar.gz`), { folder, input: 'src/main.ts', files: await files() });

@@ -1,6 +1,6 @@
 /**
- * The programs that the tests run. `npm run unit` builds them once for all tests, which pays: a node of the bundle
- * starts with two thirds of the CPU. A test file that is run by itself takes the sources, and builds what it needs.
+ * The builds that the tests run. `npm test` builds once for all test files, because a bundled node starts with a third
+ * less CPU. A test file that is run on its own uses the sources, and builds whatever else it needs.
  */
 import { execFile, execFileSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -12,19 +12,19 @@ const dist = join(root, 'dist');
 const isBuilt = process.env.QUORATE_IS_BUILT === 'true';
 
 export const SOURCE_LAUNCHER = join(root, 'src/quorate.mjs');
-/** The program `quorate`. */
+/** The entry point of `quorate`. */
 export const LAUNCHER = isBuilt ? join(dist, 'quorate.mjs') : SOURCE_LAUNCHER;
 
-/** The directory of the bundle. */
+/** Returns the directory of the bundle, building it if necessary. */
 export function bundle(): string {
   if (!isBuilt) execFileSync('npm', ['run', 'build'], { cwd: root });
   return dist;
 }
 
-/** The artifact of the challenge is built on Linux x64 only. */
+/** The challenge tarball can only be built on Linux x64. */
 export const hasArtifact = process.platform === 'linux' && process.arch === 'x64';
 
-/** The path of the archive. */
+/** Returns the path of the challenge tarball, building it if necessary. */
 export async function artifact(): Promise<string> {
   const archive = join(dist, 'challenge.tar.gz');
   if (!isBuilt) await (await import('../scripts/challenge.ts')).buildChallenge(archive);

@@ -1,4 +1,4 @@
-/** The code of other commits, from the history of this repository. */
+/** Checks out other commits of this repository. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,11 +9,13 @@ export function hasCommit(commit: string): boolean {
   return spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status === 0;
 }
 
-/** Puts the files of `commit` into a new directory in `parent`, and returns it. They use the packages of this code. */
+/**
+ * Extracts `commit` into a new directory under `parent` and returns its path. It shares this checkout's node_modules.
+ */
 export function checkOut(commit: string, parent: string): string {
   const command = 'git archive --prefix code/ "$1" | tar -x -C "$2"';
   execFileSync('sh', ['-c', command, 'sh', commit, parent], { cwd: root });
-  // One level up, so that the code has a cache of its own in code/node_modules.
+  // Link one level up, so that the checkout gets its own compile cache in code/node_modules.
   symlinkSync(join(root, 'node_modules'), join(parent, 'node_modules'));
   return join(parent, 'code');
 }

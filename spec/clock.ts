@@ -1,4 +1,4 @@
-/** A cluster time that shows `now()`, and is synchronized until a test says otherwise. */
+/** A fake cluster clock that reads `now()`, and is synchronized unless a test changes that. */
 export function synchronizedClock(now: () => number = () => 0) {
   return {
     get now() {

@@ -7,10 +7,10 @@ const EPOCH = 1_700_000_000_000;
 const HOUR = 3_600_000;
 
 interface Machine {
-  /** Milliseconds by which its wall clock is ahead, and that its monotonic clock has missed. */
+  /** In milliseconds: how far the wall clock is ahead, and how much time the monotonic clock has missed. */
   error: number;
   missed: number;
-  /** Milliseconds that each message to it takes. */
+  /** The latency of each message to this machine, in milliseconds. */
   delay: number;
   clock: ClusterClock | null;
 }
@@ -55,7 +55,7 @@ class Clocks {
     for (const { clock } of this.machines) clock?.peersChanged();
   }
 
-  /** Lets time pass. Returns the largest error that a synchronized node had meanwhile. */
+  /** Advances time. Returns the largest error that any synchronized node had along the way. */
   run(milliseconds: number): number {
     let worst = 0;
     for (let passed = 0; passed < milliseconds; passed += TICK_MS) {
@@ -120,7 +120,7 @@ for (const [size, down] of [
   [4, [3]],
   [5, [3, 4]],
 ] as const) {
-  test(`with ${size - down.length} of ${size} nodes up, one clock's step, correction or restart moves no time`, (t) => {
+  test(`with ${size - down.length} of ${size} nodes up, stepping, correcting or restarting one clock does not move cluster time`, (t) => {
     for (const step of [HOUR, -HOUR, 300, -60]) {
       const clocks = new Clocks(new Array(size).fill(0), { down: [...down] });
       clocks.run(1_000);
@@ -136,7 +136,7 @@ for (const [size, down] of [
   });
 }
 
-test('a step of a majority is followed, forward and back', (t) => {
+test('cluster time follows a majority of clocks that step forward or back', (t) => {
   for (const errors of [[0], [0, 0], [0, 0, 0], [0, 0, 0, 0, 0]]) {
     const clocks = new Clocks(errors);
     for (const step of [0, HOUR, -HOUR, 0]) {
@@ -147,7 +147,7 @@ test('a step of a majority is followed, forward and back', (t) => {
   }
 });
 
-test('two clocks that are wrong together for less than one round move no time', (t) => {
+test('two clocks that are both wrong for less than one round do not move cluster time', (t) => {
   const clocks = new Clocks([HOUR, 0, 0]);
   clocks.run(2_000);
   clocks.at(1).error = HOUR;
@@ -156,7 +156,7 @@ test('two clocks that are wrong together for less than one round move no time', 
   t.deepEqual([together, clocks.run(3_000)], [0, 0]);
 });
 
-test('a delay is not mistaken for skew, and replies that are too slow synchronize nobody', (t) => {
+test('a delay is not mistaken for skew, and slow replies are not used to synchronize', (t) => {
   const clocks = new Clocks([0, 0, 0], { down: [2], delay: 7_000 });
   clocks.run(20_000);
   t.deepEqual(clocks.errors, [null, null, null]);
@@ -175,7 +175,7 @@ test('a large cluster accepts longer round trips', (t) => {
   t.deepEqual(new Set(clocks.errors), new Set([0]));
 });
 
-test('two starting nodes that disagree fail until a third one decides', (t) => {
+test('two starting nodes whose clocks disagree stay unsynchronized until a third node breaks the tie', (t) => {
   const clocks = new Clocks([0, HOUR, 0], { down: [2] });
   clocks.run(5_000);
   t.true(clocks.at(0).clock?.hasFailed);
@@ -218,7 +218,7 @@ test('a node that was paused with both of its clocks distrusts its time once its
   t.deepEqual([clock?.isSynchronized, clock?.isSet], [false, true]);
 });
 
-test('a wrong clock is reported once per departure from cluster time', (t) => {
+test('a wrong clock is reported once each time it diverges from cluster time', (t) => {
   const clocks = new Clocks([0, 0, 0]);
   for (const error of [0, HOUR, 510, 490, 510, 0, -7_000]) {
     clocks.at(1).error = error;

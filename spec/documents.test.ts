@@ -21,7 +21,7 @@ const documents = [
 ];
 const reference = read('docs/reference.md');
 
-/** As GitHub names the headings of a document. */
+/** The anchors that GitHub generates for a document's headings. */
 function anchors(text: string): string[] {
   return [...text.matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) =>
     heading
@@ -31,7 +31,7 @@ function anchors(text: string): string[] {
   );
 }
 
-test('every link within the repository leads somewhere', (t) => {
+test('every relative link in the docs resolves', (t) => {
   for (const document of documents) {
     for (const [link, path = '', anchor] of read(document).matchAll(
       /\]\((?!https?:)([^)#]*)(?:#([^)]*))?\)/g,
@@ -43,14 +43,14 @@ test('every link within the repository leads somewhere', (t) => {
   }
 });
 
-test('every page of the docs that a message points to exists, with its section', (t) => {
+test('every link to the docs in the source resolves', (t) => {
   for (const source of files('src', '.ts')) {
     for (const [link, path = '', anchor = ''] of read(source).matchAll(/(docs\/[\w-]+\.md)#([\w-]+)/g))
       t.true(anchors(read(path)).includes(anchor), `${source}: ${link}`);
   }
 });
 
-test('the files and functions that the documents name are there', (t) => {
+test('every file and function that the docs mention exists', (t) => {
   for (const document of documents) {
     for (const [, path = '', functions = ''] of read(document).matchAll(
       /`((?:src|spec|bench|scripts)\/[\w./-]+)`((?: `#?\w+`,?)*)/g,
@@ -63,7 +63,7 @@ test('the files and functions that the documents name are there', (t) => {
   }
 });
 
-test('docs/security.md has each package that a node runs with, and no other', (t) => {
+test('docs/security.md lists exactly the packages that src imports', (t) => {
   const [, table = ''] = read('docs/security.md').split('\n## Packages\n');
   const named = [...table.matchAll(/^\| (`.+?`) +\|/gm)].flatMap(([, cell = '']) =>
     [...cell.matchAll(/`([^`]+)`/g)].map(([, name]) => name),
@@ -74,7 +74,7 @@ test('docs/security.md has each package that a node runs with, and no other', (t
   t.deepEqual(named.sort(), [...new Set(imported)].sort());
 });
 
-test('the reference has every option with its environment variable', (t) => {
+test('the reference lists every option with its environment variable', (t) => {
   for (const { long, envVar } of settingOptions()) {
     t.regex(reference, new RegExp(`\`${long} [^\`]+\` +\\| \`${envVar}\``), `${long}`);
   }
@@ -90,7 +90,7 @@ test('the reference lists every error code with its status, and no others', (t) 
   t.deepEqual(listed, [...defined, `${PEER_REJECTED} varies`]);
 });
 
-test('the reference has every event of the log, and no other', (t) => {
+test('the reference lists exactly the events that are logged', (t) => {
   const [, log = ''] = reference.split('\n## Log\n');
   const [table = ''] = log.split('\n## ');
   const named = [...table.matchAll(/^\| (`.+?) \|/gm)].flatMap(([, cell = '']) =>

@@ -6,7 +6,7 @@ import type { ExecutionContext } from 'ava';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** npm with all that it starts: `ended` is true when none of them has its output open any more. */
+/** Runs npm in its own process group. `ended` turns true once npm and all its descendants have closed their output. */
 export function npm(t: ExecutionContext, args: readonly string[], TMPDIR = tmpdir()) {
   const child = spawn('npm', args, {
     cwd: root,

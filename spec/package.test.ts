@@ -1,4 +1,4 @@
-/** The npm package: the bundle, and a launcher that finds the Node.js that npm has installed with it. */
+/** The npm package: the bundle, and a launcher that finds the Node.js that npm installs with it. */
 import { execFile, spawnSync } from 'node:child_process';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ const directory = await mkdtemp(join(tmpdir(), 'quorate-package-'));
 const home = join(directory, 'package');
 const program = join(home, 'dist/quorate.mjs');
 
-// As npm installs it.
+// Lay the package out the way npm installs it.
 test.before(async () => {
   bundle();
   await execute('npm', ['pack', '--pack-destination', directory], { cwd: root });
@@ -32,7 +32,7 @@ test.after.always(() => rm(directory, { recursive: true, force: true }));
 
 saysWhatItNeeds('the package', () => program);
 
-test('the package has what a user needs, and nothing else', async (t) => {
+test('the package contains only what users need', async (t) => {
   t.deepEqual((await readdir(home)).sort(), [
     'LICENSE',
     'README.md',
@@ -54,19 +54,19 @@ test('the package has what a user needs, and nothing else', async (t) => {
   ]);
 });
 
-test('a program imports the client from the package, with its types', async (t) => {
+test('the client and its types can be imported from the package', async (t) => {
   const script = `import { Quorate } from 'quorate'; console.log(Quorate.name);`;
   t.is((await execute(process.execPath, ['--eval', script], { cwd: home })).stdout, 'Quorate\n');
   t.regex(await readFile(join(home, manifest.types), 'utf8'), /class Quorate/);
 });
 
-test('a package that was packed before the build says so', async (t) => {
+test('a package that was packed without a build reports that', async (t) => {
   const launcher = join(directory, 'unbuilt/bin/quorate');
   await cp(join(root, 'bin/quorate'), launcher);
   await t.throwsAsync(execute(launcher), { code: 1, message: /Run `npm run release`/ });
 });
 
-test('a file that a module reads beside itself comes along in the bundle', async (t) => {
+test('the bundle includes files that a module loads relative to import.meta.url', async (t) => {
   const input = join(directory, 'module.ts');
   const page = `new URL('./page.html', import.meta.url)`;
   await writeFile(
@@ -83,37 +83,33 @@ test('a file that a module reads beside itself comes along in the bundle', async
   t.is((await execute(process.execPath, [join(dir, 'module.mjs')])).stdout, '<p>Here</p>\n');
 });
 
-test('npm installs the version of LMDB that is bundled', async (t) => {
+test('the optional LMDB binaries match the bundled LMDB version', async (t) => {
   for (const [name, version] of Object.entries(manifest.optionalDependencies)) {
     if (name.startsWith('@lmdb/')) t.is(version, manifest.devDependencies.lmdb, name);
   }
 });
 
-test('the manifests for Kubernetes name the image of this version', async (t) => {
+test('the Kubernetes manifests use the image of this version', async (t) => {
   const manifests = await readFile(join(root, 'deploy/kubernetes.yaml'), 'utf8');
   const images = [...manifests.matchAll(/image: (.*)/g)].map(([, image]) => image);
   t.deepEqual(images, Array(2).fill(`quorate:${manifest.version}`));
 });
 
-onLinux(
-  'quorate runs on its own Node.js, by a link from PATH and where libatomic.so.1 is missing',
-  async (t) => {
-    const command = join(directory, 'quorate');
-    await symlink('package/bin/quorate', command);
-    const report =
-      'data:text/javascript,console.log(process.version,process.report.getReport().sharedObjects)';
-    const env = { PATH: '/usr/bin:/bin', NODE_OPTIONS: `--import=${report}` };
-    const { stdout } = await execute(command, ['--version'], { env });
-    t.true(stdout.startsWith(`${process.version} `), stdout);
-    t.true(stdout.includes(`'${home}/native/libatomic.so.1'`), stdout);
-    t.true(stdout.endsWith(`\n${manifest.version}\n`), stdout);
-  },
-);
+onLinux('quorate uses its own Node.js and libatomic.so.1, even when started through a symlink', async (t) => {
+  const command = join(directory, 'quorate');
+  await symlink('package/bin/quorate', command);
+  const report = 'data:text/javascript,console.log(process.version,process.report.getReport().sharedObjects)';
+  const env = { PATH: '/usr/bin:/bin', NODE_OPTIONS: `--import=${report}` };
+  const { stdout } = await execute(command, ['--version'], { env });
+  t.true(stdout.startsWith(`${process.version} `), stdout);
+  t.true(stdout.includes(`'${home}/native/libatomic.so.1'`), stdout);
+  t.true(stdout.endsWith(`\n${manifest.version}\n`), stdout);
+});
 
-test('a machine that cannot load LMDB is told what is needed', async (t) => {
+test('quorate explains the requirements if it cannot load LMDB', async (t) => {
   const other = join(directory, 'other');
   await cp(join(home, 'dist'), other, { recursive: true });
-  await writeFile(join(other, 'lmdb.node'), 'of another machine');
+  await writeFile(join(other, 'lmdb.node'), 'built for another platform');
   const { status, stderr } = spawnSync(process.execPath, [join(other, 'quorate.mjs'), 'export']);
   t.is(status, 1);
   t.regex(
@@ -122,7 +118,7 @@ test('a machine that cannot load LMDB is told what is needed', async (t) => {
   );
 });
 
-test('the package counts, and its data are there after a restart', async (t) => {
+test('the packaged node counts, and keeps its data across a restart', async (t) => {
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess('1', port, join(directory, 'data'), [], program);
   t.teardown(() => node.stop('SIGKILL'));

@@ -12,33 +12,33 @@ import type { Params } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
 
 export interface Settings {
-  /** Seconds of each measurement. */
+  /** The duration of each measurement, in seconds. */
   readonly seconds: number;
   /** Seconds of warm-up before each measurement. */
   readonly warmUp: number;
-  /** Seconds of load on a program that was just started, before its first measurement. */
+  /** Seconds of load on a freshly started server before its first measurement. */
   readonly runIn: number;
   readonly seed: number;
   readonly nodes: number;
-  /** Traces the nodes, and checks the traces and the answers to clients against the specification. */
+  /** Whether to trace the nodes, and check traces and client responses against the specification. */
   readonly isTraced: boolean;
   readonly durabilities: readonly QuorateOptions['durability'][];
-  /** Runs only the smallest value of each parameter that a bench varies. */
+  /** Whether to run only the parameter values that the targets need. */
   readonly isBrief: boolean;
   /** The largest number of counters in `scale`. */
   readonly limit: number;
-  /** Operations a second in `soak`. */
+  /** Operations per second in `soak`. */
   readonly rate: number;
-  /** Of `pairs`: the commit to compare with. */
+  /** The commit that `pairs` compares against. */
   readonly against: string;
 }
 
 export interface Bench {
   readonly name: string;
   readonly goal: string;
-  /** The default seconds of a measurement. */
+  /** The default duration of a measurement, in seconds. */
   readonly seconds: number;
-  /** The only number of nodes that this bench can run with. */
+  /** Set if the benchmark supports only this cluster size. */
   readonly nodes?: number;
   run(settings: Settings, report: Report): Promise<void>;
 }
@@ -47,7 +47,7 @@ export class Violated extends Error {
   override readonly name = 'Violated';
 }
 
-/** Runs a cluster for one bench. If it was traced, its traces are checked afterwards. */
+/** Runs `use` with a fresh cluster, then checks the traces if tracing is on. */
 export async function withQuorate<T>(
   { isTraced }: Settings,
   options: Pick<QuorateOptions, 'nodes' | 'durability' | 'more' | 'tokens'>,
@@ -66,7 +66,7 @@ export async function withQuorate<T>(
   );
 }
 
-/** Reports a program that does not start, and lets the run go on. */
+/** Reports a server that fails to start as skipped, so that the run can continue. */
 export async function ifItStarts(name: string, report: Report, use: () => Promise<void>): Promise<void> {
   try {
     await use();
@@ -76,7 +76,7 @@ export async function ifItStarts(name: string, report: Report, use: () => Promis
   }
 }
 
-/** Runs `use` with a warmed-up peer. Reports a peer that is not installed or does not start, and goes on. */
+/** Runs `use` with a warmed-up peer. Skips a peer that is not installed or fails to start. */
 export async function withPeer<R extends RunningPeer>(
   peer: Peer<R>,
   settings: Settings,
@@ -120,9 +120,9 @@ export function reportAll(
   }
 }
 
-/** Ends every run: reads the counters back and checks their sums, if the server keeps them. */
+/** Closes a load, which reads its counters back and verifies their sums unless the server is stateless. */
 export async function verified(load: Kept, report: Report): Promise<void> {
-  report.progress.show(`reading ${load.counters.length} counters back`);
+  report.progress.show(`reading back ${load.counters.length} counters`);
   await load.close();
   if (load.isKept) report.sums(load.name, load.sums);
 }

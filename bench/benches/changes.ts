@@ -9,16 +9,16 @@ import { type Bench, reportAll, Violated, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
 const COUNTERS = 100;
-/** Many short rounds, because the speed of a shared machine changes within seconds. */
+/** Use many short rounds, because the speed of a shared machine changes within seconds. */
 const ROUNDS = 36;
 
 interface Kind {
   readonly name: string;
-  /** The bar: the lowest ratio to the increments a second of plain requests. */
+  /** The target: the minimum throughput relative to plain increments. */
   readonly least: number;
-  /** Increments in a request. */
+  /** Increments per request. */
   readonly size: number;
-  /** One request of a client: it adds 1 to `counter`, or to all. */
+  /** Sends one request that adds 1 to `counter`, or to all counters. */
   send(
     client: Client,
     counter: string,
@@ -26,7 +26,7 @@ interface Kind {
   ): Promise<{ readonly status: number; readonly body: string }>;
 }
 
-/** One key for each request that is under way, counted up from request to request. */
+/** Uses one idempotency key per in-flight request, with a sequence number that grows on each reuse. */
 function keyed(): Kind['send'] {
   const idle = new Map<string, { readonly id: string; number: number }[]>();
   let made = 0;
@@ -55,7 +55,7 @@ const KINDS: readonly Kind[] = [
   },
   { name: 'with a key', least: 0.8, size: 1, send: keyed() },
   {
-    name: `${COUNTERS} in a request`,
+    name: `${COUNTERS} per request`,
     least: 5,
     size: COUNTERS,
     send: (client, _, all) => client.post('/counters', all.map((counter) => `${counter} 1\n`).join('')),
@@ -87,7 +87,7 @@ class Changes implements Load {
       const random = new SeededRandom(seed * 1_000 + index);
       return async () => {
         const { status, body } = await kind.send(client, random.pick(counters), counters);
-        if (status !== 200) throw new Violated(`${name}: answered ${status}: ${body}`);
+        if (status !== 200) throw new Violated(`${name}: got ${status}: ${body}`);
         this.#sent += kind.size;
       };
     });
@@ -102,7 +102,7 @@ class Changes implements Load {
     client.close();
     for (const one of this.#clients) one.close();
     if (body !== `${this.#sent}`)
-      throw new Violated(`${this.name}: ${this.#sent} were counted, the sum is ${body}`);
+      throw new Violated(`${this.name}: ${this.#sent} were acknowledged, but the sum is ${body}`);
   }
 }
 
@@ -113,7 +113,7 @@ function times(factor: number, { value, spread }: Compared): Compared {
 
 export const changes: Bench = {
   name: 'changes',
-  goal: `increments a second with bounds, with keys, and ${COUNTERS} in a request, beside plain ones; ${CLIENTS} clients`,
+  goal: `throughput of bounded, keyed and batched increments vs. plain ones, with ${CLIENTS} clients`,
   seconds: 24,
   async run(settings, report) {
     for (const durability of settings.durabilities) {
@@ -145,7 +145,7 @@ export const changes: Bench = {
           const kind = KINDS[index + 1];
           if (plain === undefined || kind === undefined) continue;
           const ratio = times(kind.size, ratioOf(perSecond, other, plain));
-          report.atLeast(kind.least, `${durability}, ${kind.name}, of plain ones`, ratio);
+          report.atLeast(kind.least, `${durability}, ${kind.name} vs. plain`, ratio);
         }
         for (const load of loads) await load.close(running.node(0).url);
       });

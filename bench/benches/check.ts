@@ -15,7 +15,7 @@ import { compareRatios, NOISE, noteOf, type Ratio } from './noise.ts';
 const CLIENTS = 64;
 const ROUNDS = 6;
 const KOA = `bare Koa, ${CLIENTS} clients`;
-const RATIO = 'of the bare Koa server';
+const RATIO = 'vs. bare Koa';
 
 export class Slower extends Error {
   override readonly name = 'Slower';
@@ -23,7 +23,7 @@ export class Slower extends Error {
 
 export const check: Bench = {
   name: 'check',
-  goal: `fails if it is slower than the last check of this machine that passed by more than ${NOISE * 100} %`,
+  goal: `fails if more than ${NOISE * 100}% slower than the last passing check on this machine`,
   seconds: 24,
   async run(settings, report) {
     const ratios = await withHttp(settings, report.progress, (http) =>
@@ -58,7 +58,7 @@ export const check: Bench = {
   },
 };
 
-/** Requests a second, as ratios to those of the bare servers. */
+/** Measures throughput relative to the bare Koa servers. */
 async function throughputs(
   running: RunningQuorate,
   koa: Increments,
@@ -74,13 +74,13 @@ async function throughputs(
   const [bare = Number.NaN, ...rates] = measured.map(perSecond);
   for (const load of loads) await verified(load, report);
   return rates.map((rate, index) => ({
-    name: `${loads[index]?.name}, /s ${RATIO}`,
+    name: `${loads[index]?.name}, throughput ${RATIO}`,
     value: rate / bare,
     better: 'higher',
   }));
 }
 
-/** Median latencies of one client, as ratios to that of the bare server. */
+/** Measures a single client's median latency relative to the bare Koa server. */
 async function latencies(
   running: RunningQuorate,
   koa: Load,
@@ -112,7 +112,7 @@ async function latencies(
   }));
 }
 
-/** Writes the verdict to the results before it throws `Slower`, so that later runs are not compared with this one. */
+/** Records the verdict before throwing `Slower`, so that a failed run never becomes the baseline. */
 export function judge(ratios: readonly Ratio[], report: Report): void {
   const { lines } = report;
   const last = previous(lines, report.file, 'check');

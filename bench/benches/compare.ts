@@ -11,7 +11,7 @@ import { type Bench, reportAll, type Settings, verified, withPeer, withQuorate }
 
 const ROUNDS = 4;
 
-/** Every database gets the same work. */
+/** Every database gets the same workloads. */
 const WORKS = [
   { name: '64 clients, 100 counters', clients: 64, counters: 100 },
   { name: '64 clients, one counter', clients: 64, counters: 1 },
@@ -20,21 +20,21 @@ const WORKS = [
 
 type Work = (typeof WORKS)[number];
 
-/** The bars: Quorate's increments a second as a multiple of the peer's, with many clients and counters. */
+/** The targets: Quorate's throughput as a multiple of each peer's, with many clients and counters. */
 const FASTER: readonly (readonly [peer: RegExp, times: number])[] = [
   [/^etcd/, 10],
   [/^NATS/, 2.5],
   [/^PostgreSQL/, 2],
   [/^Valkey.*WAITAOF 1 1/, 0.7],
 ];
-/** The peers whose median latency for one client has to be longer than Quorate's. */
+/** The peers whose single-client median latency Quorate should beat. */
 const SLOWER = /^(etcd|NATS|PostgreSQL)/;
 
 export const compare: Bench = {
   name: 'compare',
-  goal: 'the same increments on the databases that are installed, as ratios',
+  goal: 'the same increments on other installed databases, as ratios',
   seconds: 6,
-  /** As many nodes as the peers have. */
+  /** The peers also run on three nodes. */
   nodes: 3,
   run: (settings, report) =>
     withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
@@ -43,7 +43,7 @@ export const compare: Bench = {
       await runIn('Quorate', running, settings, report.progress);
       const inProcess = quorate({ nodes: settings.nodes, durability: 'process' });
       for (const peer of [bareKoa(settings.nodes), inProcess, ...peers]) {
-        // The peers run one at a time, in turns with Quorate, so that each ratio is measured side by side.
+        // Run one peer at a time, alternating with Quorate, so that both sides of a ratio see the same conditions.
         await withPeer(peer, settings, report, async (started) => {
           for (const work of WORKS) await sideBySide(work, { running, started }, peer, settings, report);
         });
@@ -58,12 +58,12 @@ async function sideBySide(
   settings: Settings,
   report: Report,
 ): Promise<void> {
-  report.progress.show(`${peer.name}: ${work.counters} counters, each written once`);
+  report.progress.show(`${peer.name}: creating ${work.counters} counters`);
   const { clients, counters } = work;
   const open = (name: string, on: RunningPeer) =>
     Increments.open({ name: `${name}: ${work.name}`, running: on, clients, counters, seed: settings.seed });
-  // Quorate is measured anew beside each peer, so its load has the peer's name.
-  const loads = [await open(`Quorate beside ${peer.name}`, running), await open(peer.name, started)];
+  // Quorate is measured again for each peer, so the name of its load includes the peer.
+  const loads = [await open(`Quorate (vs. ${peer.name})`, running), await open(peer.name, started)];
   const measured = await alternate(loads, { ...settings, rounds: ROUNDS }, report.progress);
   reportAll(loads, measured, report, { plot: work.name, peer: peer.name, clients, counters });
   judge(work, peer, measured, report);
@@ -75,18 +75,18 @@ function judge(work: Work, { name }: Peer, [own, other]: readonly Merged[], repo
   const faster = ratioOf(perSecond, own, other);
   const quicker = ratioOf(median, own, other);
   const bound = FASTER.find(([peer]) => peer.test(name))?.[1];
-  const rates = `increments a second of Quorate, of ${name}, ${work.name}`;
+  const rates = `throughput, Quorate vs. ${name}, ${work.name}`;
   if (bound !== undefined && work === WORKS[0]) report.atLeast(bound, rates, faster);
   else report.figure(rates, faster, 'x');
-  // A rate depends on the load generator, too, and some peers need heavy client libraries.
-  const cpu = `CPU of the servers an increment of Quorate, of ${name}, ${work.name}`;
+  // Throughput also depends on the load generator, and some peers need heavy client libraries.
+  const cpu = `server CPU per increment, Quorate vs. ${name}, ${work.name}`;
   report.figure(
     cpu,
     ratioOf(({ cpu, operations }) => cpu.servers / operations, own, other),
     'x',
   );
   if (work.clients > 1) return;
-  const medians = `p50 of Quorate, of ${name}, ${work.name}`;
+  const medians = `p50, Quorate vs. ${name}, ${work.name}`;
   if (SLOWER.test(name)) report.atMost(1, medians, quicker);
   else report.figure(medians, quicker, 'x');
 }

@@ -8,9 +8,9 @@ import { type Bench, reportAll, verified, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
 const COUNTERS = 100;
-/** The difference is small, and the speed of a machine changes. */
+/** The effect is small compared with the machine's noise, so it takes many rounds. */
 const ROUNDS = 20;
-/** What an open page asks, and the milliseconds between two of its questions. A browser would take CPU from the nodes. */
+/** The paths that an open dashboard polls, with their intervals in ms. A real browser would compete for the CPU. */
 const QUESTIONS = [
   ['/dashboard/nodes', 200],
   ['/dashboard/counters?limit=20', 1_000],
@@ -18,7 +18,7 @@ const QUESTIONS = [
 
 export const dashboard: Bench = {
   name: 'dashboard',
-  goal: `increments a second of ${CLIENTS} clients while a dashboard is open, beside those without one`,
+  goal: `throughput of ${CLIENTS} clients with and without an open dashboard`,
   seconds: 60,
   async run(settings, report) {
     await withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
@@ -36,7 +36,7 @@ export const dashboard: Bench = {
         ({ path, ms, client }): Worker =>
           async () => {
             const { status, body } = await client.get(path);
-            if (status !== 200) throw new Error(`${path} was answered ${status}: ${body}`);
+            if (status !== 200) throw new Error(`${path} returned ${status}: ${body}`);
             await pause(ms);
           },
       );
@@ -47,7 +47,7 @@ export const dashboard: Bench = {
       reportAll(loads, measured, report, { clients: CLIENTS });
       const [one, other] = measured;
       if (one === undefined || other === undefined) return;
-      report.atLeast(0.98, 'with a dashboard, of without one', ratioOf(perSecond, one, other));
+      report.atLeast(0.98, 'with vs. without a dashboard', ratioOf(perSecond, one, other));
       await verified(alone, report);
     });
   },

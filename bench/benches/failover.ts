@@ -11,15 +11,15 @@ import { type Bench, type Settings, withQuorate } from './bench.ts';
 
 /** Each counter has one client. */
 const COUNTERS = 20;
-/** Milliseconds between two increments of a client: the resolution of a gap. */
+/** Milliseconds between a client's increments, which is also the resolution of the measured gaps. */
 const PACE_MS = 5;
-/** Milliseconds without a fault, to compare. */
+/** Milliseconds of fault-free load, as a baseline. */
 const STEADY_MS = 1_000;
 const ROUNDS = 5;
 
 export const failover: Bench = {
   name: 'failover',
-  goal: 'for how long counters are not served after kill -9, SIGSTOP and a partition of their leader',
+  goal: 'how long counters are unavailable after their leader is killed, paused or partitioned',
   seconds: 3,
   async run(settings, report) {
     await withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
@@ -31,7 +31,7 @@ export const failover: Bench = {
       report.skipped('partition', reason);
       return;
     }
-    report.progress.show('making a network');
+    report.progress.show('creating network namespaces');
     const starting = PartitionedCluster.start(settings.nodes, ['--log-level', 'error']);
     await during(
       starting,
@@ -45,7 +45,7 @@ interface Fault {
   readonly name: string;
   connect(node: number): Promise<QuorateClient>;
   strike(node: number): Promise<unknown> | undefined;
-  /** Ends the fault. Resolves when every node serves again. */
+  /** Undoes the fault. Resolves once every node is ready again. */
   mend(node: number): Promise<void>;
 }
 
@@ -62,7 +62,7 @@ async function measure(fault: Fault, settings: Settings, report: Report): Promis
     const longest = after.at(-1);
     if (longest !== undefined) {
       const params = { series: fault.name, round };
-      report.figure(`${fault.name}: gap, longest of round ${round}`, told(longest), 'ms', params);
+      report.figure(`${fault.name}: longest gap in round ${round}`, told(longest), 'ms', params);
     }
   }
   const say = (what: string, all: readonly Gap[]) => {
@@ -72,7 +72,7 @@ async function measure(fault: Fault, settings: Settings, report: Report): Promis
       if (gap === undefined) throw new RangeError(`${fault.name}: no counter was served`);
       report.figure(`${fault.name}: ${what}, ${which}`, told(gap), 'ms', { fault: fault.name });
     };
-    figure('median of counters', middle);
+    figure('median across counters', middle);
     figure('longest', inOrder.at(-1));
   };
   say('gap without a fault', steady);
@@ -84,7 +84,7 @@ function told({ ms, isOpen }: Gap): Unfinished {
   return { value: ms, isAtLeast: isOpen };
 }
 
-/** The longest gaps of the counters that the failing node leads: before the fault, and from then on. */
+/** Injects the fault, and returns the longest gap of each counter that the victim leads, before and after it. */
 async function strike(
   fault: Fault,
   round: number,
@@ -101,7 +101,7 @@ async function strike(
     fault.connect(victim),
     ...names.map((_, index) => fault.connect(others[index % others.length] ?? 0)),
   ]);
-  // The node that is asked first leads the counter.
+  // The first node to receive a write leads the counter.
   for (const name of names) await sums.add(leader, name);
   const gaps = new Gaps();
   const workers = clients.map((client, index) => async () => {

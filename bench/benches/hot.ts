@@ -9,7 +9,7 @@ const ROUNDS = 4;
 
 export const hot: Bench = {
   name: 'hot',
-  goal: `increments a second of one counter, ${CLIENTS} clients at all nodes, beside those of 100 counters`,
+  goal: `throughput of ${CLIENTS} clients on one hot counter vs. 100 counters`,
   seconds: 12,
   async run(settings, report) {
     for (const durability of settings.durabilities) {
@@ -28,7 +28,7 @@ export const hot: Bench = {
         reportAll(loads, measured, report, { clients: CLIENTS, durability });
         const [one, many] = measured;
         if (one === undefined || many === undefined) return;
-        report.atLeast(0.9, `${durability}, one counter, of 100 counters`, ratioOf(perSecond, one, many));
+        report.atLeast(0.9, `${durability}, one counter vs. 100 counters`, ratioOf(perSecond, one, many));
         for (const each of loads) await verified(each, report);
       });
     }

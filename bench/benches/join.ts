@@ -10,7 +10,7 @@ import type { Report } from '../report/report.ts';
 import { type Bench, type Settings, Violated, verified, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
-/** Counters that are written all the time. */
+/** The number of counters that clients write throughout the run. */
 const SOME = 100;
 const MILLION = 1_000_000;
 const MB = 1e6;
@@ -25,7 +25,7 @@ interface Run {
 
 export const join: Bench = {
   name: 'join',
-  goal: 'a new node in a cluster with 1,000,000 counters: time until it holds them all, increments meanwhile, memory',
+  goal: 'adding a node to a cluster with 1,000,000 counters: catch-up time, client throughput and memory',
   seconds: 10,
   nodes: 3,
   async run(settings, report) {
@@ -40,18 +40,18 @@ export const join: Bench = {
         stop: () => running.stop(),
       };
       const common = { running: atStaying, clients: CLIENTS, seed };
-      report.progress.show(`${name}: each written once`);
+      report.progress.show(`creating ${name}`);
       const all = await Increments.open({ ...common, name, counters });
-      const load = await Increments.open({ ...common, name: `${SOME} more, all the time`, counters: SOME });
+      const load = await Increments.open({ ...common, name: `${SOME} active counters`, counters: SOME });
       const run = { running, load, settings, report };
 
       const before = await usualRate(run);
       running.cluster.nodes.at(-1)?.signal('SIGKILL');
-      const replaced = `${name}, a lost node is replaced`;
+      const replaced = `${name}, replacing a lost node`;
       const three = await change(staying, { ...run, name: replaced });
       const after = await usualRate(run);
       rate(replaced, { during: three.during, before, usual: merge([before, after]) }, report);
-      const grown = `${name}, a fourth node`;
+      const grown = `${name}, adding a fourth node`;
       const four = await change(three.nodes, { ...run, name: grown });
       rate(grown, { during: four.during, before: after, usual: await usualRate(run) }, report);
 
@@ -68,47 +68,50 @@ function usualRate({ running, load, settings: { seconds, warmUp } }: Omit<Run, '
   return closedLoop(load.workers, { seconds, warmUp, cpu: () => cpuOf(running.pids) });
 }
 
-/** Makes `staying` and a new node the cluster. Clients count until the new node is whole. Resolves when all nodes are. */
+/**
+ * Changes the membership to `staying` plus a new node, and measures the load until that node has caught up. Resolves
+ * once all nodes have.
+ */
 async function change(staying: readonly NodeProcess[], { name, running, load, report }: Run) {
   const added = await running.cluster.add(1);
   const nodes = [...staying, ...added];
   report.progress.show(name);
   const since = performance.now();
-  let whole = 0;
+  let elapsed = 0;
   const joining = running
     .node(0)
     .request('POST', '/config', configOf(nodes))
     .then(() => added[0]?.ready())
     .finally(() => {
-      whole = (performance.now() - since) / 1_000;
+      elapsed = (performance.now() - since) / 1_000;
     });
   const parts: Measured[] = [];
   const second = { seconds: 1, warmUp: 0, cpu: () => cpuOf(running.pids) };
-  while (whole === 0) parts.push(await closedLoop(load.workers, second));
+  while (elapsed === 0) parts.push(await closedLoop(load.workers, second));
   await joining;
-  report.atMost(30, `${name}: the new node holds them all after, s`, whole);
-  await eventually('all nodes are whole', async () => {
+  report.atMost(30, `${name}: time until the new node has caught up, s`, elapsed);
+  await eventually('all nodes have caught up', async () => {
     const { status } = await running.node(0).request('POST', '/config', configOf(nodes));
     return status === 200 || null;
   });
   return { nodes, during: merge(parts) };
 }
 
-/** `usual`: of a cluster with as many nodes. Each further node costs the shared processors more. */
+/** `usual` is the steady state at the new cluster size, since every node adds load to the shared CPUs. */
 function rate(
   name: string,
   { during, before, usual }: Record<'during' | 'before' | 'usual', Measured>,
   report: Report,
 ): void {
-  report.measurement(`${name}: meanwhile`, during, { clients: CLIENTS });
-  report.measurement(`${name}: usually`, usual, { clients: CLIENTS });
+  report.measurement(`${name}: during the change`, during, { clients: CLIENTS });
+  report.measurement(`${name}: steady state`, usual, { clients: CLIENTS });
   report.atLeast(
     0.7,
-    `${name}: increments meanwhile, of the usual ones`,
+    `${name}: throughput during the change vs. steady state`,
     perSecond(during) / perSecond(usual),
   );
   report.figure(
-    `${name}: increments meanwhile, of those just before`,
+    `${name}: throughput during the change vs. just before`,
     perSecond(during) / perSecond(before),
     'x',
   );

@@ -12,7 +12,7 @@ const ROUNDS = 6;
 
 export const latency: Bench = {
   name: 'latency',
-  goal: 'what an increment of one client takes, at the leader and at another node, beside what bounds it',
+  goal: 'single-client latency at the leader and at a follower, compared with its lower bounds',
   seconds: 10,
   async run(settings, report) {
     for (const durability of settings.durabilities) {
@@ -37,7 +37,7 @@ async function measure(
   await runIn(durability, running, settings, report.progress);
   const [atLeader, atOther] = await Promise.all([running.connect(0), running.connect(1)]);
   const sums = new Sums();
-  // The node that is asked first leads the counter.
+  // The first node to receive a write leads the counter.
   await sums.add(atLeader, 'one');
   const pids = running.pids;
   const alone = (name: string, worker: Worker, of: readonly number[] = []): Load => ({
@@ -46,11 +46,11 @@ async function measure(
     pids: of,
   });
   const loads = [
-    alone(durability === 'disk' ? 'flush of this disk' : 'write without a flush', bounds.flush),
+    alone(durability === 'disk' ? 'disk flush' : 'write without a flush', bounds.flush),
     alone('HTTP round trip, bare Koa', bounds.http),
     alone('link round trip', bounds.link),
     alone('increment at the leader', () => sums.add(atLeader, 'one'), pids),
-    alone('increment at another node', () => sums.add(atOther, 'one'), pids),
+    alone('increment at a follower', () => sums.add(atOther, 'one'), pids),
   ];
   const measured = await alternate(
     loads,
@@ -67,7 +67,7 @@ async function measure(
 function judge(durability: Durability, measured: readonly Measured[], report: Report): void {
   const [flush = 0, http = 0, link = 0, leader = 0] = measured.map(({ durations }) => durations.at(50));
   const bound = flush + http + link;
-  const ratio = `durability ${durability}, p50 at the leader, of flush + HTTP round trip + link round trip`;
+  const ratio = `durability ${durability}, p50 at the leader vs. flush + HTTP round trip + link round trip`;
   if (durability === 'disk') report.atMost(1.5, ratio, leader / bound);
   else report.figure(ratio, leader / bound, 'x');
 }

@@ -14,20 +14,20 @@ import type { Bench, Settings } from './bench.ts';
 
 const CLIENTS = 64;
 const COUNTERS = 100;
-/** Two starts of the same code differ by up to a tenth, so one pair tells little. */
+/** Two starts of the same code can differ by 10%, so a single pair means little. */
 const PAIRS = 6;
 const ROUNDS = 12;
 
 interface Code {
   readonly name: string;
   readonly program: string;
-  /** One for each pair. */
+  /** One measurement per pair. */
   readonly measured: Measured[];
 }
 
 export const pairs: Bench = {
   name: 'pairs',
-  goal: `increments a second of this code beside those of a commit, in ${PAIRS} pairs of fresh clusters`,
+  goal: `throughput of this code vs. another commit, over ${PAIRS} pairs of fresh clusters`,
   seconds: 6,
   async run(settings, report) {
     const { against } = settings;
@@ -41,11 +41,11 @@ export const pairs: Bench = {
     for (const { name, measured } of [own, other])
       report.measurement(name, merge(measured), { clients: CLIENTS });
     const ratio = ratioOf(perSecond, merge(own.measured), merge(other.measured));
-    report.atLeast(0.97, `increments a second of this code, of ${against}`, ratio);
+    report.atLeast(0.97, `throughput, this code vs. ${against}`, ratio);
   },
 };
 
-/** Starts a cluster of each code, in this order, and has them take turns. */
+/** Starts one cluster per version, in the given order, and alternates the load between them. */
 function measure(
   [first, second]: readonly [Code, Code],
   settings: Settings,
@@ -55,7 +55,7 @@ function measure(
     withLoad(second, settings, async (other) => {
       const inTurns = (seconds: number) =>
         alternate([one, other], { seconds, warmUp: settings.warmUp / 10, rounds: ROUNDS }, progress);
-      // They also run in by turns: else the cluster that starts first is up to a tenth slower.
+      // Alternate during the burn-in too. Otherwise the cluster that starts first is up to 10% slower.
       await inTurns(settings.runIn);
       const measured = await inTurns(settings.seconds);
       for (const [at, part] of measured.entries()) [first, second][at]?.measured.push(part);

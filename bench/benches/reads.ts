@@ -13,12 +13,12 @@ const COUNTER = 'read';
 const READERS = 64;
 const WRITERS = 16;
 const ROUNDS = 4;
-/** Milliseconds without a write after which a node has nothing left to tell the others. */
+/** Milliseconds without a write after which the nodes are assumed to have no background work left. */
 const QUIET_MS = 5_000;
 
 type Operate = (client: QuorateClient) => Promise<unknown>;
 
-/** The kinds of reads. `bound`: the bar for the share of their rate that remains under writes. */
+/** The kinds of reads. `bound` is the target for the fraction of their throughput that remains under writes. */
 const READS: readonly (readonly [name: string, bound: number | null, operate: Operate])[] = [
   ['consistent_value', 0.5, (client) => client.read(COUNTER)],
   ['value', null, (client) => client.value(COUNTER)],
@@ -26,7 +26,7 @@ const READS: readonly (readonly [name: string, bound: number | null, operate: Op
 
 export const reads: Bench = {
   name: 'reads',
-  goal: 'value and consistent_value, idle and under writes to the same counter',
+  goal: 'local and consistent reads, with and without concurrent writes to the same counter',
   seconds: 8,
   run: (settings, report) =>
     withBounds('disk', settings, report.progress, ({ http, link }) =>
@@ -37,7 +37,7 @@ export const reads: Bench = {
         const readers = await connect(running, READERS);
         const [first] = writers;
         if (first === undefined) throw new RangeError('there are no writers');
-        // The node that is asked first leads the counter.
+        // The first node to receive a write leads the counter.
         await sums.add(first, COUNTER);
         const writes = writers.map((client) => () => sums.add(client, COUNTER));
         await together(readers, writes, running, settings, report);
@@ -53,7 +53,7 @@ function connect(running: RunningQuorate, count: number): Promise<QuorateClient[
   return Promise.all(Array.from({ length: count }, (_, index) => running.connect(index)));
 }
 
-/** One client reads, and no client writes. */
+/** Measures a single reader with no writers. */
 async function alone(
   bounds: { readonly http: Worker; readonly link: Worker },
   running: RunningQuorate,
@@ -67,10 +67,10 @@ async function alone(
     load('HTTP round trip, bare Koa', bounds.http, []),
     load('link round trip', bounds.link, []),
     load('consistent_value at the leader, idle', () => leader.read(COUNTER)),
-    load('consistent_value at another node, idle', () => other.read(COUNTER)),
+    load('consistent_value at a follower, idle', () => other.read(COUNTER)),
     load('value, idle', () => other.value(COUNTER)),
   ];
-  report.progress.show('waiting until nothing is written any more');
+  report.progress.show('waiting for background writes to finish');
   const before = await quiet(running);
   const measured = await alternate(
     loads,
@@ -80,10 +80,10 @@ async function alone(
   const wrote = written(running) - before;
   reportAll(loads, measured, report);
   const [http = 0, link = 0, atLeader = 0, atOther = 0] = measured.map(({ durations }) => durations.at(50));
-  const what = 'p50 idle, of HTTP round trip + link round trip';
+  const what = 'idle p50 vs. HTTP round trip + link round trip';
   report.atMost(1.3, `consistent_value at the leader, ${what}`, atLeader / (http + link));
-  report.atMost(1.3, `consistent_value at another node, ${what}`, atOther / (http + link));
-  report.atMost(0, 'bytes that all nodes wrote to disk meanwhile', wrote);
+  report.atMost(1.3, `consistent_value at a follower, ${what}`, atOther / (http + link));
+  report.atMost(0, 'bytes written to disk by all nodes during the reads', wrote);
   for (const client of [leader, other]) client.close();
 }
 
@@ -99,7 +99,7 @@ async function quiet(running: RunningQuorate): Promise<number> {
   }
 }
 
-/** Many clients read, with and without concurrent writes. */
+/** Measures many readers, with and without concurrent writes. */
 async function together(
   readers: readonly QuorateClient[],
   writes: readonly Worker[],
@@ -120,8 +120,12 @@ async function together(
     if (alone === undefined || under === undefined) return;
     report.measurement(idle.name, alone, { clients: READERS });
     report.measurement(busy.name, under, { clients: READERS, writers: WRITERS });
-    report.figure(`writes of ${WRITERS} clients beside ${name}`, under.beside / under.seconds, '/s');
-    const what = `${busy.name} of ${WRITERS} clients to the same counter, of idle`;
+    report.figure(
+      `write throughput of ${WRITERS} clients during ${name}`,
+      under.beside / under.seconds,
+      '/s',
+    );
+    const what = `${busy.name} from ${WRITERS} clients vs. idle`;
     const ratio = ratioOf(perSecond, under, alone);
     if (bound === null) report.figure(what, ratio, 'x');
     else report.atLeast(bound, what, ratio);

@@ -17,7 +17,7 @@ const SOME = 100;
 const MANY = 10_000;
 const ROUNDS = 4;
 
-/** The bars for pipelines: ratios to the increments a second of a single Redis. */
+/** The targets for pipelined load: throughput relative to a standalone Redis. */
 const OF_SINGLE = [
   { counters: 1, least: 0.5 },
   { counters: SOME, least: 0.33 },
@@ -33,9 +33,9 @@ const p99 = ({ durations }: Measured) => durations.at(99);
 
 export const redis: Bench = {
   name: 'redis',
-  goal: `increments through the Redis protocol, ${CLIENTS} clients, beside HTTP, Redis and Valkey`,
+  goal: `Redis protocol throughput with ${CLIENTS} clients vs. HTTP, Redis and Valkey`,
   seconds: 6,
-  /** As many nodes as the peers have. */
+  /** The peers also run on three nodes. */
   nodes: 3,
   run: (settings, report) =>
     withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
@@ -58,36 +58,36 @@ async function besideHttp(program: string, run: Run): Promise<void> {
   const { running, settings, report } = run;
   const http = await open('HTTP', running, SOME, settings);
   const pipelined = [1, SOME].map((counters) =>
-    pipelines(program, 'Quorate beside HTTP', running.resp, counters),
+    pipelines(program, 'Quorate (vs. HTTP)', running.resp, counters),
   );
   const measured = await inTurns('pipelines', [http, ...pipelined], run);
   for (const own of pipelined) {
     const ratio = ratioOf(perSecond, measured(own), measured(http));
-    report.atLeast(8, `increments a second of ${own.name}`, ratio);
+    report.atLeast(8, `throughput ratio, ${own.name}`, ratio);
   }
 }
 
 async function besideSingle(program: string, started: RunningResp, run: Run): Promise<void> {
   const { name } = singleRedis;
   for (const { counters, least } of OF_SINGLE) {
-    const own = pipelines(program, `Quorate beside ${name}`, run.running.resp, counters);
+    const own = pipelines(program, `Quorate (vs. ${name})`, run.running.resp, counters);
     const other = pipelines(program, name, started, counters);
     const measured = await inTurns('pipelines', [own, other], run);
     const ratio = ratioOf(perSecond, measured(own), measured(other));
-    run.report.atLeast(least, `increments a second of ${own.name}`, ratio);
+    run.report.atLeast(least, `throughput ratio, ${own.name}`, ratio);
   }
 }
 
-/** Uses our own clients: redis-benchmark cannot send an increment together with a command that waits for replicas. */
+/** Uses our own client, because redis-benchmark cannot follow each increment with a WAIT. */
 async function besideReplicas({ name }: Peer, started: RunningPeer, run: Run): Promise<void> {
   const { running, settings, report } = run;
   for (const counters of [1, SOME]) {
-    const own = await open(`Quorate beside ${name}`, running.resp, counters, settings);
+    const own = await open(`Quorate (vs. ${name})`, running.resp, counters, settings);
     const other = await open(name, started, counters, settings);
     const measured = await inTurns('replicas', [own, other], run);
     const ratio = ratioOf(perSecond, measured(own), measured(other));
-    report.atLeast(1, `increments a second of ${own.name}`, ratio);
-    report.atMost(1, `p99 of ${own.name}`, ratioOf(p99, measured(own), measured(other)));
+    report.atLeast(1, `throughput ratio, ${own.name}`, ratio);
+    report.atMost(1, `p99 ratio, ${own.name}`, ratioOf(p99, measured(own), measured(other)));
   }
 }
 
@@ -97,14 +97,14 @@ async function manyCounters(run: Run): Promise<void> {
     { name: 'Redis protocol', on: running.resp },
     { name: 'HTTP', on: running },
   ];
-  // One protocol after the other: the counters of both would push each other out of memory.
+  // Run one protocol at a time, or their counters would evict each other from the cache.
   for (const { name, on } of protocols) {
     const some = await open(name, on, SOME, settings);
     const many = await open(name, on, MANY, settings);
     const measured = await inTurns('many counters', [some, many], run);
     const ratio = ratioOf(perSecond, measured(many), measured(some));
-    report.atLeast(0.9, `increments a second of ${many.name}, of ${inWords(SOME)}`, ratio);
-    report.atMost(10, `p99 in ms of ${many.name}`, p99(measured(many)));
+    report.atLeast(0.9, `throughput, ${many.name} vs. ${inWords(SOME)}`, ratio);
+    report.atMost(10, `p99 in ms, ${many.name}`, p99(measured(many)));
   }
 }
 
@@ -120,7 +120,7 @@ function open(name: string, running: RunningPeer, counters: number, { seed }: Se
 
 /** Uses redis-benchmark, which sends to one address only. */
 function pipelines(program: string, name: string, running: RunningResp, counters: number): RedisBenchmark {
-  const title = `${name}: ${inWords(counters)}, ${PIPELINE} at once`;
+  const title = `${name}: ${inWords(counters)}, pipelines of ${PIPELINE}`;
   return new RedisBenchmark({
     program,
     name: title,
@@ -131,7 +131,7 @@ function pipelines(program: string, name: string, running: RunningResp, counters
   });
 }
 
-/** Measures the loads in turns, and returns the results once the counters of all are verified. */
+/** Alternates between the loads, verifies their counters, and returns a lookup of the results. */
 async function inTurns<L extends (Load | OwnLoad) & Kept>(
   plot: string,
   loads: readonly L[],

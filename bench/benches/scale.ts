@@ -16,15 +16,15 @@ const COUNTERS = [10, 1_000, 100_000, 1_000_000];
 const CLIENTS = 64;
 const SOME = 100;
 const ROUNDS = 4;
-/** The bars apply from this number of counters on. */
+/** The targets apply to this number of counters. */
 const MILLION = 1_000_000;
-/** Bytes in a block of `stat`. */
+/** The unit of `stat.blocks`, in bytes. */
 const BLOCK = 512;
 const MB = 1e6;
 
 export const scale: Bench = {
   name: 'scale',
-  goal: '3 to 21 nodes; 10 to 1,000,000 counters written once: memory, disk, restart',
+  goal: 'throughput with 3 to 21 nodes; memory, disk and restart time with up to 1,000,000 counters',
   seconds: 6,
   async run(settings, report) {
     for (const nodes of settings.isBrief ? [3, 21] : NODES) {
@@ -37,7 +37,7 @@ export const scale: Bench = {
   },
 };
 
-/** The cost of more nodes: a majority votes on every increment, and the others learn of it. */
+/** Measures the cost of a larger cluster, in which more nodes vote on and learn each increment. */
 async function ofNodes(nodes: number, settings: Settings, report: Report): Promise<void> {
   report.progress.show(`starting ${nodes} nodes`);
   await during(
@@ -61,9 +61,9 @@ async function ofNodes(nodes: number, settings: Settings, report: Report): Promi
         const [ofKoa, own] = measured;
         if (ofKoa === undefined || own === undefined) return;
         const ratio = ratioOf(perSecond, own, ofKoa);
-        report.figure(`${nodes} nodes, of ${nodes} bare Koa servers`, ratio, 'x', { nodes });
+        report.figure(`${nodes} nodes vs. ${nodes} bare Koa servers`, ratio, 'x', { nodes });
         const each = own.cpu.servers / own.operations / nodes;
-        report.figure(`${nodes} nodes: CPU of each an increment`, each, 'µs', { nodes });
+        report.figure(`${nodes} nodes: CPU per node and increment`, each, 'µs', { nodes });
         for (const each of [koa, load]) await verified(each, report);
       }),
   );
@@ -75,7 +75,7 @@ async function ofCounters(counters: number, settings: Settings, report: Report):
     const name = `${counters.toLocaleString('en')} counters`;
     const opening = Increments.open({ name, running, clients: CLIENTS, counters, seed });
     const since = performance.now();
-    report.progress.show(`${name}: each written once`);
+    report.progress.show(`creating ${name}`);
     const load = await opening;
     const params = { counters };
     report.figure(
@@ -88,22 +88,22 @@ async function ofCounters(counters: number, settings: Settings, report: Report):
     const afterWrites = largest(rssOf);
     await verified(load, report);
     const memory = Math.max(afterWrites, largest(rssOf));
-    const tell = (what: string, value: number, unit: string) =>
+    const record = (what: string, value: number, unit: string) =>
       report.figure(`${name}: ${what}`, value, unit, { ...params, series: what });
-    tell('memory of the largest node, peak', largest(peakRssOf), 'MB');
+    record('peak memory of the largest node', largest(peakRssOf), 'MB');
     const disk = Math.max(...running.cluster.nodes.map((node) => diskOf(running.cluster.home(node))));
     const seconds = await restart(running);
     const bar = (limit: number, what: string, value: number, unit: string) => {
-      tell(what, value, unit);
+      record(what, value, unit);
       if (counters === MILLION) report.atMost(limit, `${name}: ${what}, ${unit}`, value);
     };
-    bar(400, 'memory of the largest node, after the writes or the reads', memory, 'MB');
-    bar(1_000, 'disk of the largest node a counter', disk / counters, 'bytes');
-    bar(3, 'restart of a node until it is ready', seconds, 's');
+    bar(400, 'memory of the largest node after the load', memory, 'MB');
+    bar(1_000, 'disk per counter on the largest node', disk / counters, 'bytes');
+    bar(3, 'time from restart to ready', seconds, 's');
   });
 }
 
-/** Restarts a node after a kill, so that the start has the most work to do. */
+/** Returns the seconds until a killed node is ready again. A kill leaves the most recovery work. */
 async function restart(running: RunningQuorate): Promise<number> {
   const node = running.node(0);
   await node.stop('SIGKILL');

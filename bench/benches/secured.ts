@@ -18,7 +18,7 @@ interface Rival extends Pick<QuorateOptions, 'more' | 'tokens'> {
 
 export const secured: Bench = {
   name: 'secured',
-  goal: `increments a second of ${CLIENTS} clients with a token, and with a token and TLS, beside an open cluster`,
+  goal: `throughput of ${CLIENTS} clients with a token, and with a token and TLS, vs. an open cluster`,
   seconds: 18,
   run: (settings, report) =>
     withTokens((tokens) =>
@@ -33,7 +33,7 @@ export const secured: Bench = {
     ),
 };
 
-/** Starts a cluster for each rival, and compares them when all run. */
+/** Starts one cluster per variant, and compares them once all are running. */
 function start(
   [rival, ...others]: readonly Rival[],
   loads: readonly Increments[],
@@ -60,7 +60,7 @@ async function compare(
   reportAll(loads, measured, report, { clients: CLIENTS, durability });
   const [open, token, tls] = measured;
   if (open === undefined || token === undefined || tls === undefined) return;
-  report.atLeast(0.95, `${durability}, a token, of open`, ratioOf(perSecond, token, open));
-  report.atLeast(0.6, `${durability}, a token and TLS, of open`, ratioOf(perSecond, tls, open));
+  report.atLeast(0.95, `${durability}, token vs. open`, ratioOf(perSecond, token, open));
+  report.atLeast(0.6, `${durability}, token and TLS vs. open`, ratioOf(perSecond, tls, open));
   for (const load of loads) await verified(load, report);
 }

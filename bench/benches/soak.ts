@@ -13,7 +13,7 @@ import { trendOf } from '../soak/trend.ts';
 import { type Bench, type Settings, Violated, withQuorate } from './bench.ts';
 import { diskOf } from './scale.ts';
 
-/** The number of parts in which a soak is reported, and the least seconds of each. */
+/** The number of intervals that a soak reports, and their minimum length in seconds. */
 const PARTS = 360;
 const PART_SECONDS = 5;
 /** Seconds from the end of one fault to the next. */
@@ -26,7 +26,7 @@ type Part = LineOf<'part'>;
 
 export const soak: Bench = {
   name: 'soak',
-  goal: 'hours at a constant rate, with faults: whether memory, descriptors, disk or latency grow',
+  goal: 'hours of constant load with faults, to detect growth in memory, descriptors, disk or latency',
   seconds: 4 * 3_600,
   run: (settings, report) =>
     Certificates.with((certificates) =>
@@ -55,12 +55,12 @@ async function last(
   const isOver = AbortSignal.any([over.signal, interrupted]);
   const noted = (working: Promise<unknown>) =>
     working.catch((error: unknown) => {
-      // An interrupt of the terminal reaches the nodes, too.
+      // Ctrl-C also reaches the nodes, so errors are expected after it.
       if (!interrupted.aborted) problems.push(explain(error));
       end();
     });
 
-  report.progress.show(`${counters} counters, each written once`);
+  report.progress.show(`creating ${counters} counters`);
   await traffic.begin();
   const since = performance.now();
   const now = () => (performance.now() - since) / 1_000;
@@ -79,7 +79,7 @@ async function last(
     }
   };
   const watch = async () => {
-    for (let told = 0; now() < seconds && !isOver.aborted; ) {
+    for (let reported = 0; now() < seconds && !isOver.aborted; ) {
       const began = now();
       await calm(Math.min(Math.max(PART_SECONDS, seconds / PARTS), seconds - began), isOver);
       const { operations, durations } = traffic.take();
@@ -87,14 +87,14 @@ async function last(
       if (latency === null) continue;
       const nodes = cluster.nodes.flatMap((node) => sampleOf(node, cluster.home(node)) ?? []);
       const perSecond = operations / (now() - began);
-      report.part({ at: now(), perSecond, latency, nodes, faults: struck.slice(told) });
-      told = struck.length;
+      report.part({ at: now(), perSecond, latency, nodes, faults: struck.slice(reported) });
+      reported = struck.length;
     }
     end();
   };
   await Promise.all([noted(strike()), noted(watch()), noted(traffic.run(rate, isOver))]);
 
-  report.progress.show('reading the counters back');
+  report.progress.show('reading back the counters');
   const watched = now();
   await noted(revived(cluster.nodes).then(() => traffic.verify()));
   const parts = report.lines.filter((line) => line.type === 'part');
@@ -106,7 +106,7 @@ async function last(
   if (growing.length + problems.length > 0) throw new Violated([...problems, ...growing].join('; '));
 }
 
-/** An interrupt may have ended nodes in the middle of a fault. */
+/** Restarts the nodes that an interrupt has left down in the middle of a fault. */
 async function revived(nodes: readonly NodeProcess[]): Promise<void> {
   for (const node of nodes) {
     const isReady = await node.request('GET', '/readyz').then(
@@ -120,7 +120,7 @@ async function revived(nodes: readonly NodeProcess[]): Promise<void> {
   for (const node of nodes) await node.ready();
 }
 
-/** Null while the node is down, or its disk is gone. */
+/** Returns null while the node is down or its data directory is missing. */
 function sampleOf(node: NodeProcess, home: string): Part['nodes'][number] | null {
   try {
     const descriptors = readdirSync(`/proc/${node.pid}/fd`).length;
@@ -130,7 +130,7 @@ function sampleOf(node: NodeProcess, home: string): Part['nodes'][number] | null
   }
 }
 
-/** The trends of the node that was never restarted, and of the clients' latency. */
+/** The trends of the node that is never restarted, and of client latency. */
 function trendsOf(parts: readonly Part[], elder: string): LineOf<'flatness'>['trends'] {
   const series = (of: (part: Part) => number | undefined) =>
     parts.flatMap((part) => {

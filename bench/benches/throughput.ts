@@ -14,7 +14,7 @@ import { type Bench, type Settings, verified, withQuorate } from './bench.ts';
 
 const COUNTERS = [1, 100, 10_000];
 const FEWER = [1, 4, 16];
-/** The numbers of clients that the bars apply to. */
+/** The client counts that the targets apply to. */
 const MANY = 64;
 const MORE = 256;
 const SOME = 100;
@@ -22,7 +22,7 @@ const ROUNDS = 4;
 
 export const throughput: Bench = {
   name: 'throughput',
-  goal: 'increments a second: clients 1 to 256, counters 1, 100 and 10,000, spread over the nodes',
+  goal: 'throughput of 1 to 256 clients on 1, 100 and 10,000 counters, spread across the nodes',
   seconds: 6,
   async run(settings, report) {
     await during(
@@ -59,13 +59,13 @@ async function matrix(durability: Durability, both: Both, settings: Settings, re
   const many = of(`${some}, ${MANY} clients`);
   const koa = of(`${besideKoa(durability, settings)}, ${MANY} clients`);
   judge(
-    `${some}, ${MANY} clients, of ${koaName(settings)}`,
+    `${some}, ${MANY} clients vs. ${koaName(settings)}`,
     durability,
     ratioOf(perSecond, many, koa),
     report,
   );
   const more = of(`${some}, ${MORE} clients`);
-  report.atLeast(0.95, `${some}, ${MORE} clients, of ${MANY} clients`, ratioOf(perSecond, more, many));
+  report.atLeast(0.95, `${some}, ${MORE} vs. ${MANY} clients`, ratioOf(perSecond, more, many));
   await atConstantRate(durability, both.running, Math.round(perSecond(many) / 2), settings, report);
 }
 
@@ -74,7 +74,7 @@ function judge(name: string, durability: Durability, ratio: Compared, report: Re
   else report.figure(name, ratio, 'x');
 }
 
-/** The latency of independent clients (an open loop), at half of the cluster's highest rate. */
+/** Measures open-loop latency at `rate` requests per second. */
 async function atConstantRate(
   durability: Durability,
   running: RunningQuorate,
@@ -82,16 +82,16 @@ async function atConstantRate(
   settings: Settings,
   report: Report,
 ): Promise<void> {
-  const name = `${durability}, ${SOME} counters, constantly ${rate.toLocaleString('en')}/s`;
+  const name = `${durability}, ${SOME} counters, constant ${rate.toLocaleString('en')}/s`;
   const load = await Increments.open({ ...settings, name, running, clients: MANY, counters: SOME });
   report.progress.show(name);
   const measured = await openLoop(load.workers, { ...settings, rate, cpu: () => cpuOf(running.pids) });
   report.measurement(name, measured, { rate, counters: SOME, durability });
-  report.figure(`${name}: late in the load itself, p99`, measured.lateness.at(99), 'ms', { durability });
+  report.figure(`${name}: load generator lag, p99`, measured.lateness.at(99), 'ms', { durability });
   await verified(load, report);
 }
 
-/** Measures all loads with these numbers of clients, side by side. */
+/** Measures every load at each of these client counts, in alternating rounds. */
 async function side(
   durability: Durability,
   { servers, running }: Both,
@@ -103,7 +103,7 @@ async function side(
   const loads: { readonly load: Increments; readonly params: Params }[] = [];
   const open = async (series: string, on: RunningPeer, clients: number, counters: number) => {
     const name = `${series}, ${clients} clients`;
-    report.progress.show(`${name}: each written once`);
+    report.progress.show(`${name}: creating counters`);
     const load = await Increments.open({ name, running: on, clients, counters, seed });
     loads.push({ load, params: { series, clients, counters, durability } });
   };
@@ -126,7 +126,7 @@ function koaName({ nodes }: Settings): string {
   return bareKoa(nodes).name;
 }
 
-/** The Koa servers are measured anew beside each durability. */
+/** The Koa servers are measured again for each durability setting. */
 function besideKoa(durability: Durability, settings: Settings): string {
-  return `${koaName(settings)} beside ${durability}`;
+  return `${koaName(settings)} (vs. ${durability})`;
 }

@@ -12,22 +12,22 @@ const WARM_UP = 200;
 const COUNTER = 'traced';
 
 /**
- * Breaks the latency down by the traces of a separate cluster: tracing takes time, so this is a pass of its own. It
- * also checks the traces and the answers to the client.
+ * Breaks latency down using the traces of a separate cluster, because tracing adds overhead. Also checks those traces
+ * and the client's responses.
  */
 export async function breakDown(durability: Durability, settings: Settings, report: Report): Promise<void> {
   const { nodes, seconds } = settings;
-  const name = `${durability}: where the time goes`;
+  const name = `${durability}: latency breakdown`;
   await withQuorate({ ...settings, isTraced: true }, { nodes, durability }, async (running) => {
     const sums = new Sums();
-    for (const [index, where] of ['the leader', 'another node'].entries()) {
+    for (const [index, where] of ['the leader', 'a follower'].entries()) {
       report.progress.show(name);
       const exchanges = await follow(index, running, sums, seconds / 2);
       const all = breakdowns(eventsOf(running), exchanges);
-      tell(`${durability}, increment at ${where}`, all, report, { durability, where });
+      reportBreakdown(`${durability}, increment at ${where}`, all, report, { durability, where });
     }
     report.sums(name, sums);
-    report.progress.show(`${name}: examining`);
+    report.progress.show(`${name}: checking traces`);
   });
 }
 
@@ -51,7 +51,7 @@ async function follow(
   return exchanges;
 }
 
-/** The events of the one counter, in the order of time. */
+/** The counter's events from all nodes, in chronological order. */
 function eventsOf({ cluster: { directory } }: RunningQuorate): readonly TimedEvent[] {
   const files = readdirSync(directory).filter((name) => name.endsWith('.ndjson'));
   const events: TimedEvent[] = [];
@@ -67,19 +67,19 @@ function eventsOf({ cluster: { directory } }: RunningQuorate): readonly TimedEve
   return events.sort((a, b) => a.time - b.time);
 }
 
-function tell(
+function reportBreakdown(
   what: string,
   all: readonly (Breakdown | null)[],
   report: Report,
   params: Readonly<Record<string, string>>,
 ): void {
-  const told = all.filter((one) => one !== null);
-  report.figure(`${what}, traced: left out`, all.length - told.length, `of ${all.length}`, params);
-  if (told.length === 0) return;
-  const { quorum, ...parts } = typical(told);
+  const complete = all.filter((one) => one !== null);
+  report.figure(`${what}, traced: incomplete`, all.length - complete.length, `of ${all.length}`, params);
+  if (complete.length === 0) return;
+  const { quorum, ...parts } = typical(complete);
   const whole = Object.values(parts).reduce((sum, part) => sum + part, 0);
   const figure = (name: string, ms: number) => report.figure(`${what}, traced: ${name}`, ms, 'ms', params);
-  figure('the whole', whole);
+  figure('total', whole);
   for (const [part, ms] of Object.entries(parts)) figure(part, ms);
-  figure('of it waiting for a quorum', quorum);
+  figure('of which waiting for a quorum', quorum);
 }

@@ -7,14 +7,14 @@ import { withFlush } from './flush.ts';
 import { bareKoa } from './koa.ts';
 import { withLink } from './link.ts';
 
-/** Lower bounds for the latency of one client: each is one round trip, or one flush. */
+/** Lower bounds for a single client's latency. Each worker performs one round trip or one flush. */
 export interface Bounds {
   readonly flush: Worker;
   readonly http: Worker;
   readonly link: Worker;
 }
 
-/** Starts all bounds, and warms them up. */
+/** Starts and warms up all three baselines. */
 export function withBounds<T>(
   durability: Durability,
   settings: RunIn,
@@ -31,7 +31,7 @@ export function withBounds<T>(
   );
 }
 
-/** Starts only the HTTP bound. */
+/** Starts only the HTTP baseline. */
 export function withHttp<T>(
   settings: RunIn,
   progress: Progress,

@@ -6,7 +6,7 @@ import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { demandDisk, during } from '../during.ts';
 import type { Worker } from '../load/measured.ts';
 
-/** The cost of one flush of this disk: the store of a node writes the vote of one counter. */
+/** The baseline for one disk flush: a node's store writes a single vote. */
 export async function withFlush<T>(durability: 'disk' | 'process', use: (flush: Worker) => Promise<T>) {
   if (durability === 'disk') demandDisk();
   const directory = await mkdtemp(join(tmpdir(), 'flush-'));

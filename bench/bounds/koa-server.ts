@@ -1,4 +1,4 @@
-/** The cost of HTTP alone: a Koa server that answers every request with a constant. It reports its port. */
+/** The baseline for HTTP: a Koa server that returns a constant. It sends its port to the parent process. */
 import type { AddressInfo } from 'node:net';
 import Koa from 'koa';
 import { KEEP_ALIVE_MS } from '../../src/limits.ts';

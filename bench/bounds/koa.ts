@@ -2,12 +2,12 @@ import { Client } from '../load/client.ts';
 import type { Peer, PeerClient } from '../peers/peer.ts';
 import { endChild, startChild } from './child.ts';
 
-/** Servers that keep nothing: the same requests as Quorate's, answered with a constant. */
+/** Stateless servers that accept the same requests as Quorate and return a constant. */
 export function bareKoa(servers: number): Peer {
   return {
     name: servers === 1 ? 'a bare Koa server' : `${servers} bare Koa servers`,
-    guarantees: 'none: keeps nothing',
-    version: async () => ({ version: 'of this commit' }),
+    guarantees: 'none (stateless)',
+    version: async () => ({ version: 'this commit' }),
     async start() {
       const children = await Promise.all(Array.from({ length: servers }, () => startChild('koa-server.ts')));
       return {

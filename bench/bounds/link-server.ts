@@ -1,4 +1,4 @@
-/** Echoes every message on its link. It reports its port to the parent, and gets its peer's port from there. */
+/** Echoes every message on its link. It exchanges port numbers with the parent process. */
 import { linked } from './linked.ts';
 
 const end = await linked({ up: () => {}, receive: (messages) => end.send(messages) });

@@ -6,14 +6,14 @@ import { endChild, startChild } from './child.ts';
 import { linked } from './linked.ts';
 
 const ballot = { round: 1, node: '127.0.0.1' };
-/** An accept of a counter, as the leader sends it. */
+/** A typical accept message from a leader. */
 const MESSAGE: PeerMessage = {
   type: 'counter',
   counter: 'link',
   message: { type: 'accept', vote: { ballot, slot: 1, state: { total: 1n, origins: new Origins() } } },
 };
 
-/** One message there and back, over a link as it is between two nodes. */
+/** The baseline for the network: one round trip over a real peer link. */
 export async function withLink<T>(use: (roundTrip: Worker) => Promise<T>): Promise<T> {
   let received = () => {};
   let isUp = () => {};

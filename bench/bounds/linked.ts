@@ -1,4 +1,4 @@
-/** Only the links of a node, to one peer. */
+/** A node's transport layer on its own, linked to a single peer. */
 
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';

@@ -9,39 +9,39 @@ export interface Load {
   readonly workers: readonly Worker[];
   /** Background load. Its latency is not measured, but its CPU is. */
   readonly beside?: readonly Worker[];
-  /** The processes of the servers. */
+  /** The PIDs of the servers. */
   readonly pids: readonly number[];
 }
 
-/** A load that another program makes and measures. */
+/** A load that an external program generates and measures. */
 export interface OwnLoad extends Pick<Load, 'name' | 'pids'> {
   measure(time: LoadTime): Promise<Measured>;
 }
 
-/** Increments that can be read back. */
+/** A load whose increments can be verified by reading the counters back. */
 export interface Kept {
   readonly name: string;
   readonly counters: readonly string[];
   readonly sums: Pick<Sums, 'counters' | 'total' | 'recorded'>;
-  /** False: there is nothing to read back. */
+  /** False if the server is stateless, so there is nothing to read back. */
   readonly isKept: boolean;
   /** Throws if the counters are not the sum of the acknowledged increments. */
   close(): Promise<void>;
 }
 
 export interface Rounds {
-  /** Seconds of each load, in all rounds together. */
+  /** The total seconds per load, across all rounds. */
   readonly seconds: number;
   /** Seconds of warm-up before each round. */
   readonly warmUp: number;
-  /** An even number, so that each load is as often the first as the last. */
+  /** Should be even, so that each load runs first as often as it runs last. */
   readonly rounds: number;
 }
 
 /**
- * Measures the loads in turns, so that a change in the machine's speed affects all of them. The order is reversed in
- * each round, so that no load is always the first. The first round does not count: programs on V8 get faster for some
- * seconds. The results are in the order of the loads.
+ * Measures the loads in alternating rounds, so that changes in machine speed affect all of them equally. The order is
+ * reversed after each round. An extra first round is discarded, because V8 keeps optimizing for a few seconds. Returns
+ * the results in the order of `loads`.
  */
 export async function alternate(
   loads: readonly (Load | OwnLoad)[],
@@ -53,7 +53,7 @@ export async function alternate(
   const back = there.toReversed();
   for (let round = 0; round <= rounds; round += 1) {
     for (const [index, load] of round % 2 === 0 ? back : there) {
-      const which = round === 0 ? 'not counted' : `round ${round} of ${rounds}`;
+      const which = round === 0 ? 'discarded' : `round ${round} of ${rounds}`;
       progress.show(load.name, () => `of ${(warmUp + seconds / rounds).toFixed(1)}, ${which}`);
       const time = { seconds: seconds / rounds, warmUp, cpu: () => cpuOf(load.pids) };
       const measured = await ('measure' in load

@@ -1,29 +1,29 @@
-/** Breaks the latency of an increment down along its critical path. Concurrent work of other nodes does not count. */
+/** Breaks an increment's latency down along its critical path. Concurrent work on other nodes is ignored. */
 import type { Line } from '../../spec/trace/line.ts';
 
 /** The fields of a trace event that the breakdown needs. */
 export interface TimedEvent {
-  /** Milliseconds, as of `monotonicMs`. */
+  /** Milliseconds, from `monotonicMs`. */
   readonly time: number;
   readonly node: string;
   readonly event: Line['event'];
   /** `ballot/slot#digest`. */
   readonly vote?: string | null | undefined;
-  /** The nodes whose votes made it chosen, in the order in which the leader heard them. */
+  /** The nodes whose votes formed the quorum, in the order in which the leader received them. */
   readonly accepted?: readonly string[] | undefined;
 }
 
-/** Milliseconds; all but `quorum` add up to the whole. */
+/** All values are in milliseconds. All except `quorum` add up to the total latency. */
 export interface Breakdown {
-  /** From the client's send until a node has taken it up: HTTP, and waiting for the turn. */
+  /** From the client's send until a node starts processing: HTTP, plus waiting for the event loop. */
   readonly queue: number;
-  /** Between nodes: to the leader, from there to the voter that completed the majority, and back. */
+  /** Between nodes: to the leader, on to the voter that completed the quorum, and back. */
   readonly network: number;
-  /** The flush of that voter. */
+  /** That voter's disk flush. */
   readonly flush: number;
-  /** From the moment it was chosen until the client knows. */
+  /** From the moment the value is chosen until the client has the response. */
   readonly answer: number;
-  /** The part of the whole from the first durable vote to the one that completed the majority. */
+  /** The part of the total between the first durable vote and the one that completed the quorum. */
   readonly quorum: number;
 }
 
@@ -33,8 +33,8 @@ export interface Exchange {
 }
 
 /**
- * The breakdowns of increments that ran one after the other; null for one with missing events. `events` are in the
- * order of time.
+ * Returns the breakdown of each increment, or null if some of its events are missing. The increments must not overlap,
+ * and `events` must be in chronological order.
  */
 export function breakdowns(
   events: readonly TimedEvent[],
@@ -50,12 +50,12 @@ export function breakdowns(
   );
 }
 
-/** `events`: all events while the increment was under way, in the order of time. */
+/** `events` are those that occurred while the increment was in flight, in chronological order. */
 function breakdownOf(events: readonly TimedEvent[], { sent, answered }: Exchange): Breakdown | null {
   const of = (event: TimedEvent['event']) => events.filter((one) => one.event === event);
   const [chosen] = of('chosen');
-  const [taken] = of('sealed');
-  if (chosen === undefined || taken === undefined) return null;
+  const [sealed] = of('sealed');
+  if (chosen === undefined || sealed === undefined) return null;
   const vote = slotOf(chosen);
   const ofVote = (event: TimedEvent['event']) => of(event).filter((one) => slotOf(one) === vote);
   const accept = ofVote('accept')[0];
@@ -65,17 +65,17 @@ function breakdownOf(events: readonly TimedEvent[], { sent, answered }: Exchange
   if (accept === undefined || deciding === undefined || writing === undefined) return null;
   const isOwn = deciding.node === chosen.node;
   const written = writing.time - accept.time;
-  const told = chosen.time - deciding.time;
+  const replied = chosen.time - deciding.time;
   return {
-    queue: taken.time - sent + (isOwn ? written + told : 0),
-    network: accept.time - taken.time + (isOwn ? 0 : written + told),
+    queue: sealed.time - sent + (isOwn ? written + replied : 0),
+    network: accept.time - sealed.time + (isOwn ? 0 : written + replied),
     flush: deciding.time - writing.time,
     answer: answered - chosen.time,
     quorum: deciding.time - (votes[0]?.time ?? deciding.time),
   };
 }
 
-/** The means over the middle half of the increments, by their time. Unlike medians, the means still add up. */
+/** The interquartile means, ranked by total latency. Unlike medians, they still add up to the total. */
 export function typical(all: readonly Breakdown[]): Breakdown {
   const whole = ({ queue, network, flush, answer }: Breakdown) => queue + network + flush + answer;
   const sorted = [...all].sort((a, b) => whole(a) - whole(b));

@@ -12,20 +12,20 @@ interface Waiting {
 }
 
 /**
- * One keep-alive connection, one request at a time, for answers with a Content-Length. It does little work per request,
- * so that a bench measures the server. If the server closes an idle connection, the next request opens another.
+ * A minimal HTTP client: one keep-alive connection, one request at a time, and only responses with a Content-Length.
+ * Its low overhead lets a benchmark measure the server. It reconnects if the server closes an idle connection.
  */
 export class Client {
   readonly #hostname: string;
   readonly #port: number;
-  /** What the head of each request has. */
+  /** The headers that every request carries. */
   readonly #fields: string;
   readonly #isSecured: boolean;
   #socket: Socket | null = null;
   #received = '';
   #waiting: Waiting | null = null;
 
-  /** Connects with the first request. */
+  /** Connects lazily, on the first request. */
   constructor(url: string, token?: string) {
     const { hostname, port, host, protocol } = new URL(url);
     this.#isSecured = protocol === 'https:';
@@ -40,7 +40,7 @@ export class Client {
     return client;
   }
 
-  /** `fields`: further header lines, each with its line end. */
+  /** `fields` holds additional header lines, each ending in CRLF. */
   post(path: string, body: string, fields = ''): Promise<Answer> {
     return this.#send(
       `POST ${path} HTTP/1.1\r\n${this.#fields}${fields}Content-Length: ${body.length}\r\n\r\n${body}`,
@@ -51,7 +51,7 @@ export class Client {
     return this.#send(`GET ${path} HTTP/1.1\r\n${this.#fields}${fields}\r\n`);
   }
 
-  /** Rejects the request under way. */
+  /** Rejects the request in flight, if any. */
   close(): void {
     this.#socket?.destroy();
   }

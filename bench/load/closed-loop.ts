@@ -2,8 +2,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type LoadTime, type Measured, Meter, type Worker } from './measured.ts';
 
 /**
- * Each worker does one operation after the other for `seconds`. Measures their number and their durations. Background
- * operations are only counted.
+ * Runs each worker back to back for `seconds`, and records throughput and latency. Background operations are only
+ * counted.
  */
 export async function closedLoop(
   workers: readonly Worker[],
@@ -28,7 +28,7 @@ export async function closedLoop(
   });
 }
 
-/** Each worker does one operation after the other until `use` is over, or one of them fails, which aborts `use`. */
+/** Runs each worker back to back until `use` settles. If a worker fails, `use` is aborted. */
 export async function meanwhile<T>(
   workers: readonly Worker[],
   use: (signal: AbortSignal) => Promise<T>,

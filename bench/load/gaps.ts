@@ -1,10 +1,10 @@
 export interface Gap {
   readonly ms: number;
-  /** The gap had not ended when it was read, so it is at least this long. */
+  /** True if the gap was still open when it was read, so `ms` is a lower bound. */
   readonly isOpen: boolean;
 }
 
-/** For how long a counter was not served: the longest time between two of its increments that were counted. */
+/** Tracks how long each counter was unavailable: the longest time between two of its successful increments. */
 export class Gaps {
   readonly #served = new Map<string, number>();
   readonly #longest = new Map<string, number>();
@@ -22,7 +22,7 @@ export class Gaps {
     this.#longest.clear();
   }
 
-  /** The longest of each counter up to now, the shortest of them first. */
+  /** Each counter's longest gap so far, in ascending order. */
   longest(now: number): readonly Gap[] {
     const gaps = [...this.#served].map(([counter, last]): Gap => {
       const closed = this.#longest.get(counter) ?? 0;

@@ -13,7 +13,7 @@ export interface Latency {
 const NS_PER_MS = 1e6;
 /** The longest duration that the histogram records exactly, in nanoseconds: an hour. */
 const HIGHEST = 3_600_000 * NS_PER_MS;
-/** Points of the percentile curve for each halving of the share of slower operations. */
+/** Points on the percentile curve each time the remaining tail is halved. */
 const POINTS_A_HALVING = 8;
 
 /** Durations in milliseconds, in an HDR histogram with three significant figures. */
@@ -52,7 +52,7 @@ export class Durations {
     };
   }
 
-  /** Pairs of a percentile and its duration, up to the highest percentile that the count supports. */
+  /** Pairs of percentile and latency, up to the highest percentile that the sample size supports. */
   get curve(): readonly (readonly [percentile: number, ms: number])[] {
     const halvings = Math.floor(Math.log2(Math.max(1, this.count)));
     const points = Array.from({ length: halvings * POINTS_A_HALVING + 1 }, (_, index) => {

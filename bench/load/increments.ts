@@ -14,7 +14,7 @@ export interface IncrementsOptions {
 
 let opened = 0;
 
-/** Clients that each add 1 to one counter after the other, chosen evenly by the seed. */
+/** Clients that repeatedly add 1 to a counter picked uniformly at random. */
 export class Increments implements Load, Kept {
   readonly name: string;
   readonly clients: readonly PeerClient[];
@@ -35,7 +35,7 @@ export class Increments implements Load, Kept {
     });
   }
 
-  /** Connects, and writes each counter once: the cost of a counter's first write is no part of the load. */
+  /** Connects, and writes each counter once so that the cost of creating it is not measured. */
   static async open(options: IncrementsOptions): Promise<Increments> {
     const { running, clients } = options;
     const connected = await Promise.all(
@@ -61,7 +61,7 @@ export class Increments implements Load, Kept {
     await Promise.all(this.clients.map((client) => client.close()));
   }
 
-  /** Client n writes every n-th counter: they are spread over the servers. */
+  /** Stripes the counters across the clients, which spreads them across the servers. */
   async #writeEach(): Promise<void> {
     const count = this.clients.length;
     const write = async (client: PeerClient, first: number) => {

@@ -1,7 +1,7 @@
 import { Durations } from './histogram.ts';
 import type { Cpu } from './usage.ts';
 
-/** One operation of one client; clients do one after the other. */
+/** Performs one operation for one client. */
 export type Worker = () => Promise<unknown>;
 
 export interface Measured {
@@ -19,7 +19,7 @@ export interface Merged extends Measured {
   readonly parts: readonly Measured[];
 }
 
-/** A ratio, and the lowest and the highest of its rounds. */
+/** A ratio, with the lowest and highest values of its individual rounds. */
 export interface Compared {
   readonly value: number;
   readonly spread?: readonly [lowest: number, highest: number];
@@ -27,7 +27,7 @@ export interface Compared {
 
 export interface LoadTime {
   readonly seconds: number;
-  /** Seconds of warm-up, which do not count. */
+  /** Seconds of warm-up, which are not measured. */
   readonly warmUp: number;
   /** Reads the CPU time used so far. */
   readonly cpu: () => Cpu;
@@ -37,7 +37,7 @@ export const perSecond = ({ operations, seconds }: Measured): number => operatio
 
 export const median = ({ durations }: Measured): number => durations.at(50);
 
-/** The ratio of two loads that took turns. Their n-th rounds ran side by side. */
+/** The ratio of two loads that ran in alternating rounds. The spread compares their rounds pairwise. */
 export function ratioOf(of: (measured: Measured) => number, one: Merged, other: Merged): Compared {
   const rounds = one.parts
     .map((part, round) => of(part) / of(other.parts[round] ?? other))
@@ -61,7 +61,7 @@ export function merge(parts: readonly Measured[]): Merged {
   };
 }
 
-/** Collects operations from the end of the warm-up on. */
+/** Records the operations between `start` and `stop`. */
 export class Meter {
   readonly #cpu: () => Cpu;
   readonly #now: () => number;
@@ -86,7 +86,7 @@ export class Meter {
     if (this.#since !== null) this.#beside += 1;
   }
 
-  /** Ends the recording. */
+  /** Stops recording and returns the results. */
   stop(): Measured {
     if (this.#since === null) throw new Error('the measurement was not started');
     const { time, cpu } = this.#since;

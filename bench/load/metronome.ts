@@ -3,11 +3,13 @@ import { Worker } from 'node:worker_threads';
 export interface Metronome {
   /** Milliseconds. */
   now(): number;
-  /** Calls `due` `rate` times a second for `seconds`, each time with the intended time of the call. */
+  /** Calls `due` `rate` times per second for `seconds`, passing the time at which each call was scheduled. */
   beat(rate: number, seconds: number, due: (intended: number) => void): Promise<void>;
 }
 
-/** Timers of Node.js come up to a millisecond late, which is more than an increment takes: a thread sleeps exactly. */
+/**
+ * Node.js timers can be a millisecond late, which is longer than an increment takes. A worker thread sleeps precisely.
+ */
 const SLEEPER = `
 const { parentPort, workerData: { start, interval, count } } = require('node:worker_threads');
 const cell = new Int32Array(new SharedArrayBuffer(4));
@@ -17,12 +19,12 @@ for (let strike = 0; strike < count; strike += 1) {
   if (wait > 0) Atomics.wait(cell, 0, 0, wait);
   parentPort.postMessage(strike);
 }`;
-/** Milliseconds in which the thread starts. */
+/** Milliseconds allowed for the thread to start. */
 const LEAD = 50;
-/** The most wake-ups a second: more would take CPU from the servers that are measured. */
+/** The maximum wakeups per second. More would take CPU away from the servers under test. */
 const STRIKES = 1_000;
 
-/** Above 1,000 beats a second, the beats of each millisecond fall due together. */
+/** Above 1,000 calls per second, all calls within one millisecond are issued together. */
 export const preciseMetronome: Metronome = {
   now: () => performance.now(),
   beat(rate, seconds, due) {

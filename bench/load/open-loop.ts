@@ -3,19 +3,19 @@ import { type LoadTime, type Measured, Meter, type Worker } from './measured.ts'
 import { type Metronome, preciseMetronome } from './metronome.ts';
 
 export interface OpenLoopTime extends LoadTime {
-  /** Operations a second. */
+  /** Operations per second. */
   readonly rate: number;
   readonly metronome?: Metronome;
 }
 
 export interface OpenMeasured extends Measured {
-  /** The delay with which the generator noticed that an operation was due. This machine adds it to the latencies. */
+  /** How late the generator noticed that an operation was due. This lag is included in the latencies. */
   readonly lateness: Durations;
 }
 
 /**
- * Operations fall due at a constant rate, whether or not earlier ones have ended, and are timed from that moment. So a
- * stall of the server shows in every operation that it delays (no coordinated omission).
+ * Schedules operations at a constant rate, whether or not earlier ones have finished, and times each from its scheduled
+ * start. A server stall therefore shows up in every operation that it delays (no coordinated omission).
  */
 export async function openLoop(
   workers: readonly Worker[],
@@ -61,7 +61,7 @@ export async function openLoop(
     }
     fallDue(intended);
   });
-  // Wait for all due operations: leaving them out would omit just the slowest.
+  // Wait for all scheduled operations, because dropping them would omit exactly the slowest ones.
   while (underWay.size > 0) await Promise.all(underWay);
   if (failure !== null) throw failure;
   return { ...meter.stop(), lateness };

@@ -11,7 +11,7 @@ import { NODE_FLAGS } from '../../src/limits.ts';
 const LAUNCHER = fileURLToPath(new URL('../../src/quorate.mjs', import.meta.url));
 const PORT = 7777;
 
-/** Nodes in network namespaces of their own, between which packets can be dropped. Needs root. */
+/** Nodes in separate network namespaces, so that packets between them can be dropped. Requires root. */
 export class PartitionedCluster {
   readonly #network: Network;
   readonly #directory: string;
@@ -41,12 +41,12 @@ export class PartitionedCluster {
     return this.#children.map(({ pid = 0 }) => pid);
   }
 
-  /** The URL of node number `index`, from 0 on. */
+  /** The URL of the node at the 0-based `index`. */
   url(index: number): string {
     return `http://${this.#network.address(index + 1)}:${PORT}`;
   }
 
-  /** Nothing passes between that node and the others any more. */
+  /** Drops all packets between this node and the others. */
   async isolate(index: number): Promise<void> {
     const one = [index + 1];
     const others = Array.from({ length: this.size }, (_, other) => other + 1).filter(
@@ -59,7 +59,7 @@ export class PartitionedCluster {
     return this.#network.heal();
   }
 
-  /** Resolves when all nodes can serve. */
+  /** Resolves once all nodes are ready. */
   async ready(): Promise<void> {
     for (let index = 0; index < this.size; index += 1) {
       await eventually(`node ${index + 1} is ready`, () => this.#ask(index, 'readyz'));
@@ -90,7 +90,7 @@ export class PartitionedCluster {
     });
     const body = JSON.stringify({ actors: addresses });
     for (const [index] of addresses.entries()) {
-      await eventually(`node ${index + 1} answers`, () => this.#ask(index, 'livez'));
+      await eventually(`node ${index + 1} is live`, () => this.#ask(index, 'livez'));
       await fetch(`${this.url(index)}/config`, { method: 'POST', body });
     }
     await this.ready();

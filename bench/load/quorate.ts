@@ -10,15 +10,15 @@ export type Durability = 'disk' | 'process';
 export interface QuorateOptions {
   readonly nodes: number;
   readonly durability: Durability;
-  /** Nodes write traces, and the answers to clients are kept. `examine` checks both against the specification. */
+  /** Whether to record node traces and client responses, which `examine` checks against the specification. */
   readonly isTraced?: boolean;
-  /** Further options of each node. */
+  /** Additional flags for each node. */
   readonly more?: readonly string[];
-  /** The nodes ask for these, and clients of HTTP show one. */
+  /** If set, the nodes require these tokens, and HTTP clients send one. */
   readonly tokens?: Tokens;
 }
 
-/** Where nodes speak the Redis protocol, each on the port that it has for HTTP on 127.0.0.1. */
+/** Nodes serve the Redis protocol on this address, using the same port number as for HTTP on 127.0.0.1. */
 const REDIS_HOST = '127.0.0.2';
 
 export class RunningQuorate implements RunningPeer {
@@ -47,13 +47,13 @@ export class RunningQuorate implements RunningPeer {
     return QuorateClient.open(this.node(index), this.#operations, this.#token);
   }
 
-  /** The same nodes, for clients of the Redis protocol. */
+  /** The same nodes, accessed through the Redis protocol. */
   get resp(): RunningResp {
     const address = ({ url }: NodeProcess): Address => ({
       host: REDIS_HOST,
       port: Number(new URL(url).port),
     });
-    // Under load, the first of the sorted addresses leads new counters.
+    // Under load, the node with the lowest address leads new counters.
     const [leader = this.node(0)] = this.cluster.nodes.toSorted((a, b) => (a.node < b.node ? -1 : 1));
     return {
       pids: this.pids,
@@ -63,7 +63,7 @@ export class RunningQuorate implements RunningPeer {
     };
   }
 
-  /** Ends all nodes. Returns the violations in their traces and answers; none if nothing was traced. */
+  /** Stops all nodes, and returns the violations in their traces and responses. Does nothing if tracing is off. */
   async examine(): Promise<readonly string[]> {
     return this.#operations === null ? [] : this.cluster.examineTraces(this.#operations);
   }
@@ -92,7 +92,7 @@ export class QuorateClient implements PeerClient {
     return new QuorateClient(await Client.open(url, token), node, operations);
   }
 
-  /** `recorded`: it will be counted, but no majority had done so in time. */
+  /** Returns `recorded` for a 202: the increment is durable, but no majority has applied it yet. */
   async add(counter: string, amount: number): Promise<'counted' | 'recorded'> {
     return (await this.#ask('increment', counter, amount)) === null ? 'recorded' : 'counted';
   }
@@ -101,7 +101,7 @@ export class QuorateClient implements PeerClient {
     return (await this.#ask('read', counter, 0)) ?? 0n;
   }
 
-  /** The last value that the node knows. */
+  /** A local read, which may be stale. */
   async value(counter: string): Promise<bigint> {
     return (await this.#ask('value', counter, 0)) ?? 0n;
   }
@@ -110,14 +110,14 @@ export class QuorateClient implements PeerClient {
     this.#client.close();
   }
 
-  /** Null: a 202, which tells no value. */
+  /** Returns null for a 202, which has no value. */
   async #ask(kind: Operation['kind'], counter: string, amount: number): Promise<bigint | null> {
     const operation = this.#begin(kind, counter, amount);
     const path = PATHS[kind](counter);
     const asked = kind === 'increment' ? this.#client.post(path, String(amount)) : this.#client.get(path);
     const { status, body } = await asked;
     if (status !== 200 && status !== 202) {
-      throw new Error(`${kind} of ${counter} was answered ${status}: ${body}`);
+      throw new Error(`${kind} of ${counter} returned ${status}: ${body}`);
     }
     const value = status === 200 ? BigInt(body) : null;
     if (operation !== null) {
@@ -144,8 +144,8 @@ const PATHS: Readonly<Record<Operation['kind'], (counter: string) => string>> = 
 };
 
 const GUARANTEES: Readonly<Record<Durability, string>> = {
-  disk: 'linearizable; a majority has flushed it to disk',
-  process: 'linearizable; a majority has written it, not flushed',
+  disk: 'linearizable; flushed to disk on a majority',
+  process: 'linearizable; written on a majority, but not flushed',
 };
 
 export function quorate({ nodes, durability, isTraced = false, more = [], tokens }: QuorateOptions) {
@@ -158,8 +158,8 @@ export function quorate({ nodes, durability, isTraced = false, more = [], tokens
   return {
     name: durability === 'disk' ? 'Quorate' : `Quorate, durability ${durability}`,
     guarantees: GUARANTEES[durability],
-    version: async () => ({ version: 'of this commit' }),
-    // A cluster of processes has a temporary directory of its own.
+    version: async () => ({ version: 'this commit' }),
+    // ProcessCluster creates its own temporary directory.
     async start() {
       const cluster = await ProcessCluster.spawn(nodes, flags, isTraced);
       return new RunningQuorate(await cluster.configure(tokens?.admin), isTraced, tokens?.client);

@@ -6,14 +6,13 @@ import { Increments } from './increments.ts';
 import { cpuOf } from './usage.ts';
 
 export interface RunIn {
-  /** Seconds; 0 leaves it out. */
+  /** Seconds; 0 skips the burn-in. */
   readonly runIn: number;
   readonly seed: number;
 }
 
 /**
- * Lets a program that was just started serve 64 clients before it is measured. Programs that are compiled while they
- * run get faster during that time.
+ * Puts a freshly started server under load from 64 clients before it is measured, so that its JIT compiler can warm up.
  */
 export async function runIn(
   name: string,
@@ -27,13 +26,13 @@ export async function runIn(
   await load.close();
 }
 
-/** The same warm-up for a load that does not count increments. */
+/** The same burn-in for an arbitrary load. */
 export async function serve(
   { name, workers, pids }: Load,
   { runIn: seconds }: RunIn,
   progress: Progress,
 ): Promise<void> {
   if (seconds === 0) return;
-  progress.show(`${name}: running in`, () => `of ${seconds}`);
+  progress.show(`${name}: burn-in`, () => `of ${seconds}`);
   await closedLoop(workers, { seconds, warmUp: 0, cpu: () => cpuOf(pids) });
 }

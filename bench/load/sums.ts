@@ -4,10 +4,10 @@ export class WrongSum extends Error {
   override readonly name = 'WrongSum';
 }
 
-/** The sums of the acknowledged increments, counter by counter. */
+/** Tracks the sum of the acknowledged increments for each counter. */
 export class Sums {
   readonly #acknowledged = new Map<string, bigint>();
-  /** The sums of increments that failed, or were never answered: each may be counted once. */
+  /** The sums of increments with an unknown outcome. Each may have been applied at most once. */
   readonly #unknown = new Map<string, bigint>();
   #recorded = 0;
 
@@ -19,12 +19,12 @@ export class Sums {
     return [...this.#acknowledged.values()].reduce((sum, amount) => sum + amount, 0n);
   }
 
-  /** How many of the acknowledged increments were answered 202. */
+  /** How many of the acknowledged increments got a 202. */
   get recorded(): number {
     return this.#recorded;
   }
 
-  /** Sends one increment and notes its outcome. Rethrows its error. */
+  /** Sends one increment and records its outcome. Rethrows any error. */
   async add(client: PeerClient, counter: string, amount = 1): Promise<'counted' | 'recorded'> {
     try {
       const outcome = (await client.add(counter, amount)) === 'recorded' ? 'recorded' : 'counted';
@@ -37,7 +37,7 @@ export class Sums {
     }
   }
 
-  /** Reads every counter, through the clients in turn. Throws if one does not match its acknowledged increments. */
+  /** Reads every counter, spreading the reads across the clients. Throws if a value does not match its increments. */
   async verify(clients: readonly PeerClient[]): Promise<void> {
     const counters = this.counters;
     let next = 0;
@@ -53,7 +53,7 @@ export class Sums {
     const acknowledged = this.#acknowledged.get(counter) ?? 0n;
     const unknown = this.#unknown.get(counter) ?? 0n;
     if (value >= acknowledged && value <= acknowledged + unknown) return;
-    const rest = unknown === 0n ? '' : `, and at most ${unknown} more may be`;
+    const rest = unknown === 0n ? '' : `, plus at most ${unknown} with an unknown outcome`;
     throw new WrongSum(`${counter} is ${value}, but ${acknowledged} were acknowledged${rest}`);
   }
 }

@@ -1,4 +1,4 @@
-/** A file of tokens, made as an operator does it. */
+/** A token file, created with the CLI. */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -7,10 +7,10 @@ import { quorate } from '../../spec/cli/quorate.ts';
 import { during } from '../during.ts';
 
 export interface Tokens {
-  /** The options of a node. */
+  /** The flags that make a node use it. */
   readonly flags: readonly string[];
   readonly admin: string;
-  /** Reads and changes the counters that begin with `bench-`. */
+  /** Can read and write the counters whose names start with `bench-`. */
   readonly client: string;
 }
 

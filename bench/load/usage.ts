@@ -1,4 +1,4 @@
-/** The resources that processes use: the servers with all their children, and this process, which makes the load. */
+/** Resource usage of the servers (including their children) and of this process, the load generator. */
 import { readdirSync, readFileSync } from 'node:fs';
 
 /** Microseconds of CPU. */
@@ -7,55 +7,59 @@ export interface Cpu {
   readonly generator: number;
 }
 
-/** Clock ticks of /proc are hundredths of a second on every Linux that Node.js runs on. */
+/** A clock tick in /proc is 10 ms on every Linux that Node.js supports. */
 const US_PER_TICK = 10_000;
-/** Indexes into the result of `statOf`: cutime and cstime; these with utime and stime; the policy. */
+/**
+ * Indexes into the result of `statOf`: cutime and cstime, those two plus utime and stime, and the scheduling policy.
+ */
 const ENDED_CHILDREN = [13, 14];
 const ALL = [11, 12, ...ENDED_CHILDREN];
 export const POLICY = 38;
 
 export function cpuOf(pids: readonly number[]): Cpu {
   const { user, system } = process.cpuUsage();
-  // Child programs that made load have ended by now, so their CPU time is known.
+  // Child processes that generated load have exited by now, so their CPU time is accounted for.
   const ended = ticks(statOf(process.pid), ENDED_CHILDREN) * US_PER_TICK;
   const servers = familyOf(pids).reduce((sum, pid) => sum + ticks(statOf(pid), ALL) * US_PER_TICK, 0);
   return { servers, generator: user + system + ended };
 }
 
-/** Bytes of memory that are resident. */
+/** The resident set size, in bytes. */
 export function rssOf(pid: number): number {
   return told(pid, 'status', /^VmRSS:\s+(\d+) kB/m) * 1_024;
 }
 
-/** The peak of the resident bytes. */
+/** The peak resident set size, in bytes. */
 export function peakRssOf(pid: number): number {
   return told(pid, 'status', /^VmHWM:\s+(\d+) kB/m) * 1_024;
 }
 
-/** Bytes that a process has caused to be written to disks. */
+/** The number of bytes that the process has written to disk. */
 export function writtenBy(pid: number): number {
   return told(pid, 'io', /^write_bytes: (\d+)/m);
 }
 
-/** Throws if the figure cannot be read: a 0 in its place would meet every bar. */
+/** Throws if the value cannot be read, because a default of 0 would meet every target. */
 function told(pid: number, file: string, pattern: RegExp): number {
   const [, value] = pattern.exec(readProc(pid, file)) ?? [];
   if (value !== undefined) return Number(value);
-  const wanted = `it needs a process that runs, of the same user, and a kernel that tells ${pattern}`;
+  const wanted = `the process must be running as this user, and the kernel must report ${pattern}`;
   throw new Error(`/proc/${pid}/${file} cannot be read: ${wanted}`);
 }
 
-function ticks(stat: readonly string[], places: readonly number[]): number {
-  return places.reduce((sum, index) => sum + Number(stat[index] ?? 0), 0);
+function ticks(stat: readonly string[], indexes: readonly number[]): number {
+  return indexes.reduce((sum, index) => sum + Number(stat[index] ?? 0), 0);
 }
 
-/** The fields of /proc/PID/stat from the third on: the second is the program's name, which may hold anything. */
+/**
+ * The fields of /proc/PID/stat, starting with the third. The second is the command name, which can contain anything.
+ */
 export function statOf(pid: number): string[] {
   const stat = readProc(pid, 'stat');
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
 
-/** Those processes and all that descend from them. */
+/** These processes and all their descendants. */
 function familyOf(pids: readonly number[]): number[] {
   const parents = new Map<number, number>();
   for (const name of readdirSync('/proc')) {
@@ -66,7 +70,7 @@ function familyOf(pids: readonly number[]): number[] {
   return [...parents.keys()].filter(descends);
 }
 
-/** Empty if the process has ended, or this user may not read the file. */
+/** Returns an empty string if the process has exited or the file is not readable. */
 function readProc(pid: number, file: string): string {
   try {
     return readFileSync(`/proc/${pid}/${file}`, 'utf8');

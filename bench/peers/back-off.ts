@@ -3,8 +3,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 const LONGEST_MS = 1_024;
 
 /**
- * Pauses between tries of compare-and-swap: at random, and longer after more failures. Each failed try is work for a
- * majority, too: without pauses, many clients on one counter do hardly anything else.
+ * Exponential backoff with jitter between compare-and-swap attempts. A failed attempt also costs a quorum write, so
+ * without backoff many clients on one counter would make hardly any progress.
  */
 export async function backOff(failures: number): Promise<void> {
   await pause(Math.random() * Math.min(LONGEST_MS, 2 ** failures));

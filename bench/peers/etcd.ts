@@ -32,23 +32,23 @@ const parse = ({ kvs }: Range): Current => ({
 });
 
 /**
- * Over the JSON gateway. gRPC would be some 15 % less work for etcd, but in Node.js three times as much for the client,
- * and both share the processors.
+ * Uses the JSON gateway. gRPC would be about 15% less work for etcd, but three times as much for a Node.js client, and
+ * the two share the CPUs.
  */
 async function client(url: string): Promise<PeerClient> {
   const http = await Client.open(url);
   const ask = async <T>(path: string, body: object): Promise<T> => {
     const answer = await http.post(`/v3/kv/${path}`, JSON.stringify(body));
-    if (answer.status !== 200) throw new Error(`etcd answered ${answer.status}: ${answer.body}`);
+    if (answer.status !== 200) throw new Error(`etcd returned ${answer.status}: ${answer.body}`);
     return JSON.parse(answer.body);
   };
-  // This client's last write to each counter that no other client has written. For shared counters it would be stale.
+  // Caches this client's last write to each uncontended counter. For a shared counter, the cache would be stale.
   const own = new Map<string, Current>();
   const shared = new Set<string>();
   return {
     async add(counter, amount) {
       const key = base64(counter);
-      // This read may be stale and needs no other node: the comparison detects a stale value.
+      // A local, possibly stale read is enough, because the comparison detects a stale value.
       let current = own.get(counter) ?? parse(await ask<Range>('range', { key, serializable: true }));
       for (let failures = 1; ; failures++) {
         const value = current.value + BigInt(amount);
@@ -75,7 +75,7 @@ async function client(url: string): Promise<PeerClient> {
 
 async function start(directory: string): Promise<RunningPeer> {
   const path = await program();
-  if (path === null) throw new Error('there is no etcd');
+  if (path === null) throw new Error('etcd is not installed');
   const urls = (await freePorts(2 * NODES)).map((port) => `http://127.0.0.1:${port}`);
   const [clientUrls, peerUrls] = [urls.slice(0, NODES), urls.slice(NODES)];
   const cluster = peerUrls.map((url, index) => `node${index}=${url}`).join(',');
@@ -105,7 +105,7 @@ async function start(directory: string): Promise<RunningPeer> {
 export const etcd: Peer = {
   name: 'etcd, compare-and-swap',
   guarantees:
-    'On disk at a majority of 3, linearizable, as are reads; served while a majority can reach each other.',
+    'Flushed to disk on 2 of 3 nodes; linearizable reads and writes; available while a majority is connected.',
   version: async () => versionOf(await program()),
   start,
 };

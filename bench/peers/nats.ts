@@ -11,43 +11,43 @@ const SINCE = '2.12';
 const STREAM = 'counters';
 const NOT_FOUND = 10037;
 const TIMEOUT_MS = 30_000;
-/** Milliseconds of one attempt to create the stream: no node answers before there is a leader. */
+/** The timeout for one attempt to create the stream. No node responds until there is a leader. */
 const START_MS = 500;
 
 const program = () => findProgram('nats-server', 'NATS_SERVER', ['/usr/sbin']);
 
 interface Answer {
   readonly error?: { readonly err_code: number; readonly description: string };
-  /** In the answer to an increment. */
+  /** Set in the response to an increment. */
   readonly val?: string;
-  /** In the answer to a read: JSON in base64. */
+  /** Set in the response to a read, as base64-encoded JSON. */
   readonly message?: { readonly data: string };
 }
 
 interface Client extends PeerClient {
-  /** Makes the stream, if it isn't there. */
+  /** Creates the stream if it does not exist. */
   create(): Promise<unknown>;
 }
 
 async function client(port: number): Promise<Client> {
   const connection = await connect({ servers: `127.0.0.1:${port}`, reconnect: false });
-  // One operation at a time needs only one inbox, and not the library's work to tell answers apart.
+  // With one request in flight, a single inbox is enough, and avoids the library's cost of matching replies.
   const reply = createInbox();
   let answered: (error: Error | null, answer: Msg) => void = () => {};
   connection.subscribe(reply, { callback: (error, message) => answered(error, message) });
   const ask = (subject: string, body = '', head?: MsgHdrs, timeoutMs = TIMEOUT_MS) =>
     new Promise<Answer>((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error('NATS did not answer')), timeoutMs);
+      const timer = setTimeout(() => reject(new Error('NATS did not respond')), timeoutMs);
       answered = (error, message) => {
         clearTimeout(timer);
         if (error !== null) reject(error);
-        else if (message.data.length === 0) reject(new Error('nobody serves it'));
+        else if (message.data.length === 0) reject(new Error('NATS has no responders'));
         else resolve(message.json());
       };
       connection.publish(subject, body, head === undefined ? { reply } : { reply, headers: head });
     });
   const check = (answer: Answer) => {
-    if (answer.error) throw new Error(`NATS answered ${JSON.stringify(answer.error)}`);
+    if (answer.error) throw new Error(`NATS returned ${JSON.stringify(answer.error)}`);
     return answer;
   };
   return {
@@ -58,7 +58,7 @@ async function client(port: number): Promise<Client> {
         num_replicas: NODES,
         storage: 'file',
         allow_msg_counter: true,
-        // The last message has the value: none of those before is needed.
+        // The last message holds the value, so earlier ones can be discarded.
         max_msgs_per_subject: 1,
       };
       return check(await ask(`$JS.API.STREAM.CREATE.${STREAM}`, JSON.stringify(config), undefined, START_MS));
@@ -67,10 +67,10 @@ async function client(port: number): Promise<Client> {
       const head = headers();
       head.set('Nats-Incr', `+${amount}`);
       const { val } = check(await ask(`${STREAM}.${counter}`, '', head));
-      if (val === undefined) throw new Error('NATS did not count');
+      if (val === undefined) throw new Error('NATS returned no counter value');
     },
     async read(counter) {
-      // Answered by the leader. Direct reads, which any node answers, may be stale.
+      // The leader serves this request. Direct reads, which any node serves, can be stale.
       const body = JSON.stringify({ last_by_subj: `${STREAM}.${counter}` });
       const answer = await ask(`$JS.API.STREAM.MSG.GET.${STREAM}`, body);
       if (answer.error?.err_code === NOT_FOUND) return 0n;
@@ -83,7 +83,7 @@ async function client(port: number): Promise<Client> {
 
 async function start(directory: string): Promise<RunningPeer> {
   const path = await program();
-  if (path === null) throw new Error('there is no nats-server');
+  if (path === null) throw new Error('nats-server is not installed');
   const ports = await freePorts(2 * NODES);
   const [clientPorts, routePorts] = [ports.slice(0, NODES), ports.slice(NODES)];
   const routes = routePorts.map((port) => `nats://127.0.0.1:${port}`);
@@ -94,7 +94,7 @@ async function start(directory: string): Promise<RunningPeer> {
       const config = {
         server_name: name,
         listen: `127.0.0.1:${port}`,
-        // As shipped it flushes every two minutes, and acknowledges before.
+        // By default, NATS acknowledges immediately and flushes every two minutes.
         jetstream: { store_dir: join(directory, name), sync_interval: 'always' },
         cluster: { name: 'peers', listen: `127.0.0.1:${routePorts[index]}`, routes },
       };
@@ -113,7 +113,7 @@ async function start(directory: string): Promise<RunningPeer> {
     );
     for (const index of clientPorts.keys()) {
       await servers.until(
-        `the stream by node ${index}`,
+        `the stream on node ${index}`,
         using(index, (one) => one.read('ready')),
       );
     }
@@ -124,7 +124,7 @@ async function start(directory: string): Promise<RunningPeer> {
 export const nats: Peer = {
   name: 'NATS JetStream, counters',
   guarantees:
-    'On disk at a majority of 3; reads by the leader, which may be a deposed one; served while a majority can reach each other.',
+    'Flushed to disk on 2 of 3 nodes; reads go to the leader, which may be deposed; available while a majority is connected.',
   version: async () => versionOf(await program(), SINCE, 'counters'),
   start,
 };

@@ -1,32 +1,34 @@
-/** The version of a peer, or the reason why it cannot be run. */
+/** A peer's version, or the reason why it cannot run. */
 export type Version = { readonly version: string } | { readonly reason: string };
 
-/** A database that compare runs beside Quorate. */
+/** A database that `compare` measures against Quorate. */
 export interface Peer<R extends RunningPeer = RunningPeer> {
   readonly name: string;
-  /** What an acknowledged increment means there, in one sentence. */
+  /** What the database guarantees for an acknowledged increment, in one sentence. */
   readonly guarantees: string;
-  /** The version that is installed here. */
+  /** The installed version. */
   version(): Promise<Version>;
-  /** Three nodes on loopback, on free ports, data in a directory of its own; ready to serve. */
+  /** Starts three nodes on free loopback ports with their data in `directory`, and waits until they are ready. */
   start(directory: string): Promise<R>;
 }
 
 export interface RunningPeer {
-  /** The processes of the servers, for CPU accounting. They may have children: PostgreSQL has one per connection. */
+  /** The servers' PIDs, for CPU accounting. Their children count too: PostgreSQL forks one per connection. */
   readonly pids: readonly number[];
-  /** One connection, one operation at a time; the index spreads clients over the nodes where the peer allows it. */
+  /**
+   * Opens a connection for one operation at a time. `index` spreads clients across the nodes if the peer allows that.
+   */
   connect(index: number): Promise<PeerClient>;
-  /** A bare server: its counters cannot be read. */
+  /** Set for a stateless server, whose counters cannot be read back. */
   readonly keepsNothing?: true;
-  /** Ends the servers, and waits for them. The data is lost. */
+  /** Stops the servers and waits for them to exit. The data is discarded. */
   stop(): Promise<void>;
 }
 
 export interface PeerClient {
   /**
-   * Resolves once the increment is acknowledged under the guarantee. Resolves with `recorded` if no majority counted it
-   * in time, and the node only promises to count it.
+   * Resolves once the increment is acknowledged. Resolves to `recorded` if the node has only promised to apply it,
+   * because it could not reach a majority in time.
    */
   add(counter: string, amount: number): Promise<unknown>;
   /** The up-to-date value. */

@@ -7,7 +7,7 @@ import { findProgram, run, Servers, type SpawnOptions, startOrStop, versionOf } 
 
 const DEBIAN = '/usr/lib/postgresql';
 const STANDBYS = ['standby1', 'standby2'];
-/** Enough for 64 clients and more. The standbys have to allow as many. */
+/** Enough for well over 64 clients. The standbys must allow as many as the primary. */
 const CONNECTIONS = 300;
 
 const connection = (port: number, max = 1) =>
@@ -18,15 +18,15 @@ const connection = (port: number, max = 1) =>
     database: 'postgres',
     max,
     fetch_types: false,
-    // The servers send all clients a notice when they end.
+    // The server sends every client a notice when it shuts down.
     onnotice: () => {},
   });
 
 async function program(): Promise<string | null> {
   const versions = await readdir(DEBIAN).catch(() => []);
   const newestFirst = versions.sort((one, other) => Number(other) - Number(one));
-  const places = newestFirst.map((version) => join(DEBIAN, version, 'bin'));
-  return findProgram('postgres', 'POSTGRES', places);
+  const directories = newestFirst.map((version) => join(DEBIAN, version, 'bin'));
+  return findProgram('postgres', 'POSTGRES', directories);
 }
 
 /** PostgreSQL refuses to run as root. */
@@ -59,8 +59,8 @@ function client(port: number): PeerClient {
 
 async function start(directory: string): Promise<RunningPeer> {
   const path = await program();
-  if (path === null) throw new Error('there is no PostgreSQL');
-  // The tools lie beside the program itself, not beside a link to it.
+  if (path === null) throw new Error('PostgreSQL is not installed');
+  // The tools are next to the real binary, not next to a symlink to it.
   const tools = dirname(await realpath(path));
   const tool = (name: string) => join(tools, name);
   const user = await unprivileged();
@@ -68,7 +68,7 @@ async function start(directory: string): Promise<RunningPeer> {
   const at = { ...user, cwd: directory };
   const ports = await freePorts(1 + STANDBYS.length);
   const port = ports[0] ?? 0;
-  // Immediate shutdown: it waits for all its children.
+  // SIGQUIT means immediate shutdown, which still waits for all child processes.
   const servers = new Servers(directory, 'SIGQUIT');
 
   const serve = (name: string, own: number, settings: Record<string, string>) =>
@@ -98,7 +98,7 @@ async function start(directory: string): Promise<RunningPeer> {
     await serve('primary', port, {
       synchronous_commit: 'on',
       synchronous_standby_names: `ANY 1 (${STANDBYS.join(', ')})`,
-      // Both standbys are copied at once: the checkpoint for one would remove WAL that the other still needs.
+      // Both standbys are cloned concurrently, and the checkpoint for one would remove WAL that the other still needs.
       wal_keep_size: '256MB',
     });
     const ask = connection(port);
@@ -117,7 +117,7 @@ async function start(directory: string): Promise<RunningPeer> {
         const standbys = await ask`SELECT FROM pg_stat_replication WHERE sync_state = 'quorum'`;
         return standbys.length === STANDBYS.length ? true : null;
       });
-      // Room in the page for the next version of a row, so that no index has to be changed.
+      // Leave free space in each page for HOT updates, which do not touch the index.
       await ask`CREATE TABLE counters (name text PRIMARY KEY, value bigint NOT NULL) WITH (fillfactor = 50)`;
     } finally {
       await ask.end();
@@ -133,7 +133,7 @@ async function start(directory: string): Promise<RunningPeer> {
 export const postgresql: Peer = {
   name: 'PostgreSQL, ANY 1 of 2 standbys',
   guarantees:
-    'On disk at the primary and at one of two standbys; read from the primary; without it nothing is served until somebody promotes a standby.',
+    'Flushed to disk on the primary and 1 of 2 standbys; reads go to the primary; if it fails, unavailable until a standby is promoted.',
   version: async () => versionOf(await program()),
   start,
 };

@@ -14,11 +14,11 @@ interface Program {
 interface Acknowledgement {
   readonly title: string;
   readonly replicas: number;
-  /** The first version that has all commands of this variant. */
+  /** The first version that supports all of this variant's commands. */
   readonly since: string;
-  /** The commands that wait for one replica, if there are any. */
+  /** The commands that wait for a replica, if any. */
   readonly commands: readonly string[];
-  /** The command that answers the number of replicas. */
+  /** A command that returns the number of connected replicas. */
   readonly count: string;
   readonly guarantees: string;
 }
@@ -26,16 +26,16 @@ interface Acknowledgement {
 const REDIS = { title: 'Redis', name: 'redis-server', variable: 'REDIS_SERVER' };
 const VALKEY = { title: 'Valkey', name: 'valkey-server', variable: 'VALKEY_SERVER' };
 
-const LOSES = 'no consensus: a failover to the other replica loses it';
+const LOSES = 'no consensus, so a failover to the other replica loses it';
 
-/** No replica to wait for: the fastest that Redis can be and still keep its word after a crash. */
+/** A standalone server: the fastest configuration in which Redis still survives a crash without data loss. */
 const ALONE = {
-  title: 'single',
+  title: 'standalone',
   replicas: 0,
   since: '7.0',
   commands: [],
   count: 'WAIT 0 100',
-  guarantees: 'On the one disk that there is: it is lost with that.',
+  guarantees: 'Flushed to a single disk, and lost if that disk fails.',
 };
 
 const WAIT = {
@@ -44,18 +44,18 @@ const WAIT = {
   since: '7.0',
   commands: ['WAIT 1 0'],
   count: 'WAIT 2 100',
-  guarantees: `On disk at the primary, received by one of two replicas; ${LOSES}.`,
+  guarantees: `Flushed to disk on the primary and received by 1 of 2 replicas; ${LOSES}.`,
 };
 
 const WAITAOF = {
   title: 'WAITAOF 1 1',
   replicas: 2,
   since: '7.2',
-  // The replica flushes after it has told the primary how far it has flushed, and tells again only a second later or if
-  // asked: WAITAOF alone takes a single client that second. The WAIT before it is the first time to ask.
+  // A replica reports its flushed offset before it flushes, and reports again only after a second or on request.
+  // WAITAOF alone would make a single client wait for that second. Sending WAIT first triggers an extra report.
   commands: ['WAIT 1 0', 'WAITAOF 1 1 0'],
   count: 'WAITAOF 1 2 100',
-  guarantees: `On disk at the primary and at one of two replicas; ${LOSES}.`,
+  guarantees: `Flushed to disk on the primary and 1 of 2 replicas; ${LOSES}.`,
 };
 
 async function start(
@@ -64,7 +64,7 @@ async function start(
   { replicas, commands, count }: Acknowledgement,
 ): Promise<RunningResp> {
   const path = await findProgram(program.name, program.variable);
-  if (path === null) throw new Error(`there is no ${program.name}`);
+  if (path === null) throw new Error(`${program.name} is not installed`);
   const ports = await freePorts(1 + replicas);
   const primary = ports[0] ?? 0;
   const address = { host: '127.0.0.1', port: primary };
@@ -80,11 +80,11 @@ async function start(
         appendonly: 'yes',
         // With `everysec`, an acknowledged increment could be lost (WAIT), or would wait for that second (WAITAOF).
         appendfsync: 'always',
-        // The log makes the data durable, so snapshots are off.
+        // The AOF makes the data durable, so snapshots are off.
         save: "''",
-        // All replicas connect at once, so the primary need not wait for further ones.
+        // All replicas connect at once, so the primary need not wait for more.
         'repl-diskless-sync-delay': 0,
-        // Ends at once, together with a child that may be rewriting the log.
+        // Exit immediately, along with any child that is rewriting the AOF.
         'shutdown-on-sigterm': 'nosave now force',
         ...(port === primary ? {} : { replicaof: `127.0.0.1 ${primary}` }),
       };
@@ -114,7 +114,7 @@ function peer(program: Program, acknowledgement: Acknowledgement) {
     name: `${program.title}, ${title}`,
     guarantees,
     version: async () =>
-      versionOf(await findProgram(program.name, program.variable), since, `all that ${title} needs`),
+      versionOf(await findProgram(program.name, program.variable), since, `the commands for ${title}`),
     start: (directory: string) => start(directory, program, acknowledgement),
   } satisfies Peer;
 }

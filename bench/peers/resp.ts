@@ -8,19 +8,19 @@ export interface Address {
   readonly port: number;
 }
 
-/** A running server of the Redis protocol. */
+/** A running server that speaks the Redis protocol. */
 export interface RunningResp extends RunningPeer {
   /** The address of the node that leads the counters. */
   readonly address: Address;
 }
 
-/** Counts with INCRBY. `waits` are sent with it, and the last one has to be answered 1 or more. */
+/** Opens a client that uses INCRBY. `waits` are pipelined after each increment, and the last must return at least 1. */
 export async function openCounting(address: Address, waits: readonly string[] = []): Promise<PeerClient> {
   const connection = await RespClient.open(address);
   return {
     async add(counter, amount) {
       const answers = await connection.ask([`INCRBY ${counter} ${amount}`, ...waits]);
-      if (waits.length > 0 && Number(answers.at(-1)) < 1) throw new Error(`${waits} was answered ${answers}`);
+      if (waits.length > 0 && Number(answers.at(-1)) < 1) throw new Error(`${waits} returned ${answers}`);
     },
     async read(counter) {
       const [value] = await connection.ask([`GET ${counter}`]);
@@ -31,8 +31,8 @@ export async function openCounting(address: Address, waits: readonly string[] = 
 }
 
 /**
- * A connection to Quorate, Redis or Valkey that sends some commands at once, and then waits for all their answers. As little work
- * per command as can be; knows only the answers that counting gives.
+ * A minimal RESP client for Quorate, Redis and Valkey. It sends a few commands at once and waits for all their replies.
+ * To keep its overhead low, it parses only the reply types that counters need.
  */
 export class RespClient {
   readonly #socket: Socket;
@@ -66,7 +66,9 @@ export class RespClient {
     });
   }
 
-  /** Commands of words without spaces. An array is answered as its last element; nil is empty. */
+  /**
+   * Sends commands whose arguments contain no spaces. An array reply yields its last element, and nil an empty string.
+   */
   ask(commands: readonly string[]): Promise<string[]> {
     if (this.#broken !== null) return Promise.reject(this.#broken);
     return new Promise((resolve, reject) => {
@@ -107,13 +109,13 @@ export class RespClient {
   }
 }
 
-/** As the libraries send it: servers take longer to read a line that a person typed. */
+/** Encodes a RESP array, as client libraries do. Servers take longer to parse inline commands. */
 function encode(command: string): string {
   const words = command.split(' ');
   return `*${words.length}${END}${words.map((word) => `$${word.length}${END}${word}${END}`).join('')}`;
 }
 
-/** Takes one answer off the lines; null if it isn't whole yet. */
+/** Consumes one reply from `lines`. Returns null if it is incomplete. */
 function take(lines: string[]): string | Error | null {
   const line = lines.shift() ?? '';
   const rest = line.slice(1);
@@ -129,6 +131,6 @@ function take(lines: string[]): string | Error | null {
         Array.from({ length: Number(rest) }, () => (lines.length > 0 ? take(lines) : null)).at(-1) ?? null
       );
     default:
-      return new Error(`not understood: ${line}`);
+      return new Error(`unexpected reply: ${line}`);
   }
 }

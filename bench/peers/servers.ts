@@ -11,14 +11,14 @@ const LOG_TAIL = 2_000;
 
 export const run = promisify(execFile);
 
-/** The program that the environment variable names, or the first of that name on PATH or in one of the places. */
+/** Returns the path in the environment variable if it is set, or else the first match on PATH or in `fallbacks`. */
 export async function findProgram(
   name: string,
   variable: string,
-  places: readonly string[] = [],
+  fallbacks: readonly string[] = [],
 ): Promise<string | null> {
   const named = process.env[variable];
-  const directories = [...(process.env.PATH ?? '').split(delimiter), ...places];
+  const directories = [...(process.env.PATH ?? '').split(delimiter), ...fallbacks];
   for (const path of named ? [named] : directories.map((directory) => join(directory, name))) {
     const isThere = await access(path, constants.X_OK).then(
       () => true,
@@ -29,9 +29,9 @@ export async function findProgram(
   return null;
 }
 
-export const NOT_INSTALLED = { reason: 'it is not installed' };
+export const NOT_INSTALLED = { reason: 'not installed' };
 
-/** The first version number in the program's output. It is too old if it is before `since`, which introduced `what`. */
+/** Returns the version from `program --version`, or a reason if it is older than `since`, which introduced `what`. */
 export async function versionOf(
   program: string | null,
   since: string | null = null,
@@ -41,7 +41,7 @@ export async function versionOf(
   const { stdout } = await run(program, ['--version']);
   const version = /\d+\.\d+(\.\d+)?/.exec(stdout)?.[0] ?? stdout.trim();
   if (since === null || !isBefore(version, since)) return { version };
-  return { reason: `${program} is ${version}: it has to be ${since} or later, which brought ${what}` };
+  return { reason: `${program} is version ${version}, but ${since} or later is required for ${what}` };
 }
 
 function isBefore(version: string, since: string): boolean {
@@ -64,7 +64,7 @@ export class Servers {
     for (const child of this.#children) child.kill(this.#signal);
   };
 
-  /** `signal` ends a server at once, with all its children. */
+  /** `signal` must stop a server and all its children immediately. */
   constructor(directory: string, signal: NodeJS.Signals = 'SIGKILL') {
     this.#directory = directory;
     this.#signal = signal;
@@ -75,7 +75,7 @@ export class Servers {
     return this.#children.flatMap(({ pid }) => pid ?? []);
   }
 
-  /** Logs to a file: reading the log of a busy server is work that a measurement must not contain. */
+  /** Starts a server that logs to a file, because reading its log through a pipe would distort the measurement. */
   async spawn(
     name: string,
     program: string,
@@ -99,14 +99,14 @@ export class Servers {
     }
   }
 
-  /** Repeats `attempt` until it returns a value. A failure counts as no value yet. */
+  /** Retries `attempt` until it returns a non-null value, ignoring errors. */
   async until<T>(what: string, attempt: () => Promise<T | null>): Promise<T> {
     try {
       return await eventually(
         what,
         async () => {
           const result = await attempt().catch(() => null);
-          if (this.#children.some(isOver)) throw new Error(`a server ended, but ${what} was awaited`);
+          if (this.#children.some(isOver)) throw new Error(`a server exited while waiting for ${what}`);
           return result;
         },
         TIMEOUT_MS,
@@ -130,7 +130,7 @@ function isOver({ exitCode, signalCode, pid }: ChildProcess): boolean {
   return exitCode !== null || signalCode !== null || pid === undefined;
 }
 
-/** Stops the servers if the rest of the start fails. */
+/** Runs the rest of a startup sequence, and stops the servers if it fails. */
 export async function startOrStop<T>(servers: Servers, rest: () => Promise<T>): Promise<T> {
   try {
     return await rest();

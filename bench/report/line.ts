@@ -1,9 +1,9 @@
-/** The lines of a results file: the settings of a run, and its findings. */
+/** The schema of a results file (JSON Lines): a run's settings, followed by its results. */
 import { z } from 'zod';
 
 const params = z.record(z.string(), z.union([z.string(), z.number()]));
 
-/** The lowest and the highest round of a figure that was measured in several. */
+/** The lowest and highest values of a figure that was measured in several rounds. */
 const spread = z.tuple([z.number(), z.number()]).readonly().optional();
 
 const latency = z.object({
@@ -15,7 +15,7 @@ const latency = z.object({
   mean: z.number(),
 });
 
-/** How a run was made. Earlier results do not tell all of it. */
+/** A run's settings. Older result files lack some of them. */
 const settings = z.object({
   seed: z.number(),
   seconds: z.number(),
@@ -47,7 +47,7 @@ export const line = z.discriminatedUnion('type', [
       fileSystem: z.string(),
       node: z.string(),
       commit: z.string(),
-      /** The scheduling policy of the load and its children. Earlier results lack it. */
+      /** The scheduling policy of the load generator and its children. Older result files lack it. */
       policy: z.string().default('unknown'),
     }),
   }),
@@ -61,9 +61,9 @@ export const line = z.discriminatedUnion('type', [
     perSecond: z.number(),
     /** Milliseconds. */
     latency,
-    /** Microseconds an operation. */
+    /** Microseconds per operation. */
     cpu: z.object({ servers: z.number(), generator: z.number() }),
-    /** Percentiles and milliseconds. */
+    /** Pairs of percentile and milliseconds. */
     curve: z.array(z.tuple([z.number(), z.number()])),
   }),
   z.object({
@@ -72,7 +72,7 @@ export const line = z.discriminatedUnion('type', [
     name: z.string(),
     params,
     value: z.number(),
-    /** The measured interval had not ended yet. */
+    /** True if the measured interval was still open, so the value is a lower bound. */
     isAtLeast: z.boolean().optional(),
     spread,
     unit: z.string(),
@@ -92,29 +92,29 @@ export const line = z.discriminatedUnion('type', [
     type: z.literal('verdict'),
     command: z.string(),
     passed: z.boolean(),
-    /** The time of that run; null if there was none. */
+    /** When the baseline run started, or null if there was none. */
     comparedWith: z.string().nullable(),
     reasons: z.array(z.string()),
   }),
-  /** Every counter was read consistently, and was the sum of its acknowledged increments. */
+  /** Records that a consistent read of every counter matched the sum of its acknowledged increments. */
   z.object({
     type: z.literal('sums'),
     command: z.string(),
     name: z.string(),
     counters: z.number(),
     acknowledged: z.string(),
-    /** How many of them were answered 202. Earlier results have none, since such runs failed. */
+    /** How many of the increments got a 202. */
     recorded: z.number().default(0),
   }),
-  /** Some seconds of a soak. */
+  /** One reporting interval of a soak. */
   z.object({
     type: z.literal('part'),
     command: z.string(),
-    /** Seconds since its beginning, at the end of this part. */
+    /** Seconds from the start of the soak to the end of this interval. */
     at: z.number(),
     perSecond: z.number(),
     latency,
-    /** Megabytes, but for descriptors. */
+    /** Memory and disk are in megabytes. */
     nodes: z.array(
       z.object({ name: z.string(), memory: z.number(), disk: z.number(), descriptors: z.number() }),
     ),
@@ -126,7 +126,7 @@ export const line = z.discriminatedUnion('type', [
     command: z.string(),
     seconds: z.number(),
     faults: z.number(),
-    /** Empty if it was too short to tell. */
+    /** Empty if the run was too short to show a trend. */
     trends: z.array(
       z.object({
         name: z.string(),
@@ -137,7 +137,7 @@ export const line = z.discriminatedUnion('type', [
       }),
     ),
     problems: z.array(z.string()),
-    /** How often the nodes have logged which warning or error. */
+    /** How often the nodes logged each warning and error. */
     logged: z.record(z.string(), z.number()),
   }),
   z.object({
@@ -154,7 +154,7 @@ export type Line = z.infer<typeof line>;
 export type LineOf<T extends Line['type']> = Extract<Line, { type: T }>;
 export type Params = Readonly<Record<string, string | number>>;
 
-/** Parses the lines of one run. Throws at a line that is no result. */
+/** Parses a results file. Throws on an invalid line. */
 export function parseResults(text: string): Line[] {
   return text
     .split('\n')

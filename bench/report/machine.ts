@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { POLICY, statOf } from '../load/usage.ts';
 
 export interface Machine {
-  /** An id that is the same for every run on this machine, and reveals nothing about it. */
+  /** An ID that is stable across runs on this machine, and reveals nothing about it. */
   readonly id: string;
   readonly kernel: string;
   readonly cpu: string;
@@ -15,14 +15,14 @@ export interface Machine {
   /** The type of the file system that holds the data. */
   readonly fileSystem: string;
   readonly node: string;
-  /** With `+` if files differ from it. */
+  /** Ends in `+` if the working tree has uncommitted changes. */
   readonly commit: string;
-  /** The scheduling policy of the load and its children. */
+  /** The scheduling policy of the load generator and its children. */
   readonly policy: string;
 }
 
 const USUAL = 'SCHED_OTHER';
-/** By the numbers that Linux has for them. */
+/** Indexed by their Linux policy numbers. */
 const POLICIES = [
   USUAL,
   'SCHED_FIFO',
@@ -37,11 +37,11 @@ export class UnusualScheduling extends Error {
   override readonly name = 'UnusualScheduling';
 }
 
-/** Bare Koa servers that are scheduled as a batch answer a quarter more, which no user of theirs sees. */
+/** Under SCHED_BATCH, the bare Koa baseline is about 25% faster than it would be in real use. */
 export function demandUsualScheduling(policy = policyOf(process.pid)): void {
   if (policy === USUAL) return;
-  const start = 'start it from a shell that is scheduled as usual, or by `chrt --other 0 npm run bench`';
-  throw new UnusualScheduling(`it is scheduled by ${policy}, but has to be by ${USUAL}: ${start}`);
+  const start = 'use a shell with the default policy, or run `chrt --other 0 npm run bench`';
+  throw new UnusualScheduling(`the scheduling policy is ${policy}, but must be ${USUAL}: ${start}`);
 }
 
 export async function describeMachine(): Promise<Machine> {
@@ -68,7 +68,7 @@ function policyOf(pid: number): string {
   return POLICIES[policy] ?? `policy ${policy}`;
 }
 
-/** Not every system has one. */
+/** Returns an empty string on systems without /etc/machine-id. */
 function machineId(): string {
   try {
     return readFileSync('/etc/machine-id', 'utf8').trim();
@@ -93,7 +93,7 @@ async function commit(): Promise<string> {
   }
 }
 
-/** The type of the mount that is nearest above `path`. */
+/** The file system type of the innermost mount that contains `path`. */
 function fileSystemOf(path: string): string {
   try {
     const mounts = readFileSync('/proc/mounts', 'utf8')

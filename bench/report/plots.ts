@@ -10,7 +10,7 @@ type Measurement = LineOf<'measurement'>;
 type Figure = LineOf<'figure'>;
 
 const MS: Axis = { label: 'milliseconds', scale: 'log' };
-/** The x axes over which figures with a `series` are plotted, and the scale of their values. */
+/** The x axes against which figures with a `series` are plotted, and the scale of each y axis. */
 const OVER = [
   { key: 'counters', x: { label: 'counters', scale: 'log' }, y: 'log' },
   { key: 'round', x: { label: 'round', scale: 'linear' }, y: 'linear' },
@@ -18,7 +18,7 @@ const OVER = [
 const CLIENTS: Axis = { label: 'clients', scale: 'log' };
 const RATE: Axis = { label: 'operations/s', scale: 'linear' };
 
-/** A logarithmic axis: each step leaves ten times fewer operations above it. */
+/** A logarithmic axis: each tick leaves a tenth as many operations above it. */
 const PERCENTILES: Axis = {
   label: 'percentile',
   scale: 'log',
@@ -26,8 +26,9 @@ const PERCENTILES: Axis = {
 };
 
 /**
- * The plots of a run. A measurement with `series` is a point over the clients, any other a curve of percentiles. Its
- * `plot` chooses among several plots. A figure with `series` is a point over the counters or the rounds.
+ * Builds a run's plots. A measurement with a `series` parameter is a point plotted against the number of clients; any
+ * other is a percentile curve, in the plot that its `plot` parameter names. A figure with a `series` is plotted against
+ * the number of counters or the round.
  */
 export function plotsOf(lines: readonly Line[]): Plot[] {
   const measurements = lines.filter((line) => line.type === 'measurement');
@@ -62,7 +63,7 @@ function ofPercentiles(command: string, measurements: readonly Measurement[]): P
       const once = [...new Map(ones.map((one) => [one.name, one])).values()];
       const series = once.map(({ name, curve }) => ({
         name: plot === '' ? name : name.replace(`: ${plot}`, ''),
-        // With millions of operations, the last percentiles are rounded to 100, which has no place on this axis.
+        // With millions of operations, the last percentiles round to 100, which a logarithmic axis cannot show.
         points: curve
           .filter(([percentile]) => percentile < 100)
           .map(([percentile, ms]) => [rarity(percentile), ms] as const),
@@ -82,10 +83,10 @@ function overClients(command: string, measurements: readonly Measurement[]): Plo
     ({ params }) => String(params.series),
     ({ params, perSecond }) => [Number(params.clients), perSecond],
   ).filter(({ points }) => points.length > 1);
-  return plot('throughput', `${command}: operations a second`, CLIENTS, RATE, series);
+  return plot('throughput', `${command}: operations per second`, CLIENTS, RATE, series);
 }
 
-/** One picture of a soak. */
+/** Plots a soak's resource usage and latency in a single image. */
 function overTime(command: string, parts: readonly LineOf<'part'>[]): Plot[] {
   const end = parts.at(-1)?.at ?? 0;
   const [unit, label] = end < 3 * 3_600 ? [60, 'minutes'] : [3_600, 'hours'];
@@ -95,7 +96,7 @@ function overTime(command: string, parts: readonly LineOf<'part'>[]): Plot[] {
     points: parts.map(({ at, latency }) => [at / unit, latency[name]] as const),
   }));
   const all = parts.flatMap(({ at, nodes }) => nodes.map((node) => ({ ...node, at: at / unit })));
-  // Leave out nodes that were only there for a while.
+  // Omit nodes that were members only briefly.
   const samples = [...Map.groupBy(all, ({ name }) => name).values()]
     .filter(({ length }) => length > parts.length / 2)
     .flat();

@@ -3,8 +3,8 @@ import { dirname, join } from 'node:path';
 import { type Line, type LineOf, parseResults } from './line.ts';
 
 /**
- * The results of the last `command` that passed with the settings of `lines` on this machine, from the directory of
- * `file`; null if there are none. A failed run is no baseline.
+ * Returns the results of the last passing run of `command` with the same settings on this machine, or null if there is
+ * none. Searches the directory of `file`.
  */
 export function previous(lines: readonly Line[], file: string, command: string): readonly Line[] | null {
   const how = howMeasured(lines);

@@ -1,7 +1,9 @@
 const EVERY_MS = 200;
 const CLEAR = '\r\x1b[K';
 
-/** Shows the present step and its duration in one line on stderr, on a terminal only. */
+/**
+ * A one-line status on stderr that shows the current stage and its duration. It is silent unless stderr is a terminal.
+ */
 export class Progress {
   #timer: NodeJS.Timeout | null = null;
 

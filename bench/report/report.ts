@@ -14,17 +14,17 @@ export interface ReportOptions {
   readonly command: string;
   readonly directory: string;
   readonly settings: Settings;
-  /** Shows a line of text to people. */
+  /** Prints a line of human-readable output. */
   readonly print?: (text: string) => void;
 }
 
-/** A figure of an interval that had not ended when it was measured. */
+/** A duration that is only a lower bound if `isAtLeast` is set. */
 export interface Unfinished {
   readonly value: number;
   readonly isAtLeast: boolean;
 }
 
-/** The results of one run: each line is on disk, and on the terminal, as soon as it is known. */
+/** The results of one run. Each result is written to disk and printed as soon as it is known. */
 export class Report {
   readonly file: string;
   readonly progress = new Progress();
@@ -50,7 +50,7 @@ export class Report {
   measurement(name: string, measured: Measured, params: Params = {}): void {
     const { operations, beside, seconds, durations, cpu } = measured;
     const { latency, curve } = durations;
-    if (latency === null) throw new Error(`${name}: nothing was done in ${seconds.toFixed(1)} s`);
+    if (latency === null) throw new Error(`${name}: no operation completed in ${seconds.toFixed(1)} s`);
     const all = operations + beside;
     const perOperation = { servers: cpu.servers / all, generator: cpu.generator / all };
     const counts = { operations, seconds, perSecond: perSecond(measured) };
@@ -118,7 +118,7 @@ export class Report {
     return parseResults(readFileSync(this.file, 'utf8'));
   }
 
-  /** Writes the tables and plots beside the lines. Returns all files of the run. */
+  /** Writes the tables and plots next to the results file. Returns the paths of all of the run's files. */
   finish(): readonly string[] {
     this.progress.clear();
     const { lines } = this;

@@ -1,4 +1,4 @@
-/** A line chart as SVG: light or dark as the page is, no script, no font of its own. */
+/** Renders line charts as SVG. They follow the page's light or dark theme, and need no scripts or fonts. */
 
 export interface Series {
   readonly name: string;
@@ -8,7 +8,7 @@ export interface Series {
 export interface Axis {
   readonly label: string;
   readonly scale: 'linear' | 'log';
-  /** The ticks of the axis and their labels. Without them, ticks are at round numbers. */
+  /** Tick positions and labels. By default, ticks are placed at round numbers. */
   readonly ticks?: readonly (readonly [value: number, label: string])[];
 }
 
@@ -23,7 +23,7 @@ const WIDTH = 960;
 const PLOT = { left: 70, top: 48, right: 560, bottom: 400 };
 const HEIGHT = 450;
 const LEGEND = { left: 580, line: 20 };
-/** Okabe and Ito's, which people with any colour vision can tell apart. */
+/** The Okabe-Ito palette, which is safe for color-blind readers. */
 const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#7f7f7f', '#b2a000'];
 const DASHES = ['none', '6 3', '2 3'];
 const STYLE = `
@@ -39,7 +39,7 @@ export function chart(one: Chart): string {
   return charts([one]);
 }
 
-/** Below each other, as one picture. */
+/** Stacks the charts vertically in one image. */
 export function charts(all: readonly Chart[]): string {
   const title = `<title>${escaped(all[0]?.title ?? '')}</title>`;
   const drawings = all.map(
@@ -112,15 +112,15 @@ function scaleOf({ scale, ticks }: Axis, values: readonly number[], from: number
   const high = Math.max(...values, ...given);
   const chosen = scale === 'log' ? decades(low, high) : steps(Math.min(0, low), high);
   const [first = 0, last = 1] = ticks === undefined ? [chosen.at(0), chosen.at(-1)] : [low, high];
-  const place = scale === 'log' ? Math.log10 : (value: number) => value;
-  const span = place(last) - place(first) || 1;
+  const project = scale === 'log' ? Math.log10 : (value: number) => value;
+  const span = project(last) - project(first) || 1;
   return {
-    at: (value) => from + ((place(value) - place(first)) / span) * (to - from),
+    at: (value) => from + ((project(value) - project(first)) / span) * (to - from),
     ticks: ticks ?? chosen.map((value) => [value, value.toLocaleString('en', { maximumFractionDigits: 3 })]),
   };
 }
 
-/** 1, 2, 5 times powers of ten, from at most `low` to at least `high`. */
+/** The 1-2-5 sequence, extended just far enough to cover `low` and `high`. */
 function decades(low: number, high: number): number[] {
   const chosen = [1, 2, 5];
   const all: number[] = [];

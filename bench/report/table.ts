@@ -1,4 +1,4 @@
-/** Lines of results for people: as they come on a terminal, and as Markdown. */
+/** Formats results for the terminal and as Markdown. */
 import { SETTLED } from '../soak/trend.ts';
 import type { Line, LineOf } from './line.ts';
 import { inWords } from './machine.ts';
@@ -87,15 +87,15 @@ function figureText({ value, isAtLeast = false, unit, spread }: LineOf<'figure'>
 }
 
 function barText({ name, demand, bound, value, spread, met }: LineOf<'bar'>): string {
-  return `bar ${demand} ${bound}: ${number(value)} ${met ? 'met' : 'not met'}${spreadText(spread)}: ${name}`;
+  return `target ${demand} ${bound}: ${number(value)} ${met ? 'met' : 'not met'}${spreadText(spread)}: ${name}`;
 }
 
-/** The summary of the bars of a run; empty if it has none. */
+/** Summarizes which targets a run met. Empty if it has none. */
 export function barsText(lines: readonly Line[]): string[] {
   const bars = lines.filter((line) => line.type === 'bar');
   const missed = bars.filter(({ met }) => !met).map(({ name }) => name);
   const names = missed.length === 0 ? '' : `; not met: ${missed.join('; ')}`;
-  return bars.length === 0 ? [] : [`bars: ${bars.length - missed.length} of ${bars.length} met${names}`];
+  return bars.length === 0 ? [] : [`targets: ${bars.length - missed.length} of ${bars.length} met${names}`];
 }
 
 function spreadText(spread: LineOf<'bar'>['spread']): string {
@@ -105,8 +105,8 @@ function spreadText(spread: LineOf<'bar'>['spread']): string {
 function verdictTexts({ passed, comparedWith, reasons }: LineOf<'verdict'>): string[] {
   const than =
     comparedWith === null
-      ? 'there is no earlier check like it that passed: later ones are compared with this one'
-      : `compared with the one of ${comparedWith}`;
+      ? 'no earlier passing check has these settings, so this run is the baseline'
+      : `compared with the run of ${comparedWith}`;
   return [`check ${passed ? 'passed' : 'failed'}: ${than}`, ...reasons];
 }
 
@@ -123,7 +123,7 @@ function partText({ at, perSecond, latency, nodes, faults }: LineOf<'part'>): st
 
 function flatnessTexts({ seconds, faults, trends, problems, logged }: LineOf<'flatness'>): string[] {
   const growing = trends.filter(({ grows }) => grows).map(({ name }) => name);
-  const unknown = problems.length > 0 ? 'failed' : 'too short to tell what grows';
+  const unknown = problems.length > 0 ? 'failed' : 'too short to show a trend';
   const grows = trends.length === 0 || problems.length > 0 ? unknown : 'flat';
   const events = Object.entries(logged).map(([event, count]) => `${event} ${count}`);
   const verdict = growing.length === 0 ? grows : `not flat: ${growing.join(', ')}`;
@@ -131,20 +131,20 @@ function flatnessTexts({ seconds, faults, trends, problems, logged }: LineOf<'fl
   const changes = trends.map(({ name, unit, level, perDay: [low, high], grows }) => {
     const between = (share: number) => `${number(low * share)} to ${number(high * share)} ${unit}`.trimEnd();
     const watched = `${number(days * 1_440)} minutes`;
-    const change = grows ? `grows by ${between(1)} a day` : `flat: ${between(days)} in ${watched}`;
+    const change = grows ? `grows by ${between(1)} per day` : `flat: ${between(days)} in ${watched}`;
     return `${`${name} ${number(level)} ${unit}`.trimEnd()}, ${change}`;
   });
   return [
     `${verdict}, after ${number(seconds / 60)} minutes and ${faults} faults`,
     ...changes,
     ...problems.map((problem) => `failed: ${problem}`),
-    `warnings of the nodes: ${events.join(', ') || 'none'}`,
+    `node warnings: ${events.join(', ') || 'none'}`,
   ];
 }
 
 function sumsText({ name, counters, acknowledged, recorded }: LineOf<'sums'>): string {
-  const late = recorded === 0 ? '' : `, ${recorded} of them by 202, as no majority had counted them in time`;
-  return `sums right: ${acknowledged} acknowledged in ${counters} counters${late}: ${name}`;
+  const late = recorded === 0 ? '' : `, ${recorded} of them with a 202`;
+  return `sums verified: ${acknowledged} acknowledged in ${counters} counters${late}: ${name}`;
 }
 
 function peerText({ name, version, guarantees }: LineOf<'peer'>): string {

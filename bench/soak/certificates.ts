@@ -1,4 +1,4 @@
-/** The certificates of a cluster, made and renewed as an operator does it. */
+/** A cluster's certificates, created and renewed with the CLI. */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
@@ -19,7 +19,7 @@ export async function operate(...args: readonly string[]): Promise<void> {
 
 export class Certificates {
   readonly authority: string;
-  /** The options of a node. */
+  /** The flags that make a node use these certificates. */
   readonly flags: readonly string[];
   readonly #directory: string;
   readonly #certificate: string;
@@ -32,7 +32,7 @@ export class Certificates {
     this.flags = ['--tls-cert', this.#certificate, '--tls-key', key, '--tls-ca', this.authority];
   }
 
-  /** From now on this process trusts the new authority, and no other. The files are removed after their use. */
+  /** Creates the files, and removes them after `use`. From then on, this process trusts only the new CA. */
   static with<T>(use: (certificates: Certificates) => Promise<T>): Promise<T> {
     return during(
       mkdtemp(join(tmpdir(), 'quorate-certs-')),
@@ -46,12 +46,12 @@ export class Certificates {
     );
   }
 
-  /** Resolves when each node shows the new certificate. */
+  /** Resolves once every node presents the new certificate. */
   async renew(nodes: readonly NodeProcess[]): Promise<void> {
     await operate('certs', '--dir', this.#directory, '--renew', HOST);
     const { serialNumber } = new X509Certificate(await readFile(this.#certificate));
     for (const node of nodes) {
-      await eventually(`node ${node.id} shows the new certificate`, async () =>
+      await eventually(`node ${node.id} presents the new certificate`, async () =>
         (await serialNumberOf(node)) === serialNumber ? true : null,
       );
     }

@@ -1,20 +1,20 @@
-/** The faults of a soak. They follow each other, and each ends with all nodes healthy. */
+/** The faults that a soak injects, one at a time. Each leaves all nodes healthy again. */
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually, type NodeProcess, type ProcessCluster } from '../../spec/cluster/processes.ts';
 import { type Certificates, operate } from './certificates.ts';
 
-/** Milliseconds for which a node is down, or stopped, or one more than usual. */
+/** How long each fault lasts, in milliseconds. */
 const FOR_MS = 5_000;
 
 export interface Stage {
   readonly cluster: ProcessCluster;
   readonly certificates: Certificates;
-  /** The nodes that clients ask. A fault may take one out, and puts it back. */
+  /** The nodes that clients may use. A fault can remove one temporarily. */
   readonly serving: Set<NodeProcess>;
-  /** The node that is never restarted, so that leaks show there. */
+  /** The node that is never restarted, so that leaks become visible there. */
   readonly elder: NodeProcess;
-  /** One of the others, in turns. */
+  /** One of the other nodes, in rotation. */
   readonly victim: NodeProcess;
 }
 
@@ -46,10 +46,10 @@ const lost: Fault = {
   name: 'a lost disk',
   async strike(stage) {
     const { cluster, serving, victim } = stage;
-    // Increments that it answered 202 would be lost with its disk. So it first gets time to have them counted.
+    // Increments that got a 202 here would be lost with the disk, so drain the node first.
     serving.delete(victim);
     await pause(FOR_MS);
-    await eventually(`node ${victim.id} has counted all`, async () => {
+    await eventually(`node ${victim.id} has no pending increments`, async () => {
       const { body } = await victim.request('GET', '/metrics');
       return /^quorate_pending_counters 0$/m.test(body) ? true : null;
     });
@@ -75,7 +75,7 @@ const changed: Fault = {
     serving.delete(added);
     await members(stage, 'remove', added.node);
     const code = await added.exited();
-    if (code !== 0) throw new Error(`the removed node ended with ${code}\n${added.log}`);
+    if (code !== 0) throw new Error(`the removed node exited with code ${code}\n${added.log}`);
     await rm(cluster.home(added), { recursive: true });
     cluster.nodes.splice(cluster.nodes.indexOf(added), 1);
   },

@@ -1,4 +1,4 @@
-/** The load of a soak: operations at a constant rate, whatever happens to the nodes. */
+/** A soak's load: operations at a constant rate, no matter what happens to the nodes. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
@@ -8,20 +8,20 @@ import { Sums } from '../load/sums.ts';
 import type { PeerClient } from '../peers/peer.ts';
 
 const CLIENTS = 64;
-/** One of so many operations is a read, the others are increments. */
+/** One in this many operations is a read, and the rest are increments. */
 const OPERATIONS_A_READ = 10;
-/** Operations after which a client connects anew, to any node. */
+/** A client reconnects to a random node after this many operations. */
 const STAY = 200;
-/** Milliseconds until a client that was refused asks again, and until it gives up. */
+/** The delay before a client retries, and the time after which it gives up, in milliseconds. */
 const RETRY_MS = 50;
 const TIMEOUT_MS = 60_000;
-/** Milliseconds after which this process was not late, but suspended with all others: nothing fell due meanwhile. */
+/** A longer stall means that the whole machine was suspended. Operations that were due in that time are skipped. */
 const SUSPENDED_MS = 2_000;
 
-/** Nodes that clients may ask now. */
+/** Returns the nodes that clients may currently use. */
 export type Places = () => readonly NodeProcess[];
 
-/** A client like that of an application: it leaves a node that does not serve, and sends an increment only once. */
+/** A realistic client: it fails over to another node, and never resends an increment whose outcome is unknown. */
 class Roamer implements PeerClient {
   readonly #places: Places;
   readonly #random: SeededRandom;
@@ -49,7 +49,7 @@ class Roamer implements PeerClient {
     this.#client = null;
   }
 
-  /** Asks one node after the other. Throws if the outcome is unknown and the request must not be sent again. */
+  /** Tries one node after another. Throws if the outcome is unknown and the request is not safe to retry. */
   async #served(ask: (client: Client) => Promise<Answer>, isRepeatable: boolean): Promise<Answer> {
     for (const since = performance.now(); ; ) {
       const answer = await ask(this.#connected()).catch((error: NodeJS.ErrnoException) => error);
@@ -81,7 +81,7 @@ export class Unserved extends Error {
   override readonly name = 'Unserved';
 }
 
-/** The operations since the part before. */
+/** The operations since the previous reporting interval. */
 export interface Part {
   readonly operations: number;
   readonly durations: Durations;
@@ -96,7 +96,7 @@ export class Traffic {
   readonly #underWay = new Set<Promise<void>>();
   readonly #random: SeededRandom;
   #durations = new Durations();
-  /** Set if no node has served a client for a minute. It has the last answer. */
+  /** Set if no node has served a client for a minute. Its message is the last response. */
   #unserved: Unserved | null = null;
 
   constructor(places: Places, counters: number, seed: number) {
@@ -106,7 +106,7 @@ export class Traffic {
     this.#free = [...this.#clients];
   }
 
-  /** Writes each counter once: the cost of a first increment is no part of the load. */
+  /** Writes each counter once, so that the cost of creating it is not measured. */
   async begin(): Promise<void> {
     const left = [...this.counters];
     const write = async (client: Roamer) => {
@@ -116,7 +116,7 @@ export class Traffic {
     await Promise.all(this.#clients.map(write));
   }
 
-  /** Operations fall due at `rate` a second, whether or not those before have ended, and are measured from then on. */
+  /** Schedules `rate` operations per second in an open loop, and times each from its scheduled start. */
   async run(rate: number, signal: AbortSignal): Promise<void> {
     for (let next = performance.now(); !signal.aborted; await pause(1)) {
       const now = performance.now();
@@ -132,7 +132,7 @@ export class Traffic {
     return { operations: durations.count, durations };
   }
 
-  /** Throws if a counter is not the sum of its acknowledged increments, or clients were not served for long. */
+  /** Throws if a counter does not match its acknowledged increments, or if a client went unserved for too long. */
   async verify(): Promise<void> {
     if (this.#unserved !== null) throw this.#unserved;
     await this.sums.verify(this.#clients);
@@ -153,7 +153,7 @@ export class Traffic {
     for (let intended: number | undefined = first; intended !== undefined; intended = this.#due.shift()) {
       const counter = this.#random.pick(this.counters);
       const isRead = this.#random.below(OPERATIONS_A_READ) === 0;
-      // An increment without an answer may be counted or not: the sums know of it.
+      // An increment without a response may or may not have been applied. `sums` allows for both.
       await (isRead ? client.read(counter) : this.sums.add(client, counter)).catch((error: unknown) => {
         if (error instanceof Unserved) this.#unserved = error;
       });

@@ -1,26 +1,26 @@
-/** Tells growth from noise: the slope of Theil and Sen, with Sen's confidence bounds (1968). */
+/** Separates growth from noise, using the Theil-Sen slope estimator with Sen's confidence bounds (1968). */
 
 export type Point = readonly [seconds: number, value: number];
 
 export interface Trend {
   /** The median. */
   readonly level: number;
-  /** By how much it changes in a day: at least, and at most. */
+  /** The confidence interval of the change per day. */
   readonly perDay: readonly [low: number, high: number];
   readonly grows: boolean;
 }
 
-/** The first part of a run does not count: the process fills caches and buffers, and compiles code. */
+/** This initial fraction of a run is ignored, because the process is still filling caches and compiling code. */
 export const SETTLED = 1 / 3;
-/** The medians of so many stretches are compared, so that neither a fault nor a garbage collection matters. */
+/** The run is split into this many buckets, whose medians hide individual faults and garbage collections. */
 const STRETCHES = 15;
-/** A quantile of the normal distribution: noise is taken for growth once in 200 times. */
+/** The z-score at which noise is mistaken for growth once in 200 runs. */
 const CERTAINTY = 2.58;
-/** Growth by less than this share of the level, over the watched time, does not count. */
+/** Growth by less than this fraction of the median over the observed period is ignored. */
 const NEGLIGIBLE = 0.05;
 const DAY = 86_400;
 
-/** Null if there are too few points to tell. */
+/** Returns null if there are too few points. */
 export function trendOf(points: readonly Point[]): Trend | null {
   const end = points.at(-1)?.[0] ?? 0;
   const settled = points.filter(([at]) => at >= end * SETTLED);

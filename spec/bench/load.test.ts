@@ -11,7 +11,7 @@ import { Progress } from '../../bench/report/progress.ts';
 
 const cpu = () => ({ servers: 0, generator: 0 });
 
-test('a closed loop measures what its workers do, but not what they do to warm up', async (t) => {
+test("a closed loop measures its workers' operations, excluding the warm-up", async (t) => {
   let done = 0;
   const work = async () => {
     await pause(5);
@@ -27,7 +27,7 @@ test('a closed loop measures what its workers do, but not what they do to warm u
   t.true(seconds >= 0.19);
 });
 
-test('a worker that fails ends the loop at once, and what runs beside it', async (t) => {
+test('a failing worker stops the loop immediately and aborts the accompanying task', async (t) => {
   const failing = () => Promise.reject(new Error('refused'));
   await t.throwsAsync(closedLoop([failing], { seconds: 60, warmUp: 0, cpu }), { message: 'refused' });
   let isAborted = false;
@@ -41,7 +41,7 @@ test('a worker that fails ends the loop at once, and what runs beside it', async
   t.true(isAborted);
 });
 
-test('loads take turns, there and back, and the first time does not count', async (t) => {
+test('loads alternate in reversing order, and the first round is discarded', async (t) => {
   const done: string[] = [];
   const load = (name: string) => ({
     name,
@@ -60,13 +60,13 @@ test('loads take turns, there and back, and the first time does not count', asyn
   t.deepEqual(turns, ['b', 'a', 'b', 'a', 'b', 'a']);
   for (const [index, { seconds, operations, parts }] of measured.entries()) {
     const all = done.filter((name) => name === 'ab'[index]).length;
-    t.true(operations > 0 && operations < all, `${operations} of ${all} that the first turn is part of`);
+    t.true(operations > 0 && operations < all, `${operations} of ${all}, which include the discarded round`);
     t.is(parts.length, 4);
-    t.true(seconds >= 0.075, 'of four rounds');
+    t.true(seconds >= 0.075, 'the total of four rounds');
   }
 });
 
-test('what is done beside a load is counted with its CPU, but not measured', async (t) => {
+test('background operations are counted, but their latency is not recorded', async (t) => {
   const load = {
     name: 'reads',
     pids: [],
@@ -78,7 +78,7 @@ test('what is done beside a load is counted with its CPU, but not measured', asy
   t.is(measured?.durations.count, measured?.operations);
 });
 
-test('a ratio is that of all rounds, with the lowest and the highest of one', (t) => {
+test('a ratio covers all rounds, and reports the lowest and highest round', (t) => {
   const part = (operations: number) => ({
     ...{ operations, seconds: 1, beside: 0, durations: new Durations() },
     cpu: { servers: 0, generator: 0 },
@@ -87,7 +87,7 @@ test('a ratio is that of all rounds, with the lowest and the highest of one', (t
   t.deepEqual(ratio, { value: 1, spread: [0.5, 1.5] });
 });
 
-test('several measurements are added up', (t) => {
+test('merging measurements adds them up', (t) => {
   const part = (ms: number) => {
     const durations = new Durations();
     durations.record(ms);
@@ -98,7 +98,7 @@ test('several measurements are added up', (t) => {
   t.true(durations.at(50) < 1.1 && durations.at(100) > 8.9);
 });
 
-test('a gap is the longest time between two increments that were counted, and open if it goes on', (t) => {
+test('a gap is the longest time between two successful increments, and is open while it lasts', (t) => {
   const gaps = new Gaps();
   for (const time of [0, 10, 500, 510]) gaps.served('a', time);
   for (const time of [0, 100]) gaps.served('b', time);
@@ -114,27 +114,27 @@ test('a gap is the longest time between two increments that were counted, and op
   ]);
 });
 
-test('CPU of the children of a process is counted with it', (t) => {
+test('the CPU time of a process includes its children', (t) => {
   const { servers, generator } = cpuOf([process.pid]);
   t.true(servers > 0 && generator > 0);
   t.true(cpuOf([process.ppid]).servers >= servers);
   t.is(cpuOf([]).servers, 0);
 });
 
-test('what cannot be read of a process is no 0', (t) => {
+test('an unreadable process statistic throws instead of returning 0', (t) => {
   t.true(rssOf(process.pid) > 0 && peakRssOf(process.pid) > 0);
-  for (const tell of [rssOf, peakRssOf, writtenBy])
-    t.throws(() => tell(0), { message: /^\/proc\/0\/.* cannot be read/ });
+  for (const read of [rssOf, peakRssOf, writtenBy])
+    t.throws(() => read(0), { message: /^\/proc\/0\/.* cannot be read/ });
 });
 
-test('a directory in memory is no disk', (t) => {
+test('an in-memory file system is rejected as a disk', (t) => {
   const TMPFS = 0x01021994;
   const EXT4 = 0xef53;
   t.notThrows(() => demandDisk('somewhere', EXT4));
   t.throws(() => demandDisk('somewhere', TMPFS), { message: /^somewhere is in memory.*TMPDIR=/ });
 });
 
-test('what was started is stopped once, whatever happens', async (t) => {
+test('a resource is stopped exactly once if it started, even after an error', async (t) => {
   const stopped: number[] = [];
   const use = during(
     Promise.resolve(7),

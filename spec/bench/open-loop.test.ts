@@ -7,7 +7,7 @@ import { VirtualTime } from './virtual-time.ts';
 const cpu = () => ({ servers: 0, generator: 0 });
 const RATE = 100;
 
-/** Serves one after the other in a millisecond each, but nobody from 5 s to 6 s. */
+/** A server that handles one request per millisecond, but stalls from 5 s to 6 s. */
 function stalling(time: VirtualTime): Worker {
   let free = 0;
   return async () => {
@@ -28,7 +28,7 @@ async function measured(workers: number) {
   void load.finally(() => {
     isOver = true;
   });
-  // The last ones are served when nothing falls due any more.
+  // Keep time moving after the last request is scheduled, so that it can complete.
   while (!isOver) {
     await new Promise((resolve) => setImmediate(resolve));
     if (time.now() >= 11_000) await time.advance(time.now() + 1);
@@ -37,10 +37,10 @@ async function measured(workers: number) {
 }
 
 for (const workers of [1, 8, 200]) {
-  test(`a stall of a second is seen by all that fell due in it, with ${workers} workers`, async (t) => {
+  test(`a one-second stall delays every request scheduled during it, with ${workers} workers`, async (t) => {
     const { operations, durations } = await measured(workers);
     t.is(operations, 10 * RATE);
-    // A tenth of the time nobody was served: those that fell due then waited half a second on average.
+    // The server stalled for 10% of the run, and those requests waited half a second on average.
     t.true(durations.at(89) < 20, `p89 ${durations.at(89)}`);
     t.true(durations.at(95) > 400 && durations.at(95) < 700, `p95 ${durations.at(95)}`);
     t.true(durations.at(99.5) > 900, `p99.5 ${durations.at(99.5)}`);
@@ -48,7 +48,7 @@ for (const workers of [1, 8, 200]) {
   });
 }
 
-test('after a stall of the load itself, all that fell due in it was late, also if no worker was free', async (t) => {
+test('a stall of the load generator counts as lag for every request due during it, even with no free worker', async (t) => {
   let now = 0;
   const metronome = {
     now: () => now,
@@ -69,7 +69,7 @@ test('after a stall of the load itself, all that fell due in it was late, also i
   t.true(Math.abs(lateness.at(50) - 500) < 20, `${lateness.at(50)}`);
 });
 
-test('what falls due is counted though a worker fails, and the failure is told', async (t) => {
+test("an open loop rethrows a worker's error", async (t) => {
   const time = new VirtualTime();
   const failing = openLoop([() => Promise.reject(new Error('refused'))], {
     seconds: 0.1,
@@ -81,7 +81,7 @@ test('what falls due is counted though a worker fails, and the failure is told',
   await t.throwsAsync(failing, { message: 'refused' });
 });
 
-test('the metronome beats as often as asked, never early, each with its own time', async (t) => {
+test('the metronome ticks at the requested rate, never early, and passes each scheduled time', async (t) => {
   const intended: number[] = [];
   const early: number[] = [];
   await preciseMetronome.beat(1_000, 0.2, (time) => {
@@ -94,7 +94,7 @@ test('the metronome beats as often as asked, never early, each with its own time
   t.true(intended.every((time, index) => Math.abs(time - first - index) < 1e-6));
 });
 
-test('beyond a thousand a second, the metronome strikes once a millisecond for all that fall due in it', async (t) => {
+test("above 1,000 per second, the metronome issues each millisecond's calls together", async (t) => {
   const intended: number[] = [];
   await preciseMetronome.beat(2_500, 0.1, (time) => intended.push(time));
   t.is(intended.length, 250);
@@ -102,7 +102,7 @@ test('beyond a thousand a second, the metronome strikes once a millisecond for a
   t.is(strikes.length, 100);
   const [first = 0] = strikes;
   t.true(strikes.every((time, index) => Math.abs(time - first - index) < 1e-6));
-  // Two and three, in turns: never more than one ahead of or behind the rate.
+  // It alternates between two and three calls, so it never drifts from the rate.
   for (const [index, time] of strikes.entries()) {
     const ahead = intended.filter((other) => other <= time).length - 2.5 * (index + 1);
     t.true(Math.abs(ahead) <= 0.5, `${ahead} ahead at strike ${index}`);

@@ -10,23 +10,23 @@ const CLIENTS = 3;
 const INCREMENTS = 20;
 const COUNTERS = ['one', 'other'];
 
-/** Processes that work in the directory. All servers do, and so their children. */
+/** The processes whose working directory is inside `directory`, which covers all servers and their children. */
 async function workingIn(directory: string): Promise<string[]> {
   const processes = (await readdir('/proc')).filter((name) => /^\d+$/.test(name));
-  const places = await Promise.all(processes.map((pid) => readlink(`/proc/${pid}/cwd`).catch(() => '')));
-  return processes.filter((_, index) => places[index]?.startsWith(directory));
+  const cwds = await Promise.all(processes.map((pid) => readlink(`/proc/${pid}/cwd`).catch(() => '')));
+  return processes.filter((_, index) => cwds[index]?.startsWith(directory));
 }
 
 const versions = await Promise.all(peers.map((peer) => peer.version()));
 
 for (const [index, peer] of peers.entries()) {
-  const title = `${peer.name} counts what it acknowledges, and leaves no process`;
+  const title = `${peer.name} applies what it acknowledges, and leaves no process behind`;
   const found = versions[index];
   if (found !== undefined && 'reason' in found) {
     test.skip(`${title} (${found.reason})`, (t) => t.pass());
     continue;
   }
-  // One after the other: each is three servers.
+  // Run serially, because each peer starts three servers.
   slowTest(title, async (t) => {
     const directory = await mkdtemp(join(tmpdir(), 'quorate-peer-'));
     t.teardown(() => rm(directory, { recursive: true }));
@@ -60,12 +60,12 @@ for (const [index, peer] of peers.entries()) {
   });
 }
 
-test('a program that is too old is told from one that is not installed', async (t) => {
+test('a program that is too old is reported differently from a missing one', async (t) => {
   const own = process.versions.node;
   t.deepEqual(await versionOf(null, '1.0', 'counters'), NOT_INSTALLED);
   t.deepEqual(await versionOf(process.execPath), { version: own });
   for (const since of ['8.9', own]) t.deepEqual(await versionOf(process.execPath, since), { version: own });
   t.deepEqual(await versionOf(process.execPath, '1000.0', 'counters'), {
-    reason: `${process.execPath} is ${own}: it has to be 1000.0 or later, which brought counters`,
+    reason: `${process.execPath} is version ${own}, but 1000.0 or later is required for counters`,
   });
 });

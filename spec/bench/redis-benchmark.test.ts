@@ -22,7 +22,7 @@ Summary:
   throughput summary: 320.00 requests per second
 `;
 
-test('the tables of redis-benchmark become durations', (t) => {
+test("redis-benchmark's latency tables are parsed into a histogram", (t) => {
   const { durations, seconds } = parse(OUTPUT);
   t.is(durations.count, 160);
   t.is(seconds, 0.5);
@@ -36,10 +36,10 @@ test('the tables of redis-benchmark become durations', (t) => {
       Math.abs(durations.at(percentile) / ms - 1) < 0.001,
       `${percentile} %: ${durations.at(percentile)}`,
     );
-  t.throws(() => parse('Could not connect'), { message: /tells no figures: Could not connect/ });
+  t.throws(() => parse('Could not connect'), { message: /printed no results: Could not connect/ });
 });
 
-installed('what redis-benchmark sends is the sum of its counters', async (t) => {
+installed('the counters add up to what redis-benchmark sent', async (t) => {
   const { port, service } = await serveResp(t);
   const address = { host: '127.0.0.1', port };
   const running = { address, pids: [], connect: () => Promise.reject(), stop: async () => {} };
@@ -47,7 +47,10 @@ installed('what redis-benchmark sends is the sum of its counters', async (t) => 
   const load = new RedisBenchmark(options);
   const cpu = () => ({ servers: 0, generator: 0 });
   const { operations } = await load.measure({ seconds: 0.01, warmUp: 0.01, cpu });
-  t.true(operations > 0 && load.sums.total > BigInt(operations), 'the warm-up is in the sum only');
+  t.true(
+    operations > 0 && load.sums.total > BigInt(operations),
+    'the warm-up is included in the sum, but not measured',
+  );
   await load.close();
   service.increment(load.counters[0] ?? '', 1n, () => {});
   await t.throwsAsync(load.close(), { instanceOf: WrongSum });

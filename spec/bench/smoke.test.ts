@@ -1,4 +1,4 @@
-/** Runs the real thing, on real processes, as short as can be. Its figures mean nothing. */
+/** Runs real benchmarks as briefly as possible. The figures are meaningless. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
@@ -11,7 +11,7 @@ import { parseResults } from '../../bench/report/line.ts';
 import { demandUsualScheduling } from '../../bench/report/machine.ts';
 import { slowTest } from '../extent.ts';
 
-/** Nothing is measured where a bench would refuse to: by a batch, or on a directory in memory. */
+/** The benchmarks do not run under a non-default scheduling policy or on an in-memory file system. */
 function canMeasure(): boolean {
   try {
     demandUsualScheduling();
@@ -38,7 +38,7 @@ function start(t: ExecutionContext, args: readonly string[], environment: NodeJS
   return { child, ended, said: () => said };
 }
 
-/** The lines of the one run. */
+/** Runs a benchmark, and returns its results and output. */
 async function results(t: ExecutionContext, ...args: string[]) {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-bench-'));
   t.teardown(() => rm(directory, { recursive: true }));
@@ -50,7 +50,7 @@ async function results(t: ExecutionContext, ...args: string[]) {
   return { lines: parseResults(await readFile(join(directory, file), 'utf8')), said: said() };
 }
 
-measuring('latency measures increments beside what bounds them, and ends with the sums', async (t) => {
+measuring('latency measures increments and their lower bounds, then verifies the sums', async (t) => {
   const { lines, said } = await results(
     t,
     'latency',
@@ -67,15 +67,15 @@ measuring('latency measures increments beside what bounds them, and ends with th
   t.is(measured.length, 5);
   t.true(measured.every(({ operations, latency }) => operations > 0 && latency.p50 <= latency.max));
   t.true(lines.some((line) => line.type === 'sums' && Number(line.acknowledged) > 1));
-  t.regex(said, /bar at most 1\.5: [\d.]+ (not )?met/);
+  t.regex(said, /target at most 1\.5: [\d.]+ (not )?met/);
   const figures = lines.filter((line) => line.type === 'figure');
   const parts = figures.filter(({ name }) => name.includes('at the leader, traced'));
   t.is(parts.length, 7);
   const [network] = parts.filter(({ name }) => name.endsWith('network'));
-  t.true((network?.value ?? 0) > 0, 'the way to the other voter and back');
+  t.true((network?.value ?? 0) > 0, 'the round trip to the other voter');
 });
 
-test.serial('what it does not understand ends with 2 and says why', async (t) => {
+test.serial('invalid arguments exit with code 2 and an error message', async (t) => {
   for (const args of [
     ['nonsense'],
     ['latency', '--seconds', 'x'],
@@ -89,16 +89,20 @@ test.serial('what it does not understand ends with 2 and says why', async (t) =>
   }
 });
 
-measuring('a soak that is told to stop ends with a verdict on what it has seen', async (t) => {
+measuring('an interrupted soak prints a verdict for the time it ran', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-bench-'));
   t.teardown(() => rm(directory, { recursive: true }));
   const { child, ended, said } = start(t, ['soak', '--brief', '--seconds', '1000', '--results', directory]);
   while (!/ s: \d+\/s, /.test(said())) await once(child.stdout, 'data');
   child.kill('SIGINT');
   t.is(await ended, 0, said());
-  t.regex(said(), /too short to tell what grows, after .* minutes and 0 faults/);
-  t.regex(said(), /sums right: \d+ acknowledged in 100 counters/);
+  t.regex(said(), /too short to show a trend, after .* minutes and 0 faults/);
+  t.regex(said(), /sums verified: \d+ acknowledged in 100 counters/);
   const [plot = ''] = (await readdir(directory)).filter((name) => name.endsWith('.svg'));
   const svg = await readFile(join(directory, plot), 'utf8');
-  t.deepEqual(svg.match(/https?:[^"]*/g), ['http://www.w3.org/2000/svg'], 'a name, and no outside URL');
+  t.deepEqual(
+    svg.match(/https?:[^"]*/g),
+    ['http://www.w3.org/2000/svg'],
+    'the XML namespace is the only URL',
+  );
 });

@@ -1,6 +1,6 @@
 import type { Metronome } from '../../bench/load/metronome.ts';
 
-/** A clock that stands still while anything can happen, and then jumps to the next timer. */
+/** A virtual clock that waits for pending work to settle, then jumps to the next timer. */
 export class VirtualTime implements Metronome {
   #now = 0;
   readonly #sleepers: { readonly until: number; readonly wake: () => void }[] = [];

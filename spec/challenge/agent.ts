@@ -1,4 +1,4 @@
-/** Keeps a network namespace alive, and sends its parent's requests to the service in there. */
+/** Keeps a network namespace alive, and forwards its parent's requests to the node inside it. */
 import { execFileSync } from 'node:child_process';
 
 export interface Question {
@@ -7,7 +7,7 @@ export interface Question {
   readonly body: string | null;
 }
 
-/** `status` is 0 if no answer came. */
+/** `status` is 0 if there was no response. */
 export interface Answer {
   readonly status: number;
   readonly body: string;

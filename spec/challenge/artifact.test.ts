@@ -8,14 +8,14 @@ import { type Environment, type Network, obstacle, type Program, Site, UID } fro
 
 const EXECUTABLE = './challenge/bin/challenge-executable';
 const LIMIT_BYTES = 48_000_000;
-/** Generous, since whatever else the machine does takes time too; 1,500 is what is wanted. */
+/** The target is 1,500 ms. The limit is generous because the machine may be busy. */
 const START_WITHIN_MS = 5_000;
 
 const archive = hasArtifact ? await artifact() : '';
 const built = hasArtifact ? test.serial : test.serial.skip;
-const missing = hasArtifact ? await obstacle() : 'it is built on Linux x64';
+const missing = hasArtifact ? await obstacle() : 'the tarball is only built on Linux x64';
 
-built('it is small, one folder, and everybody can read and run it', async (t) => {
+built('the tarball is small, has one top-level directory, and is readable by all users', async (t) => {
   const { size } = await stat(archive);
   t.log(`${size} bytes`);
   t.true(size < LIMIT_BYTES);
@@ -41,7 +41,7 @@ built('it is small, one folder, and everybody can read and run it', async (t) =>
 let template: Site | undefined;
 test.after.always(() => template?.remove());
 
-/** Once for all tests, since it takes longer than most of them. */
+/** Extracts the tarball once for all tests, because that takes longer than most of them. */
 async function extracted(): Promise<Site> {
   if (template === undefined) {
     template = await Site.create();
@@ -50,10 +50,10 @@ async function extracted(): Promise<Site> {
   return template;
 }
 
-/** As on a machine that has nothing: see `Site`. */
+/** Declares a test that runs in an empty root directory; see `Site`. */
 function isolated(title: string, body: (t: ExecutionContext, site: Site) => Promise<void>): void {
   if (missing !== null) {
-    test.serial.skip(`${title} (not here: ${missing})`, () => {});
+    test.serial.skip(`${title} (skipped: ${missing})`, () => {});
     return;
   }
   test.serial(title, async (t) => {
@@ -67,7 +67,7 @@ function isolated(title: string, body: (t: ExecutionContext, site: Site) => Prom
   });
 }
 
-/** Waits until it answers. */
+/** Starts a node and waits until it responds. */
 async function start(site: Site, network: Network, id: string, environment?: Environment): Promise<Program> {
   const program = site.spawn(network, [EXECUTABLE, id], environment);
   await program.answers();
@@ -86,51 +86,57 @@ async function read(network: Network): Promise<string> {
   return (await network.ask('GET', '/counter/a/consistent_value')).body;
 }
 
-/** Where it said that it keeps its data. */
+/** The data directory that the node logged. */
 function dataOf({ output }: Program): string {
   return /"directory":"([^"]*)"/.exec(output)?.[1] ?? output;
 }
 
-isolated('it counts, and its data are there after kill -9, in the extracted folder', async (t, site) => {
-  const network = await site.network();
-  const spawned = performance.now();
-  const program = await start(site, network, '1');
-  const took = performance.now() - spawned;
-  t.log(`answers ${Math.round(took)} ms after it was started`);
-  t.true(took < START_WITHIN_MS);
-  await configure(network);
-  t.is(await add(network, '5'), '5');
-  t.regex(dataOf(program), /^\/challenge\/quorate-65534-[0-9a-f]{16}\/1$/);
-  t.is(await program.end('SIGKILL'), null);
-  await start(site, network, '1');
-  t.is(await read(network), '5');
-});
+isolated(
+  'the node keeps its data in the extracted directory, and recovers it after kill -9',
+  async (t, site) => {
+    const network = await site.network();
+    const spawned = performance.now();
+    const program = await start(site, network, '1');
+    const took = performance.now() - spawned;
+    t.log(`responded ${Math.round(took)} ms after the start`);
+    t.true(took < START_WITHIN_MS);
+    await configure(network);
+    t.is(await add(network, '5'), '5');
+    t.regex(dataOf(program), /^\/challenge\/quorate-65534-[0-9a-f]{16}\/1$/);
+    t.is(await program.end('SIGKILL'), null);
+    await start(site, network, '1');
+    t.is(await read(network), '5');
+  },
+);
 
-isolated('what was started is the service itself: no shell is left, and SIGTERM ends it', async (t, site) => {
+isolated('the launcher execs the node, so no shell remains and SIGTERM stops it', async (t, site) => {
   const program = await start(site, await site.network(), '1');
   t.deepEqual(await site.processes(), [program.pid]);
   t.is(await program.end('SIGTERM'), 0);
   t.deepEqual(await site.processes(), []);
-  // It is open to everybody, as it has to be.
+  // The challenge requires an open cluster, so there is no warning about that.
   t.notRegex(program.output, /"level":"warn"/);
 });
 
-isolated('with all commands in it, as in the release, it starts a cluster', async (t, site) => {
-  const lib = site.path('/challenge/lib');
-  for (const file of ['quorate.mjs', 'program.mjs']) await copyFile(join(bundle(), file), join(lib, file));
-  await writeFile(join(lib, 'quorate.cjs'), "import('./quorate.mjs')");
-  // What its nodes read from and write to.
-  await mkdir(site.path('/dev'));
-  await writeFile(site.path('/dev/null'), '');
-  await site.give('/dev/null', UID);
-  const program = site.spawn(await site.network(), [EXECUTABLE, 'cluster', '--nodes', '1']);
-  await program.answers();
-  t.is((await site.processes()).length, 2);
-  t.is(await program.end('SIGTERM'), 0);
-  t.deepEqual(await site.processes(), []);
-});
+isolated(
+  'the same layout with the full CLI, as in the release archive, can start a cluster',
+  async (t, site) => {
+    const lib = site.path('/challenge/lib');
+    for (const file of ['quorate.mjs', 'program.mjs']) await copyFile(join(bundle(), file), join(lib, file));
+    await writeFile(join(lib, 'quorate.cjs'), "import('./quorate.mjs')");
+    // The child nodes need /dev/null for their standard streams.
+    await mkdir(site.path('/dev'));
+    await writeFile(site.path('/dev/null'), '');
+    await site.give('/dev/null', UID);
+    const program = site.spawn(await site.network(), [EXECUTABLE, 'cluster', '--nodes', '1']);
+    await program.answers();
+    t.is((await site.processes()).length, 2);
+    t.is(await program.end('SIGTERM'), 0);
+    t.deepEqual(await site.processes(), []);
+  },
+);
 
-isolated('ids share one folder and no data', async (t, site) => {
+isolated('nodes with different IDs share a directory but no data', async (t, site) => {
   const networks = [await site.network(), await site.network()] as const;
   await Promise.all([start(site, networks[0], '1'), start(site, networks[1], '01')]);
   for (const network of networks) await configure(network);
@@ -138,7 +144,7 @@ isolated('ids share one folder and no data', async (t, site) => {
   t.is(await read(networks[1]), '0');
 });
 
-isolated('what is extracted anew, over the old, starts without data', async (t, site) => {
+isolated('extracting the tarball again over an old copy starts with no data', async (t, site) => {
   const network = await site.network();
   const program = await start(site, network, '1');
   await configure(network);
@@ -151,48 +157,54 @@ isolated('what is extracted anew, over the old, starts without data', async (t, 
   t.is(await read(network), '0');
 });
 
-isolated('if its folder cannot be written, the data are found again, whatever TMPDIR is', async (t, site) => {
-  const network = await site.network();
-  await site.give('/challenge', 0);
-  const first = await start(site, network, '1');
-  t.regex(dataOf(first), /^\/tmp\/quorate-65534-[0-9a-f]{16}\/1$/);
-  t.is((await stat(site.path(dirname(dataOf(first))))).mode & 0o777, 0o700);
-  await configure(network);
-  t.is(await add(network, '5'), '5');
-  await first.end('SIGKILL');
-  // Now it could write there, but its data are where they are.
-  await site.give('/challenge', UID);
-  for (const TMPDIR of ['/nowhere', '', 'relative', '/challenge']) {
-    const next = await start(site, network, '1', { TMPDIR });
-    t.is(dataOf(next), dataOf(first), TMPDIR);
-    t.is(await read(network), '5');
-    await next.end('SIGTERM');
-  }
-});
+isolated(
+  'with a read-only directory, the node finds its data again regardless of TMPDIR',
+  async (t, site) => {
+    const network = await site.network();
+    await site.give('/challenge', 0);
+    const first = await start(site, network, '1');
+    t.regex(dataOf(first), /^\/tmp\/quorate-65534-[0-9a-f]{16}\/1$/);
+    t.is((await stat(site.path(dirname(dataOf(first))))).mode & 0o777, 0o700);
+    await configure(network);
+    t.is(await add(network, '5'), '5');
+    await first.end('SIGKILL');
+    // The directory is writable now, but existing data takes precedence.
+    await site.give('/challenge', UID);
+    for (const TMPDIR of ['/nowhere', '', 'relative', '/challenge']) {
+      const next = await start(site, network, '1', { TMPDIR });
+      t.is(dataOf(next), dataOf(first), TMPDIR);
+      t.is(await read(network), '5');
+      await next.end('SIGTERM');
+    }
+  },
+);
 
-isolated('without /tmp too, TMPDIR and HOME do, and without those it says what it tried', async (t, site) => {
-  await site.give('/challenge', 0);
-  await chmod(site.path('/tmp'), 0o755);
-  const refused = await site.run([EXECUTABLE, '1']);
-  t.is(await refused.ended(), 1);
-  t.regex(refused.output, /^challenge-executable: no directory works for the data; set QUORATE_DATA/);
-  t.regex(
-    refused.output,
-    /\n {2}\/challenge\/quorate-.*EACCES.*\n {2}\/var\/tmp\/quorate-.*ENOENT.*\n {2}\/tmp\/quorate-/,
-  );
+isolated(
+  'without /tmp, the node falls back to TMPDIR and HOME, or else lists the paths that it tried',
+  async (t, site) => {
+    await site.give('/challenge', 0);
+    await chmod(site.path('/tmp'), 0o755);
+    const refused = await site.run([EXECUTABLE, '1']);
+    t.is(await refused.ended(), 1);
+    t.regex(refused.output, /^challenge-executable: no directory works for the data; set QUORATE_DATA/);
+    t.regex(
+      refused.output,
+      /\n {2}\/challenge\/quorate-.*EACCES.*\n {2}\/var\/tmp\/quorate-.*ENOENT.*\n {2}\/tmp\/quorate-/,
+    );
 
-  const network = await site.network();
-  for (const variable of ['TMPDIR', 'HOME', 'QUORATE_DATA']) {
-    const place = `/a place/${variable}`;
-    await mkdir(site.path(place), { recursive: true });
-    await site.give(place, UID);
-    const program = await start(site, network, variable, { [variable]: place });
-    t.true(dataOf(program).startsWith(`${place}/`), dataOf(program));
-    await program.end('SIGTERM');
-  }
-});
+    const network = await site.network();
+    for (const variable of ['TMPDIR', 'HOME', 'QUORATE_DATA']) {
+      const place = `/a place/${variable}`;
+      await mkdir(site.path(place), { recursive: true });
+      await site.give(place, UID);
+      const program = await start(site, network, variable, { [variable]: place });
+      t.true(dataOf(program).startsWith(`${place}/`), dataOf(program));
+      await program.end('SIGTERM');
+    }
+  },
+);
 
-isolated('it says what it wants', async (t, site) => {
+isolated('invalid arguments and --help print the usage', async (t, site) => {
   const refusals: readonly (readonly [args: readonly string[], message: RegExp])[] = [
     [[], /missing required argument 'id'.*Usage: challenge-executable <id>/s],
     [[''], /Expected 1 to 64 letters, digits.*Usage/s],
@@ -210,16 +222,19 @@ isolated('it says what it wants', async (t, site) => {
   t.regex(help.output, /^Usage: challenge-executable \[options\] <id>.*QUORATE_DATA.*\/var\/tmp/s);
 });
 
-isolated('it runs from anywhere, by any path without a colon, whatever the environment', async (t, site) => {
-  const run = async (script: string, environment?: Environment) =>
-    (await site.run(['/bin/sh', '-c', script], environment)).output;
-  t.regex(await run('cd challenge/bin && sh challenge-executable --help'), /^Usage/);
-  t.regex(await run('cd /tmp && PATH=/challenge/bin && challenge-executable --help'), /^Usage/);
-  t.regex(await run('cd /tmp && ln -s ../challenge/bin/challenge-executable a && ./a --help'), /^Usage/);
-  const environment = { NODE_OPTIONS: '--nonsense', OPENSSL_CONF: '/nowhere', LD_LIBRARY_PATH: '/nowhere' };
-  t.regex(await run(`${EXECUTABLE} --help`, environment), /^Usage/);
-  await rename(site.path('/challenge'), site.path('/a place'));
-  t.regex(await run("'/a place/bin/challenge-executable' --help"), /^Usage/);
-  await rename(site.path('/a place'), site.path('/a:place'));
-  t.regex(await run('/a:place/bin/challenge-executable --help'), /expected a path without :/);
-});
+isolated(
+  'the launcher works from any directory, through any path without a colon, and in any environment',
+  async (t, site) => {
+    const run = async (script: string, environment?: Environment) =>
+      (await site.run(['/bin/sh', '-c', script], environment)).output;
+    t.regex(await run('cd challenge/bin && sh challenge-executable --help'), /^Usage/);
+    t.regex(await run('cd /tmp && PATH=/challenge/bin && challenge-executable --help'), /^Usage/);
+    t.regex(await run('cd /tmp && ln -s ../challenge/bin/challenge-executable a && ./a --help'), /^Usage/);
+    const environment = { NODE_OPTIONS: '--nonsense', OPENSSL_CONF: '/nowhere', LD_LIBRARY_PATH: '/nowhere' };
+    t.regex(await run(`${EXECUTABLE} --help`, environment), /^Usage/);
+    await rename(site.path('/challenge'), site.path('/a place'));
+    t.regex(await run("'/a place/bin/challenge-executable' --help"), /^Usage/);
+    await rename(site.path('/a place'), site.path('/a:place'));
+    t.regex(await run('/a:place/bin/challenge-executable --help'), /expected a path without :/);
+  },
+);

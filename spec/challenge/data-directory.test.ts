@@ -12,18 +12,18 @@ async function temporary(t: ExecutionContext): Promise<string> {
   return directory;
 }
 
-/** Places in parents that are there, and an attempt that fails in some of them. */
+/** Two candidate directories with existing parents, and a write check that fails for those in `failing`. */
 async function given(t: ExecutionContext, failing: readonly string[] = []) {
   const directory = await temporary(t);
   const [first, second] = ['first', 'second'].map((name) => join(directory, name));
   if (first === undefined || second === undefined) throw new Error('impossible');
   const attempt = async (place: string) => {
-    if (failing.some((name) => place.endsWith(name))) throw new Error('no room');
+    if (failing.some((name) => place.endsWith(name))) throw new Error('no space left');
   };
   return { first, second, choice: { places: [first, second], id: '1', uid, attempt } };
 }
 
-test('places: the folder first, then what stays the same, then what may be different at the next start', (t) => {
+test('candidates: the extracted directory first, then fixed paths, then paths that can change between starts', (t) => {
   const environment = { TMPDIR: '/with space', HOME: '/home/me' };
   t.deepEqual(places({ folder: '/x/challenge', key: 'k', uid: 7, environment, cwd: '/x' }), [
     '/x/challenge/quorate-7-k',
@@ -35,7 +35,7 @@ test('places: the folder first, then what stays the same, then what may be diffe
   ]);
 });
 
-test('places: none twice, and none relative to a working directory', (t) => {
+test('candidates: duplicates and relative paths are dropped', (t) => {
   const environment = { TMPDIR: '/tmp', HOME: 'me' };
   t.deepEqual(places({ folder: '/f', key: 'k', uid: 7, environment, cwd: null }), [
     '/f/quorate-7-k',
@@ -45,27 +45,27 @@ test('places: none twice, and none relative to a working directory', (t) => {
   t.is(places({ folder: '/f', key: 'k', uid: 7, environment: { TMPDIR: '' }, cwd: '/tmp' }).length, 3);
 });
 
-test('the first place that works is taken, with a directory that is private', async (t) => {
+test('the first usable candidate is chosen and created with mode 0700', async (t) => {
   const { first, choice } = await given(t);
   t.is(await choosePlace(choice), first);
   const { mode, uid: owner } = await lstat(first);
   t.deepEqual([mode & 0o777, owner], [0o700, uid]);
-  t.is(await choosePlace(choice), first, 'and again');
+  t.is(await choosePlace(choice), first, 'a second start chooses the same one');
 });
 
-test('a place where a store cannot work is passed over', async (t) => {
+test('a candidate that cannot hold a store is skipped', async (t) => {
   const { second, choice } = await given(t, ['first']);
   t.is(await choosePlace(choice), second);
 });
 
-test('a place where data of this id are is taken before any other, and without an attempt', async (t) => {
+test("a candidate that already has this node's data wins, without a write check", async (t) => {
   const { first, second, choice } = await given(t, ['second']);
   await mkdir(join(second, '1'), { recursive: true });
   t.is(await choosePlace(choice), second);
-  t.is(await choosePlace({ ...choice, id: '2' }), first, 'data of another id are no reason');
+  t.is(await choosePlace({ ...choice, id: '2' }), first, "another node's data does not count");
 });
 
-test('what belongs to another user, is a link or is no directory is passed over, even with data in it', async (t) => {
+test('a candidate that is a symlink, a file or owned by another user is skipped, even if it has data', async (t) => {
   const { first, second, choice } = await given(t);
   await mkdir(join(first, '1'), { recursive: true });
   const other = { ...choice, places: [first], uid: uid + 1 };
@@ -81,16 +81,16 @@ test('what belongs to another user, is a link or is no directory is passed over,
   t.is(await choosePlace(choice), second);
 });
 
-test('without any place the error names each and why', async (t) => {
+test('if no candidate works, the error lists each one with the reason', async (t) => {
   const { first, second, choice } = await given(t, ['second']);
   const gone = join(first, 'gone');
   const error = await t.throwsAsync(choosePlace({ ...choice, places: [gone, second] }));
   t.true(error.message.includes(`\n  ${gone}: ENOENT`), error.message);
-  t.true(error.message.includes(`\n  ${second}: no room`), error.message);
+  t.true(error.message.includes(`\n  ${second}: no space left`), error.message);
   t.true(error.message.includes('QUORATE_DATA'));
 });
 
-test('the key is that of the extracted file: its rights and its name do not matter, a new one has another', async (t) => {
+test('the extraction key survives chmod and rename, but differs for a new copy', async (t) => {
   const file = join(await temporary(t), 'file');
   await writeFile(file, 'a');
   const key = await extractionKey(file);

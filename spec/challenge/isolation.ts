@@ -1,4 +1,4 @@
-/** Isolates the artifact in a nearly empty root directory and a network of its own. Needs root. */
+/** Runs the tarball in a nearly empty root directory and its own network namespace. Requires root. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmod, chown, copyFile, mkdir, mkdtemp, readdir, readlink, rm } from 'node:fs/promises';
@@ -13,7 +13,7 @@ export type Environment = Readonly<Record<string, string>>;
 
 const execute = promisify(execFile);
 const AGENT = fileURLToPath(new URL('agent.ts', import.meta.url));
-/** The id of the user `nobody`. The isolated root has no user names. */
+/** The UID of `nobody`. The isolated root has no user database. */
 export const UID = 65_534;
 
 export class Network {
@@ -27,7 +27,9 @@ export class Network {
     const agent = spawn('unshare', ['--net', process.execPath, AGENT], {
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     });
-    const failed = once(agent, 'exit').then(() => Promise.reject(new Error('cannot open a network')));
+    const failed = once(agent, 'exit').then(() =>
+      Promise.reject(new Error('cannot create a network namespace')),
+    );
     await Promise.race([once(agent, 'message'), failed]);
     return new Network(agent);
   }
@@ -36,11 +38,11 @@ export class Network {
     return `/proc/${this.#agent.pid}/ns/net`;
   }
 
-  /** One question at a time. */
+  /** Only one request may be in flight at a time. */
   async ask(method: Question['method'], path: string, body: string | null = null): Promise<Answer> {
     this.#agent.send({ method, path, body } satisfies Question);
     const [answer]: Answer[] = await once(this.#agent, 'message');
-    if (answer === undefined) throw new Error('no answer');
+    if (answer === undefined) throw new Error('no response');
     return answer;
   }
 
@@ -49,7 +51,7 @@ export class Network {
   }
 }
 
-/** A running artifact. */
+/** A running process from the tarball. */
 export class Program {
   readonly #child: ChildProcess;
   readonly #network: Network;
@@ -71,15 +73,15 @@ export class Program {
     return this.#child.pid;
   }
 
-  /** Waits until it answers. */
+  /** Waits until the node responds. */
   async answers(): Promise<void> {
-    await eventually('it answers', async () => {
+    await eventually('the node responds', async () => {
       if (this.#child.exitCode !== null) throw new Error(this.output);
       return (await this.#network.ask('GET', '/livez')).status === 200 ? true : null;
     });
   }
 
-  /** Its exit code; null if a signal ended it. */
+  /** Waits for the exit. Returns the exit code, or null if a signal killed the process. */
   async ended(): Promise<number | null> {
     await this.#exited;
     return this.#child.exitCode;
@@ -91,7 +93,7 @@ export class Program {
   }
 }
 
-/** The root directory of isolated programs: it holds /tmp, a static busybox as /bin/sh, and the extracted archive. */
+/** A chroot that contains only /tmp, a static busybox as /bin/sh, and the extracted tarball. */
 export class Site {
   readonly #directory: string;
   readonly #networks: Network[] = [];
@@ -111,12 +113,12 @@ export class Site {
     return site;
   }
 
-  /** The path as it is seen from outside. */
+  /** Converts a path inside the chroot to a host path. */
   path(within: string): string {
     return join(this.#directory, within);
   }
 
-  /** Extracts the archive over any files that are there. */
+  /** Extracts the tarball, overwriting existing files. */
   async extract(archive: string): Promise<void> {
     await execute('tar', ['-xzf', archive, '-C', this.#directory]);
     await this.give('/challenge', UID);
@@ -148,14 +150,14 @@ export class Site {
     return program;
   }
 
-  /** Runs to the end. */
+  /** Runs a command to completion. */
   async run(command: readonly string[], environment: Environment = {}): Promise<Program> {
     const program = this.spawn(await this.network(), command, environment);
     await program.ended();
     return program;
   }
 
-  /** The processes that run in it. */
+  /** The PIDs of the processes in this chroot. */
   async processes(): Promise<number[]> {
     const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name));
     const roots = await Promise.all(pids.map((pid) => readlink(`/proc/${pid}/root`).catch(() => null)));
@@ -169,9 +171,9 @@ export class Site {
   }
 }
 
-/** Why nothing can be isolated here; null if it can. */
+/** Returns the reason why this machine cannot isolate processes, or null if it can. */
 export async function obstacle(): Promise<string | null> {
-  if (process.getuid?.() !== 0) return 'it takes root';
+  if (process.getuid?.() !== 0) return 'requires root';
   try {
     const site = await Site.create();
     try {

@@ -7,7 +7,7 @@ import { freePorts, NodeProcess } from './processes.ts';
 const hasIPv6 = networkInterfaces().lo?.some(({ family }) => family === 'IPv6') === true;
 const onBoth = hasIPv6 ? test.serial : test.serial.skip;
 
-/** Three nodes that listen on `host`, and are known to each other by addresses like `of(port)`. */
+/** Starts three nodes that listen on `host` and reach each other at `of(port)`, then writes and reads a counter. */
 async function cluster(t: ExecutionContext, host: string, of: (port: number) => string) {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-addresses-'));
   const ports = await freePorts(3);
@@ -29,10 +29,10 @@ async function cluster(t: ExecutionContext, host: string, of: (port: number) => 
   for (const { log } of nodes) t.notRegex(log, /a hello of .* came from/);
 }
 
-onBoth('nodes of IPv6 addresses that listen on all addresses serve clients of IPv4 too', async (t) => {
+onBoth('a cluster with IPv6 addresses that listens on [::] also serves IPv4 clients', async (t) => {
   await cluster(t, '[::]', (port) => `[0:0:0:0:0:0:0:1]:${port}`);
 });
 
-onBoth('nodes of IPv4 addresses may listen on all addresses of both kinds', async (t) => {
+onBoth('a cluster with IPv4-mapped addresses can listen on [::]', async (t) => {
   await cluster(t, '[::]', (port) => `[::ffff:127.0.0.1]:${port}`);
 });

@@ -17,9 +17,9 @@ async function empty(cluster: ProcessCluster, node: NodeProcess): Promise<void> 
   await node.start();
 }
 
-/** It acknowledges nothing, shows no value, and says why wherever it is asked. */
+/** Asserts that the node rejects all reads and writes, and gives `reason` in every response and in its log. */
 async function expectRefused(t: ExecutionContext, node: NodeProcess, reason: RegExp): Promise<void> {
-  await eventually(`node ${node.id} says that it is refused`, async () =>
+  await eventually(`node ${node.id} reports that it was rejected`, async () =>
     reason.test((await node.request('GET', '/readyz')).body) ? true : null,
   );
   for (const [method, path] of [
@@ -36,14 +36,14 @@ async function expectRefused(t: ExecutionContext, node: NodeProcess, reason: Reg
 }
 
 test.serial(
-  'a node that lost its store stays out until its list is posted again; then it is a new node',
+  'a node that lost its data is rejected until the configuration is posted again, then joins as a new node',
   async (t) => {
     const [cluster, a, b, c] = await three(t);
     t.is((await a.request('POST', '/counter/a', '1000')).body, '1000');
     await empty(cluster, c);
     await expectRefused(t, c, /has lost its store/);
     t.is((await a.request('POST', '/counter/a', '1')).body, '1001');
-    // An old start script must not undo a change.
+    // A stale startup script must not undo a membership change.
     const other = await c.request(
       'POST',
       '/config',
@@ -58,8 +58,8 @@ test.serial(
     await empty(cluster, b);
     await expectRefused(t, b, /has lost its store/);
     t.is((await a.request('POST', '/config', cluster.config)).status, 200);
-    // Ready with one of them: without that one, the first increment could only be recorded.
-    await eventually('b reaches both', async () =>
+    // A node is ready with one peer. If that peer were `a`, the next increment would only get a 202.
+    await eventually('b reaches both peers', async () =>
       (await b.request('GET', '/readyz')).body.includes('3 of 3 nodes') ? true : null,
     );
     await a.stop('SIGKILL');
@@ -68,22 +68,19 @@ test.serial(
   },
 );
 
-test.serial(
-  'an emptied node that reaches no peer records nothing, whatever config it is given',
-  async (t) => {
-    const [cluster, a, b, c] = await three(t);
-    await Promise.all([a.stop('SIGTERM'), b.stop('SIGTERM')]);
-    await empty(cluster, c);
-    t.is((await c.request('POST', '/config', cluster.config)).status, 200);
-    const { status, body } = await c.request('POST', '/counter/a', '1');
-    t.is(status, 503);
-    t.regex(body, /no peer has answered since this node was created/);
-    await a.start();
-    await expectRefused(t, c, /has lost its store/);
-  },
-);
+test.serial('a wiped node that reaches no peer rejects writes, even after it is configured', async (t) => {
+  const [cluster, a, b, c] = await three(t);
+  await Promise.all([a.stop('SIGTERM'), b.stop('SIGTERM')]);
+  await empty(cluster, c);
+  t.is((await c.request('POST', '/config', cluster.config)).status, 200);
+  const { status, body } = await c.request('POST', '/counter/a', '1');
+  t.is(status, 503);
+  t.regex(body, /no peer has answered since this node was created/);
+  await a.start();
+  await expectRefused(t, c, /has lost its store/);
+});
 
-slowTest('a node that runs on an old copy of its data is refused', async (t) => {
+slowTest('a node that runs on an old copy of its data is rejected', async (t) => {
   const [cluster, a, , c] = await three(t);
   const copy = `${cluster.home(c)}.copy`;
   await c.stop('SIGTERM');
@@ -99,34 +96,37 @@ slowTest('a node that runs on an old copy of its data is refused', async (t) => 
   t.is((await a.request('GET', '/counter/a/consistent_value')).body, '5');
 });
 
-test.serial('an old copy stays refused, though it is among the nodes that others tell it of', async (t) => {
-  const cluster = await ProcessCluster.start(3, ['--log-level', 'debug']);
-  t.teardown(() => cluster.dispose());
-  const [a, b, c] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-  // Later configurations name nodes by their ids.
-  t.is((await a.request('POST', '/config', configOf([a, c]))).status, 200);
-  await b.exited();
-  const copy = `${cluster.home(c)}.copy`;
-  await c.stop('SIGTERM');
-  await cp(cluster.home(c), copy, { recursive: true });
-  await c.start();
-  await c.ready();
-  await c.stop('SIGTERM');
-  await rm(cluster.home(c), { recursive: true });
-  await cp(copy, cluster.home(c), { recursive: true });
-  const told = () =>
-    a.log.split('\n').filter((line) => /config told/.test(line) && line.includes(c.node)).length;
-  const before = told();
-  await c.start();
-  await expectRefused(t, c, /runs on an old copy of its data/);
-  await eventually('it is told of them', async () => (told() > before ? true : null));
-  t.is(c.log.match(/"message":"refused"/g)?.length, 1);
-  await c.stop('SIGTERM');
-  await c.start();
-  await expectRefused(t, c, /runs on an old copy of its data/);
-});
+test.serial(
+  'an old copy stays rejected even though the configuration that it receives lists it',
+  async (t) => {
+    const cluster = await ProcessCluster.start(3, ['--log-level', 'debug']);
+    t.teardown(() => cluster.dispose());
+    const [a, b, c] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
+    // After a membership change, the configuration identifies nodes by ID.
+    t.is((await a.request('POST', '/config', configOf([a, c]))).status, 200);
+    await b.exited();
+    const copy = `${cluster.home(c)}.copy`;
+    await c.stop('SIGTERM');
+    await cp(cluster.home(c), copy, { recursive: true });
+    await c.start();
+    await c.ready();
+    await c.stop('SIGTERM');
+    await rm(cluster.home(c), { recursive: true });
+    await cp(copy, cluster.home(c), { recursive: true });
+    const configsSent = () =>
+      a.log.split('\n').filter((line) => /config told/.test(line) && line.includes(c.node)).length;
+    const before = configsSent();
+    await c.start();
+    await expectRefused(t, c, /runs on an old copy of its data/);
+    await eventually('it receives the configuration', async () => (configsSent() > before ? true : null));
+    t.is(c.log.match(/"message":"refused"/g)?.length, 1);
+    await c.stop('SIGTERM');
+    await c.start();
+    await expectRefused(t, c, /runs on an old copy of its data/);
+  },
+);
 
-test.serial('an old copy is refused although it was started more often than the original', async (t) => {
+test.serial('an old copy is rejected even if it was started more often than the original', async (t) => {
   const [cluster, a, b, c] = await three(t);
   const copy = `${cluster.home(c)}.copy`;
   await c.stop('SIGTERM');
@@ -134,7 +134,7 @@ test.serial('an old copy is refused although it was started more often than the 
   await c.start();
   await c.ready();
   t.is((await c.request('POST', '/counter/a', '5')).body, '5');
-  // Peers ask for all changes when a link comes up.
+  // Restart the peers, because a new link makes them request all of the node's changes.
   for (const peer of [a, b]) {
     await peer.stop('SIGTERM');
     await peer.start();
@@ -152,7 +152,7 @@ test.serial('an old copy is refused although it was started more often than the 
   t.is((await a.request('GET', '/counter/a/consistent_value')).body, '5');
 });
 
-slowTest('a copy that is started beside the original does not take its place', async (t) => {
+slowTest('a clone that is started next to the original does not replace it', async (t) => {
   const [cluster, a, b, c] = await three(t);
   t.is((await c.request('POST', '/counter/a', '5')).body, '5');
   await Promise.all([a, b, c].map((node) => node.stop('SIGTERM')));
@@ -162,7 +162,7 @@ slowTest('a copy that is started beside the original does not take its place', a
   ];
   for (const each of [copy, later]) await cp(cluster.home(c), cluster.home(each), { recursive: true });
   t.teardown(() => Promise.all([copy, later].map((each) => each.stop('SIGKILL'))));
-  // Its peers have heard of no start as late as its next one.
+  // Give this clone a higher incarnation than any that the peers have seen.
   for (let times = 0; times < 2; times += 1) {
     await later.start();
     await later.stop('SIGTERM');
@@ -174,23 +174,29 @@ slowTest('a copy that is started beside the original does not take its place', a
   t.is((await c.request('POST', '/counter/a', '5')).body, '10');
 });
 
-test.serial('the list of a change that is posted to the new node begins no second database', async (t) => {
-  const [cluster, a, b, c] = await three(t);
-  t.is((await a.request('POST', '/counter/a', '5')).body, '5');
-  const newcomer = cluster.another('4', await freePort());
-  t.teardown(() => newcomer.stop('SIGKILL'));
-  await newcomer.start();
-  const config = JSON.stringify({ actors: [a, b, c, newcomer].map(({ node }) => node) });
-  const { status, body } = await newcomer.request('POST', '/config', config);
-  t.is(status, 409);
-  t.regex(body, /holds counters of another cluster.*to add this node to that cluster, POST its new list to/);
-  t.is((await newcomer.request('POST', '/counter/a', '1')).status, 503);
-  t.is((await a.request('POST', '/config', config)).status, 200);
-  await newcomer.ready();
-  t.is((await newcomer.request('POST', '/counter/a', '1')).body, '6');
-});
+test.serial(
+  'posting the enlarged configuration to the joining node does not create a second database',
+  async (t) => {
+    const [cluster, a, b, c] = await three(t);
+    t.is((await a.request('POST', '/counter/a', '5')).body, '5');
+    const newcomer = cluster.another('4', await freePort());
+    t.teardown(() => newcomer.stop('SIGKILL'));
+    await newcomer.start();
+    const config = JSON.stringify({ actors: [a, b, c, newcomer].map(({ node }) => node) });
+    const { status, body } = await newcomer.request('POST', '/config', config);
+    t.is(status, 409);
+    t.regex(
+      body,
+      /holds counters of another cluster.*to add this node to that cluster, POST its new list to/,
+    );
+    t.is((await newcomer.request('POST', '/counter/a', '1')).status, 503);
+    t.is((await a.request('POST', '/config', config)).status, 200);
+    await newcomer.ready();
+    t.is((await newcomer.request('POST', '/counter/a', '1')).body, '6');
+  },
+);
 
-slowTest('a node of a new cluster may have the address of a lost one of another cluster', async (t) => {
+slowTest('a new cluster can reuse the address of a lost node of another cluster', async (t) => {
   const [cluster, , , c] = await three(t);
   await empty(cluster, c);
   await expectRefused(t, c, /has lost its store/);

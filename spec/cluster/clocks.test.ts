@@ -6,14 +6,16 @@ const STEPPING = `data:text/javascript,${encodeURIComponent(
   'const{now}=Date;let by=72e5;Date.now=()=>now()+by;process.on("SIGUSR1",()=>{by-=72e5})',
 )}`;
 
-test("a window ends at the same time at all nodes, although its leader's clock is wrong, corrected, and wrong again", async (t) => {
+test("a window expires at the same time on all nodes, even as its leader's clock is wrong, corrected, and wrong again", async (t) => {
   const cluster = await ProcessCluster.spawn(3);
   t.teardown(() => cluster.dispose());
   const [first, wrong, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
   await wrong.stop('SIGTERM');
   await wrong.start(`export NODE_OPTIONS='--import=${STEPPING}'`);
   t.is((await first.request('POST', '/config', cluster.config)).status, 200);
-  await eventually('the clock is found wrong', async () => (/clock is wrong/.test(wrong.log) ? true : null));
+  await eventually('the node detects its wrong clock', async () =>
+    /clock is wrong/.test(wrong.log) ? true : null,
+  );
   const path = '/counter/calls?max=5&window=1h';
   t.is((await wrong.request('POST', path, '5')).body, '5');
   for (const hours of [2, 0, -2]) {

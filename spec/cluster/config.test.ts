@@ -1,7 +1,7 @@
 import test from 'ava';
 import { eventually, ProcessCluster } from './processes.ts';
 
-test.serial('before a config counters answer 503 and say why; after it they serve', async (t) => {
+test.serial('a node returns 503 with a reason until it is configured, and serves afterward', async (t) => {
   const cluster = await ProcessCluster.spawn(1, [], true);
   t.teardown(() => cluster.dispose());
   const [node] = cluster.nodes;
@@ -19,7 +19,7 @@ test.serial('before a config counters answer 503 and say why; after it they serv
 });
 
 test.serial(
-  'a node that was not told the config learns it from a peer that has one, and keeps it',
+  'a node that was never configured learns the configuration from a peer and persists it',
   async (t) => {
     const cluster = await ProcessCluster.spawn(3, [], true);
     t.teardown(() => cluster.dispose());
@@ -43,64 +43,68 @@ test.serial(
   },
 );
 
-test.serial('the same list again is fine in any order; another one changes the nodes', async (t) => {
-  const cluster = await ProcessCluster.start(3, [], true);
-  t.teardown(() => cluster.dispose());
-  const [first] = cluster.nodes;
-  if (first === undefined) throw new RangeError('no node');
-  const reversed = JSON.stringify({ actors: cluster.nodes.map(({ node }) => node).reverse() });
-  t.is((await first.request('POST', '/config', reversed)).status, 200);
-  t.is((await first.request('POST', '/counter/a', '1')).status, 200);
-  const late = JSON.stringify({ actors: [first.node], epoch: 7 });
-  const refused = await first.request('POST', '/config', late);
-  t.is(refused.status, 409);
-  t.regex(refused.body, /the epoch is 1, not 7; nothing was changed/);
-  t.is((await first.request('POST', '/config', JSON.stringify({ actors: [first.node] }))).status, 428);
-  t.is(
-    (await first.request('POST', '/config', JSON.stringify({ actors: [first.node], epoch: 1 }))).status,
-    200,
-  );
-  t.is((await first.request('POST', '/counter/a', '1')).body, '2');
-  for (const node of cluster.nodes.slice(1)) t.is(await node.exited(), 0, 'a removed node ends by itself');
-});
-
 test.serial(
-  'a node that is none of the nodes, or several of them, says so and changes nothing',
+  'posting the same list in any order is a no-op, and a different list changes the membership',
   async (t) => {
-    const cluster = await ProcessCluster.spawn(1, [], true);
+    const cluster = await ProcessCluster.start(3, [], true);
     t.teardown(() => cluster.dispose());
-    const [node] = cluster.nodes;
-    if (node === undefined) throw new RangeError('no node');
-    const none = await node.request('POST', '/config', '{"actors": ["127.0.0.1:1", "127.0.0.1:2"]}');
-    t.is(none.status, 400);
-    t.regex(none.body, /none of .* is this node, which listens on port/);
-    t.is((await node.request('GET', '/readyz')).status, 503);
-    t.is((await node.request('POST', '/config', cluster.config)).status, 200);
+    const [first] = cluster.nodes;
+    if (first === undefined) throw new RangeError('no node');
+    const reversed = JSON.stringify({ actors: cluster.nodes.map(({ node }) => node).reverse() });
+    t.is((await first.request('POST', '/config', reversed)).status, 200);
+    t.is((await first.request('POST', '/counter/a', '1')).status, 200);
+    const late = JSON.stringify({ actors: [first.node], epoch: 7 });
+    const refused = await first.request('POST', '/config', late);
+    t.is(refused.status, 409);
+    t.regex(refused.body, /the epoch is 1, not 7; nothing was changed/);
+    t.is((await first.request('POST', '/config', JSON.stringify({ actors: [first.node] }))).status, 428);
+    t.is(
+      (await first.request('POST', '/config', JSON.stringify({ actors: [first.node], epoch: 1 }))).status,
+      200,
+    );
+    t.is((await first.request('POST', '/counter/a', '1')).body, '2');
+    for (const node of cluster.nodes.slice(1))
+      t.is(await node.exited(), 0, 'a removed node exits on its own');
   },
 );
 
-test.serial('?nodes=all demands every node; without it the read names who was not heard', async (t) => {
-  const cluster = await ProcessCluster.start(3, ['--read-timeout', '300ms'], true);
+test.serial('a configuration that does not list the node is rejected and changes nothing', async (t) => {
+  const cluster = await ProcessCluster.spawn(1, [], true);
   t.teardown(() => cluster.dispose());
-  const [first, , third] = cluster.nodes;
-  if (first === undefined || third === undefined) throw new RangeError('too few nodes');
-  t.is((await first.request('POST', '/counter/a', '3')).status, 200);
-  const all = await first.request('GET', '/counter/a/consistent_value?nodes=all');
-  t.is(all.body, '3');
-  t.is(all.headers.get('counter-unreachable'), null);
-  await third.stop('SIGKILL');
-  await eventually('the first node notices', async () => {
-    const { status, headers } = await first.request('GET', '/counter/a/consistent_value');
-    t.is(status, 200);
-    return headers.get('counter-unreachable') === third.node ? true : null;
-  });
-  const refused = await first.request('GET', '/counter/a/consistent_value?nodes=all');
-  t.is(refused.status, 503);
-  t.true(refused.body.includes(third.node));
-  t.truthy(refused.headers.get('retry-after'));
+  const [node] = cluster.nodes;
+  if (node === undefined) throw new RangeError('no node');
+  const none = await node.request('POST', '/config', '{"actors": ["127.0.0.1:1", "127.0.0.1:2"]}');
+  t.is(none.status, 400);
+  t.regex(none.body, /none of .* is this node, which listens on port/);
+  t.is((await node.request('GET', '/readyz')).status, 503);
+  t.is((await node.request('POST', '/config', cluster.config)).status, 200);
 });
 
-test.serial('a minority answers 202, or refuses if it is set to', async (t) => {
+test.serial(
+  '?nodes=all requires every node; without it, the read reports the unreachable ones',
+  async (t) => {
+    const cluster = await ProcessCluster.start(3, ['--read-timeout', '300ms'], true);
+    t.teardown(() => cluster.dispose());
+    const [first, , third] = cluster.nodes;
+    if (first === undefined || third === undefined) throw new RangeError('too few nodes');
+    t.is((await first.request('POST', '/counter/a', '3')).status, 200);
+    const all = await first.request('GET', '/counter/a/consistent_value?nodes=all');
+    t.is(all.body, '3');
+    t.is(all.headers.get('counter-unreachable'), null);
+    await third.stop('SIGKILL');
+    await eventually('the first node notices', async () => {
+      const { status, headers } = await first.request('GET', '/counter/a/consistent_value');
+      t.is(status, 200);
+      return headers.get('counter-unreachable') === third.node ? true : null;
+    });
+    const refused = await first.request('GET', '/counter/a/consistent_value?nodes=all');
+    t.is(refused.status, 503);
+    t.true(refused.body.includes(third.node));
+    t.truthy(refused.headers.get('retry-after'));
+  },
+);
+
+test.serial('a minority returns 202, or 503 if it is configured to reject writes', async (t) => {
   for (const [minority, status] of [
     ['accept', 202],
     ['refuse', 503],
@@ -112,20 +116,20 @@ test.serial('a minority answers 202, or refuses if it is set to', async (t) => {
       throw new RangeError('too few nodes');
     t.is((await first.request('POST', '/counter/a', '3')).status, 200);
     await Promise.all([second.stop('SIGKILL'), third.stop('SIGKILL')]);
-    await eventually('it knows that it is a minority', async () =>
+    await eventually('the node notices that it has no majority', async () =>
       (await first.request('GET', '/readyz')).status === 503 ? true : null,
     );
     t.is((await first.request('POST', '/counter/a', '4')).status, status);
     t.is((await first.request('GET', '/counter/a/consistent_value')).status, 503);
     t.is((await first.request('GET', '/counter/a/value')).body, '3');
-    // What it answered 202 survives it.
+    // An increment that got a 202 survives a crash.
     await first.stop('SIGKILL');
     await Promise.all(cluster.nodes.map((node) => node.start()));
     await Promise.all(cluster.nodes.map((node) => node.ready()));
     const expected = minority === 'accept' ? '7' : '3';
     for (const node of cluster.nodes) {
-      // A node is ready with a majority. Its last link may come later.
-      const value = await eventually('all nodes answer', async () => {
+      // A node is ready once it reaches a majority, so its last link may not be up yet.
+      const value = await eventually('all nodes respond', async () => {
         const { status, body } = await node.request('GET', '/counter/a/consistent_value?nodes=all');
         return status === 200 ? body : null;
       });

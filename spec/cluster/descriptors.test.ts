@@ -6,7 +6,7 @@ import { eventually, ProcessCluster } from './processes.ts';
 
 const DESCRIPTORS = 256;
 
-test('clients that leak connections take no descriptors from the store, the peers and other clients', async (t) => {
+test('clients that leak connections cannot starve the store, peers or other clients of file descriptors', async (t) => {
   const cluster = await ProcessCluster.start(3);
   t.teardown(() => cluster.dispose());
   const [victim, peer, third] = cluster.nodes;
@@ -19,11 +19,11 @@ test('clients that leak connections take no descriptors from the store, the peer
     const socket = connect(Number(new URL(victim.url).port), '127.0.0.1').on('error', () => {});
     t.teardown(() => socket.destroy());
     await once(socket, 'connect');
-    // Who has asked for something is kept for a minute.
+    // A connection that has sent a request stays open for a minute.
     socket.write('GET /counter/c/value HTTP/1.1\r\nHost: a\r\n\r\n');
   }
 
-  // A connection has to be idle for a moment before it is closed for another.
+  // A connection must be idle for a moment before it can be evicted.
   const increment = (counter: string) =>
     eventually(`an increment\n${victim.log}`, () =>
       victim.request('POST', `/counter/${counter}`, LONG_AMOUNT).then(

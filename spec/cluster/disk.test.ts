@@ -12,12 +12,12 @@ const execute = promisify(execFile);
 
 const AT_ONCE = 32;
 
-/** The last thing that the node has logged. */
+/** The node's last log entry. */
 function lastLine({ log }: NodeProcess): Record<string, string> {
   return JSON.parse(log.trimEnd().split('\n').at(-1) ?? '');
 }
 
-/** Takes all that is left of the disk. */
+/** Uses up all free space on the disk. */
 async function fill(directory: string): Promise<void> {
   const file = await open(join(directory, 'filler'), 'w');
   const block = Buffer.alloc(65_536);
@@ -30,10 +30,10 @@ async function fill(directory: string): Promise<void> {
   }
 }
 
-test('a node whose disk is full ends and says why; with room it goes on, and nothing acknowledged is lost', async (t) => {
+test('a node exits with a clear error when its disk is full, and recovers without data loss once space is freed', async (t) => {
   const cluster = await ProcessCluster.spawn(3, [], true);
   t.teardown(() => cluster.dispose());
-  // Of many counters at once the first is the leader, so its disk is written.
+  // Under concurrent load the lowest address leads new counters, so that node's disk gets the writes.
   const [victim, other] = cluster.nodes.toSorted((a, b) => (a.node < b.node ? -1 : 1));
   if (victim === undefined || other === undefined) throw new RangeError('too few nodes');
   await victim.stop('SIGKILL');
@@ -43,7 +43,7 @@ test('a node whose disk is full ends and says why; with room it goes on, and not
   try {
     await execute('mount', ['-t', 'tmpfs', '-o', 'size=24m', 'none', disk]);
   } catch (error) {
-    t.log('SKIPPED: it takes root to mount a disk', String(error));
+    t.log('SKIPPED: mounting a disk requires root', String(error));
     t.pass();
     return;
   }
@@ -94,7 +94,7 @@ test('a node whose disk is full ends and says why; with room it goes on, and not
   }
 });
 
-slowTest('a disk that hangs does not keep a node from ending when it is told to', async (t) => {
+slowTest('a hung disk does not prevent a node from exiting on SIGTERM', async (t) => {
   const cluster = await ProcessCluster.start(1);
   t.teardown(() => cluster.dispose());
   const [node] = cluster.nodes;

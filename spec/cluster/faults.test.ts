@@ -5,9 +5,9 @@ import { examine } from '../history/verdict.ts';
 import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const COUNTERS = Array.from({ length: 12 }, (_, index) => `stock-${index}`);
-/** Operations that have to succeed between two events. */
+/** The number of operations that must succeed between two faults. */
 const STRETCH = 60;
-/** Milliseconds between two operations of a client: it leaves the processors to nodes that start. */
+/** Milliseconds between a client's operations. The pause leaves CPU for nodes that are starting. */
 const PACE = 50;
 const RESTARTS = isFull ? 3 : 1;
 
@@ -53,23 +53,27 @@ async function killAndRestart(
 ): Promise<void> {
   await Promise.all(victims.map((node) => node.stop('SIGKILL')));
   if (meanwhile) await load.succeeds(STRETCH);
-  // Without a config: they have it.
+  // No POST /config is needed, because the configuration is on disk.
   await Promise.all(victims.map((node) => node.start()));
 }
 
-scenario('kill -9 of one, restart without a config', 3, async ({ cluster, load }) => {
-  for (const node of cluster.nodes.slice(0, RESTARTS)) {
-    await killAndRestart([node], load, true);
-    await load.succeeds(STRETCH);
-  }
-});
+scenario(
+  'kill -9 of one node, which restarts from its stored configuration',
+  3,
+  async ({ cluster, load }) => {
+    for (const node of cluster.nodes.slice(0, RESTARTS)) {
+      await killAndRestart([node], load, true);
+      await load.succeeds(STRETCH);
+    }
+  },
+);
 
-scenario('kill -9 of all at once', 3, async ({ cluster, load }) => {
+scenario('kill -9 of all nodes at once', 3, async ({ cluster, load }) => {
   await killAndRestart(cluster.nodes, load, false);
 });
 
 test.serial(
-  '3 processes: after kill -9 of all, whoever asks for the value again gets what was answered 200',
+  '3 processes: after kill -9 of all nodes, local reads converge on the acknowledged value',
   async (t) => {
     const cluster = await ProcessCluster.start(3, [], true);
     t.teardown(() => cluster.dispose());
@@ -80,19 +84,19 @@ test.serial(
     await Promise.all(nodes.map((node) => node.ready()));
     for (const node of nodes) {
       const value = async () => (await node.request('GET', '/counter/stock/value')).body;
-      await eventually(`${node.id} knows it`, async () => ((await value()) === '5' ? true : null));
+      await eventually(`node ${node.id} has the value`, async () => ((await value()) === '5' ? true : null));
     }
     t.deepEqual(await cluster.examineTraces(), []);
   },
 );
 
-scenario('kill -9 of a majority: the others record', 5, async ({ cluster, load }) => {
+scenario('kill -9 of a majority, while the remaining nodes return 202', 5, async ({ cluster, load }) => {
   await killAndRestart(cluster.nodes.slice(0, 3), load, true);
 });
 
-scenario('pause of the leader', 3, async ({ cluster, load }) => {
+scenario('SIGSTOP of each node in turn', 3, async ({ cluster, load }) => {
   for (const node of cluster.nodes) {
-    // Those that wait there already have to; the others go on elsewhere.
+    // Requests in flight to the paused node have to wait. New ones go to the other nodes.
     load.aim(cluster.nodes.filter((one) => one !== node));
     node.signal('SIGSTOP');
     await load.succeeds(STRETCH);
@@ -101,7 +105,7 @@ scenario('pause of the leader', 3, async ({ cluster, load }) => {
   }
 });
 
-scenario('rolling restart in order', 3, async ({ cluster, load }) => {
+scenario('graceful rolling restart', 3, async ({ cluster, load }) => {
   for (const node of cluster.nodes.slice(0, RESTARTS)) {
     await node.stop('SIGTERM');
     await load.succeeds(STRETCH);

@@ -2,11 +2,11 @@ import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 
 const AT_ONCE = 32;
-/** Long, so that the journal is soon full. */
+/** A long amount fills the journal quickly. */
 export const LONG_AMOUNT = '9'.repeat(1_000);
 const LONG_NAME = 'c'.repeat(400);
 
-/** Adds LONG_AMOUNT to one counter after the other, until the journal in `home` goes on in its other file. */
+/** Adds LONG_AMOUNT to new counters until the journal in `home` rotates to its other file. */
 export async function turnJournal(
   home: string,
   increment: (counter: string) => Promise<unknown>,
@@ -18,7 +18,7 @@ export async function turnJournal(
   }
 }
 
-/** The latest generation that has begun in one of the two files. */
+/** The latest generation in either of the two journal files. */
 async function generation(home: string): Promise<number> {
   const generations = ['journal-0', 'journal-1'].map(async (name) => {
     const file = await open(join(home, name));

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { eventually, ProcessCluster } from './processes.ts';
 
-test('many counters at once: added to, listed, summed, deleted and watched', async (t) => {
+test('counters can be added to in bulk, listed, summed, deleted and watched', async (t) => {
   const cluster = await ProcessCluster.start(1);
   t.teardown(() => cluster.dispose());
   const [node] = cluster.nodes;
@@ -26,25 +26,25 @@ test('many counters at once: added to, listed, summed, deleted and watched', asy
   t.regex(String((await events?.read())?.value), /^id: 4\ndata: 5\n\n$/);
   t.is(await node.stop('SIGTERM'), 0);
   t.regex(String((await events?.read())?.value), /^event: error\ndata: .*this node is stopping/);
-  t.true((await events?.read())?.done, 'a node that stops ends the stream');
+  t.true((await events?.read())?.done, 'a node that shuts down closes the stream');
 });
 
-test('an export has what a read would answer: values below 0, none whose window is over, no deleted ones', async (t) => {
+test('an export matches reads: it includes negative values, and omits expired and deleted counters', async (t) => {
   const cluster = await ProcessCluster.start(1);
   t.teardown(() => cluster.dispose());
   const [node] = cluster.nodes;
   if (node === undefined) return t.fail();
   t.is((await node.request('POST', '/counter/debt?min=-10', '-7')).body, '-7');
   t.is((await node.request('POST', '/counter/short?window=1ms', '5')).body, '5');
-  await eventually('the window is over', async () =>
+  await eventually('the window has expired', async () =>
     (await node.request('GET', '/counter/short/consistent_value')).body === '0' ? true : null,
   );
   t.is((await node.request('POST', '/counter/gone', '3')).body, '3');
   t.is((await node.request('DELETE', '/counter/gone')).body, '3');
   const values = '{"name":"debt","value":"-7"}\n{"next":null,"size":3}\n';
   t.is((await node.request('GET', '/export')).body, values);
-  // The store gets a chosen state some time after the answer.
-  await eventually('the node alone answers the same', async () =>
+  // The chosen state reaches the store some time after the response.
+  await eventually('a local export returns the same', async () =>
     (await node.request('GET', '/export?consistency=local')).body === values ? true : null,
   );
   const restore = { counters: [{ name: 'gone', value: '-7' }] };

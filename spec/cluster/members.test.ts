@@ -10,9 +10,9 @@ import { examine } from '../history/verdict.ts';
 import { configOf, eventually, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const COUNTERS = Array.from({ length: 12 }, (_, index) => `stock-${index}`);
-/** Operations that have to succeed between two events. */
+/** The number of operations that must succeed between two events. */
 const STRETCH = 40;
-/** Milliseconds between two operations of a client: it leaves the processors to nodes that start. */
+/** Milliseconds between a client's operations. The pause leaves CPU for nodes that are starting. */
 const PACE = 100;
 
 const Report = z.object({
@@ -26,14 +26,14 @@ interface Scene {
   readonly load: Load;
 }
 
-/** Changes the nodes while clients count. `changes` returns the nodes that are left. */
+/** Declares a test that changes the membership under load. `changes` returns the final members. */
 function scenario(
   title: string,
   size: number,
   changes: (scene: Scene) => Promise<NodeProcess[]>,
   declare: typeof slowTest = test.serial,
 ): void {
-  declare(`nodes change under load: ${title}`, async (t) => {
+  declare(`membership change under load: ${title}`, async (t) => {
     const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
     t.log(`QUORATE_SEED=${seed}`);
     const cluster = await ProcessCluster.start(size, ['--read-timeout', '1s']);
@@ -59,7 +59,7 @@ function scenario(
   });
 }
 
-/** Has `driver` make these the nodes, and clients go to them. */
+/** Asks `coordinator` to make `nodes` the members, and points the clients at them. */
 async function change({ t, load }: Scene, driver: NodeProcess, nodes: readonly NodeProcess[]): Promise<void> {
   const { epoch } = await report(driver);
   const actors = nodes.map(({ node }) => node);
@@ -79,17 +79,17 @@ async function inEpoch(node: NodeProcess, epoch: number): Promise<void> {
   );
 }
 
-/** The nodes by their ids, from 1 on. */
+/** Looks nodes up by their 1-based IDs. */
 function pick({ cluster }: Scene, ...ids: number[]): NodeProcess[] {
   return ids.map((id) => one(cluster.nodes[id - 1]));
 }
 
 function one<T>(item: T | undefined): T {
-  if (item === undefined) throw new RangeError('there is none');
+  if (item === undefined) throw new RangeError('no such item');
   return item;
 }
 
-scenario('1 becomes 3, then 3 others, then 1 of them', 1, async (scene) => {
+scenario('grow from 1 node to 3, replace all 3, then shrink to 1', 1, async (scene) => {
   const { t, cluster } = scene;
   for (const [added, driver, ids, removed] of [
     [2, 1, [1, 2, 3], []],
@@ -98,13 +98,13 @@ scenario('1 becomes 3, then 3 others, then 1 of them', 1, async (scene) => {
   ] as const) {
     await cluster.add(added);
     await change(scene, one(pick(scene, driver)[0]), pick(scene, ...ids));
-    // Removed nodes end by themselves.
+    // Removed nodes exit on their own.
     for (const node of pick(scene, ...removed)) t.is(await node.exited(), 0, node.id);
   }
   return pick(scene, 5);
 });
 
-scenario('lost disks, and a node that comes back when it was removed', 3, async (scene) => {
+scenario('replace lost disks, and remove a node while it is down', 3, async (scene) => {
   const { t, cluster, load } = scene;
   const [first, second, third] = pick(scene, 1, 2, 3) as [NodeProcess, NodeProcess, NodeProcess];
 
@@ -115,21 +115,21 @@ scenario('lost disks, and a node that comes back when it was removed', 3, async 
     load.lose(node);
   }
 
-  // It is replaced at its address.
+  // Replace a node at the same address.
   await lose(third);
   await third.start();
   await change(scene, first, [first, second, third]);
-  // It is replaced by another machine.
+  // Replace a node with another machine.
   await lose(second);
   const [fourth, fifth] = (await cluster.add(2)) as [NodeProcess, NodeProcess];
   await change(scene, third, [first, third, fourth]);
 
-  // A node alone answers 202, and is away when it is removed.
+  // An isolated node returns 202s, and is removed while it is down.
   load.aim([third]);
   first.signal('SIGSTOP');
   fourth.signal('SIGSTOP');
   const isRecorded = () => load.operations.some(({ outcome }) => outcome === 'recorded');
-  await eventually('the third node records', async () => (isRecorded() ? true : null));
+  await eventually('the third node returns a 202', async () => (isRecorded() ? true : null));
   await third.stop('SIGKILL');
   first.signal('SIGCONT');
   fourth.signal('SIGCONT');
@@ -138,13 +138,13 @@ scenario('lost disks, and a node that comes back when it was removed', 3, async 
   await change(scene, first, nodes);
   await third.start();
   t.is(await third.exited(), 0);
-  // Without an empty data directory it is no node any more.
+  // A removed node cannot rejoin unless its data directory is wiped.
   const again = await first.request('POST', '/config', configOf([...nodes, third]));
   t.is(again.status, 503, again.body);
   return nodes;
 });
 
-scenario('one node hangs, and two changes are asked for at once', 3, async (scene) => {
+scenario('two concurrent changes while one node hangs', 3, async (scene) => {
   const { t, cluster, load } = scene;
   const [first, second, third] = pick(scene, 1, 2, 3) as [NodeProcess, NodeProcess, NodeProcess];
   const [fourth] = (await cluster.add(1)) as [NodeProcess];
@@ -164,7 +164,7 @@ scenario('one node hangs, and two changes are asked for at once', 3, async (scen
 });
 
 scenario(
-  'the node that drives a change is killed in each step',
+  'the coordinator is killed at each stage of a change',
   3,
   async (scene) => {
     const { cluster, load } = scene;
@@ -176,11 +176,11 @@ scenario(
     ];
     load.aim([second, third]);
 
-    /** Kills the driver when `isThere` has resolved, and asks another node for the same. */
+    /** Kills the coordinator once `isThere` resolves, then requests the same change from another node. */
     async function killed(list: readonly NodeProcess[], isThere: () => Promise<unknown>): Promise<void> {
       let isKilled = false;
-      // It refuses as long as the last change is not complete, and a connection may be from its life before.
-      const asked = eventually('the first node drives the change', async () => {
+      // Retry: the previous change may still be in progress, and a pooled connection may predate the restart.
+      const asked = eventually('the first node coordinates the change', async () => {
         const answer = await first.request('POST', '/config', configOf(list)).catch(() => null);
         return isKilled || answer?.status === 200 ? true : null;
       });
@@ -197,10 +197,10 @@ scenario(
       await first.ready();
     }
 
-    // It asks a new node that hangs.
+    // The coordinator is probing a joining node that hangs.
     fourth.signal('SIGSTOP');
     await killed(four, async () => {});
-    // The new configuration is decided, and not all nodes have closed the last epoch.
+    // The new configuration is chosen, but not all nodes have closed the previous epoch.
     await killed(three, () => inEpoch(first, 3));
     return three;
   },

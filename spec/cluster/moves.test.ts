@@ -1,10 +1,10 @@
-/** Nodes whose addresses change, and nodes that go by host names. */
+/** Nodes whose addresses change, and nodes that are listed by host name. */
 import test, { type ExecutionContext } from 'ava';
 import { eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
 
 const configOf = (nodes: readonly NodeProcess[]) => JSON.stringify({ actors: nodes.map(({ node }) => node) });
 
-/** The same node on the same data, at another port. */
+/** Restarts the node with the same data on another port. */
 async function move(t: ExecutionContext, cluster: ProcessCluster, node: NodeProcess): Promise<NodeProcess> {
   const [port = 0] = await freePorts(1);
   const moved = cluster.another(node.id, port);
@@ -19,7 +19,7 @@ async function actorsAt(node: NodeProcess): Promise<readonly string[]> {
   return actors;
 }
 
-test.serial('a node that comes back with another address goes on by itself', async (t) => {
+test.serial('a node that restarts with a new address rejoins automatically', async (t) => {
   const cluster = await ProcessCluster.start(3);
   t.teardown(() => cluster.dispose());
   const [a, b, c] = cluster.nodes;
@@ -29,11 +29,11 @@ test.serial('a node that comes back with another address goes on by itself', asy
   await moved.ready();
   t.is((await moved.request('POST', '/counter/a', '5')).body, '10');
   for (const node of [a, c, moved])
-    await eventually(`${node.id} knows the address`, async () =>
+    await eventually(`node ${node.id} knows the new address`, async () =>
       (await actorsAt(node)).includes(moved.node) ? true : null,
     );
   t.is((await a.request('GET', '/counter/a/consistent_value?nodes=all')).body, '10');
-  // Another node may get the address that it had: an emptied machine, say.
+  // Another node, such as a wiped machine, can take over the old address.
   const d = cluster.another('4', Number(b.url.split(':').at(-1)));
   t.teardown(() => d.stop('SIGKILL'));
   await d.start();
@@ -42,7 +42,7 @@ test.serial('a node that comes back with another address goes on by itself', asy
   t.is((await d.request('POST', '/counter/a', '5')).body, '15');
 });
 
-test.serial('all nodes get other addresses at once: one of them is told the new list', async (t) => {
+test.serial('if all addresses change at once, posting the new list to one node is enough', async (t) => {
   const cluster = await ProcessCluster.start(3);
   t.teardown(() => cluster.dispose());
   t.is((await cluster.nodes[0]?.request('POST', '/counter/a', '5'))?.body, '5');
@@ -55,10 +55,10 @@ test.serial('all nodes get other addresses at once: one of them is told the new 
   for (const node of moved) await node.ready();
   t.is((await first.request('POST', '/counter/a', '5')).body, '10');
   const { epoch } = JSON.parse((await first.request('GET', '/config')).body);
-  t.is(epoch, 1, 'the nodes are the same');
+  t.is(epoch, 1, 'the membership is unchanged');
 });
 
-test.serial('nodes are listed by host name', async (t) => {
+test.serial('nodes can be listed by host name', async (t) => {
   const cluster = await ProcessCluster.spawn(3);
   t.teardown(() => cluster.dispose());
   const [a] = cluster.nodes;

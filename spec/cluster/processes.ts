@@ -13,14 +13,14 @@ import { examineTraces } from '../trace/examine.ts';
 const POLL_MS = 10;
 /** The pause between attempts, as a share of the time waited so far: the awaited process may need the CPU. */
 const POLL_SHARE = 0.05;
-/** Twenty-one nodes on two busy cores take 20 seconds to start. */
+/** Twenty-one nodes take 20 seconds to start on two busy cores. */
 const TIMEOUT_MS = 60_000;
 /** A longer gap between two attempts means that the machine was suspended. It does not count as waiting. */
 const SUSPENDED_MS = 30_000;
 
-/** Below the ports that the kernel hands out: while a node restarts, any socket of any test could get one of those. */
+/** Below the ephemeral range: an outgoing connection could otherwise take a port while its node restarts. */
 const [FIRST_PORT, PORTS] = [11_000, 21_000];
-/** Test files that run together have different pids, and so begin far apart. */
+/** Concurrent test files have different PIDs, so they start far apart in the range. */
 let portsTried = process.pid * 211;
 
 /** Ports that were free a moment ago. */
@@ -40,7 +40,9 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** Repeats the attempt until it holds. The time limit is no measurement: it only ends hopeless waiting. */
+/**
+ * Retries `attempt` until it returns a non-null value. The timeout only catches hangs; it asserts nothing about speed.
+ */
 export async function eventually<T>(
   what: string,
   attempt: () => Promise<T | null>,
@@ -54,12 +56,12 @@ export async function eventually<T>(
     const result = await attempt();
     if (result !== null) return result;
     const waited = performance.now() - since;
-    if (waited > within) throw new Error(`not within ${within} ms: ${what}`);
+    if (waited > within) throw new Error(`timed out after ${within} ms: ${what}`);
     await pause(Math.max(POLL_MS, waited * POLL_SHARE));
   }
 }
 
-/** The body of POST /config that makes these the nodes. */
+/** The body of a POST /config that makes `nodes` the members. */
 export function configOf(nodes: readonly NodeProcess[]): string {
   return JSON.stringify({ actors: nodes.map(({ node }) => node) });
 }
@@ -70,20 +72,20 @@ export interface Response {
   readonly body: string;
 }
 
-/** One node in a process of its own. It ends only what it started. */
+/** One node in its own process. */
 export class NodeProcess {
   readonly id: string;
   readonly node: string;
-  /** `https:` if it speaks TLS only. */
+  /** `https:` if the node accepts only TLS. */
   protocol: 'http:' | 'https:';
-  /** Flags of the next start, beside those of all. */
+  /** Additional flags for the next start. */
   more: readonly string[] = [];
   readonly #port: number;
   readonly #data: string;
   readonly #flags: readonly string[];
   readonly #program: string;
   #child: ChildProcess | null = null;
-  /** Resolves when the process has ended, and all its output is here. */
+  /** Resolves once the process has exited and all of its output has been read. */
   #closed: Promise<unknown> = Promise.resolve();
   #log = '';
 
@@ -101,7 +103,7 @@ export class NodeProcess {
     return `${this.protocol}//127.0.0.1:${this.#port}`;
   }
 
-  /** Its output on stderr, over all its starts. */
+  /** Everything that the node has written to stderr, across restarts. */
   get log(): string {
     return this.#log;
   }
@@ -112,7 +114,7 @@ export class NodeProcess {
     return pid;
   }
 
-  /** Starts it, and waits until it answers. `before`: a command that its shell runs first. */
+  /** Starts the node and waits until it responds. `before` is a shell command to run first, such as a ulimit. */
   async start(before = 'true'): Promise<void> {
     const command = [process.execPath, ...NODE_FLAGS, this.#program, 'start', this.id, '--data', this.#data];
     const shell = ['-c', `${before} && exec "$@"`, 'sh', ...command, ...this.#flags, ...this.more];
@@ -122,10 +124,10 @@ export class NodeProcess {
     child.stderr?.on('data', (chunk: Buffer) => {
       this.#log += chunk.toString();
     });
-    await this.#until('answers', '/livez');
+    await this.#until('is live', '/livez');
   }
 
-  /** Waits until it can serve consistent operations. */
+  /** Waits until the node can serve linearizable operations. */
   async ready(): Promise<void> {
     await this.#until('is ready', '/readyz');
   }
@@ -134,13 +136,13 @@ export class NodeProcess {
     this.#child?.kill(signal);
   }
 
-  /** Ends it, and returns its exit code; null if the signal ended it. */
+  /** Sends `signal` and waits for the exit. Returns the exit code, or null if the signal killed the process. */
   async stop(signal: 'SIGKILL' | 'SIGTERM' | 'SIGINT' | 'SIGHUP'): Promise<number | null> {
     this.#child?.kill(signal);
     return this.exited();
   }
 
-  /** Waits until it has ended, and returns its exit code; null if a signal ended it. */
+  /** Waits for the exit. Returns the exit code, or null if a signal killed the process. */
   async exited(): Promise<number | null> {
     const child = this.#child;
     await this.#closed;
@@ -168,7 +170,7 @@ export class NodeProcess {
   async #until(what: string, path: string): Promise<void> {
     await eventually(`node ${this.id} ${what}\n${this.#log}`, async () => {
       const child = this.#child;
-      if (child !== null && child.exitCode !== null) throw new Error(`node ${this.id} ended\n${this.#log}`);
+      if (child !== null && child.exitCode !== null) throw new Error(`node ${this.id} exited\n${this.#log}`);
       return this.request('GET', path).then(
         ({ status }) => (status === 200 ? true : null),
         () => null,
@@ -177,16 +179,16 @@ export class NodeProcess {
   }
 }
 
-/** The same for all nodes, or made for the port of each. */
+/** Either the same flags for all nodes, or a function of each node's port. */
 type Flags = readonly string[] | ((port: number) => readonly string[]);
 
-/** Nodes on loopback, their data in a temporary directory. */
+/** Nodes on loopback, with their data in a temporary directory. */
 export class ProcessCluster {
-  /** All that were ever started, also those that are in no config. */
+  /** Every node that was started, whether or not it is a member. */
   readonly nodes: NodeProcess[];
   readonly directory: string;
   readonly #flags: Flags;
-  /** Null if there are no traces, or they no longer cover all events of the nodes. */
+  /** Null if tracing is off, or the traces no longer cover all events. */
   #traces: readonly string[] | null;
 
   private constructor(
@@ -201,7 +203,7 @@ export class ProcessCluster {
     this.#traces = traces;
   }
 
-  /** Processes that answer, but have no config yet. */
+  /** Starts nodes without configuring them. */
   static async spawn(
     size: number,
     flags: Flags = [],
@@ -226,7 +228,7 @@ export class ProcessCluster {
     return cluster.#once(() => Promise.all(nodes.map((node) => node.start())));
   }
 
-  /** A cluster that is ready. */
+  /** Starts and configures nodes, and waits until they are ready. */
   static async start(
     size: number,
     flags: Flags = [],
@@ -236,7 +238,7 @@ export class ProcessCluster {
     return (await ProcessCluster.spawn(size, flags, isTraced, program)).configure();
   }
 
-  /** Sends the first config, and waits until all nodes are ready. */
+  /** Posts the initial configuration, and waits until all nodes are ready. */
   configure(token?: string, config = this.config): Promise<this> {
     return this.#once(async () => {
       await Promise.all(this.nodes.map((node) => node.request('POST', '/config', config, token)));
@@ -244,7 +246,7 @@ export class ProcessCluster {
     });
   }
 
-  /** Returns this cluster once `begin` has settled. Removes the cluster if `begin` fails. */
+  /** Returns this cluster once `begin` resolves. Disposes of the cluster if it rejects. */
   async #once(begin: () => Promise<unknown>): Promise<this> {
     try {
       await begin();
@@ -259,7 +261,7 @@ export class ProcessCluster {
     return configOf(this.nodes);
   }
 
-  /** Starts nodes that have no config yet. */
+  /** Starts additional nodes without configuring them. */
   async add(count: number): Promise<NodeProcess[]> {
     const first = this.nodes.length + 1;
     const ports = await freePorts(count);
@@ -277,12 +279,12 @@ export class ProcessCluster {
     return this.nodes.map(({ id, log }) => `node ${id}:\n${log}`).join('\n');
   }
 
-  /** A node that is not in the config, with its data beside those of the others. The caller has to end it. */
+  /** Creates a node that is not part of the cluster but shares its directory. The caller must start and stop it. */
   another(id: string, port: number): NodeProcess {
     return new NodeProcess(id, port, this.directory, []);
   }
 
-  /** Where the node keeps its data. */
+  /** The node's data directory. */
   home(node: NodeProcess): string {
     return join(this.directory, node.id);
   }
@@ -291,11 +293,14 @@ export class ProcessCluster {
   async lose(node: NodeProcess): Promise<void> {
     await rm(this.home(node), { recursive: true });
     const isNew = (await stat(this.#traces?.[this.nodes.indexOf(node)] ?? '').catch(() => null))?.size === 0;
-    // The specification knows no lost disks.
+    // The specification does not model lost disks.
     if (!isNew) this.#traces = null;
   }
 
-  /** Ends all nodes. Checks their traces against the specification, and the answers to clients against the traces. */
+  /**
+   * Stops all nodes, checks their traces against the specification and `operations` against the traces, and returns the
+   * violations.
+   */
   async examineTraces(operations: readonly Operation[] = []): Promise<string[]> {
     const codes = await Promise.all(this.nodes.map((node) => node.stop('SIGTERM')));
     if (this.#traces === null) return [];

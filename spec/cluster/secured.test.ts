@@ -8,15 +8,15 @@ import { eventually, freePorts, type NodeProcess, ProcessCluster } from './proce
 
 const PACE_MS = 20;
 
-/** A majority would not do: the next node to be restarted may be part of it. */
+/** Waiting for a majority is not enough, because it may include the next node to be restarted. */
 function reachesAll(node: NodeProcess): Promise<unknown> {
-  return eventually(`node ${node.id} reaches all`, async () => {
+  return eventually(`node ${node.id} reaches all peers`, async () => {
     const { body } = await node.request('GET', '/readyz');
     return body.includes('3 of 3') ? true : null;
   });
 }
 
-test('a cluster is secured while clients count, and its certificates are renewed', async (t) => {
+test('TLS can be enabled and certificates rotated while clients keep writing', async (t) => {
   const cluster = await ProcessCluster.start(3, ['--commit-timeout', '1m']);
   t.teardown(() => cluster.dispose());
   const { nodes } = cluster;
@@ -30,7 +30,7 @@ test('a cluster is secured while clients count, and its certificates are renewed
     return { ca, flags: ['--tls-cert', `${file}.pem`, '--tls-key', `${file}-key.pem`, '--tls-ca', ca] };
   };
   const { ca, flags } = await certs('certs');
-  // `fetch` takes no authority for a single request.
+  // `fetch` has no per-request CA option.
   setDefaultCACertificates([await readFile(ca, 'utf8')]);
 
   let expected = 0;
@@ -47,7 +47,7 @@ test('a cluster is secured while clients count, and its certificates are renewed
           expected += 1;
           t.deepEqual([status, body], [200, String(expected)], cluster.logs);
         }
-        // The processors are for the nodes that start.
+        // Leave CPU for the node that is starting.
         await pause(PACE_MS);
       }
       await ready;
@@ -79,7 +79,7 @@ test('a cluster is secured while clients count, and its certificates are renewed
   t.regex(added.errors, /cannot prove to be a node of this cluster: TLS fails: .*; nothing was changed$/m);
 
   await certs('certs', '--renew');
-  await eventually('all nodes take the new certificate', async () =>
+  await eventually('all nodes reload the certificate', async () =>
     nodes.every(({ log }) => log.includes('credentials exchanged')) ? true : null,
   );
   t.is((await first.request('POST', '/counter/a', '1')).body, String(expected + 1));

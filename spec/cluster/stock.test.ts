@@ -3,11 +3,11 @@ import { Buyers } from '../history/buyers.ts';
 import { SeededRandom } from '../history/random.ts';
 import { ProcessCluster } from './processes.ts';
 
-/** `QUORATE_STOCK=10000` sells more. */
+/** Set `QUORATE_STOCK=10000` for a longer run. */
 const STOCK = Number(process.env.QUORATE_STOCK ?? 1_200);
 const CLIENTS = 64;
 
-test('64 clients buy from a stock while nodes are killed and paused: exactly the stock is sold', async (t) => {
+test('64 clients sell out a stock without overselling while nodes are killed and paused', async (t) => {
   const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
   t.log(`QUORATE_SEED=${seed}`);
   const random = new SeededRandom(seed);

@@ -1,4 +1,4 @@
-/** What strangers send. None of it may change a counter. */
+/** The input that the fuzzer sends. None of it may change a counter. */
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { SeededRandom } from '../history/random.ts';
@@ -6,11 +6,11 @@ import type { SeededRandom } from '../history/random.ts';
 export interface Target {
   readonly http: { readonly host: string; readonly port: number };
   readonly redis: { readonly host: string; readonly port: number };
-  /** Of a node with TLS and tokens: one that may change the counters of strangers. */
+  /** For a node with TLS and tokens: a token that is allowed to write the fuzzer's counters. */
   readonly token?: string | undefined;
-  /** What another node has sent over its link, without TLS. */
+  /** A recording of what another node sent over its link, without TLS. */
   readonly link: Buffer;
-  /** What nodes and clients have sent to the node with TLS. An increment with a token is among it. */
+  /** Recordings of what nodes and clients sent to the TLS node, including an authenticated increment. */
   readonly tls: readonly Buffer[];
 }
 
@@ -18,21 +18,21 @@ export interface Call {
   readonly kind: string;
   readonly to: Target['http'];
   readonly bytes: Buffer;
-  /** The stranger makes a handshake first, without a certificate. */
+  /** Whether to complete a TLS handshake first, without a client certificate. */
   readonly isInTls: boolean;
   readonly ending: 'close' | 'reset' | 'silence';
 }
 
-/** A stranger gives up after so many milliseconds. */
+/** The fuzzer closes each connection after this many milliseconds. */
 const TIMEOUT_MS = 2_000;
-const NAME = 'bench-stranger';
+const NAME = 'bench-fuzz';
 
 const http = (line: string, fields = '', body = '') =>
   `${line} HTTP/1.1\r\nHost: node\r\n${fields}${body && `Content-Length: ${body.length}\r\n`}\r\n${body}`;
 const resp = (...words: string[]) =>
   `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 
-/** Each has its change at its very end, so none of its beginnings asks for one. */
+/** Write requests. Each takes effect only when complete, so any truncation of it is harmless. */
 function changes(token?: string) {
   const field = token === undefined ? '' : `Authorization: Bearer ${token}\r\n`;
   const auth = token === undefined ? '' : resp('AUTH', token);
@@ -51,7 +51,7 @@ function changes(token?: string) {
   };
 }
 
-/** A few wrong bytes make no change of these. */
+/** Read requests, which a few corrupted bytes cannot turn into writes. */
 const QUESTIONS = {
   http: [
     ...['/', '/status', '/metrics', '/config', '/counters?prefix=b&limit=5', '/export?limit=5'],
@@ -78,18 +78,18 @@ export function callOf(random: SeededRandom, target: Target): Call {
   const kinds: Record<string, () => Buffer> = {
     'random bytes': () => noise(random.pick([8, 256, 20_000])),
     'replayed TLS': () => random.pick(tls),
-    'cut TLS': () => cut(random.pick(tls)),
+    'truncated TLS': () => cut(random.pick(tls)),
     'garbled TLS': () => garbled(random.pick(tls).subarray(0, 2_048)),
-    'cut change': () => cut(random.pick(changes(token)[port])),
-    'cut question': () => cut(random.pick(QUESTIONS[port])),
-    'garbled question': () => garbled(random.pick(QUESTIONS[port])),
+    'truncated write': () => cut(random.pick(changes(token)[port])),
+    'truncated read': () => cut(random.pick(QUESTIONS[port])),
+    'garbled read': () => garbled(random.pick(QUESTIONS[port])),
     'replayed link': () => link,
-    'cut link': () => cut(link),
+    'truncated link': () => cut(link),
     'link of random bytes': () => Buffer.concat([hello, Buffer.alloc(4), noise(256)]),
-    // An open node takes these for what they then say: everybody may change its counters, and pose as a node.
+    // An open node would rightly execute these, since anyone may write its counters or pose as a peer.
     ...(token !== undefined && {
-      'change without a token': () => Buffer.from(random.pick(changes()[port])),
-      'garbled change': () => garbled(random.pick(changes()[port])),
+      'write without a token': () => Buffer.from(random.pick(changes()[port])),
+      'garbled write': () => garbled(random.pick(changes()[port])),
       'garbled link': () => garbled(link.subarray(0, 2_048)),
     }),
   };
@@ -99,7 +99,7 @@ export function callOf(random: SeededRandom, target: Target): Call {
   return { kind, to: target[port], bytes: make(), isInTls, ending };
 }
 
-/** Resolves when the connection has ended. */
+/** Resolves once the connection is closed. */
 export function send({ to, bytes, isInTls, ending }: Call): Promise<void> {
   const plain = connect(to);
   const socket = isInTls ? connectTls({ socket: plain, rejectUnauthorized: false }) : plain;

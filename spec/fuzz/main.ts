@@ -1,4 +1,7 @@
-/** Sends garbage, cut and replayed data to a node of an open cluster, and to one with TLS and tokens. All on loopback. */
+/**
+ * Sends random, truncated and replayed data to a node of an open cluster, and to one with TLS and tokens, all on
+ * loopback.
+ */
 import { randomInt } from 'node:crypto';
 import { loadavg } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -12,14 +15,19 @@ import { callOf, send } from './calls.ts';
 import { Site } from './site.ts';
 
 const SAMPLES = 120;
-/** Between two increments of the client, and between two groups of calls. */
+/** The pause between the client's increments, and between bursts of fuzzed connections. */
 const PAUSE_MS = 20;
 
-const { seconds, rate, seed } = new Command('strangers')
-  .description('Sends garbage to nodes of its own, and tells whether they bear it.')
-  .option('--seconds <count>', 'how long', integer(1, 86_400), 600)
-  .option('--rate <count>', 'connections a second to each of two nodes, at most', integer(1, 10_000), 200)
-  .option('--seed <number>', 'of what is sent', integer(0, 1_000_000), randomInt(1_000_000))
+const { seconds, rate, seed } = new Command('fuzz')
+  .description('Start local clusters, send them malformed input, and check that they keep working.')
+  .option('--seconds <count>', 'duration of the run', integer(1, 86_400), 600)
+  .option(
+    '--rate <count>',
+    'maximum connections per second to each of the two nodes',
+    integer(1, 10_000),
+    200,
+  )
+  .option('--seed <number>', 'seed for the generated input', integer(0, 1_000_000), randomInt(1_000_000))
   .parse()
   .opts<{ seconds: number; rate: number; seed: number }>();
 
@@ -27,12 +35,12 @@ for (const signal of ['SIGINT', 'SIGTERM']) {
   process.on(signal, () => void stopAll().finally(() => process.exit(130)));
 }
 
-console.log(`seed ${seed}, ${seconds} s, ${rate} connections a second to each of two nodes`);
+console.log(`seed ${seed}, ${seconds} s, ${rate} connections per second to each of two nodes`);
 const holds = await withTokens((tokens) =>
   Certificates.with(({ flags }) =>
     Site.with({ name: 'open' }, (open) =>
       Site.with({ name: 'TLS and tokens', flags, tokens }, async (secured) => {
-        // The link of one node only: who poses as both others can cut an open node off.
+        // Replay only one peer's link. Posing as both peers would legitimately isolate an open node.
         const link = open.tap.recordings.findLast((bytes) => bytes.includes('GET /peer/link'));
         if (link === undefined) throw new Error('no link was recorded');
         const tls = secured.tap.recordings.filter(({ length }) => length > 0);
@@ -41,7 +49,7 @@ const holds = await withTokens((tokens) =>
     ),
   ),
 );
-console.log(`\n${holds ? 'passed' : 'FAILED'} with seed ${seed}, at a load of ${loadavg()[0]?.toFixed(1)}`);
+console.log(`\n${holds ? 'passed' : 'FAILED'} with seed ${seed}, load average ${loadavg()[0]?.toFixed(1)}`);
 process.exitCode = holds ? 0 : 1;
 
 async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<boolean> {
@@ -56,7 +64,7 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
   };
   let calls = 0;
   const call = () => {
-    // A busy machine sends less. To catch up in one burst would stall the taps, and so the links.
+    // Send less on a busy machine. Catching up in one burst would stall the taps, and with them the links.
     const due = Math.min(now() * rate, calls + (2 * rate * PAUSE_MS) / 1_000);
     for (; calls < due; calls += 1) {
       const next = callOf(random, target);

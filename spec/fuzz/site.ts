@@ -1,4 +1,4 @@
-/** Three nodes on loopback. Strangers call the last one, and a client counts there meanwhile. */
+/** Three nodes on loopback. The fuzzer targets the last one while a client writes to it. */
 import { readdirSync } from 'node:fs';
 import { during } from '../../bench/during.ts';
 import { Client } from '../../bench/load/client.ts';
@@ -11,11 +11,11 @@ import { Tap } from './tap.ts';
 
 const REDIS_HOST = '127.0.0.2';
 const COUNTER = 'bench-client';
-/** In a shorter run, memory still grows because V8 compiles. */
+/** In a shorter run, memory still grows because of JIT compilation. */
 const SECONDS_FOR_A_TREND = 300;
-/** Connections between nodes come and go. */
+/** Allows for peer connections that come and go. */
 const SPARE_DESCRIPTORS = 4;
-/** So many increments may wait more than a second for a majority: six nodes and the strangers share the machine. */
+/** The fraction of increments that may get a 202, since six nodes and the fuzzer share the machine. */
 const LATE_SHARE = 0.01;
 
 export type Finding = readonly [holds: boolean, text: string];
@@ -55,7 +55,7 @@ export class Site {
       (cluster) => cluster.dispose(),
       async (cluster) => {
         const [first, second, node] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-        // The port of the tap is the highest, so the other nodes open their links through it.
+        // The tap has the highest port, so the other nodes dial their links through it.
         const tap = await Tap.before(portOf(node));
         const site = new Site(name, cluster, node, tap, tokens);
         try {
@@ -78,7 +78,7 @@ export class Site {
     return { http: { host: '127.0.0.1', port }, redis: { host: REDIS_HOST, port }, token: this.#token };
   }
 
-  /** One increment. The node has to answer it with the sum of all. */
+  /** Sends one increment, and checks that the node returns the correct total. */
   async count(client = this.#client): Promise<void> {
     const began = performance.now();
     const { status, body } = await client
@@ -95,12 +95,12 @@ export class Site {
     this.#descriptors.push(this.#open());
   }
 
-  /** To be called when the strangers have gone. */
+  /** Call this after the fuzzer has stopped. */
   async findings(): Promise<Finding[]> {
     return [this.#service(), await this.#counts(), this.#growth(), await this.#leftOpen(), this.#log()];
   }
 
-  /** Gives the tap increments to record: a client's with its token, and what nodes make of them. */
+  /** Generates traffic for the tap to record: authenticated increments, and the peer messages that they cause. */
   async #record(): Promise<void> {
     for (const url of [`${this.#node.protocol}//${this.tap.address}`, ...this.#cluster.nodes.map(urlOf)]) {
       const client = new Client(url, this.#token);
@@ -119,15 +119,15 @@ export class Site {
     const longest = `the slowest took ${Math.round(this.#longestMs)} ms`;
     return [
       first === undefined && this.#late <= LATE_SHARE * this.#acknowledged,
-      `service: ${this.#acknowledged} increments, ${this.#late} of them answered 202, ${failed}, ${longest}`,
+      `service: ${this.#acknowledged} increments, ${this.#late} of them got a 202, ${failed}, ${longest}`,
     ];
   }
 
   async #counts(): Promise<Finding> {
     const { body } = await this.#node.request('GET', '/export', undefined, this.#admin);
     const counters = body.trim().split('\n').slice(0, -1).join(' ');
-    const asked = JSON.stringify({ name: COUNTER, value: String(this.#acknowledged) });
-    return [counters === asked, `counters: ${counters || body}`];
+    const expected = JSON.stringify({ name: COUNTER, value: String(this.#acknowledged) });
+    return [counters === expected, `counters: ${counters || body}`];
   }
 
   #growth(): Finding {
@@ -135,7 +135,7 @@ export class Site {
     const trend = seconds < SECONDS_FOR_A_TREND ? null : trendOf(this.#memory);
     const thirds = [1, 2].map((third) => this.#memory[Math.floor((third * this.#memory.length) / 3)]?.[1]);
     const course = [this.#memory[0]?.[1], ...thirds, last].map((mb) => mb?.toFixed(0)).join(', ');
-    const verdict = trend === null ? 'too short to tell' : trend.grows ? 'grows' : 'flat';
+    const verdict = trend === null ? 'too short to show a trend' : trend.grows ? 'grows' : 'flat';
     return [trend?.grows !== true, `memory: ${verdict}; ${course} MB at the start and after each third`];
   }
 

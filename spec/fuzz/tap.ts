@@ -1,12 +1,12 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 
-/** Of each connection. */
+/** The limit per connection. */
 const RECORDED_BYTES = 16_384;
 
-/** Stands in front of a node, and records what its callers send. */
+/** A TCP proxy in front of a node that records what clients and peers send. */
 export class Tap {
-  /** In the order of the connections. */
+  /** One recording per connection, in order of arrival. */
   readonly recordings: Buffer[] = [];
   readonly #sockets = new Set<Socket>();
   readonly #server = createServer({ noDelay: true });
@@ -30,11 +30,11 @@ export class Tap {
   #pass(caller: Socket, port: number): void {
     const node = connect({ host: '127.0.0.1', port, noDelay: true });
     let recorded = Buffer.alloc(0);
-    const place = this.recordings.push(recorded) - 1;
+    const index = this.recordings.push(recorded) - 1;
     caller.on('data', (bytes: Buffer) => {
       if (recorded.length >= RECORDED_BYTES) return;
       recorded = Buffer.concat([recorded, bytes]);
-      this.recordings[place] = recorded;
+      this.recordings[index] = recorded;
     });
     for (const [from, to] of [
       [caller, node],

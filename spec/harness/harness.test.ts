@@ -16,16 +16,16 @@ import { scenarioNamed, scenarios } from './scenarios/index.ts';
 
 const run = promisify(execFile);
 
-/** Those of the harness that are short and tell most; they are shortened further. */
+/** The most informative short scenarios. They run here at a reduced time scale. */
 const SCENARIOS = ['majority-minority'];
 const SHORTENED = 0.4;
 
 const reason = missing();
 
-test('scenarios have names of their own, and say what they are for', (t) => {
+test('every scenario has a unique name and a description', (t) => {
   t.is(new Set(scenarios.map(({ name }) => name)).size, scenarios.length);
   for (const { goal } of scenarios) t.true(goal.length > 60);
-  t.throws(() => scenarioNamed('no-such'), { message: /there is no scenario no-such; there are smoke, / });
+  t.throws(() => scenarioNamed('no-such'), { message: /unknown scenario no-such; expected one of smoke, / });
 });
 
 if (reason !== null) {
@@ -50,18 +50,18 @@ if (reason !== null) {
     test.serial(`the artifact in network namespaces: ${name}`, async (t) => {
       const report = await runScenario(scenarioNamed(name), options());
       t.log(show(report));
-      // How fast it was depends on what else this machine does, so it is shown and not demanded.
+      // Timing depends on what else the machine is doing, so it is logged but not asserted.
       for (const missed of missedDemands(report)) t.log(`slow: ${missed}`);
       if (report.violations.length > 0) t.log(report.logs.join('\n'));
       t.deepEqual(report.violations, []);
       t.true((report.tally['increment counted'] ?? 0) > 0);
       const cutOff = report.availability.filter(({ side }) => side === 'minority');
-      for (const { outcomes } of cutOff) t.is(outcomes.counted ?? 0, 0, 'the cut is none');
+      for (const { outcomes } of cutOff) t.is(outcomes.counted ?? 0, 0, 'a minority must not return 200');
       t.deepEqual(await leftovers(), []);
     });
   }
 
-  slowTest('nothing is left behind by a scenario that fails', async (t) => {
+  slowTest('a failing scenario cleans up after itself', async (t) => {
     const failing = {
       ...scenarioNamed('smoke'),
       nodes: 3,
@@ -71,13 +71,13 @@ if (reason !== null) {
     t.deepEqual(await leftovers(), []);
   });
 
-  slowTest('nothing is left behind by a harness that is interrupted', async (t) => {
+  slowTest('an interrupted harness cleans up after itself', async (t) => {
     const { tarball } = options();
     const main = fileURLToPath(new URL('main.ts', import.meta.url));
     const results = join(directory, 'results.jsonl');
     const args = [main, 'smoke', '--tarball', tarball, '--results', results];
     const harness = spawn(process.execPath, args, { stdio: 'ignore' });
-    await eventually('it has made its network', async () =>
+    await eventually('the harness has created its network', async () =>
       (await leftovers(harness.pid)).some((name) => name.endsWith('-5')) ? true : null,
     );
     harness.kill('SIGTERM');
@@ -87,7 +87,7 @@ if (reason !== null) {
   });
 }
 
-/** Namespaces, links and directories of a process. */
+/** The network namespaces, links and directories that a process has left behind. */
 async function leftovers(pid = process.pid): Promise<string[]> {
   const { stdout: namespaces } = await run('ip', ['netns', 'list']);
   const { stdout: links } = await run('ip', ['-oneline', 'link']);

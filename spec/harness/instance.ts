@@ -11,7 +11,7 @@ import { exchange, type Target } from '../history/load.ts';
 export const UID = 65_534;
 const PORT = 7777;
 const POLL_MS = 10;
-/** Milliseconds to wait for an instance. It is no measurement: it only ends hopeless waiting. */
+/** How long to wait for an instance. This only catches hangs; it asserts nothing about speed. */
 const TIMEOUT_MS = 30_000;
 
 export interface InstanceOptions {
@@ -19,10 +19,10 @@ export interface InstanceOptions {
   readonly address: NodeId;
   /** The path of its network namespace. */
   readonly namespace: string;
-  /** The folder above `challenge`. */
+  /** The directory that contains `challenge`. */
   readonly folder: string;
   readonly logFile: string;
-  /** Null: it writes no trace. */
+  /** Null disables tracing. */
   readonly traceFile: string | null;
 }
 
@@ -31,7 +31,7 @@ export interface Usage {
   readonly fds: number;
 }
 
-/** One instance as the challengers run it: known by what it answers on its port, and by its process. */
+/** One instance, run the way the challenge runs it: a black box with a port and a process. */
 export class Instance implements Target {
   readonly id: number;
   readonly node: NodeId;
@@ -53,17 +53,17 @@ export class Instance implements Target {
     return this.#child !== null;
   }
 
-  /** Starts it, and waits until it answers. */
+  /** Starts the instance and waits until it responds. */
   async start(): Promise<void> {
     this.launch();
     await this.answers();
   }
 
-  /** Every program on the way execs the next: the process that is spawned becomes the service. */
+  /** Each wrapper execs the next, so the spawned process becomes the node itself. */
   launch(): void {
     const { id, namespace, folder, traceFile } = this.#options;
     const log = openSync(this.logFile, 'a');
-    // It ends with the harness, however that ends.
+    // --pdeathsig kills the instance when the harness exits, for any reason.
     const nobody = [`--reuid=${UID}`, `--regid=${UID}`, '--clear-groups', '--pdeathsig=KILL'];
     const command = ['setpriv', ...nobody, './challenge/bin/challenge-executable', String(id)];
     const child = spawn('nsenter', [`--net=${namespace}`, ...command], {
@@ -76,7 +76,7 @@ export class Instance implements Target {
   }
 
   async answers(): Promise<void> {
-    await this.#until('answers', async () => (await this.ask('/counter/any/value')).status !== null);
+    await this.#until('responds', async () => (await this.ask('/counter/any/value')).status !== null);
   }
 
   async configure(nodes: readonly NodeId[]): Promise<void> {
@@ -85,7 +85,7 @@ export class Instance implements Target {
       `${this.url}/config`,
       JSON.stringify({ actors: nodes }),
     );
-    if (status !== 200) throw new Error(`instance ${this.id} answers ${status} to its config: ${body}`);
+    if (status !== 200) throw new Error(`instance ${this.id} returned ${status} for POST /config: ${body}`);
   }
 
   /** Waits until the instance reaches a majority. */
@@ -115,7 +115,7 @@ export class Instance implements Target {
     await exited;
   }
 
-  /** Waits until it has ended by itself, and returns its exit code. */
+  /** Waits until the instance exits on its own, and returns its exit code. */
   async ended(): Promise<number | null> {
     const child = this.#child;
     if (child === null) return null;
@@ -141,9 +141,9 @@ export class Instance implements Target {
     while (!(await holds())) {
       const child = this.#child;
       const hasEnded = child === null || child.exitCode !== null || child.signalCode !== null;
-      if (hasEnded) throw new Error(`instance ${this.id} has ended; its log is ${this.logFile}`);
+      if (hasEnded) throw new Error(`instance ${this.id} has exited; see ${this.logFile}`);
       if (performance.now() > deadline)
-        throw new Error(`not within ${TIMEOUT_MS} ms: instance ${this.id} ${what}`);
+        throw new Error(`timed out after ${TIMEOUT_MS} ms: instance ${this.id} ${what}`);
       await pause(POLL_MS);
     }
   }

@@ -30,22 +30,18 @@ const known = scenarios.map(({ name }) => name);
 const list = scenarios.map(({ name, nodes, goal }) => `  ${name} (${nodes} nodes)\n      ${goal}`).join('\n');
 
 await new Command('harness')
-  .description('Runs the challenge artifact as the challengers would, and tries to break it.')
-  .argument(
-    '[scenario...]',
-    'which; `all` for all of them; smoke, if none is named',
-    named(known, { all: known }),
-  )
-  .option('--nodes <count>', 'how many instances; else as each scenario has it', integer(2, 100))
-  .option('--seed <number>', 'of load and faults', integer(0, 2 ** 31), Date.now() % 1_000_000)
+  .description('Run the challenge tarball in network namespaces, inject faults, and check the results.')
+  .argument('[scenario...]', 'scenarios to run, or "all" (default: smoke)', named(known, { all: known }))
+  .option('--nodes <count>', 'number of instances (default: depends on the scenario)', integer(2, 100))
+  .option('--seed <number>', 'seed for load and faults', integer(0, 2 ** 31), Date.now() % 1_000_000)
   .addOption(
-    new Option('--cut <kind>', 'whether cut packets vanish or are refused')
+    new Option('--cut <kind>', 'whether a partition drops or rejects packets')
       .choices(['drop', 'reject'])
       .default('drop'),
   )
-  .option('--scale <factor>', 'by which all durations are multiplied', number(0.01, 10_000), 1)
-  .option('--results <file>', 'gets a JSON line for each scenario', 'logs/harness.jsonl')
-  .option('--tarball <file>', 'the artifact; else it is built')
+  .option('--scale <factor>', 'multiplier for all durations', number(0.01, 10_000), 1)
+  .option('--results <file>', 'file to append one JSON line per scenario to', 'logs/harness.jsonl')
+  .option('--tarball <file>', 'tarball to test (default: build one)')
   .addHelpText('after', `\nScenarios:\n${list}`)
   .action(async (names: string[] | undefined, options: Options) => {
     process.exitCode = await main(names ?? ['smoke'], options);

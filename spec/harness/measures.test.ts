@@ -13,15 +13,15 @@ function outcomesOf(...operations: Operation[]): Readonly<Record<string, number>
   return availability(operations, phase)[0]?.outcomes;
 }
 
-test('what began before a cut, and was answered in it, is no outcome of the cut', (t) => {
+test('an operation that started before a phase does not count toward its outcomes', (t) => {
   t.deepEqual(outcomesOf(counted(99, 101)), {});
   t.deepEqual(outcomesOf(counted(101, 102)), { counted: 1 });
 });
 
-test('neither is what was answered after it, nor what another side was answered', (t) => {
+test('operations that finish after a phase, or on another side, do not count toward its outcomes', (t) => {
   t.deepEqual(outcomesOf(counted(199, 200), counted(101, 102, '2.2.2.2')), {});
 });
 
-test('a gap reaches from the start of a phase over each success to its end, whenever the operations began', (t) => {
+test('gaps run from the start of a phase through each success to its end, regardless of when operations started', (t) => {
   t.is(availability([counted(90, 130), counted(131, 140)], phase)[0]?.gap.counted, 60);
 });

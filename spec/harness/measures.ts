@@ -1,7 +1,7 @@
 import { isWithin } from '../history/digits.ts';
 import type { Operation } from '../history/operation.ts';
 
-/** A stretch of a scenario in which the same instances can talk to each other. Times as in the operations. */
+/** A period of a scenario in which connectivity does not change. Times use the same clock as the operations. */
 export interface Phase {
   readonly name: string;
   readonly start: number;
@@ -14,16 +14,19 @@ export interface Side {
   readonly nodes: readonly string[];
 }
 
-/** The availability for the clients of one side in one phase. Times are milliseconds. */
+/** The availability that the clients of one side saw in one phase. Durations are in milliseconds. */
 export interface Availability {
   readonly phase: string;
   readonly side: string;
   readonly seconds: number;
-  /** Counts operations that began and ended in the phase: one that ends during a cut may have been decided before it. */
+  /**
+   * Counts only operations that started and finished in the phase, since an earlier one may have been decided before
+   * the fault.
+   */
   readonly outcomes: Readonly<Record<string, number>>;
-  /** The longest stretch without a counted increment, and without a counted or recorded one. */
+  /** The longest time without a 200, and without a 200 or 202. */
   readonly gap: { readonly counted: number; readonly accepted: number };
-  /** How long a client waits for a 200 or a 202. */
+  /** The latency of 200 and 202 responses. */
   readonly counted: Waits;
   readonly recorded: Waits;
 }
@@ -86,7 +89,7 @@ export function includes(total: string, amounts: bigint): boolean {
   return isWithin(amounts, BigInt(total));
 }
 
-/** Milliseconds from `moment` to the first increment that each node counts after it; null: none did. */
+/** For each node, the milliseconds from `moment` to its next 200, or null if there was none. */
 export function firstCounted(
   operations: readonly Operation[],
   nodes: readonly string[],

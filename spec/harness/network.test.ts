@@ -3,13 +3,16 @@ import { once } from 'node:events';
 import test from 'ava';
 import { type Cut, missing, Network } from './network.ts';
 
-/** Says `open` when the connection is, writes to it when told to, and says what became of it. Ends with who started it. */
+/**
+ * The code for either end of a connection. It prints `open`, writes when stdin says so, and prints the outcome. It
+ * exits with its parent.
+ */
 const END = `
   process.stdin.on('end', () => process.exit());
   const talk = (socket) => {
     console.log('open');
     process.stdin.once('data', () => socket.write('still there?'));
-    socket.once('data', () => console.log('heard')).once('error', ({ code }) => console.log(code));
+    socket.once('data', () => console.log('received')).once('error', ({ code }) => console.log(code));
   };
 `;
 const PORT = 7777;
@@ -19,10 +22,10 @@ const caller = (host: string) => `${END} const socket = net.connect(${PORT}, '${
 const reason = missing();
 
 if (reason !== null) {
-  test.skip(`a network that is cut: skipped, ${reason}`, () => {});
+  test.skip(`network partitions: skipped, ${reason}`, () => {});
 } else {
-  for (const [cut, said] of Object.entries({ none: 'heard', reject: 'ECONNRESET' })) {
-    test.serial(`what goes both ways at once, cut: ${cut}`, async (t) => {
+  for (const [cut, said] of Object.entries({ none: 'received', reject: 'ECONNRESET' })) {
+    test.serial(`simultaneous writes in both directions, partition: ${cut}`, async (t) => {
       const network = new Network(2);
       const ends: ChildProcess[] = [];
       t.teardown(async () => {
@@ -49,9 +52,9 @@ if (reason !== null) {
   }
 }
 
-/** What that process says next, in one piece. */
+/** The next chunk of the process's output. */
 async function line({ stdout }: ChildProcess): Promise<string> {
-  if (stdout === null) throw new TypeError('its output is not listened to');
+  if (stdout === null) throw new TypeError('stdout is not piped');
   const [chunk] = (await once(stdout, 'data')) as [Buffer];
   return chunk.toString().trim();
 }

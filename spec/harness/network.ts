@@ -2,14 +2,14 @@ import { execFile, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { promisify } from 'node:util';
 
-/** Within npm's scripts PATH begins with node_modules/.bin, where a package has put another program called nft. */
+/** npm scripts put node_modules/.bin first on PATH, where a package has installed an unrelated program named nft. */
 const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' };
 const run = (program: string, args: readonly string[]) => promisify(execFile)(program, args, { env });
 
-/** How a packet that must not pass is treated: as if the cable were cut, or by a firewall that refuses. */
+/** What happens to a blocked packet: it is silently dropped, or rejected with a TCP reset. */
 export type Cut = 'drop' | 'reject';
 
-/** Namespaces are named after the process that made them, so that leftovers of a killed process can be recognised. */
+/** Namespace names include the creator's PID, so that leftovers of a killed process can be recognized. */
 const PREFIX = 'quorate';
 const namespaces = (pid: number) => ({
   hub: `${PREFIX}-${pid}-hub`,
@@ -17,8 +17,8 @@ const namespaces = (pid: number) => ({
 });
 
 /**
- * The rules within the namespace of a node. Its clients are in no set, so they always pass. So do resets: otherwise,
- * where both sides refuse, neither would hear that it is refused.
+ * The firewall rules in each node's namespace. Clients are in neither set, so their packets always pass. So do resets;
+ * otherwise, two sides that reject each other would never see the rejection.
  */
 const RULES = `
 table inet cut {
@@ -31,27 +31,24 @@ table inet cut {
   }
 }`;
 
-/** Why there can be no network here; null if there can. */
+/** Returns the reason why this machine cannot create the network, or null if it can. */
 export function missing(): string | null {
-  if (process.getuid?.() !== 0) return 'it needs root, to make network namespaces';
+  if (process.getuid?.() !== 0) return 'creating network namespaces requires root';
   const tools = { ip: 'iproute2', nft: 'nftables', nsenter: 'util-linux', setpriv: 'util-linux' };
   const absent = Object.entries(tools).filter(
     ([tool]) => !env.PATH.split(':').some((directory) => existsSync(`${directory}/${tool}`)),
   );
   if (absent.length === 0) return null;
-  return `it needs ${absent.map(([tool, from]) => `${tool} (of ${from})`).join(' and ')}`;
+  return `missing ${absent.map(([tool, from]) => `${tool} (from ${from})`).join(' and ')}`;
 }
 
-/**
- * Network namespaces 1 … size, each with one address, and a bridge between them, to which the namespace of this process
- * is connected as well.
- */
+/** Network namespaces 1 to `size`, each with one address, joined by a bridge that this process can also reach. */
 export class Network {
   readonly size: number;
   readonly #names = namespaces(process.pid);
-  /** 10.64.0.0/10, a /24 of it for each process that makes a network at a time. */
+  /** Each process gets its own /24 within 10.64.0.0/10. */
   readonly #subnet = `10.${64 + ((process.pid >> 8) % 64)}.${process.pid % 256}`;
-  /** The end of the bridge that this process sees. */
+  /** This process's interface to the bridge. */
   readonly #outside = `q${process.pid}`;
   readonly #cuts = new Map<string, Cut>();
 
@@ -67,7 +64,7 @@ export class Network {
     return this.#creating;
   }
 
-  /** The address of node n, from 1 on. */
+  /** The address of node `n`, counting from 1. */
   address(n: number): string {
     return `${this.#subnet}.${n}`;
   }
@@ -76,7 +73,7 @@ export class Network {
     return `/run/netns/${this.#names.of(n)}`;
   }
 
-  /** Packets from `from` no longer arrive at `to`. */
+  /** Blocks packets from `from` to `to`, in that direction only. */
   async cut(from: readonly number[], to: readonly number[], how: Cut): Promise<void> {
     for (const a of from) for (const b of to) if (a !== b) this.#cuts.set(`${a} ${b}`, how);
     await this.#apply(to);
@@ -90,7 +87,7 @@ export class Network {
     await this.#apply(this.#all);
   }
 
-  /** The cable is pulled out of that node, for its clients as well. */
+  /** Takes the node's interface down, which also cuts off its clients. */
   async unplug(n: number): Promise<void> {
     await this.#ip(this.#names.of(n), 'link set eth0 down');
   }
@@ -103,7 +100,7 @@ export class Network {
   async remove(): Promise<void> {
     this.#removed = true;
     await this.#creating.catch(() => {});
-    // The link would vanish with the namespace at its other end, but only some time later.
+    // Deleting the namespace would remove the link too, but only after a delay.
     await run('ip', ['link', 'delete', this.#outside]).catch(() => {});
     await removeNamespaces(process.pid);
   }
@@ -125,7 +122,7 @@ export class Network {
     );
     await this.#ip(hub, 'link set outside master bridge', 'link set outside up');
     for (const n of this.#all) {
-      if (this.#removed) throw new Error('the network was removed while it was created');
+      if (this.#removed) throw new Error('the network was removed while it was being created');
       await run('ip', ['netns', 'add', of(n)]);
       await this.#ip(hub, `link add node${n} type veth peer name eth0 netns ${of(n)}`);
       await this.#ip(hub, `link set node${n} master bridge`, `link set node${n} up`);
@@ -138,7 +135,7 @@ export class Network {
     await Promise.all(nodes.map((n) => feed(this.#nft(n), this.#ruleset(n))));
   }
 
-  /** One transaction, so that a link that stays cut is never open in between. */
+  /** Uses a single transaction, so that a link that stays blocked is never briefly open. */
   #ruleset(n: number): string {
     const of = (how: Cut) =>
       this.#all.filter((from) => this.#cuts.get(`${from} ${n}`) === how).map((from) => this.address(from));
@@ -171,7 +168,7 @@ function feed(args: readonly string[], input: string): Promise<void> {
     child.on('error', reject);
     child.on('close', (code) => {
       if (code === 0) resolve();
-      else reject(new Error(`${args.join(' ')} ended with ${code}: ${said}`));
+      else reject(new Error(`${args.join(' ')} exited with code ${code}: ${said}`));
     });
     child.stdin.end(input);
   });

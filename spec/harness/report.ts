@@ -8,17 +8,17 @@ export function isPassed({ violations }: Report): boolean {
 export function missedDemands({ demands }: Report): string[] {
   return demands
     .filter(({ measured, limit }) => measured > limit)
-    .map(({ what, measured, limit }) => `${what}: ${ms(measured)}, not ${ms(limit)}`);
+    .map(({ what, measured, limit }) => `${what}: ${ms(measured)}, limit ${ms(limit)}`);
 }
 
-/** Seconds that a phase has to last to be shown. */
+/** Phases shorter than this many seconds are omitted from the report. */
 const BRIEF_S = 0.2;
 
 /** Formats the report of one scenario. */
 export function show(report: Report): string {
   const { scenario, nodes, seed, cut, seconds, violations, tally, recoveries, demands, samples } = report;
   const missed = missedDemands(report);
-  const result = !isPassed(report) ? 'WRONG' : missed.length > 0 ? 'right, but too slow' : 'right';
+  const result = !isPassed(report) ? 'FAILED' : missed.length > 0 ? 'correct, but too slow' : 'passed';
   const lines = [
     `${scenario}: ${result} (${nodes} nodes, seed ${seed}, ${cut}, ${seconds.toFixed(0)} s)`,
     table([
@@ -28,8 +28,8 @@ export function show(report: Report): string {
         's',
         '200',
         '202',
-        'unsure',
-        'refused',
+        'unknown',
+        'rejected',
         'read',
         'gap 200',
         'gap 200/202',
@@ -41,14 +41,14 @@ export function show(report: Report): string {
   ];
   for (const { after, firstSuccess, firstReads, fullAgreement } of recoveries) {
     lines.push(
-      `  after ${after}: all is read after ${ms(firstReads)}, everywhere after ${ms(fullAgreement)}, all count again after ${ms(firstSuccess)}`,
+      `  after ${after}: all writes readable in ${ms(firstReads)}, on every node in ${ms(fullAgreement)}; all nodes return 200 in ${ms(firstSuccess)}`,
     );
   }
   for (const { what, measured, limit } of demands) {
     lines.push(`  ${measured <= limit ? 'ok  ' : 'SLOW'} ${what}: ${ms(measured)} (limit ${ms(limit)})`);
   }
   const outcomes = Object.entries(tally).map(([outcome, count]) => `${count} ${outcome}`);
-  lines.push(`  ${outcomes.join(', ')}; value agreed within ${ms(report.agreedWithin)}`);
+  lines.push(`  ${outcomes.join(', ')}; local reads converged in ${ms(report.agreedWithin)}`);
   lines.push(`  ${usage(samples)}`);
   if (violations.length > 0) lines.push('  VIOLATIONS', ...violations.map((one) => `    ${clip(one)}`));
   return lines.join('\n');
@@ -64,8 +64,8 @@ export function summarize(reports: readonly Report[]): string {
       String(report.seed),
       String(Object.values(report.tally).reduce((sum, count) => sum + count, 0)),
       isPassed(report)
-        ? missedDemands(report).join('; ') || 'right'
-        : `WRONG: ${clip(report.violations[0] ?? '')}`,
+        ? missedDemands(report).join('; ') || 'passed'
+        : `FAILED: ${clip(report.violations[0] ?? '')}`,
     ]),
   ]);
 }
@@ -95,9 +95,9 @@ function usage(samples: readonly Sample[]): string {
   const most = (of: (sample: Sample) => number) => Math.max(...samples.map(of));
   const megabytes = (bytes: number) => `${(bytes / 2 ** 20).toFixed(0)} MB`;
   return [
-    `memory of the largest ${megabytes(first.rssBytes)} at first, ${megabytes(most(({ rssBytes }) => rssBytes))} at most, ${megabytes(last.rssBytes)} at last`,
+    `peak memory per instance: ${megabytes(first.rssBytes)} at the start, ${megabytes(most(({ rssBytes }) => rssBytes))} max, ${megabytes(last.rssBytes)} at the end`,
     `file descriptors ${first.fds}, ${most(({ fds }) => fds)}, ${last.fds}`,
-    `disk of all ${megabytes(last.diskBytes)}`,
+    `total disk ${megabytes(last.diskBytes)}`,
   ].join('; ');
 }
 
@@ -113,7 +113,7 @@ function ms(milliseconds: number): string {
   return milliseconds < 10 ? `${milliseconds.toFixed(1)} ms` : `${milliseconds.toFixed(0)} ms`;
 }
 
-/** A total of a thousand digits says nothing to a person. */
+/** Abbreviates very long totals. */
 function clip(text: string): string {
   return text.replaceAll(/\d{60,}/g, (digits) => `${digits.slice(0, 24)}…${digits.slice(-24)}`);
 }

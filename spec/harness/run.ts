@@ -12,19 +12,19 @@ import { type Recovery, Stage } from './stage.ts';
 export interface RunOptions {
   readonly tarball: string;
   readonly seed: number;
-  /** By default the scenario's own number. */
+  /** Defaults to the scenario's own size. */
   readonly nodes?: number;
   readonly cut: Cut;
   readonly scale: number;
 }
 
-/** All instances together, at one moment. */
+/** A snapshot of resource usage across all instances. */
 export interface Sample {
-  /** Seconds since the clients began. */
+  /** Seconds since the load started. */
   readonly seconds: number;
   /** The memory of the largest instance. */
   readonly rssBytes: number;
-  /** The open descriptors of the instance that has most. */
+  /** The highest number of open file descriptors of any instance. */
   readonly fds: number;
   readonly diskBytes: number;
 }
@@ -33,37 +33,37 @@ export interface Report extends Omit<RunOptions, 'tarball'> {
   readonly scenario: string;
   readonly nodes: number;
   readonly seconds: number;
-  /** Empty if the service was right. */
+  /** Empty if the cluster behaved correctly. */
   readonly violations: readonly string[];
   readonly tally: Readonly<Record<string, number>>;
   readonly availability: readonly Availability[];
   readonly recoveries: readonly Recovery[];
   readonly demands: readonly { readonly what: string; readonly measured: number; readonly limit: number }[];
-  /** Milliseconds after the clients had stopped. */
+  /** Milliseconds from the end of the load until local reads agreed on all nodes. */
   readonly agreedWithin: number;
   readonly samples: readonly Sample[];
-  /** The log of each instance, if something was wrong. */
+  /** Each instance's log, if there were violations. */
   readonly logs: readonly string[];
 }
 
 const COUNTERS = [HOT, ...Array.from({ length: 7 }, (_, i) => `stock-${i + 1}`)];
-/** A client that waits for a consistent read must not keep others from writing. */
+/** Readers are separate clients, so that a blocked consistent read does not hold up writes. */
 const MIXES = [
   { reads: 0, values: 0.1 },
   { reads: 0, values: 0.1 },
   { reads: 0.8, values: 0.2 },
 ];
-/** Milliseconds between two operations of a client. */
+/** Milliseconds between a client's operations. */
 const PACE = 20;
 const SAMPLE_EVERY_MS = 1_000;
 
-/** Sets up the cluster, runs the scenario, checks the result, and removes everything again. */
+/** Sets up the cluster, runs the scenario, checks the results, and cleans up. */
 export async function runScenario(scenario: Scenario, options: RunOptions): Promise<Report> {
   const { tarball, seed, cut, scale, nodes = scenario.nodes } = options;
   const began = performance.now();
   const random = new SeededRandom(seed);
   const { late = 0, spare = 0 } = scenario;
-  // The specification of the traces knows no changes of the nodes.
+  // The trace specification does not model membership changes.
   const site = await Site.create(tarball, nodes, spare === 0);
   const members = site.instances.slice(0, nodes - spare);
   const load = new Load({
@@ -121,13 +121,13 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
   }
 }
 
-/** An InvariantViolation is a finding of the scenario. Any other error is a fault of the harness, or of the machine. */
+/** An InvariantViolation is a test result. Any other error is a problem with the harness or the machine. */
 function describeError(error: unknown): string {
   if (error instanceof InvariantViolation) return error.message;
   throw error;
 }
 
-/** Looks at processes and disk every second. */
+/** Samples process and disk usage once per second. */
 class Watch {
   readonly #site: Site;
   readonly #samples: Sample[] = [];

@@ -13,10 +13,10 @@ import { Network } from './network.ts';
 const run = promisify(execFile);
 
 const PREFIX = 'quorate-harness-';
-/** Bytes in a block of `stat`. */
+/** The unit of `stat.blocks`, in bytes. */
 const BLOCK = 512;
 
-/** Where one scenario takes place: the artifact freshly extracted, a network, and an instance in each namespace of it. */
+/** The environment for one scenario: a freshly extracted tarball, a network, and one instance per namespace. */
 export class Site {
   readonly network: Network;
   readonly instances: readonly Instance[];
@@ -53,7 +53,7 @@ export class Site {
     return site;
   }
 
-  /** Starts those instances, and gives them the config of all `members`. */
+  /** Starts `instances`, and configures them with the list of `members`. */
   async open(instances = this.instances, members = this.instances): Promise<void> {
     await Promise.all(instances.map((instance) => instance.start()));
     const nodes = members.map(({ node }) => node);
@@ -61,7 +61,7 @@ export class Site {
     await Promise.all(instances.map((instance) => instance.serves()));
   }
 
-  /** The bytes that all instances together have on disk. */
+  /** The total disk usage of all instances, in bytes. */
   async diskBytes(): Promise<number> {
     const root = join(this.#directory, 'site/challenge');
     const files = await readdir(root, { recursive: true });
@@ -78,7 +78,10 @@ export class Site {
     return sizes.reduce((sum, size) => sum + size, 0);
   }
 
-  /** Ends all instances. Checks their traces against the specification, and the answers to clients against the traces. */
+  /**
+   * Stops all instances, checks their traces against the specification and `operations` against the traces, and returns
+   * the violations.
+   */
   async examineTraces(operations: readonly Operation[]): Promise<string[]> {
     await Promise.all(this.instances.map((instance) => instance.end('SIGTERM')));
     if (!this.#isTraced) return [];
@@ -88,19 +91,19 @@ export class Site {
     const kept = await mkdtemp(join(tmpdir(), 'quorate-traces-'));
     await cp(join(this.#directory, 'traces'), kept, { recursive: true });
     writeHistory(join(kept, 'clients.ndjson'), operations);
-    return [...violations, `the traces, and what the clients were told: ${kept}`];
+    return [...violations, `traces and client history: ${kept}`];
   }
 
-  /** Removes the data of an instance that does not run. */
+  /** Deletes the data of a stopped instance. */
   async lose({ id }: Instance): Promise<void> {
     const root = join(this.#directory, 'site/challenge');
-    const places = (await readdir(root)).filter((name) => name.startsWith('quorate-'));
+    const directories = (await readdir(root)).filter((name) => name.startsWith('quorate-'));
     await Promise.all(
-      places.map((place) => rm(join(root, place, String(id)), { recursive: true, force: true })),
+      directories.map((name) => rm(join(root, name, String(id)), { recursive: true, force: true })),
     );
   }
 
-  /** The disk of one instance is put into another one. Neither runs. */
+  /** Moves one instance's data to another. Both must be stopped. */
   async moveDisk(from: Instance, to: Instance): Promise<void> {
     const [source, target] = await Promise.all([this.#home(from), this.#home(to)]);
     await this.lose(to);
@@ -109,8 +112,8 @@ export class Site {
 
   async #home({ id }: Instance): Promise<string> {
     const root = join(this.#directory, 'site/challenge');
-    const places = (await readdir(root)).filter((name) => name.startsWith('quorate-'));
-    const home = places.map((place) => join(root, place, String(id))).find((path) => existsSync(path));
+    const directories = (await readdir(root)).filter((name) => name.startsWith('quorate-'));
+    const home = directories.map((name) => join(root, name, String(id))).find((path) => existsSync(path));
     if (home === undefined) throw new Error(`instance ${id} has no data`);
     return home;
   }
@@ -144,7 +147,7 @@ export class Site {
   }
 }
 
-/** Removes the sites of processes that were killed. */
+/** Removes the sites that killed processes have left behind. */
 async function removeLeftovers(): Promise<void> {
   for (const name of await readdir(tmpdir())) {
     const pid = name.startsWith(PREFIX) ? name.slice(PREFIX.length).split('-')[0] : undefined;

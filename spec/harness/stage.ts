@@ -14,18 +14,18 @@ import {
 import type { Cut } from './network.ts';
 import type { Site } from './site.ts';
 
-/** How the cluster came back from a fault. Milliseconds since all faults were gone. */
+/** How quickly the cluster recovered, in milliseconds since the last fault was removed. */
 export interface Recovery {
   readonly after: string;
-  /** Until every instance had counted an increment of a client again. */
+  /** Until every instance had returned a 200 again. */
   readonly firstSuccess: number;
-  /** Until a consistent read at some node had included all acknowledged increments, for each counter. */
+  /** Until each counter's acknowledged increments were all visible to a consistent read on some node. */
   readonly firstReads: number;
-  /** Until that held at every node. */
+  /** Until they were visible on every node. */
   readonly fullAgreement: number;
 }
 
-/** A demand of a scenario beyond correctness. It is measured when the scenario is over. */
+/** A latency limit that a scenario sets in addition to correctness. It is evaluated after the run. */
 export interface Demand {
   readonly what: string;
   /** Milliseconds. */
@@ -39,24 +39,27 @@ export interface StageOptions {
   readonly load: Load;
   readonly random: SeededRandom;
   readonly cut: Cut;
-  /** The factor for all durations of the scenario. */
+  /** The multiplier for all of the scenario's durations. */
   readonly scale: number;
 }
 
-/** Milliseconds after heal in which all increments must be readable: with up to 10 instances, and with more on 2 cores. */
+/**
+ * Milliseconds within which all increments must be readable after a heal: for up to 10 instances, and for more on two
+ * cores.
+ */
 const RECOVERS_MS = 1_000;
 const RECOVERS_LARGE_MS = 3_000;
 const POLL_MS = 10;
-/** Milliseconds after heal in which everything has to be right again, even on a slow machine. */
+/** A cluster that has not recovered after this many milliseconds is broken, even on a slow machine. */
 const RECOVERS_WITHIN_MS = 30_000;
-/** Counters that are read to see whether a cluster has recovered: all, but not thousands. */
+/** The maximum number of counters that are read to check for recovery. */
 const WATCHED = 8;
 
-/** The tools of a scenario: instances to kill or stop, a network to cut, and clients that go on meanwhile. */
+/** What a scenario controls: the instances, the network, and the client load. */
 export class Stage {
   readonly site: Site;
   readonly nodes: readonly Instance[];
-  /** Those that belong to the cluster now. */
+  /** The current members of the cluster. */
   members: readonly Instance[];
   readonly load: Load;
   readonly random: SeededRandom;
@@ -77,7 +80,7 @@ export class Stage {
     this.#scale = scale;
   }
 
-  /** By its id, from 1 on. */
+  /** Looks an instance up by its 1-based ID. */
   node(id: number): Instance {
     const node = this.nodes[id - 1];
     if (node === undefined) throw new Error(`this scenario needs at least ${id} nodes`);
@@ -88,12 +91,12 @@ export class Stage {
     return this.nodes.filter((node) => !some.includes(node));
   }
 
-  /** The smallest number of instances that is a majority. */
+  /** The size of the smallest majority. */
   get majority(): number {
     return Math.floor(this.nodes.length / 2) + 1;
   }
 
-  /** Begins a phase in which the instances of each side can reach each other. */
+  /** Starts a phase in which the instances within each side can reach each other. */
   phase(name: string, sides: Readonly<Record<string, readonly Instance[]>> = { all: this.nodes }): void {
     this.endPhase();
     const named: Side[] = Object.entries(sides).map(([side, instances]) => ({
@@ -108,18 +111,18 @@ export class Stage {
     this.#phase = null;
   }
 
-  /** Lets the clients go on for so many seconds. */
+  /** Lets the load run for this many seconds, times the scale. */
   during(seconds: number): Promise<void> {
     return pause(seconds * 1_000 * this.#scale);
   }
 
-  /** Nothing passes between those and all others. */
+  /** Blocks all packets between `some` and the other instances. */
   async part(some: readonly Instance[], how = this.#cut): Promise<void> {
     const others = this.others(...some);
     await Promise.all([this.cut(some, others, how), this.cut(others, some, how)]);
   }
 
-  /** Packets from `from` do not arrive at `to`. */
+  /** Blocks packets from `from` to `to`, in that direction only. */
   async cut(from: readonly Instance[], to: readonly Instance[], how = this.#cut): Promise<void> {
     const ids = (nodes: readonly Instance[]) => nodes.map(({ id }) => id);
     await this.site.network.cut(ids(from), ids(to), how);
@@ -130,7 +133,7 @@ export class Stage {
     for (let i = 0; i < 10; i += 1) await this.load.increment(node, counter);
   }
 
-  /** Removes all cuts, and waits until the cluster has recovered. The phase ends before the first cut is removed. */
+  /** Ends the current phase, removes all partitions, and waits until the cluster has recovered. */
   async heal(): Promise<void> {
     const after = this.#phase?.name;
     this.endPhase();
@@ -138,7 +141,7 @@ export class Stage {
     await this.recover(after);
   }
 
-  /** Waits until every node reads all acknowledged increments, and every instance has served its clients. */
+  /** Waits until every node can read all acknowledged increments and has returned a 200 again. */
   async recover(after = this.#phase?.name ?? 'start'): Promise<void> {
     const healed = performance.now();
     this.phase(`${after}, recovery`);
@@ -146,7 +149,8 @@ export class Stage {
     const firsts = new Map<string, number>();
     await Promise.all(
       this.members.map(async (node) => {
-        // Each node reads one counter at a time, and begins with another one: this measures recovery, not peak load.
+        // Each node reads one counter at a time and starts with a different one, so that this measures recovery rather
+        // than peak load.
         const from = node.id % Math.max(1, promised.length);
         for (const [counter, amounts] of [...promised.slice(from), ...promised.slice(0, from)]) {
           await this.#reads(node, counter, amounts);
@@ -159,35 +163,35 @@ export class Stage {
     const firstSuccess = await this.#served(healed);
     this.recoveries.push({ after, firstSuccess, firstReads, fullAgreement });
     const limit = this.nodes.length > 10 ? RECOVERS_LARGE_MS : RECOVERS_MS;
-    const what = `after ${after}: all that was acknowledged is read`;
+    const what = `after ${after}: time until all acknowledged writes are readable`;
     this.demands.push({ what, limit, measure: () => firstReads });
     this.phase(`${after}, recovered`);
   }
 
-  /** On that side increments are answered 200 all the time, but for `limit` milliseconds. */
+  /** Expects that this side never goes more than `limit` milliseconds without a 200. */
   demandCounted(phase: string, side: string, limit: number): void {
     const measure = (availability: readonly Availability[]) => find(availability, phase, side).gap.counted;
     this.demands.push({ what: `${phase}, ${side}: longest time without a 200`, limit, measure });
   }
 
-  /** On that side increments are answered 200 or 202 all the time, but for `limit` milliseconds. */
+  /** Expects that this side never goes more than `limit` milliseconds without a 200 or 202. */
   demandServed(phase: string, side: string, limit: number): void {
     const measure = (availability: readonly Availability[]) => find(availability, phase, side).gap.accepted;
     this.demands.push({ what: `${phase}, ${side}: longest time without a 200 or 202`, limit, measure });
   }
 
-  /** On that side increments are answered 202, nearly all within `limit` milliseconds. */
+  /** Expects this side to return 202s, with a p99 latency of at most `limit` milliseconds. */
   demandRecorded(phase: string, side: string, limit: number): void {
     const measure = (availability: readonly Availability[]) => {
       const { outcomes, recorded } = find(availability, phase, side);
       return (outcomes.recorded ?? 0) > 0 ? recorded.p99 : Infinity;
     };
-    this.demands.push({ what: `${phase}, ${side}: 99 % of the 202s after`, limit, measure });
+    this.demands.push({ what: `${phase}, ${side}: p99 latency of 202s`, limit, measure });
   }
 
   async #reads(node: Instance, counter: string, amounts: bigint): Promise<void> {
     await within(
-      `a consistent read of ${counter} at ${node.node} includes all that was acknowledged`,
+      `a consistent read of ${counter} at ${node.node} includes all acknowledged increments`,
       async () => {
         const { status, body } = await node.ask(`/counter/${counter}/consistent_value`);
         return status === 200 && includes(body, amounts);
@@ -198,7 +202,7 @@ export class Stage {
   async #served(since: number): Promise<number> {
     const nodes = this.members.map(({ node }) => node);
     const first = () => firstCounted(this.load.operations, nodes, since);
-    await within('every instance counts an increment', async () => !first().includes(null));
+    await within('every instance returns a 200', async () => !first().includes(null));
     return Math.max(...first().map((ms) => ms ?? 0));
   }
 }
@@ -207,13 +211,13 @@ async function within(what: string, holds: () => Promise<boolean>): Promise<void
   const deadline = performance.now() + RECOVERS_WITHIN_MS;
   while (!(await holds())) {
     if (performance.now() > deadline)
-      throw new InvariantViolation(`not within ${RECOVERS_WITHIN_MS} ms: ${what}`);
+      throw new InvariantViolation(`timed out after ${RECOVERS_WITHIN_MS} ms: ${what}`);
     await pause(POLL_MS);
   }
 }
 
 function find(availability: readonly Availability[], phase: string, side: string): Availability {
   const found = availability.find((one) => one.phase === phase && one.side === side);
-  if (found === undefined) throw new Error(`there is no phase ${phase} with a side ${side}`);
+  if (found === undefined) throw new Error(`phase ${phase} has no side ${side}`);
   return found;
 }

@@ -1,7 +1,7 @@
 import { uuidBorn } from '../counter/born.ts';
 import { InvariantViolation } from './operation.ts';
 
-/** Milliseconds after which a client asks another node. */
+/** Milliseconds after which a client retries on another node. */
 const TIMEOUT_MS = 200;
 const COUNTER = '/counter/stock';
 
@@ -10,7 +10,10 @@ interface Told {
   readonly text: string;
 }
 
-/** Clients that buy from one stock until it is empty. Each repeats a request with its key, node after node. */
+/**
+ * Clients that buy from one stock until it is empty. They retry with the same idempotency key on one node after
+ * another.
+ */
 export class Buyers {
   sold = 0;
   readonly #urls: readonly string[];
@@ -22,14 +25,14 @@ export class Buyers {
     this.#stock = stock;
   }
 
-  /** Resolves when so much is sold. `share`: of the stock. */
+  /** Resolves once this fraction of the stock has been sold. */
   sells(share: number): Promise<void> {
     const count = Math.ceil(share * this.#stock);
     if (this.sold >= count) return Promise.resolve();
     return new Promise((resolve) => this.#waiting.set(count, resolve));
   }
 
-  /** Fills the stock, and resolves when `clients` have bought all of it. */
+  /** Fills the stock, and resolves once the clients have bought all of it. */
   async run(clients: number): Promise<void> {
     const filled = await this.#insist(0, '', `${this.#stock}`, uuidBorn(Date.now(), clients));
     if (filled.text !== `${this.#stock}`) throw new InvariantViolation(`the stock is ${filled.text}`);
@@ -37,8 +40,9 @@ export class Buyers {
     const wrong = refusals.find(
       ({ text }) => !text.startsWith('the value is 0: to add -1 would go below min=0'),
     );
-    if (wrong !== undefined) throw new InvariantViolation(`a client was refused: ${wrong.text}`);
-    if (this.sold !== this.#stock) throw new InvariantViolation(`${this.sold} of ${this.#stock} are sold`);
+    if (wrong !== undefined)
+      throw new InvariantViolation(`a purchase was rejected for the wrong reason: ${wrong.text}`);
+    if (this.sold !== this.#stock) throw new InvariantViolation(`sold ${this.sold} of ${this.#stock}`);
   }
 
   async #buy(client: number): Promise<Told> {
@@ -51,7 +55,7 @@ export class Buyers {
     }
   }
 
-  /** Asks one node after the other, until one knows the outcome of the request. */
+  /** Retries on one node after another until it gets a definite outcome. */
   async #insist(first: number, query: string, body: string, key: string): Promise<Told> {
     for (let at = first; ; at += 1) {
       const url = `${this.#urls[at % this.#urls.length]}${COUNTER}${query}`;
@@ -66,7 +70,7 @@ export class Buyers {
         const told = { status: response.status, text: await response.text() };
         if (told.status === 200 || told.status === 409) return told;
       } catch {
-        // The node is down, cut off, paused or slow.
+        // The node is down, partitioned, paused or slow.
       }
     }
   }

@@ -1,19 +1,19 @@
-/** A total in base 8, in which every increment has a digit of its own. */
+/** Each increment is a distinct power of 8, so a total's octal digits show how often each one was applied. */
 const TWICE_OR_MORE = 6n;
 
-/** Whether every increment of `part` is in `whole`. Only for totals in which nothing counts twice. */
+/** Whether every increment in `part` is also in `whole`. Valid only if neither contains a duplicate. */
 export function isWithin(part: bigint, whole: bigint): boolean {
   return (part & whole) === part;
 }
 
-/** Whether some increment is in `total` more than once. */
+/** Whether `total` contains any increment more than once. */
 export function hasDoubled(total: bigint): boolean {
   const digits = total.toString(8).length;
   const mask = BigInt(`0o${TWICE_OR_MORE.toString(8).repeat(digits)}`);
   return (total & mask) !== 0n;
 }
 
-/** The places of the digits that are not 0: which increments are in `total`. */
+/** The positions of the nonzero digits, which identify the increments in `total`. */
 export function placesOf(total: bigint): number[] {
   const digits = total.toString(8);
   const places: number[] = [];

@@ -13,31 +13,31 @@ const first = told('increment', [0, 10], 'counted', 0o1n, { amount: 0o1n });
 const second = told('increment', [20, 30], 'counted', 0o11n, { amount: 0o10n });
 
 for (const [title, wrong, message] of [
-  ['a read that misses what was counted before', told('read', [40, 50], 'read', 0o1n), /go back in time/],
+  ['a read that misses an earlier increment', told('read', [40, 50], 'read', 0o1n), /go back in time/],
   [
     'a result that misses its own increment',
     told('increment', [40, 50], 'counted', 0o1011n, { amount: 0o100n }),
     /miss themselves/,
   ],
   [
-    'two increments with one result',
+    'two increments with the same result',
     told('increment', [15, 50], 'counted', 0o11n, { amount: 0o1n }),
-    /one result/,
+    /same result/,
   ],
   [
-    'a read that sees what was asked for later',
+    'a read that sees a later increment',
     told('read', [12, 14], 'read', 0o11n),
-    /foretell|back in time/,
+    /see the future|back in time/,
   ],
-  ['two results of which none has the other', told('read', [25, 50], 'read', 0o101n), /do not follow/],
+  ['two results that each lack part of the other', told('read', [25, 50], 'read', 0o101n), /do not follow/],
 ] as const) {
-  test(`linearizable: ${title} is caught`, (t) => {
+  test(`linearizable: detects ${title}`, (t) => {
     t.notThrows(() => linearizable(historyOf(first, second, told('read', [25, 50], 'read', 0o1n))));
     t.throws(() => linearizable(historyOf(first, second, wrong)), violation(message));
   });
 }
 
-test('recorded: a read that misses a 202 of a node that it heard is caught', (t) => {
+test('recorded: detects a read that misses a 202 from a node that it reached', (t) => {
   const promised = told('increment', [0, 10], 'recorded', 0n, { amount: 0o1n });
   const others = { node: 'c', unheard: ['a'] };
   t.notThrows(() => recorded(historyOf(promised, told('read', [20, 30], 'read', 0n, others))));
@@ -48,7 +48,7 @@ test('recorded: a read that misses a 202 of a node that it heard is caught', (t)
   );
 });
 
-test('monotone: a value that goes down at a node is caught', (t) => {
+test('monotone: detects a local read that goes backward', (t) => {
   const values = [told('value', [11, 20], 'read', 0o1n), told('value', [5, 10], 'read', 0o11n)];
   t.throws(() => monotone(historyOf(...values)), violation(/from 11 to 20 ms: read = 0o1 goes down after/));
   t.notThrows(() => monotone(historyOf(...values.map((value) => ({ ...value, start: 0 })))), 'they overlap');
@@ -56,7 +56,7 @@ test('monotone: a value that goes down at a node is caught', (t) => {
   t.notThrows(() => monotone(historyOf(...elsewhere)));
 });
 
-test('kept: a 200 or 202 that is lost, and a refused one that is counted, are caught', (t) => {
+test('kept: detects a lost 200 or 202, and a rejected increment that was applied', (t) => {
   for (const outcome of ['counted', 'recorded'] as const) {
     const history = historyOf(told('increment', [0, 10], outcome, 0n, { amount: 0o1n }));
     t.notThrows(() => kept(history, new Map([['hits', 0o1n]])));

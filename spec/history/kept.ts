@@ -2,8 +2,8 @@ import { hasDoubled, isWithin } from './digits.ts';
 import { describe, InvariantViolation, type Operation, type Operations } from './operation.ts';
 
 /**
- * Each 200 and 202 is counted exactly once, each refused never, each unknown at most once (protocol.md, "What an
- * increment is answered"); `finals` are the totals after heal.
+ * Checks that every 200 and 202 was applied exactly once, every rejected increment never, and every other at most once
+ * (see docs/protocol.md). `finals` are the totals after all faults have healed.
  */
 export function kept({ operations }: Operations, finals: ReadonlyMap<string, bigint>): void {
   for (const [counter, total] of finals) {
@@ -20,7 +20,7 @@ export function kept({ operations }: Operations, finals: ReadonlyMap<string, big
   foreign(operations, finals);
 }
 
-/** No increment is counted that no client sent. */
+/** Checks that the totals contain only increments that a client sent. */
 function foreign(operations: readonly Operation[], finals: ReadonlyMap<string, bigint>): void {
   const asked = new Map<string, bigint>();
   for (const { kind, counter, amount } of operations) {
@@ -28,7 +28,9 @@ function foreign(operations: readonly Operation[], finals: ReadonlyMap<string, b
   }
   for (const [counter, total] of finals) {
     if (!isWithin(total, asked.get(counter) ?? 0n))
-      throw new InvariantViolation(`${counter} counts what no client asked for: 0o${total.toString(8)}`);
+      throw new InvariantViolation(
+        `${counter} contains an increment that no client sent: 0o${total.toString(8)}`,
+      );
   }
 }
 

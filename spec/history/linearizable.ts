@@ -3,9 +3,9 @@ import { describe, InvariantViolation, isLinearized, type Operation, type Operat
 import { firstDecrease } from './order.ts';
 
 /**
- * Consistent reads and the results of increments are linearizable (Herlihy and Wing 1990): the totals tell which
- * increments are in them, so it is enough that they form a chain, that the chain keeps to real time, and that nothing is
- * seen before it was asked for.
+ * Checks that consistent reads and increment results are linearizable (Herlihy and Wing, 1990). Each total identifies
+ * the increments in it, so it is enough that the totals form a chain, that the chain respects real time, and that no
+ * increment is seen before it was sent.
  */
 export function linearizable({ operations }: Operations): void {
   for (const ofOne of Map.groupBy(operations, ({ counter }) => counter).values()) {
@@ -26,21 +26,21 @@ function formChain(told: readonly Operation[]): void {
       fail(lower, higher, 'do not follow from each other');
     const isSame = lower !== null && lower.value === higher.value;
     if (isSame && lower.outcome === 'counted' && higher.outcome === 'counted')
-      fail(lower, higher, 'have one result');
+      fail(lower, higher, 'have the same result');
     return higher;
   }, null);
 }
 
 /**
- * In a chain a total includes all smaller ones. So an operation must see at least the totals of all that ended before
- * it.
+ * In a chain, each total includes all smaller ones, so an operation must return at least the total of every operation
+ * that finished before it started.
  */
 function keepToTime(told: readonly Operation[]): void {
   const decrease = firstDecrease(told);
   if (decrease !== null) fail(decrease.earlier, decrease.later, 'go back in time');
 }
 
-/** An increment must have begun before the end of any operation whose total includes it. */
+/** An increment must have started before the end of any operation whose total includes it. */
 function foretellNothing(told: readonly Operation[], operations: readonly Operation[]): void {
   const asked = new Map<number, Operation>();
   for (const operation of operations) {
@@ -52,8 +52,8 @@ function foretellNothing(told: readonly Operation[], operations: readonly Operat
   }
   for (const [place, first] of seen) {
     const increment = asked.get(place);
-    if (increment === undefined) fail(first, first, `include 8^${place}, for which no client asked`);
-    else if (first.end < increment.start) fail(first, increment, 'foretell');
+    if (increment === undefined) fail(first, first, `include 8^${place}, which no client sent`);
+    else if (first.end < increment.start) fail(first, increment, 'see the future');
   }
 }
 

@@ -4,7 +4,7 @@ import type { NodeId } from '../../src/paxos/ballot.ts';
 import { begin, type Operation, type Outcome } from './operation.ts';
 import { SeededRandom } from './random.ts';
 
-/** Where clients go. */
+/** A node that clients send requests to. */
 export interface Target {
   readonly node: NodeId;
   readonly url: string;
@@ -15,29 +15,29 @@ export interface LoadOptions {
   readonly clients: number;
   readonly counters: readonly string[];
   readonly seed: number;
-  /** The mixes of operations. Clients take them in turns, so that each target has clients of every kind. */
+  /** The operation mixes. They are assigned round-robin, so that each target has clients of every kind. */
   readonly mixes?: readonly Mix[];
-  /** Client n stays at target n (modulo their number); else each operation goes to any. */
+  /** If set, client n always uses target n (modulo their number). Otherwise each operation picks a random target. */
   readonly pinned?: boolean;
-  /** Milliseconds between two operations of a client, on average. */
+  /** The average pause between a client's operations, in milliseconds. */
   readonly pace?: number;
 }
 
-/** The share of consistent reads and of local ones; the others are increments. */
+/** The fractions of consistent reads and local reads. The remaining operations are increments. */
 export interface Mix {
   readonly reads: number;
   readonly values: number;
 }
 
 const MIXED: readonly Mix[] = [{ reads: 0.2, values: 0.1 }];
-/** Milliseconds after which a client takes an answer for lost: longer than any timeout of the nodes. */
+/** Milliseconds after which a client treats a response as lost. This is longer than any timeout in the nodes. */
 const GIVE_UP_MS = 15_000;
-/** Milliseconds until a client that lost its connection tries again. */
+/** Milliseconds before a client reconnects. */
 const RECONNECT_MS = 10;
-/** Increments of one counter, with a base-8 digit each: 1,000 decimal digits are the limit of one amount. */
+/** Increments per counter. Each takes one octal digit, and an amount is limited to 1,000 decimal digits. */
 const DIGITS = 1_100;
 
-/** Closed-loop clients, each with a connection of its own to each target. `operations` records their answers. */
+/** Closed-loop clients, each with its own connection to each target. `operations` records the history. */
 export class Load {
   readonly operations: Operation[] = [];
   readonly #options: LoadOptions;
@@ -63,17 +63,17 @@ export class Load {
     );
   }
 
-  /** One further increment, by a separate client. */
+  /** Sends one additional increment from a separate client. */
   increment(target: Target, counter: string): Promise<Outcome> {
     return this.#operate(this.#ownAgent, target, counter, 'increment');
   }
 
-  /** Clients that do not stay at one node go only to these from now on. */
+  /** Restricts the clients that are not pinned to these targets. */
   aim(targets: readonly Target[]): void {
     this.#targets = targets;
   }
 
-  /** Notes that the node's disk is gone, and with it the increments that only it had recorded. */
+  /** Records that the node lost its disk, so the outcome of its 202s is now unknown. */
   lose({ node }: Target): void {
     for (const operation of this.operations)
       if (operation.node === node && operation.outcome === 'recorded') operation.outcome = 'lost';
@@ -84,7 +84,7 @@ export class Load {
     return new Promise((resolve) => this.#waiting.push({ count: this.#acknowledged + count, resolve }));
   }
 
-  /** No further operation begins; resolves when all have ended. */
+  /** Stops starting operations, and resolves once those in flight have finished. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await Promise.all(this.#clients);
@@ -95,12 +95,12 @@ export class Load {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     const { counters, pace = 0 } = this.#options;
     while (!this.#stopping.signal.aborted) {
-      const [target, counter, dice] = [
+      const [target, counter, roll] = [
         own ?? this.#random.pick(this.#targets),
         this.#random.pick(counters),
         this.#random.next(),
       ];
-      const kind = dice < reads ? 'read' : dice < reads + values ? 'value' : 'increment';
+      const kind = roll < reads ? 'read' : roll < reads + values ? 'value' : 'increment';
       const isLost = (await this.#operate(agent, target, counter, kind)) === 'lost';
       const wait = pace * 2 * this.#random.next() + (isLost ? RECONNECT_MS : 0);
       if (wait > 0) await pause(wait, undefined, { signal: this.#stopping.signal }).catch(() => {});
@@ -123,7 +123,7 @@ export class Load {
     return operation.outcome;
   }
 
-  /** A base-8 digit per increment: the total tells which are in it, and how often. A full counter is followed by another. */
+  /** Gives each increment its own octal digit, and moves on to a new counter when the digits run out. */
   #next(base: string, kind: Operation['kind']): Pick<Operation, 'counter' | 'amount'> {
     const increments = this.#increments.get(base) ?? 0;
     const full = Math.floor(increments / DIGITS);
@@ -145,7 +145,7 @@ export class Load {
 
 function at<T>(items: readonly T[], index: number): T {
   const item = items[index % items.length];
-  if (item === undefined) throw new RangeError('there are none');
+  if (item === undefined) throw new RangeError('the list is empty');
   return item;
 }
 
@@ -155,17 +155,17 @@ function outcomeOf(kind: Operation['kind'], status: number | null): Outcome {
   if (status === 202) return 'recorded';
   if (status === 520) return 'unknown';
   if (status === 503) return 'refused';
-  throw new Error(`a ${kind} was answered ${status}`);
+  throw new Error(`unexpected status ${status} for ${kind}`);
 }
 
 interface Told {
-  /** Null: the connection ended before an answer. */
+  /** Null if the connection closed before a response arrived. */
   readonly status: number | null;
   readonly body: string;
   readonly unreachable: readonly string[];
 }
 
-/** One request of a client: a POST with a body, a GET without. */
+/** Sends one request: a POST if there is a body, and a GET otherwise. */
 export function exchange(agent: Agent, url: string, body: string | null): Promise<Told> {
   return new Promise((resolve) => {
     const lost = () => resolve({ status: null, body: '', unreachable: [] });

@@ -1,7 +1,9 @@
 import { describe, InvariantViolation, type Operations } from './operation.ts';
 import { firstDecrease } from './order.ts';
 
-/** `value` never goes down at a node, restart or not (protocol.md, "value"): of two that do not overlap in time. */
+/**
+ * Checks that non-overlapping local reads on one node never go backward, even across restarts (see docs/protocol.md).
+ */
 export function monotone({ operations }: Operations): void {
   const values = operations.filter(({ kind, outcome }) => kind === 'value' && outcome === 'read');
   for (const ofOne of Map.groupBy(values, ({ node, counter }) => `${node} ${counter}`).values()) {

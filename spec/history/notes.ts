@@ -1,6 +1,6 @@
 import type { Operation } from './operation.ts';
 
-/** For tests: an operation of a client of a, from `start` to `end`. The increments are 0o1, 0o10, 0o100 and so on. */
+/** Builds an operation on node `a` for tests. By convention, the increments are 0o1, 0o10, 0o100 and so on. */
 export function told(
   kind: Operation['kind'],
   [start, end]: readonly [number, number],

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../src/paxos/ballot.ts';
 
-/** A client's request to a node, and its answer. Times are in milliseconds of one clock. */
+/** A client's request to a node, and its outcome. All times are milliseconds on the same clock. */
 export interface Operation {
   readonly kind: 'increment' | 'read' | 'value';
   readonly node: NodeId;
@@ -9,8 +9,8 @@ export interface Operation {
   readonly start: number;
   end: number;
   /**
-   * `lost`: the connection ended, or the node crashed, before it told anything. `out of bounds`: it was not counted, since it
-   * would have been too much at `value`.
+   * `lost`: the connection closed or the node crashed before responding. `out of bounds`: the increment was not
+   * applied, because it would have taken `value` past a bound.
    */
   outcome: 'pending' | 'lost' | 'counted' | 'recorded' | 'unknown' | 'refused' | 'out of bounds' | 'read';
   value: bigint;
@@ -19,7 +19,7 @@ export interface Operation {
 
 export type Outcome = Operation['outcome'];
 
-/** The operations of all clients: the view from outside the nodes. */
+/** The history of all clients, which is the view from outside the cluster. */
 export interface Operations {
   readonly operations: readonly Operation[];
 }
@@ -48,7 +48,7 @@ export function begin({
   };
 }
 
-/** An increment and a consistent read tell a value that takes part in the one order of all of them. */
+/** Whether the operation returned a value that must fit into the linearization order. */
 export function isLinearized({ kind, outcome }: Operation): boolean {
   return outcome === 'counted' || outcome === 'out of bounds' || (kind === 'read' && outcome === 'read');
 }

@@ -5,7 +5,9 @@ export interface Decrease {
   readonly later: Operation;
 }
 
-/** The first operation that began after another had ended, and tells less than that; null if there is none. */
+/**
+ * Finds the first operation that returned less than one that finished before it started. Returns null if there is none.
+ */
 export function firstDecrease(operations: readonly Operation[]): Decrease | null {
   const ended = operations.toSorted((a, b) => a.end - b.end);
   let count = 0;

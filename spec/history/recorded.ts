@@ -1,7 +1,7 @@
 import { isWithin } from './digits.ts';
 import { describe, InvariantViolation, type Operation, type Operations } from './operation.ts';
 
-/** A consistent read that reaches a node includes all that it has answered 202 (protocol.md, "consistent_value" 4). */
+/** Checks that a consistent read includes every earlier 202 of each node that it reached (see docs/protocol.md). */
 export function recorded({ operations }: Operations): void {
   for (const ofOne of Map.groupBy(operations, ({ counter }) => counter).values()) {
     const promised = ofOne

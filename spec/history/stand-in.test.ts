@@ -6,15 +6,15 @@ import { examine } from './verdict.ts';
 const CAUGHT: Readonly<Record<Exclude<Flaw, 'none'>, RegExp>> = {
   'loses a 200': /is lost|do not follow|go back in time/,
   'loses a 202': /recorded, is lost/,
-  doubles: /counts an increment twice/,
-  'counts what it refused': /refused, is counted/,
-  'reads stale': /go back in time/,
-  'reads stale elsewhere': /consistent_value of stock-\d is \d+ and \d+/,
-  'reads without what it recorded': /misses increment .* recorded/,
-  'answers an old result': /miss themselves/,
-  'lets value go down': /goes down after/,
-  'lets value disagree': /value of stock-\d at 127.0.0.1:\d+ is not \d+ within/,
-  'counts what no client asked for': /no client asked/,
+  'applies an increment twice': /counts an increment twice/,
+  'applies a rejected increment': /refused, is counted/,
+  'serves stale reads': /go back in time/,
+  'serves stale reads on one node': /consistent_value of stock-\d is \d+ and \d+/,
+  'omits its own 202s from reads': /misses increment .* recorded/,
+  'returns an old result': /miss themselves/,
+  'lets local reads go backward': /goes down after/,
+  'lets local reads diverge': /value of stock-\d at 127.0.0.1:\d+ is not \d+ within/,
+  'invents an increment': /no client sent/,
 };
 
 async function judge(flaw: Flaw, seed: number): Promise<readonly string[]> {
@@ -33,12 +33,12 @@ async function judge(flaw: Flaw, seed: number): Promise<readonly string[]> {
   }
 }
 
-test('a service that is right passes, whatever it refuses and records', async (t) => {
+test('a correct service passes, even if it returns 202 and 503', async (t) => {
   t.deepEqual(await judge('none', 1), []);
 });
 
 for (const [flaw, message] of Object.entries(CAUGHT)) {
-  test(`a service that ${flaw} is caught`, async (t) => {
+  test(`the checkers detect a service that ${flaw}`, async (t) => {
     const violations = await judge(flaw as Flaw, 1);
     t.true(
       violations.some((violation) => message.test(violation)),

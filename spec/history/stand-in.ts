@@ -3,33 +3,35 @@ import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { text } from 'node:stream/consumers';
 import type { Target } from './load.ts';
 
-/** How a stand-in cheats its clients, in one of so many answers. */
+/** The bug that the fake service has. Most are triggered only on some requests. */
 export type Flaw =
   | 'none'
   | 'loses a 200'
   | 'loses a 202'
-  | 'doubles'
-  | 'counts what it refused'
-  | 'reads stale'
-  | 'reads stale elsewhere'
-  | 'reads without what it recorded'
-  | 'answers an old result'
-  | 'lets value go down'
-  | 'lets value disagree'
-  | 'counts what no client asked for';
+  | 'applies an increment twice'
+  | 'applies a rejected increment'
+  | 'serves stale reads'
+  | 'serves stale reads on one node'
+  | 'omits its own 202s from reads'
+  | 'returns an old result'
+  | 'lets local reads go backward'
+  | 'lets local reads diverge'
+  | 'invents an increment';
 
 const INCREMENTS_ONE_IN = 40;
 const READS_ONE_IN = 3;
-const READ_FLAWS: readonly Flaw[] = ['reads stale', 'lets value go down'];
-/** A stand-in answers most increments 200, and some 202 or 503, as a service under faults would. */
+const READ_FLAWS: readonly Flaw[] = ['serves stale reads', 'lets local reads go backward'];
+/** Most increments get a 200, and some a 202 or 503, as they would from a real cluster under faults. */
 const RECORDED_ONE_IN = 5;
 const REFUSED_ONE_IN = 7;
 
-/** A fake service with several ports and one state. It is correct but for its flaw, and so tests the checkers. */
+/**
+ * A fake cluster with several ports and one shared state. It is correct except for its flaw, which tests the checkers.
+ */
 export class StandIn {
   readonly #flaw: Flaw;
   readonly #servers: readonly Server[];
-  /** Per counter: every total that it ever had. */
+  /** Every total that each counter has ever had. */
   readonly #totals = new Map<string, bigint[]>();
   readonly #recorded: { readonly counter: string; readonly amount: bigint }[] = [];
   #nodes: readonly string[] = [];
@@ -57,7 +59,7 @@ export class StandIn {
     return this.#nodes.map((node) => ({ node, url: `http://${node}` }));
   }
 
-  /** All that was recorded is counted now, and nothing is recorded any more. */
+  /** Applies all increments that got a 202, and stops returning 202. */
   heal(): void {
     this.#healed = true;
     for (const [index, { counter, amount }] of this.#recorded.entries()) {
@@ -84,8 +86,10 @@ export class StandIn {
     const isElsewhere = index === this.#servers.length - 1;
     const isOld =
       what === 'consistent_value'
-        ? this.#cheats('reads stale') || (isElsewhere && this.#flaw === 'reads stale elsewhere')
-        : this.#cheats('lets value go down') || (isElsewhere && this.#flaw === 'lets value disagree');
+        ? this.#cheats('serves stale reads') ||
+          (isElsewhere && this.#flaw === 'serves stale reads on one node')
+        : this.#cheats('lets local reads go backward') ||
+          (isElsewhere && this.#flaw === 'lets local reads diverge');
     return { status: 200, body: String(totals.at(isOld ? -5 : -1) ?? 0n) };
   }
 
@@ -95,15 +99,15 @@ export class StandIn {
       return { status: 202, body: '' };
     }
     if (this.#requests % REFUSED_ONE_IN === 0) {
-      if (this.#flaw === 'counts what it refused') this.#add(counter, amount);
+      if (this.#flaw === 'applies a rejected increment') this.#add(counter, amount);
       return { status: 503, body: '' };
     }
     const before = this.#totals.get(counter)?.at(-1) ?? 0n;
     if (this.#cheats('loses a 200')) return { status: 200, body: String(before + amount) };
     this.#add(counter, amount);
-    if (this.#cheats('doubles')) this.#add(counter, amount);
-    if (this.#flaw === 'counts what no client asked for' && before === 0n) this.#add(counter, 8n ** 1_200n);
-    if (this.#cheats('answers an old result')) return { status: 200, body: String(before) };
+    if (this.#cheats('applies an increment twice')) this.#add(counter, amount);
+    if (this.#flaw === 'invents an increment' && before === 0n) this.#add(counter, 8n ** 1_200n);
+    if (this.#cheats('returns an old result')) return { status: 200, body: String(before) };
     return { status: 200, body: String(this.#totals.get(counter)?.at(-1)) };
   }
 
@@ -113,9 +117,9 @@ export class StandIn {
     totals.push((totals.at(-1) ?? 0n) + amount);
   }
 
-  /** Its reads leave out increments that are only recorded, and say so. */
+  /** Reads omit increments that got a 202, so they report all nodes as unreachable. */
   #unheard(): Record<string, string> {
-    const isSilent = this.#healed || this.#flaw === 'reads without what it recorded';
+    const isSilent = this.#healed || this.#flaw === 'omits its own 202s from reads';
     return isSilent ? {} : { 'counter-unreachable': this.#nodes.join(', ') };
   }
 

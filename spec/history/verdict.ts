@@ -8,21 +8,24 @@ import { InvariantViolation, type Operations } from './operation.ts';
 import { recorded } from './recorded.ts';
 
 export interface Verdict {
-  /** Empty if all is right. One line each, naming the operations. */
+  /** One line per violation, naming the operations involved. */
   readonly violations: readonly string[];
-  /** How often which kind of operation ended how: `increment counted`. */
+  /** Counts by kind and outcome, with keys such as `increment counted`. */
   readonly tally: ReadonlyMap<string, number>;
-  /** Milliseconds after which `value` was last seen to say anything else than `consistent_value`; 0: never. */
+  /** Milliseconds until local reads last disagreed with consistent reads, or 0 if they never did. */
   readonly agreedWithin: number;
 }
 
-/** Milliseconds in which `value` has to agree everywhere. */
+/** Milliseconds within which local reads must converge on all nodes. */
 const AGREES_WITHIN_MS = 1_000;
 const POLL_MS = 20;
-/** Connections to one node, which the node and a client survive at once. */
+/** The maximum number of concurrent connections to one node. */
 const SOCKETS = 16;
 
-/** After all faults have stopped: nothing is lost, nothing doubled, all agree, and no answer contradicts another. */
+/**
+ * Call this after all faults have healed. Checks that nothing was lost or duplicated, that all nodes agree, and that no
+ * two responses contradict each other.
+ */
 export async function examine(targets: readonly Target[], { operations }: Operations): Promise<Verdict> {
   const violations: string[] = [];
   const counters = [...new Set(operations.map(({ counter }) => counter))];
@@ -45,7 +48,7 @@ export async function examine(targets: readonly Target[], { operations }: Operat
     totals.set(counter, BigInt([...values][0] ?? '0'));
   }
 
-  /** The node at which `value` says something else; null if there is none. */
+  /** Describes a node whose local read differs from `total`, or returns null if all agree. */
   async function dissenter(counter: string, total: bigint): Promise<string | null> {
     const told = await Promise.all(targets.map((target) => ask(target, counter, 'value')));
     const index = told.findIndex(({ status, body }) => status !== 200 || BigInt(body) !== total);

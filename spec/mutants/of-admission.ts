@@ -16,7 +16,7 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
     file: 'membership/admission.ts',
     from: 'id !== present?.self) moved(hello);',
     to: 'false) moved(hello);',
-    test: ['cluster/moves.test.ts', 'a node that comes back with another address'],
+    test: ['cluster/moves.test.ts', 'a node that restarts with a new address'],
   },
   {
     name: 'admission: a second process of a node is heard without asking the peers',
@@ -37,7 +37,7 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
     file: 'cluster/instance.ts',
     from: 'if (since <= changes)',
     to: 'if (true)',
-    test: ['cluster/admission.test.ts', 'an old copy is refused although it was started more often'],
+    test: ['cluster/admission.test.ts', 'an old copy is rejected even if it was started more often'],
   },
   {
     name: 'admission: a refused node takes part',
@@ -65,7 +65,7 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
     file: 'cluster/configuration.ts',
     from: 'store === undefined || others.length > 0',
     to: 'store === undefined',
-    test: ['cluster/configuration.test.ts', 'of two stores at one address'],
+    test: ['cluster/configuration.test.ts', 'if two stores claim one address'],
   },
   {
     name: 'admission: a store with votes is a newcomer',
@@ -79,7 +79,7 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
     file: 'membership/bootstrap.ts',
     from: 'if (foreign !== null) return',
     to: 'if (false) return',
-    test: ['cluster/admission.test.ts', 'the list of a change that is posted to the new node'],
+    test: ['cluster/admission.test.ts', 'posting the enlarged configuration to the joining node'],
   },
 ];
 

@@ -2,13 +2,13 @@ import type { Instance } from '../instance.ts';
 import type { Stage } from '../stage.ts';
 import { HOT, type Scenario } from './scenario.ts';
 
-/** Milliseconds without a 200 that the others may have when the leader is killed; when it is stopped. */
+/** The longest acceptable time without a 200 after the leader is killed, and after it is paused, in milliseconds. */
 const KILLED_MS = 500;
 const STOPPED_MS = 1_500;
 
 const killOne: Scenario = {
   name: 'kill-one',
-  goal: 'The leader of the one hot counter is killed with kill -9 and restarted, then the next. The others notice it by the reset, and go on within a moment.',
+  goal: 'The leader of a single hot counter is killed with kill -9 and restarted, for three nodes in turn. The others see the connection reset and fail over quickly.',
   nodes: 5,
   load: { counters: [HOT] },
   prepare: (stage) => stage.hold(stage.node(1), HOT),
@@ -27,7 +27,7 @@ const killOne: Scenario = {
 
 const killMinority: Scenario = {
   name: 'kill-minority',
-  goal: 'As many instances as are no majority are killed at once, then restarted, then others. The majority goes on.',
+  goal: 'The largest possible minority is killed at once and restarted, then a different one. The majority stays available.',
   nodes: 5,
   async run(stage) {
     const { nodes, majority } = stage;
@@ -47,7 +47,7 @@ const killMinority: Scenario = {
 
 const killAll: Scenario = {
   name: 'kill-all',
-  goal: 'All instances are killed at once under load, and restarted without a config, twice. Whatever was acknowledged is there.',
+  goal: 'All instances are killed at once under load and restarted without a new config, twice. No acknowledged write is lost.',
   nodes: 5,
   async run(stage) {
     stage.phase('calm');
@@ -62,7 +62,7 @@ const killAll: Scenario = {
 
 const pause: Scenario = {
   name: 'pause',
-  goal: 'The leader of the hot counter is stopped with SIGSTOP for 10 seconds: its connections stay open, but nothing answers. The others go on; when it continues it knows of nothing, and must not harm.',
+  goal: 'The leader of the hot counter is paused with SIGSTOP for 10 seconds, so its connections stay open but silent. The others fail over, and the stale leader does no harm when it resumes.',
   nodes: 5,
   prepare: (stage) => stage.hold(stage.node(1), HOT),
   async run(stage) {
@@ -81,7 +81,7 @@ const pause: Scenario = {
 
 const rolling: Scenario = {
   name: 'rolling',
-  goal: 'One instance after the other is stopped in order (SIGTERM) and started again, as in an upgrade. The others hardly notice.',
+  goal: 'Each instance in turn is shut down with SIGTERM and restarted, as in a rolling upgrade. The others are barely affected.',
   nodes: 5,
   async run(stage) {
     stage.phase('calm');
@@ -100,21 +100,21 @@ const rolling: Scenario = {
 
 const lateConfig: Scenario = {
   name: 'late-config',
-  goal: 'One instance is down while all others get their config, and comes when they have long been at work; nobody ever posts it a config. It learns it from the others, and serves. Then a majority of the others is killed for good, so that it is needed.',
+  goal: 'One instance is down while the others are configured, and starts much later without ever receiving a config. It learns the config from its peers. Then enough of them are killed that the majority depends on it.',
   nodes: 5,
   late: 1,
   async run(stage) {
     const { nodes, majority } = stage;
     const late = stage.node(nodes.length);
-    stage.phase('without it', { others: stage.others(late) });
+    stage.phase('one missing', { others: stage.others(late) });
     await stage.during(3);
     await late.start();
     await stage.recover();
     await stage.during(2);
     const victims = nodes.slice(0, nodes.length - majority);
-    await kill(stage, 'it is needed', victims);
+    await kill(stage, 'late node needed', victims);
     await stage.during(3);
-    stage.demandCounted('it is needed', 'others', KILLED_MS);
+    stage.demandCounted('late node needed', 'others', KILLED_MS);
     await restart(stage, victims);
   },
 };

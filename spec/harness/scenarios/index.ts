@@ -18,5 +18,5 @@ export const scenarios: readonly Scenario[] = [
 export function scenarioNamed(name: string): Scenario {
   const found = scenarios.find((scenario) => scenario.name === name);
   if (found !== undefined) return found;
-  throw new Error(`there is no scenario ${name}; there are ${scenarios.map((one) => one.name).join(', ')}`);
+  throw new Error(`unknown scenario ${name}; expected one of ${scenarios.map((one) => one.name).join(', ')}`);
 }

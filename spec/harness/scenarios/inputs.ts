@@ -4,7 +4,7 @@ import type { Scenario } from './scenario.ts';
 
 const bigNumbers: Scenario = {
   name: 'big-numbers',
-  goal: 'Amounts around and far beyond 2^64, by several instances, through a kill -9 of the leader: the total is exact to the last digit. Leading zeros and 0 itself are numbers too.',
+  goal: 'Amounts around and far beyond 2^64 are sent to several instances, with a kill -9 of the leader in between. The total stays exact. Zero and leading zeros are valid too.',
   nodes: 5,
   async run(stage) {
     stage.phase('calm');
@@ -27,11 +27,11 @@ const bigNumbers: Scenario = {
         await stage.node(1).serves();
       }
       const node = stage.node(1 + (index % stage.nodes.length));
-      const told = await node.ask('/counter/big', index % 2 === 0 ? `${amount}` : `000${amount}`);
+      const response = await node.ask('/counter/big', index % 2 === 0 ? `${amount}` : `000${amount}`);
       total += amount;
       expect(
-        told.status === 200 && BigInt(told.body) === total,
-        `${amount} at ${node.node}: ${told.status}, ${told.body}`,
+        response.status === 200 && BigInt(response.body) === total,
+        `${amount} at ${node.node}: ${response.status}, ${response.body}`,
       );
     }
     for (const node of stage.nodes) await isTotal(node, 'big', total);
@@ -83,7 +83,7 @@ const BAD_PATHS = [
 
 const badInput: Scenario = {
   name: 'bad-input',
-  goal: 'While clients go on, every instance gets what it cannot understand on every route: bodies, names, methods, configs. All of it is refused with a 4xx, nothing changes, nobody else notices.',
+  goal: 'Under load, every instance receives invalid bodies, names, methods and configs. All are rejected with a 4xx, nothing changes, and other clients are unaffected.',
   nodes: 3,
   async run(stage) {
     stage.phase('calm');
@@ -112,7 +112,7 @@ async function isRefused(node: Instance, path: string, body: string | null): Pro
   const { status } = await node.ask(path, body);
   const isFine = status === null || (status >= 400 && status < 500);
   const shown = body === null ? '' : ` ${JSON.stringify(body.slice(0, 50))}`;
-  expect(isFine, `${node.node} answers ${status} to ${path.slice(0, 50)}${shown}`);
+  expect(isFine, `${node.node} returned ${status} for ${path.slice(0, 50)}${shown}`);
 }
 
 async function isTotal(node: Instance, counter: string, total: bigint): Promise<void> {

@@ -4,18 +4,18 @@ import type { Instance } from '../instance.ts';
 import type { Stage } from '../stage.ts';
 import type { Scenario } from './scenario.ts';
 
-/** Milliseconds without an answer that the clients of a node may have while the nodes change. */
+/** The longest acceptable time without a response during a membership change, in milliseconds. */
 const GAP_MS = 600;
-/** The same while a node is down, or has just been started. */
+/** The same limit while a node is down or has just started. */
 const GAP_AFTER_FAULT_MS = 1_000;
-/** Milliseconds for POST /config during a fault. The driver waits one second for a listed node that is cut off. */
+/** The limit for POST /config during a fault. The coordinator waits one second for an unreachable member. */
 const ANSWERED_MS = 2_000;
 
 const LOAD = {
   clients: 64,
   counters: Array.from({ length: 100 }, (_, i) => `stock-${i}`),
   pace: 100,
-  // A read waits while its node is cut off. Clients that only write go on there.
+  // Consistent reads block while a node is partitioned, so some clients only write.
   mixes: [
     { reads: 0, values: 0.1 },
     { reads: 0.4, values: 0.1 },
@@ -23,8 +23,8 @@ const LOAD = {
 };
 
 /**
- * Asks `driver` to make these the nodes. Clients of each node that stays must be answered throughout, and afterwards
- * those of all nodes. `fault` comes first, and counts for the gaps.
+ * Asks `coordinator` to change the membership to `members`. Every node that stays must serve its clients throughout,
+ * and all members must afterward. `fault` runs first, and counts toward the gaps.
  */
 async function change(
   stage: Stage,
@@ -54,7 +54,7 @@ async function change(
   for (const node of members) if (node.isRunning) stage.demandServed(after, `${node.id}`, limit);
 }
 
-/** The clients of each node by themselves. */
+/** Makes each node its own side, so that availability is measured per node. */
 function sidesOf(nodes: readonly Instance[]): Record<string, Instance[]> {
   return Object.fromEntries(nodes.map((node) => [`${node.id}`, [node]]));
 }
@@ -66,18 +66,18 @@ async function accepted(
 ): Promise<void> {
   const keepsMajority = 2 * before.filter((node) => members.includes(node)).length > before.length;
   const { status, body } = await post(driver, members, keepsMajority ? null : await epochAt(driver));
-  expect(status === 200, `${driver.node} answers ${status} to a change of the nodes: ${body}`);
+  expect(status === 200, `${driver.node} returned ${status} for a membership change: ${body}`);
 }
 
 function post(driver: Instance, members: readonly Instance[], epoch: number | null = null) {
   return driver.ask('/config', JSON.stringify({ actors: members.map(({ node }) => node), epoch }));
 }
 
-/** Removed nodes end by themselves. */
+/** Waits for removed nodes to exit on their own. */
 async function leave(...removed: readonly Instance[]): Promise<void> {
   for (const node of removed) {
     const code = await node.ended();
-    expect(code === 0, `${node.node} was removed, and ended with exit code ${code}`);
+    expect(code === 0, `${node.node} was removed, but exited with code ${code}`);
   }
 }
 
@@ -93,7 +93,7 @@ async function loseDisk(stage: Stage, node: Instance): Promise<void> {
 
 const grow: Scenario = {
   name: 'grow-and-shrink',
-  goal: 'One node becomes three, then five, then three of them, then three others, all at once. Clients hardly notice; removed nodes end by themselves.',
+  goal: 'The cluster grows from one node to three and then five, shrinks to three, and finally replaces all three at once. Clients are barely affected, and removed nodes exit on their own.',
   nodes: 8,
   spare: 7,
   load: LOAD,
@@ -113,7 +113,7 @@ const grow: Scenario = {
 
 const replace: Scenario = {
   name: 'lost-disks',
-  goal: 'A node is killed and its disk is gone. It is replaced at its own address; then another one is, by another machine.',
+  goal: 'A node is killed, loses its disk, and is replaced at the same address. Then another is replaced by a new machine.',
   nodes: 4,
   spare: 1,
   load: LOAD,
@@ -134,7 +134,7 @@ type Four = [Instance, Instance, Instance, Instance];
 
 const away: Scenario = {
   name: 'removed-while-away',
-  goal: 'Two of five nodes are cut off and go on recording. The others remove one of them meanwhile. After heal its 202s are counted once, and it ends by itself; the other one belongs to the cluster again.',
+  goal: 'Two of five nodes are partitioned and keep returning 202. Meanwhile, the majority removes one of them. After the partition heals, its 202s are applied once and it exits, while the other node rejoins.',
   nodes: 6,
   spare: 1,
   load: LOAD,
@@ -147,7 +147,7 @@ const away: Scenario = {
     await stage.during(2);
     await change(
       stage,
-      'changed in a cut',
+      'changed while partitioned',
       second,
       [first, second, third, fourth, sixth],
       GAP_AFTER_FAULT_MS,
@@ -155,14 +155,14 @@ const away: Scenario = {
     await stage.heal();
     await leave(fifth);
     const { status, body } = await post(first, [...stage.members, fifth]);
-    expect(status === 503, `a removed node is listed again, and the answer is ${status}: ${body}`);
+    expect(status === 503, `adding a removed node again returned ${status}: ${body}`);
     await stage.recover();
   },
 };
 
 const twoChanges: Scenario = {
   name: 'two-changes',
-  goal: 'Two nodes are asked for different changes at the same time. One of them is made, and the other one is refused, or made after it.',
+  goal: 'Two nodes receive different membership changes at the same time. One succeeds, and the other is either rejected or applied after it.',
   nodes: 5,
   spare: 2,
   load: LOAD,
@@ -177,8 +177,8 @@ const twoChanges: Scenario = {
     ] as const;
     const answers = await Promise.all([post(first, lists[0]), post(second, lists[1])]);
     const statuses = answers.map(({ status }) => status);
-    const told = answers.map(({ status, body }) => `${status} ${body}`).join('; ');
-    expect(statuses.includes(200) && statuses.every((one) => one === 200 || one === 409), told);
+    const summary = answers.map(({ status, body }) => `${status} ${body}`).join('; ');
+    expect(statuses.includes(200) && statuses.every((one) => one === 200 || one === 409), summary);
     const { body } = await first.ask('/config');
     const { actors } = JSON.parse(body) as { readonly actors: readonly string[] };
     const won = lists.find((list) => list.every(({ node }) => actors.includes(node)));
@@ -192,7 +192,7 @@ const twoChanges: Scenario = {
 
 const move: Scenario = {
   name: 'move',
-  goal: 'A node stops, and its disk is started at another address. The others find it there without a change of the nodes.',
+  goal: 'A node is stopped, and its data is started at another address. The others find it there without a membership change.',
   nodes: 4,
   spare: 1,
   load: LOAD,
@@ -210,7 +210,7 @@ const move: Scenario = {
     await stage.during(3);
     for (const { id } of [first, second]) stage.demandCounted('moving', `${id}`, GAP_MS);
     for (const { id } of stage.members) stage.demandCounted('moved', `${id}`, GAP_MS);
-    expect((await epochAt(first)) === 1, 'a move has changed the epoch');
+    expect((await epochAt(first)) === 1, 'moving a node changed the epoch');
     await stage.recover();
   },
 };
@@ -219,11 +219,14 @@ async function epochAt(node: Instance): Promise<number> {
   return (JSON.parse((await node.ask('/config')).body) as { readonly epoch: number }).epoch;
 }
 
-const STEPS = ['ask', 'decide', 'close', 'carry over'] as const;
-/** Milliseconds in which a driver gets to the step where it is held. */
+const STEPS = ['probe', 'decide', 'close', 'transfer'] as const;
+/** Milliseconds that the coordinator needs to reach the stage at which it is blocked. */
 const HELD_AFTER_MS = 100;
 
-/** Asks the first node for a change, and kills it in that step. The last two steps are short, and may be over by then. */
+/**
+ * Requests a change from the first node and kills it at the given stage. The last two stages are short, and may be over
+ * by then.
+ */
 async function killDriver(
   stage: Stage,
   step: (typeof STEPS)[number],
@@ -231,14 +234,14 @@ async function killDriver(
 ): Promise<void> {
   const [first, second, , fourth] = stage.nodes as Four;
   const epoch = await epochAt(first);
-  // The newcomer does not answer, or the promises do not arrive.
-  if (step === 'ask') fourth.pause();
+  // Block the stage: either the joining node does not respond, or the promises do not arrive.
+  if (step === 'probe') fourth.pause();
   if (step === 'decide') await stage.cut(stage.others(first), [first], 'drop');
   let isAnswered = false;
   const asked = post(first, members).then(() => {
     isAnswered = true;
   });
-  if (step === 'ask' || step === 'decide') await pause(HELD_AFTER_MS);
+  if (step === 'probe' || step === 'decide') await pause(HELD_AFTER_MS);
   else while (!isAnswered && (await epochAt(step === 'close' ? first : second)) === epoch) await pause(1);
   await first.end('SIGKILL');
   fourth.resume();
@@ -248,7 +251,7 @@ async function killDriver(
 
 const driver: Scenario = {
   name: 'kill-driver',
-  goal: 'The node that drives a change is killed while it asks, decides, closes and carries over. Another one is asked for the same, and the change is made once.',
+  goal: 'The coordinator of a membership change is killed at each stage: probe, decide, close and transfer. The same change is then requested from another node, and is applied exactly once.',
   nodes: 4,
   spare: 1,
   load: LOAD,

@@ -3,11 +3,11 @@ import type { Cut } from '../network.ts';
 import type { Stage } from '../stage.ts';
 import { HOT, type Scenario } from './scenario.ts';
 
-/** Milliseconds without a 200 that the majority side may have when the leader is cut off. */
+/** The longest acceptable time without a 200 on the majority side after the leader is partitioned, in milliseconds. */
 const FAILOVER_MS = 1_500;
-/** The same if resets reveal the cut, at the next beat at the latest. */
+/** The same limit if TCP resets reveal the partition, which happens by the next heartbeat. */
 const RESET_FAILOVER_MS = 500;
-/** Milliseconds after which an instance that knows that it has no majority answers 202. */
+/** The latency limit for a 202 from an instance that knows it has no majority, in milliseconds. */
 const RECORDED_MS = 100;
 
 function sidesOf({ nodes, majority }: Stage): { majority: Instance[]; minority: Instance[] } {
@@ -16,7 +16,7 @@ function sidesOf({ nodes, majority }: Stage): { majority: Instance[]; minority: 
 
 const majorityMinority: Scenario = {
   name: 'majority-minority',
-  goal: 'A cut leaves a majority on one side; both sides go on writing. The majority counts, with a short gap; the minority records, and after heal each of its 202s is counted once.',
+  goal: 'A partition leaves a majority on one side, and clients keep writing to both. The majority returns 200 after a short gap. The minority returns 202, and each of those writes is applied exactly once after the partition heals.',
   nodes: 5,
   async run(stage) {
     const sides = sidesOf(stage);
@@ -37,7 +37,7 @@ const majorityMinority: Scenario = {
 
 const halves: Scenario = {
   name: 'halves',
-  goal: 'An even cluster falls into two halves, neither of which is a majority. Both record and answer 202, none counts; consistent reads are refused; after heal all of it is counted once.',
+  goal: 'An even-sized cluster splits in half, so neither side has a majority. Both return 202 for writes and reject consistent reads. After the partition heals, every write is applied exactly once.',
   nodes: 4,
   async run(stage) {
     const half = Math.ceil(stage.nodes.length / 2);
@@ -58,7 +58,7 @@ const halves: Scenario = {
 
 const oneWay: Scenario = {
   name: 'one-way',
-  goal: 'The leader of the hot counter is heard by nobody, but hears all; then it hears nobody, but is heard. The others go on without it, and it never counts what the others do not know.',
+  goal: 'The leader of the hot counter can receive but not send, and then send but not receive. The others fail over, and the old leader never commits anything on its own.',
   nodes: 5,
   prepare: (stage) => stage.hold(stage.node(1), HOT),
   async run(stage) {
@@ -68,15 +68,15 @@ const oneWay: Scenario = {
     stage.phase('calm');
     await stage.during(2);
     await stage.cut([leader], others);
-    stage.phase('unheard', sides);
+    stage.phase('cannot send', sides);
     await stage.during(4);
     await stage.heal();
     await stage.during(2);
     await stage.cut(others, [leader]);
-    stage.phase('deaf', sides);
+    stage.phase('cannot receive', sides);
     await stage.during(4);
-    stage.demandCounted('unheard', 'others', FAILOVER_MS);
-    stage.demandCounted('deaf', 'others', FAILOVER_MS);
+    stage.demandCounted('cannot send', 'others', FAILOVER_MS);
+    stage.demandCounted('cannot receive', 'others', FAILOVER_MS);
     await stage.heal();
     await stage.during(1);
   },
@@ -84,7 +84,7 @@ const oneWay: Scenario = {
 
 const ring: Scenario = {
   name: 'ring',
-  goal: 'A can talk to B and B to C, but not A to C: each instance reaches only its neighbours. With 3 or 5 instances everybody still hears a majority, so everybody goes on counting, though those who see each other are never the same.',
+  goal: 'Each instance can reach only its two neighbors. With 3 or 5 instances, each still reaches a majority and keeps returning 200, even though no two of them reach the same one.',
   nodes: 5,
   async run(stage) {
     const { nodes } = stage;
@@ -93,8 +93,8 @@ const ring: Scenario = {
     const isNeighbour = (a: number, b: number) =>
       Math.abs(a - b) === 1 || (nodes.length > 3 && Math.abs(a - b) === nodes.length - 1);
     for (const [a, node] of nodes.entries()) {
-      const strangers = nodes.filter((_, b) => a !== b && !isNeighbour(a, b));
-      await stage.cut([node], strangers);
+      const unreachable = nodes.filter((_, b) => a !== b && !isNeighbour(a, b));
+      await stage.cut([node], unreachable);
     }
     stage.phase('ring');
     await stage.during(6);
@@ -107,7 +107,7 @@ const ring: Scenario = {
 function isolateLeader(how: Cut): Scenario {
   return {
     name: how === 'drop' ? 'isolate-leader' : 'isolate-leader-reset',
-    goal: `The leader of the one hot counter is cut off from all others, ${how === 'drop' ? 'silently: packets vanish' : 'with resets: packets are refused'}. The others elect another within a moment, again and again, whoever it is.`,
+    goal: `The leader of a single hot counter is isolated by ${how === 'drop' ? 'silently dropping packets' : 'rejecting packets with TCP resets'}, for three nodes in turn. The others fail over quickly each time.`,
     nodes: 5,
     load: { counters: [HOT] },
     prepare: (stage) => stage.hold(stage.node(1), HOT),
@@ -129,7 +129,7 @@ function isolateLeader(how: Cut): Scenario {
 
 const flapping: Scenario = {
   name: 'flapping',
-  goal: 'Links between random pairs break and mend every few hundred milliseconds, some one way only, some with resets. Nothing is lost or doubled, and when it ends the cluster is at once as before.',
+  goal: 'Links between random pairs fail and recover every few hundred milliseconds, some in one direction only and some with resets. No write is lost or duplicated, and the cluster recovers as soon as the faults stop.',
   nodes: 5,
   async run(stage) {
     const { random, nodes, site } = stage;
@@ -151,7 +151,7 @@ const flapping: Scenario = {
 
 const blackout: Scenario = {
   name: 'blackout',
-  goal: 'No instance can reach any other. Each records alone and answers 202; after heal all of it is counted once, and all agree.',
+  goal: 'No instance can reach any other, so each returns 202. After the network heals, every write is applied exactly once and all instances agree.',
   nodes: 5,
   async run(stage) {
     stage.phase('calm');
@@ -169,7 +169,7 @@ const blackout: Scenario = {
 
 const unplug: Scenario = {
   name: 'unplug',
-  goal: 'The network interface of an instance goes down, and comes up again: no packet of any kind, and its addresses are gone from the list of interfaces meanwhile. It is killed and restarted while it is down, too.',
+  goal: "An instance's network interface goes down and comes back up, so it has no traffic and no addresses in between. A second instance is also killed and restarted while its interface is down.",
   nodes: 5,
   async run(stage) {
     const { site } = stage;
@@ -196,7 +196,7 @@ const unplug: Scenario = {
 
 const restartInside: Scenario = {
   name: 'restart-inside',
-  goal: 'While a minority is cut off, its instances record and are killed and restarted; so is one of the majority. Records survive it; the majority goes on; after heal all is counted once.',
+  goal: "During a partition, the minority's instances return 202 and are then killed and restarted, as is one of the majority. The majority stays available, and every write is applied exactly once after the partition heals.",
   nodes: 5,
   async run(stage) {
     const sides = sidesOf(stage);

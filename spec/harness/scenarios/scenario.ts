@@ -3,19 +3,19 @@ import type { Stage } from '../stage.ts';
 
 export interface Scenario {
   readonly name: string;
-  /** The purpose of the scenario, and its method. */
+  /** What the scenario does, and what it expects. */
   readonly goal: string;
   readonly nodes: number;
-  /** Deviations from the usual load. */
+  /** Overrides for the default load. */
   readonly load?: Partial<LoadOptions>;
-  /** This many instances, the last ones, are at first neither started nor configured. */
+  /** How many instances, counted from the end, are initially neither started nor configured. */
   readonly late?: number;
-  /** This many instances, the last ones, are started but join the cluster only by a change. */
+  /** How many instances, counted from the end, are started but join only through a membership change. */
   readonly spare?: number;
-  /** Runs before the clients begin. */
+  /** Runs before the load starts. */
   prepare?(stage: Stage): Promise<void>;
   run(stage: Stage): Promise<void>;
 }
 
-/** The counter that is written most, or alone. */
+/** The counter that gets most or all of the writes. */
 export const HOT = 'hot';

@@ -3,7 +3,7 @@ import type { Scenario } from './scenario.ts';
 
 const smoke: Scenario = {
   name: 'smoke',
-  goal: 'No faults: everything is counted, nobody waits long, all agree.',
+  goal: 'No faults: every write is applied, latency stays low, and all instances agree.',
   nodes: 5,
   async run(stage) {
     stage.phase('calm');
@@ -14,7 +14,7 @@ const smoke: Scenario = {
 
 const twentyOne: Scenario = {
   name: 'twenty-one',
-  goal: '21 instances on one machine fall apart into 11 and 10; after heal they converge. Then 10 of them are killed at once.',
+  goal: '21 instances on one machine are partitioned into 11 and 10, and converge after the partition heals. Then 10 of them are killed at once.',
   nodes: 21,
   load: { pace: 1_000 },
   async run(stage) {
@@ -37,12 +37,12 @@ const twentyOne: Scenario = {
 };
 
 const MANY = Array.from({ length: 10_000 }, (_, i) => `counter-${i}`);
-/** Clients that write each of them once, at first. */
+/** The number of clients that create the counters. */
 const WRITERS = 64;
 
 const tenThousand: Scenario = {
   name: 'ten-thousand',
-  goal: '10,000 counters are written once each, then at random through a cut and a kill -9 of all; every one of them is exact at every instance.',
+  goal: '10,000 counters are created, then written at random through a partition and a kill -9 of all instances. Every counter ends up exact on every instance.',
   nodes: 5,
   load: { counters: MANY },
   async prepare(stage) {
@@ -73,7 +73,7 @@ const tenThousand: Scenario = {
 
 const soak: Scenario = {
   name: 'soak',
-  goal: 'Random faults one after the other, for as long as one wishes (--scale 10 makes it ten times as long), while memory, file descriptors and disk are watched.',
+  goal: 'Random faults follow one another while memory, file descriptors and disk usage are sampled. Use --scale 10 to run ten times as long.',
   nodes: 5,
   async run(stage) {
     stage.phase('soak');

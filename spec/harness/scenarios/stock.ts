@@ -6,7 +6,7 @@ const CLIENTS = 64;
 
 const stock: Scenario = {
   name: 'stock',
-  goal: 'Clients buy from a stock with a lower bound, and repeat each request with its key after 200 ms, while instances are killed, cut off and paused. Exactly the stock is sold.',
+  goal: 'Clients buy from a stock with a lower bound, retrying with an idempotency key after 200 ms, while instances are killed, partitioned and paused. The stock sells out without overselling.',
   nodes: 5,
   load: { clients: 10 },
   async run(stage) {
@@ -15,7 +15,7 @@ const stock: Scenario = {
       STOCK,
     );
     const bought = buyers.run(CLIENTS);
-    // Awaited below, also if one of the faults fails first.
+    // Awaited below. This avoids an unhandled rejection if injecting a fault fails first.
     bought.catch(() => {});
     const faults = ['kill', 'part', 'pause', 'part', 'kill', 'pause'] as const;
     for (const [at, fault] of faults.entries()) {
