@@ -4,9 +4,9 @@ import { integer, named, number } from '../spec/command-line.ts';
 import { explain } from '../src/observe/explain.ts';
 import type { Bench, Settings } from './benches/bench.ts';
 import { benches } from './benches/index.ts';
-import { endEarly, stopAll, temporary } from './during.ts';
-import { demandUsualScheduling } from './report/machine.ts';
+import { requireDefaultScheduling } from './report/machine.ts';
 import { Report } from './report/report.ts';
+import { interrupt, stopAll, withTemporaryDirectory } from './resources.ts';
 
 const INTERRUPTED = 130;
 const USAGE = 2;
@@ -26,7 +26,7 @@ interface Options extends Omit<Settings, 'durabilities' | 'isBrief' | 'isTraced'
 }
 
 const names = benches.map(({ name }) => name);
-const list = benches.map(({ name, goal }) => `  ${name.padEnd(12)}${goal}`).join('\n');
+const list = benches.map(({ name, description }) => `  ${name.padEnd(12)}${description}`).join('\n');
 
 const program = new Command('bench')
   .description('Benchmark a cluster of real processes against baselines measured in the same run.')
@@ -42,7 +42,7 @@ const program = new Command('bench')
   )
   .option('--hours <count>', 'the same in hours, for soak', number(0.001, 10_000))
   .option(
-    '--run-in <seconds>',
+    '--burn-in <seconds>',
     'load applied to each freshly started server before measuring',
     number(0, 3_600),
     15,
@@ -82,7 +82,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     const isSame = now - interruptedAt < TOGETHER_MS;
     interruptedAt = now;
     if (isSame) return;
-    if (endEarly())
+    if (interrupt())
       console.error('Stopping early to print the verdict. Interrupt again to exit immediately.');
     else void stopAll().finally(() => process.exit(INTERRUPTED));
   });
@@ -108,8 +108,8 @@ async function main(): Promise<number> {
     return USAGE;
   }
   try {
-    demandUsualScheduling();
-    await temporary(async () => {
+    requireDefaultScheduling();
+    await withTemporaryDirectory(async () => {
       for (const bench of chosen) {
         await runBench(bench, { ...options, brief: options.brief || asked.length === 0 });
       }

@@ -8,7 +8,7 @@ import manifest from '../package.json' with { type: 'json' };
 import { NODE_FLAGS } from '../src/limits.ts';
 import { LAUNCHER, SOURCE_LAUNCHER } from './built.ts';
 import { eventually, freePorts, NodeProcess } from './cluster/processes.ts';
-import { saysWhatItNeeds } from './old-node.ts';
+import { testOldNodeError } from './old-node.ts';
 
 async function run(args: readonly string[], environment: Readonly<Record<string, string>> = {}) {
   const child = spawn(process.execPath, [LAUNCHER, ...args], { env: { ...process.env, ...environment } });
@@ -29,7 +29,7 @@ test.serial('what starts a node by a command line of its own has the flags of al
   }
 });
 
-saysWhatItNeeds('the launcher', () => SOURCE_LAUNCHER);
+testOldNodeError('the launcher', () => SOURCE_LAUNCHER);
 
 test.serial('--version and --help', async (t) => {
   t.deepEqual(await run(['--version']), { code: 0, output: `${manifest.version}\n` });

@@ -7,7 +7,7 @@ const [, major = ''] = /^v(\d+)/.exec(spawnSync(OLD_NODE, ['--version']).stdout?
 const withOldNode = major !== '' && Number(major) < 24 ? test : test.skip;
 
 /** Declares a test that the program explains its Node.js requirement. `program` returns its path when the test runs. */
-export function saysWhatItNeeds(name: string, program: () => string): void {
+export function testOldNodeError(name: string, program: () => string): void {
   withOldNode(`${name} reports that Node.js is too old (needs an old ${OLD_NODE})`, (t) => {
     const { status, stderr } = spawnSync(OLD_NODE, [program(), '--version']);
     t.is(status, 1);

@@ -9,7 +9,7 @@ import { type OutputOptions, type RollupOptions, rollup } from 'rollup';
 import manifest from '../package.json' with { type: 'json' };
 import { bundle } from './built.ts';
 import { freePorts, NodeProcess } from './cluster/processes.ts';
-import { saysWhatItNeeds } from './old-node.ts';
+import { testOldNodeError } from './old-node.ts';
 
 const execute = promisify(execFile);
 const onLinux = process.platform === 'linux' && process.arch === 'x64' ? test : test.skip;
@@ -30,7 +30,7 @@ test.before(async () => {
 });
 test.after.always(() => rm(directory, { recursive: true, force: true }));
 
-saysWhatItNeeds('the package', () => program);
+testOldNodeError('the package', () => program);
 
 test('the package contains only what users need', async (t) => {
   t.deepEqual((await readdir(home)).sort(), [

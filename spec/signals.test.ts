@@ -35,15 +35,15 @@ test.serial(
 
 test.serial('a node notifies systemd of readiness if NOTIFY_SOCKET is set', async (t) => {
   const directory = await temporaryDirectory(t);
-  const told = join(directory, 'told');
-  await writeFile(join(directory, 'systemd-notify'), `#!/bin/sh\necho "$@" > ${told}`, { mode: 0o755 });
+  const notified = join(directory, 'notified');
+  await writeFile(join(directory, 'systemd-notify'), `#!/bin/sh\necho "$@" > ${notified}`, { mode: 0o755 });
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess('1', port, directory, []);
   t.teardown(() => node.stop('SIGKILL'));
   await node.start(`export NOTIFY_SOCKET=/run/systemd/notify PATH=${directory}:$PATH`);
   const message = await eventually(
     'systemd is notified',
-    async () => (await readFile(told, 'utf8').catch(() => '')) || null,
+    async () => (await readFile(notified, 'utf8').catch(() => '')) || null,
   );
   t.is(message, '--ready\n');
 });

@@ -2,14 +2,14 @@ import { chmod, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { explain } from '../../src/observe/explain.ts';
-import { demandDisk, during, NotStarted } from '../during.ts';
-import type { Kept, Load, OwnLoad } from '../load/alternate.ts';
+import type { ExternalLoad, Load, Verifiable } from '../load/alternate.ts';
+import { burnIn } from '../load/burn-in.ts';
 import type { Measured } from '../load/measured.ts';
 import { type QuorateOptions, quorate, type RunningQuorate } from '../load/quorate.ts';
-import { runIn } from '../load/run-in.ts';
 import type { Peer, RunningPeer } from '../peers/peer.ts';
 import type { Params } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
+import { NotStarted, requireDisk, withResource } from '../resources.ts';
 
 export interface Settings {
   /** The duration of each measurement, in seconds. */
@@ -17,7 +17,7 @@ export interface Settings {
   /** Seconds of warm-up before each measurement. */
   readonly warmUp: number;
   /** Seconds of load on a freshly started server before its first measurement. */
-  readonly runIn: number;
+  readonly burnIn: number;
   readonly seed: number;
   readonly nodes: number;
   /** Whether to trace the nodes, and check traces and client responses against the specification. */
@@ -35,7 +35,7 @@ export interface Settings {
 
 export interface Bench {
   readonly name: string;
-  readonly goal: string;
+  readonly description: string;
   /** The default duration of a measurement, in seconds. */
   readonly seconds: number;
   /** Set if the benchmark supports only this cluster size. */
@@ -50,11 +50,11 @@ export class Violated extends Error {
 /** Runs `use` with a fresh cluster, then checks the traces if tracing is on. */
 export async function withQuorate<T>(
   { isTraced }: Settings,
-  options: Pick<QuorateOptions, 'nodes' | 'durability' | 'more' | 'tokens'>,
+  options: Pick<QuorateOptions, 'nodes' | 'durability' | 'extraFlags' | 'tokens'>,
   use: (running: RunningQuorate) => Promise<T>,
 ): Promise<T> {
-  if (options.durability === 'disk') demandDisk();
-  return during(
+  if (options.durability === 'disk') requireDisk();
+  return withResource(
     quorate({ ...options, isTraced }).start(),
     (running) => running.stop(),
     async (running) => {
@@ -67,7 +67,11 @@ export async function withQuorate<T>(
 }
 
 /** Reports a server that fails to start as skipped, so that the run can continue. */
-export async function ifItStarts(name: string, report: Report, use: () => Promise<void>): Promise<void> {
+export async function skipIfNotStarted(
+  name: string,
+  report: Report,
+  use: () => Promise<void>,
+): Promise<void> {
   try {
     await use();
   } catch (error) {
@@ -99,9 +103,9 @@ export async function withPeer<R extends RunningPeer>(
     await started.stop();
     await rm(directory, { recursive: true, force: true });
   };
-  await ifItStarts(peer.name, report, () =>
-    during(start(), stop, async ({ started }) => {
-      await runIn(peer.name, started, settings, report.progress);
+  await skipIfNotStarted(peer.name, report, () =>
+    withResource(start(), stop, async ({ started }) => {
+      await burnIn(peer.name, started, settings, report.progress);
       await use(started);
     }),
   );
@@ -109,7 +113,7 @@ export async function withPeer<R extends RunningPeer>(
 
 /** `measured` is in the order of `loads`. */
 export function reportAll(
-  loads: readonly (Load | OwnLoad)[],
+  loads: readonly (Load | ExternalLoad)[],
   measured: readonly Measured[],
   report: Report,
   params: Params = {},
@@ -121,8 +125,8 @@ export function reportAll(
 }
 
 /** Closes a load, which reads its counters back and verifies their sums unless the server is stateless. */
-export async function verified(load: Kept, report: Report): Promise<void> {
+export async function verify(load: Verifiable, report: Report): Promise<void> {
   report.progress.show(`reading back ${load.counters.length} counters`);
   await load.close();
-  if (load.isKept) report.sums(load.name, load.sums);
+  if (load.isVerifiable) report.sums(load.name, load.sums);
 }

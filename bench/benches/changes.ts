@@ -1,10 +1,10 @@
 import { uuidBorn } from '../../spec/counter/born.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
 import { alternate, type Load } from '../load/alternate.ts';
+import { burnIn } from '../load/burn-in.ts';
 import { Client } from '../load/client.ts';
 import { type Compared, perSecond, ratioOf } from '../load/measured.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
-import { runIn } from '../load/run-in.ts';
 import { type Bench, reportAll, Violated, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
@@ -113,12 +113,12 @@ function times(factor: number, { value, spread }: Compared): Compared {
 
 export const changes: Bench = {
   name: 'changes',
-  goal: `throughput of bounded, keyed and batched increments vs. plain ones, with ${CLIENTS} clients`,
+  description: `throughput of bounded, keyed and batched increments vs. plain ones, with ${CLIENTS} clients`,
   seconds: 24,
   async run(settings, report) {
     for (const durability of settings.durabilities) {
       await withQuorate(settings, { nodes: settings.nodes, durability }, async (running) => {
-        await runIn(durability, running, settings, report.progress);
+        await burnIn(durability, running, settings, report.progress);
         const loads: Changes[] = [];
         for (const [at, kind] of KINDS.entries()) {
           const opened = Array.from({ length: CLIENTS }, (_, index) => Client.open(running.node(index).url));

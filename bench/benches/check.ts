@@ -1,15 +1,15 @@
 import { withHttp } from '../bounds/bounds.ts';
 import { bareKoa } from '../bounds/koa.ts';
-import { during } from '../during.ts';
 import { alternate, type Load } from '../load/alternate.ts';
+import { burnIn } from '../load/burn-in.ts';
 import { Increments } from '../load/increments.ts';
 import { perSecond } from '../load/measured.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
-import { runIn } from '../load/run-in.ts';
 import type { Line } from '../report/line.ts';
 import { previous, timeOf } from '../report/previous.ts';
 import type { Report } from '../report/report.ts';
-import { type Bench, reportAll, type Settings, verified, withQuorate } from './bench.ts';
+import { withResource } from '../resources.ts';
+import { type Bench, reportAll, type Settings, verify, withQuorate } from './bench.ts';
 import { compareRatios, NOISE, noteOf, type Ratio } from './noise.ts';
 
 const CLIENTS = 64;
@@ -23,17 +23,17 @@ export class Slower extends Error {
 
 export const check: Bench = {
   name: 'check',
-  goal: `fails if more than ${NOISE * 100}% slower than the last passing check on this machine`,
+  description: `fails if more than ${NOISE * 100}% slower than the last passing check on this machine`,
   seconds: 24,
   async run(settings, report) {
     const ratios = await withHttp(settings, report.progress, (http) =>
       withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, (running) =>
-        during(
+        withResource(
           bareKoa(settings.nodes).start(''),
           (servers) => servers.stop(),
           async (servers) => {
-            await runIn('bare Koa', servers, settings, report.progress);
-            await runIn('Quorate', running, settings, report.progress);
+            await burnIn('bare Koa', servers, settings, report.progress);
+            await burnIn('Quorate', running, settings, report.progress);
             const many = { clients: CLIENTS, seed: settings.seed };
             const koa = await Increments.open({
               ...many,
@@ -72,7 +72,7 @@ async function throughputs(
   const measured = await alternate(all, { ...settings, rounds: ROUNDS }, report.progress);
   reportAll(all, measured, report, { clients: CLIENTS });
   const [bare = Number.NaN, ...rates] = measured.map(perSecond);
-  for (const load of loads) await verified(load, report);
+  for (const load of loads) await verify(load, report);
   return rates.map((rate, index) => ({
     name: `${loads[index]?.name}, throughput ${RATIO}`,
     value: rate / bare,
@@ -104,7 +104,7 @@ async function latencies(
   );
   reportAll(all, measured, report, { clients: 1 });
   const [bare = Number.NaN, ...medians] = measured.map(({ durations }) => durations.at(50));
-  await verified(load, report);
+  await verify(load, report);
   return medians.map((median, index) => ({
     name: `${[load, read][index]?.name}, p50 ${RATIO}`,
     value: median / bare,

@@ -1,24 +1,24 @@
 import { bareKoa } from '../bounds/koa.ts';
 import { alternate } from '../load/alternate.ts';
+import { burnIn } from '../load/burn-in.ts';
 import { Increments } from '../load/increments.ts';
 import { type Merged, median, perSecond, ratioOf } from '../load/measured.ts';
 import { quorate } from '../load/quorate.ts';
-import { runIn } from '../load/run-in.ts';
 import { peers } from '../peers/all.ts';
 import type { Peer, RunningPeer } from '../peers/peer.ts';
 import type { Report } from '../report/report.ts';
-import { type Bench, reportAll, type Settings, verified, withPeer, withQuorate } from './bench.ts';
+import { type Bench, reportAll, type Settings, verify, withPeer, withQuorate } from './bench.ts';
 
 const ROUNDS = 4;
 
 /** Every database gets the same workloads. */
-const WORKS = [
+const WORKLOADS = [
   { name: '64 clients, 100 counters', clients: 64, counters: 100 },
   { name: '64 clients, one counter', clients: 64, counters: 1 },
   { name: 'one client, one counter', clients: 1, counters: 1 },
 ] as const;
 
-type Work = (typeof WORKS)[number];
+type Workload = (typeof WORKLOADS)[number];
 
 /** The targets: Quorate's throughput as a multiple of each peer's, with many clients and counters. */
 const FASTER: readonly (readonly [peer: RegExp, times: number])[] = [
@@ -32,7 +32,7 @@ const SLOWER = /^(etcd|NATS|PostgreSQL)/;
 
 export const compare: Bench = {
   name: 'compare',
-  goal: 'the same increments on other installed databases, as ratios',
+  description: 'the same increments on other installed databases, as ratios',
   seconds: 6,
   /** The peers also run on three nodes. */
   nodes: 3,
@@ -40,19 +40,19 @@ export const compare: Bench = {
     withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
       const own = quorate({ nodes: settings.nodes, durability: 'disk' });
       report.peer(own, (await own.version()).version);
-      await runIn('Quorate', running, settings, report.progress);
+      await burnIn('Quorate', running, settings, report.progress);
       const inProcess = quorate({ nodes: settings.nodes, durability: 'process' });
       for (const peer of [bareKoa(settings.nodes), inProcess, ...peers]) {
         // Run one peer at a time, alternating with Quorate, so that both sides of a ratio see the same conditions.
         await withPeer(peer, settings, report, async (started) => {
-          for (const work of WORKS) await sideBySide(work, { running, started }, peer, settings, report);
+          for (const work of WORKLOADS) await sideBySide(work, { running, started }, peer, settings, report);
         });
       }
     }),
 };
 
 async function sideBySide(
-  work: Work,
+  work: Workload,
   { running, started }: { readonly running: RunningPeer; readonly started: RunningPeer },
   peer: Peer,
   settings: Settings,
@@ -67,16 +67,16 @@ async function sideBySide(
   const measured = await alternate(loads, { ...settings, rounds: ROUNDS }, report.progress);
   reportAll(loads, measured, report, { plot: work.name, peer: peer.name, clients, counters });
   judge(work, peer, measured, report);
-  for (const load of loads) await verified(load, report);
+  for (const load of loads) await verify(load, report);
 }
 
-function judge(work: Work, { name }: Peer, [own, other]: readonly Merged[], report: Report): void {
+function judge(work: Workload, { name }: Peer, [own, other]: readonly Merged[], report: Report): void {
   if (own === undefined || other === undefined) return;
   const faster = ratioOf(perSecond, own, other);
   const quicker = ratioOf(median, own, other);
   const bound = FASTER.find(([peer]) => peer.test(name))?.[1];
   const rates = `throughput, Quorate vs. ${name}, ${work.name}`;
-  if (bound !== undefined && work === WORKS[0]) report.atLeast(bound, rates, faster);
+  if (bound !== undefined && work === WORKLOADS[0]) report.atLeast(bound, rates, faster);
   else report.figure(rates, faster, 'x');
   // Throughput also depends on the load generator, and some peers need heavy client libraries.
   const cpu = `server CPU per increment, Quorate vs. ${name}, ${work.name}`;

@@ -1,12 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { missing } from '../../spec/harness/network.ts';
-import { during } from '../during.ts';
 import { meanwhile } from '../load/closed-loop.ts';
 import { type Gap, Gaps, sorted } from '../load/gaps.ts';
 import { PartitionedCluster } from '../load/partitioned.ts';
 import { QuorateClient, type RunningQuorate } from '../load/quorate.ts';
 import { Sums } from '../load/sums.ts';
 import type { Report, Unfinished } from '../report/report.ts';
+import { withResource } from '../resources.ts';
 import { type Bench, type Settings, withQuorate } from './bench.ts';
 
 /** Each counter has one client. */
@@ -19,7 +19,7 @@ const ROUNDS = 5;
 
 export const failover: Bench = {
   name: 'failover',
-  goal: 'how long counters are unavailable after their leader is killed, paused or partitioned',
+  description: 'how long counters are unavailable after their leader is killed, paused or partitioned',
   seconds: 3,
   async run(settings, report) {
     await withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
@@ -33,7 +33,7 @@ export const failover: Bench = {
     }
     report.progress.show('creating network namespaces');
     const starting = PartitionedCluster.start(settings.nodes, ['--log-level', 'error']);
-    await during(
+    await withResource(
       starting,
       (cluster) => cluster.stop(),
       (cluster) => measure(partitioning(cluster), settings, report),
@@ -44,9 +44,9 @@ export const failover: Bench = {
 interface Fault {
   readonly name: string;
   connect(node: number): Promise<QuorateClient>;
-  strike(node: number): Promise<unknown> | undefined;
+  inject(node: number): Promise<unknown> | undefined;
   /** Undoes the fault. Resolves once every node is ready again. */
-  mend(node: number): Promise<void>;
+  heal(node: number): Promise<void>;
 }
 
 async function measure(fault: Fault, settings: Settings, report: Report): Promise<void> {
@@ -56,36 +56,36 @@ async function measure(fault: Fault, settings: Settings, report: Report): Promis
   const rounds = settings.isBrief ? 1 : ROUNDS;
   for (let round = 1; round <= rounds; round += 1) {
     report.progress.show(`${fault.name}, round ${round} of ${rounds}`);
-    const [before, after] = await strike(fault, round, sums, settings);
+    const [before, after] = await inject(fault, round, sums, settings);
     steady.push(...before);
     gaps.push(...after);
     const longest = after.at(-1);
     if (longest !== undefined) {
       const params = { series: fault.name, round };
-      report.figure(`${fault.name}: longest gap in round ${round}`, told(longest), 'ms', params);
+      report.figure(`${fault.name}: longest gap in round ${round}`, toFigure(longest), 'ms', params);
     }
   }
-  const say = (what: string, all: readonly Gap[]) => {
+  const summarize = (what: string, all: readonly Gap[]) => {
     const inOrder = sorted(all);
     const middle = inOrder[Math.floor(inOrder.length / 2)];
     const figure = (which: string, gap: Gap | undefined) => {
       if (gap === undefined) throw new RangeError(`${fault.name}: no counter was served`);
-      report.figure(`${fault.name}: ${what}, ${which}`, told(gap), 'ms', { fault: fault.name });
+      report.figure(`${fault.name}: ${what}, ${which}`, toFigure(gap), 'ms', { fault: fault.name });
     };
     figure('median across counters', middle);
     figure('longest', inOrder.at(-1));
   };
-  say('gap without a fault', steady);
-  say('gap', gaps);
+  summarize('gap without a fault', steady);
+  summarize('gap', gaps);
   report.sums(fault.name, sums);
 }
 
-function told({ ms, isOpen }: Gap): Unfinished {
+function toFigure({ ms, isOpen }: Gap): Unfinished {
   return { value: ms, isAtLeast: isOpen };
 }
 
 /** Injects the fault, and returns the longest gap of each counter that the victim leads, before and after it. */
-async function strike(
+async function inject(
   fault: Fault,
   round: number,
   sums: Sums,
@@ -116,11 +116,11 @@ async function strike(
     await pause(STEADY_MS);
     const before = gaps.longest(performance.now());
     gaps.restart();
-    await fault.strike(victim);
+    await fault.inject(victim);
     await pause(seconds * 1_000);
     return [before, gaps.longest(performance.now())] as const;
   });
-  await fault.mend(victim);
+  await fault.heal(victim);
   await sums.verify(clients);
   for (const client of [leader, ...clients]) client.close();
   return found;
@@ -130,8 +130,8 @@ function killing(running: RunningQuorate): Fault {
   return {
     name: 'kill -9',
     connect: (index) => running.connect(index),
-    strike: (index) => running.node(index).stop('SIGKILL'),
-    async mend(index) {
+    inject: (index) => running.node(index).stop('SIGKILL'),
+    async heal(index) {
       await running.node(index).start();
       await running.node(index).ready();
     },
@@ -142,8 +142,8 @@ function stopping(running: RunningQuorate): Fault {
   return {
     name: 'SIGSTOP',
     connect: (index) => running.connect(index),
-    strike: async (index) => running.node(index).signal('SIGSTOP'),
-    async mend(index) {
+    inject: async (index) => running.node(index).signal('SIGSTOP'),
+    async heal(index) {
       running.node(index).signal('SIGCONT');
       for (const { url } of running.cluster.nodes) await readyAt(url);
     },
@@ -154,8 +154,8 @@ function partitioning(cluster: PartitionedCluster): Fault {
   return {
     name: 'partition',
     connect: (index) => QuorateClient.open({ url: cluster.url(index), node: '' }),
-    strike: (index) => cluster.isolate(index),
-    async mend() {
+    inject: (index) => cluster.isolate(index),
+    async heal() {
       await cluster.heal();
       await cluster.ready();
     },

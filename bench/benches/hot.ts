@@ -1,20 +1,20 @@
 import { alternate } from '../load/alternate.ts';
+import { burnIn } from '../load/burn-in.ts';
 import { Increments } from '../load/increments.ts';
 import { perSecond, ratioOf } from '../load/measured.ts';
-import { runIn } from '../load/run-in.ts';
-import { type Bench, reportAll, verified, withQuorate } from './bench.ts';
+import { type Bench, reportAll, verify, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
 const ROUNDS = 4;
 
 export const hot: Bench = {
   name: 'hot',
-  goal: `throughput of ${CLIENTS} clients on one hot counter vs. 100 counters`,
+  description: `throughput of ${CLIENTS} clients on one hot counter vs. 100 counters`,
   seconds: 12,
   async run(settings, report) {
     for (const durability of settings.durabilities) {
       await withQuorate(settings, { nodes: settings.nodes, durability }, async (running) => {
-        await runIn(durability, running, settings, report.progress);
+        await burnIn(durability, running, settings, report.progress);
         const load = (name: string, counters: number) =>
           Increments.open({
             ...settings,
@@ -29,7 +29,7 @@ export const hot: Bench = {
         const [one, many] = measured;
         if (one === undefined || many === undefined) return;
         report.atLeast(0.9, `${durability}, one counter vs. 100 counters`, ratioOf(perSecond, one, many));
-        for (const each of loads) await verified(each, report);
+        for (const each of loads) await verify(each, report);
       });
     }
   },

@@ -7,7 +7,7 @@ import type { RunningQuorate } from '../load/quorate.ts';
 import { cpuOf, peakRssOf } from '../load/usage.ts';
 import type { RunningPeer } from '../peers/peer.ts';
 import type { Report } from '../report/report.ts';
-import { type Bench, type Settings, Violated, verified, withQuorate } from './bench.ts';
+import { type Bench, type Settings, Violated, verify, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
 /** The number of counters that clients write throughout the run. */
@@ -25,7 +25,8 @@ interface Run {
 
 export const join: Bench = {
   name: 'join',
-  goal: 'adding a node to a cluster with 1,000,000 counters: catch-up time, client throughput and memory',
+  description:
+    'adding a node to a cluster with 1,000,000 counters: catch-up time, client throughput and memory',
   seconds: 10,
   nodes: 3,
   async run(settings, report) {
@@ -59,7 +60,7 @@ export const join: Bench = {
       report.atMost(400, `${name}: peak memory of the largest node, MB`, memory);
       report.progress.show(`${name}: export`);
       report.atMost(60, `${name}: quorate export, s`, await exportSeconds(running, counters + SOME));
-      for (const one of [load, all]) await verified(one, report);
+      for (const one of [load, all]) await verify(one, report);
     });
   },
 };

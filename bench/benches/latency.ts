@@ -1,8 +1,8 @@
 import { type Bounds, withBounds } from '../bounds/bounds.ts';
 import { alternate, type Load } from '../load/alternate.ts';
+import { burnIn } from '../load/burn-in.ts';
 import type { Measured, Worker } from '../load/measured.ts';
 import type { Durability, RunningQuorate } from '../load/quorate.ts';
-import { runIn } from '../load/run-in.ts';
 import { Sums } from '../load/sums.ts';
 import type { Report } from '../report/report.ts';
 import { type Bench, reportAll, type Settings, withQuorate } from './bench.ts';
@@ -12,7 +12,7 @@ const ROUNDS = 6;
 
 export const latency: Bench = {
   name: 'latency',
-  goal: 'single-client latency at the leader and at a follower, compared with its lower bounds',
+  description: 'single-client latency at the leader and at a follower, compared with its lower bounds',
   seconds: 10,
   async run(settings, report) {
     for (const durability of settings.durabilities) {
@@ -34,7 +34,7 @@ async function measure(
   report: Report,
 ): Promise<void> {
   const { seconds, warmUp } = settings;
-  await runIn(durability, running, settings, report.progress);
+  await burnIn(durability, running, settings, report.progress);
   const [atLeader, atOther] = await Promise.all([running.connect(0), running.connect(1)]);
   const sums = new Sums();
   // The first node to receive a write leads the counter.

@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { SOURCE_LAUNCHER } from '../../spec/built.ts';
 import { checkOut, hasCommit } from '../../spec/check-out.ts';
 import { ProcessCluster } from '../../spec/cluster/processes.ts';
-import { demandDisk, during } from '../during.ts';
 import { alternate } from '../load/alternate.ts';
 import { Increments } from '../load/increments.ts';
 import { type Measured, merge, perSecond, ratioOf } from '../load/measured.ts';
 import { RunningQuorate } from '../load/quorate.ts';
 import type { Report } from '../report/report.ts';
+import { requireDisk, withResource } from '../resources.ts';
 import type { Bench, Settings } from './bench.ts';
 
 const CLIENTS = 64;
@@ -27,12 +27,12 @@ interface Code {
 
 export const pairs: Bench = {
   name: 'pairs',
-  goal: `throughput of this code vs. another commit, over ${PAIRS} pairs of fresh clusters`,
+  description: `throughput of this code vs. another commit, over ${PAIRS} pairs of fresh clusters`,
   seconds: 6,
   async run(settings, report) {
     const { against } = settings;
     if (!hasCommit(against)) throw new Error(`--against needs a commit of this repository; got ${against}`);
-    demandDisk();
+    requireDisk();
     const former = checkOut(against, mkdtempSync(join(tmpdir(), 'former-')));
     const own: Code = { name: 'this code', program: SOURCE_LAUNCHER, measured: [] };
     const other: Code = { name: against, program: join(former, 'src/quorate.mjs'), measured: [] };
@@ -53,11 +53,11 @@ function measure(
 ): Promise<void> {
   return withLoad(first, settings, (one) =>
     withLoad(second, settings, async (other) => {
-      const inTurns = (seconds: number) =>
+      const measureBoth = (seconds: number) =>
         alternate([one, other], { seconds, warmUp: settings.warmUp / 10, rounds: ROUNDS }, progress);
       // Alternate during the burn-in too. Otherwise the cluster that starts first is up to 10% slower.
-      await inTurns(settings.runIn);
-      const measured = await inTurns(settings.seconds);
+      await measureBoth(settings.burnIn);
+      const measured = await measureBoth(settings.seconds);
       for (const [at, part] of measured.entries()) [first, second][at]?.measured.push(part);
     }),
   );
@@ -70,7 +70,7 @@ function withLoad(
 ) {
   const start = async () =>
     new RunningQuorate(await ProcessCluster.start(nodes, ['--log-level', 'warn'], false, program), false);
-  return during(
+  return withResource(
     start(),
     (running) => running.stop(),
     async (running) => {

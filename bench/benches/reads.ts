@@ -1,9 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { withBounds } from '../bounds/bounds.ts';
 import { alternate, type Load } from '../load/alternate.ts';
+import { burnIn, serve } from '../load/burn-in.ts';
 import { perSecond, ratioOf, type Worker } from '../load/measured.ts';
 import type { QuorateClient, RunningQuorate } from '../load/quorate.ts';
-import { runIn, serve } from '../load/run-in.ts';
 import { Sums } from '../load/sums.ts';
 import { writtenBy } from '../load/usage.ts';
 import type { Report } from '../report/report.ts';
@@ -26,12 +26,12 @@ const READS: readonly (readonly [name: string, bound: number | null, operate: Op
 
 export const reads: Bench = {
   name: 'reads',
-  goal: 'local and consistent reads, with and without concurrent writes to the same counter',
+  description: 'local and consistent reads, with and without concurrent writes to the same counter',
   seconds: 8,
   run: (settings, report) =>
     withBounds('disk', settings, report.progress, ({ http, link }) =>
       withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
-        await runIn('Quorate', running, settings, report.progress);
+        await burnIn('Quorate', running, settings, report.progress);
         const sums = new Sums();
         const writers = await connect(running, WRITERS);
         const readers = await connect(running, READERS);
@@ -114,7 +114,7 @@ async function together(
   for (const [name, bound, operate] of READS) {
     const common = { workers: workersOf(operate), pids };
     const idle: Load = { ...common, name: `${name}, ${READERS} clients, idle` };
-    const busy: Load = { ...common, name: `${name}, ${READERS} clients, under writes`, beside: writes };
+    const busy: Load = { ...common, name: `${name}, ${READERS} clients, under writes`, background: writes };
     const rounds = { seconds, warmUp: warmUp / ROUNDS, rounds: ROUNDS };
     const [alone, under] = await alternate([idle, busy], rounds, report.progress);
     if (alone === undefined || under === undefined) return;
@@ -122,7 +122,7 @@ async function together(
     report.measurement(busy.name, under, { clients: READERS, writers: WRITERS });
     report.figure(
       `write throughput of ${WRITERS} clients during ${name}`,
-      under.beside / under.seconds,
+      under.background / under.seconds,
       '/s',
     );
     const what = `${busy.name} from ${WRITERS} clients vs. idle`;

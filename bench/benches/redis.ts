@@ -1,15 +1,15 @@
-import { alternate, type Kept, type Load, type OwnLoad } from '../load/alternate.ts';
+import { alternate, type ExternalLoad, type Load, type Verifiable } from '../load/alternate.ts';
+import { burnIn } from '../load/burn-in.ts';
 import { Increments } from '../load/increments.ts';
 import { type Measured, type Merged, perSecond, ratioOf } from '../load/measured.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
 import { RedisBenchmark } from '../load/redis-benchmark.ts';
-import { runIn } from '../load/run-in.ts';
 import type { Peer, RunningPeer } from '../peers/peer.ts';
-import { redisPeers, singleRedis } from '../peers/redis.ts';
+import { redisPeers, standaloneRedis } from '../peers/redis.ts';
 import type { RunningResp } from '../peers/resp.ts';
 import { findProgram, NOT_INSTALLED } from '../peers/servers.ts';
 import type { Report } from '../report/report.ts';
-import { type Bench, reportAll, type Settings, verified, withPeer, withQuorate } from './bench.ts';
+import { type Bench, reportAll, type Settings, verify, withPeer, withQuorate } from './bench.ts';
 
 const CLIENTS = 64;
 const PIPELINE = 16;
@@ -18,7 +18,7 @@ const MANY = 10_000;
 const ROUNDS = 4;
 
 /** The targets for pipelined load: throughput relative to a standalone Redis. */
-const OF_SINGLE = [
+const STANDALONE_TARGETS = [
   { counters: 1, least: 0.5 },
   { counters: SOME, least: 0.33 },
 ] as const;
@@ -33,58 +33,60 @@ const p99 = ({ durations }: Measured) => durations.at(99);
 
 export const redis: Bench = {
   name: 'redis',
-  goal: `Redis protocol throughput with ${CLIENTS} clients vs. HTTP, Redis and Valkey`,
+  description: `Redis protocol throughput with ${CLIENTS} clients vs. HTTP, Redis and Valkey`,
   seconds: 6,
   /** The peers also run on three nodes. */
   nodes: 3,
   run: (settings, report) =>
     withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
       const run = { running, settings, report };
-      await runIn('HTTP', running, settings, report.progress);
-      await runIn('Redis protocol', running.resp, settings, report.progress);
+      await burnIn('HTTP', running, settings, report.progress);
+      await burnIn('Redis protocol', running.resp, settings, report.progress);
       const program = await findProgram('redis-benchmark', 'REDIS_BENCHMARK');
       if (program === null) report.skipped('redis-benchmark', NOT_INSTALLED.reason);
       else {
-        await besideHttp(program, run);
-        await withPeer(singleRedis, settings, report, (started) => besideSingle(program, started, run));
+        await versusHttp(program, run);
+        await withPeer(standaloneRedis, settings, report, (started) =>
+          versusStandalone(program, started, run),
+        );
       }
       for (const peer of redisPeers)
-        await withPeer(peer, settings, report, (started) => besideReplicas(peer, started, run));
+        await withPeer(peer, settings, report, (started) => versusReplicated(peer, started, run));
       await manyCounters(run);
     }),
 };
 
-async function besideHttp(program: string, run: Run): Promise<void> {
+async function versusHttp(program: string, run: Run): Promise<void> {
   const { running, settings, report } = run;
   const http = await open('HTTP', running, SOME, settings);
   const pipelined = [1, SOME].map((counters) =>
     pipelines(program, 'Quorate (vs. HTTP)', running.resp, counters),
   );
-  const measured = await inTurns('pipelines', [http, ...pipelined], run);
+  const measured = await measureAll('pipelines', [http, ...pipelined], run);
   for (const own of pipelined) {
     const ratio = ratioOf(perSecond, measured(own), measured(http));
     report.atLeast(8, `throughput ratio, ${own.name}`, ratio);
   }
 }
 
-async function besideSingle(program: string, started: RunningResp, run: Run): Promise<void> {
-  const { name } = singleRedis;
-  for (const { counters, least } of OF_SINGLE) {
+async function versusStandalone(program: string, started: RunningResp, run: Run): Promise<void> {
+  const { name } = standaloneRedis;
+  for (const { counters, least } of STANDALONE_TARGETS) {
     const own = pipelines(program, `Quorate (vs. ${name})`, run.running.resp, counters);
     const other = pipelines(program, name, started, counters);
-    const measured = await inTurns('pipelines', [own, other], run);
+    const measured = await measureAll('pipelines', [own, other], run);
     const ratio = ratioOf(perSecond, measured(own), measured(other));
     run.report.atLeast(least, `throughput ratio, ${own.name}`, ratio);
   }
 }
 
 /** Uses our own client, because redis-benchmark cannot follow each increment with a WAIT. */
-async function besideReplicas({ name }: Peer, started: RunningPeer, run: Run): Promise<void> {
+async function versusReplicated({ name }: Peer, started: RunningPeer, run: Run): Promise<void> {
   const { running, settings, report } = run;
   for (const counters of [1, SOME]) {
     const own = await open(`Quorate (vs. ${name})`, running.resp, counters, settings);
     const other = await open(name, started, counters, settings);
-    const measured = await inTurns('replicas', [own, other], run);
+    const measured = await measureAll('replicas', [own, other], run);
     const ratio = ratioOf(perSecond, measured(own), measured(other));
     report.atLeast(1, `throughput ratio, ${own.name}`, ratio);
     report.atMost(1, `p99 ratio, ${own.name}`, ratioOf(p99, measured(own), measured(other)));
@@ -101,16 +103,16 @@ async function manyCounters(run: Run): Promise<void> {
   for (const { name, on } of protocols) {
     const some = await open(name, on, SOME, settings);
     const many = await open(name, on, MANY, settings);
-    const measured = await inTurns('many counters', [some, many], run);
+    const measured = await measureAll('many counters', [some, many], run);
     const ratio = ratioOf(perSecond, measured(many), measured(some));
-    report.atLeast(0.9, `throughput, ${many.name} vs. ${inWords(SOME)}`, ratio);
+    report.atLeast(0.9, `throughput, ${many.name} vs. ${formatCounters(SOME)}`, ratio);
     report.atMost(10, `p99 in ms, ${many.name}`, p99(measured(many)));
   }
 }
 
 function open(name: string, running: RunningPeer, counters: number, { seed }: Settings): Promise<Increments> {
   return Increments.open({
-    name: `${name}: ${inWords(counters)}`,
+    name: `${name}: ${formatCounters(counters)}`,
     running,
     clients: CLIENTS,
     counters,
@@ -120,7 +122,7 @@ function open(name: string, running: RunningPeer, counters: number, { seed }: Se
 
 /** Uses redis-benchmark, which sends to one address only. */
 function pipelines(program: string, name: string, running: RunningResp, counters: number): RedisBenchmark {
-  const title = `${name}: ${inWords(counters)}, pipelines of ${PIPELINE}`;
+  const title = `${name}: ${formatCounters(counters)}, pipelines of ${PIPELINE}`;
   return new RedisBenchmark({
     program,
     name: title,
@@ -132,14 +134,14 @@ function pipelines(program: string, name: string, running: RunningResp, counters
 }
 
 /** Alternates between the loads, verifies their counters, and returns a lookup of the results. */
-async function inTurns<L extends (Load | OwnLoad) & Kept>(
+async function measureAll<L extends (Load | ExternalLoad) & Verifiable>(
   plot: string,
   loads: readonly L[],
   { settings, report }: Run,
 ): Promise<(load: L) => Merged> {
   const measured = await alternate(loads, { ...settings, rounds: ROUNDS }, report.progress);
   reportAll(loads, measured, report, { plot, clients: CLIENTS });
-  for (const load of loads) await verified(load, report);
+  for (const load of loads) await verify(load, report);
   return (load) => {
     const one = measured[loads.indexOf(load)];
     if (one === undefined) throw new RangeError(`${load.name} was not measured`);
@@ -147,6 +149,6 @@ async function inTurns<L extends (Load | OwnLoad) & Kept>(
   };
 }
 
-function inWords(counters: number): string {
+function formatCounters(counters: number): string {
   return counters === 1 ? 'one counter' : `${counters.toLocaleString('en')} counters`;
 }

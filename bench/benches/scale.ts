@@ -1,15 +1,15 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { bareKoa } from '../bounds/koa.ts';
-import { during } from '../during.ts';
 import { alternate } from '../load/alternate.ts';
+import { burnIn } from '../load/burn-in.ts';
 import { Increments } from '../load/increments.ts';
 import { perSecond, ratioOf } from '../load/measured.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
-import { runIn } from '../load/run-in.ts';
 import { peakRssOf, rssOf } from '../load/usage.ts';
 import type { Report } from '../report/report.ts';
-import { type Bench, ifItStarts, reportAll, type Settings, verified, withQuorate } from './bench.ts';
+import { withResource } from '../resources.ts';
+import { type Bench, reportAll, type Settings, skipIfNotStarted, verify, withQuorate } from './bench.ts';
 
 const NODES = [3, 5, 7, 11, 21];
 const COUNTERS = [10, 1_000, 100_000, 1_000_000];
@@ -24,11 +24,11 @@ const MB = 1e6;
 
 export const scale: Bench = {
   name: 'scale',
-  goal: 'throughput with 3 to 21 nodes; memory, disk and restart time with up to 1,000,000 counters',
+  description: 'throughput with 3 to 21 nodes; memory, disk and restart time with up to 1,000,000 counters',
   seconds: 6,
   async run(settings, report) {
     for (const nodes of settings.isBrief ? [3, 21] : NODES) {
-      await ifItStarts(`${nodes} nodes`, report, () => ofNodes(nodes, settings, report));
+      await skipIfNotStarted(`${nodes} nodes`, report, () => ofNodes(nodes, settings, report));
     }
     const { limit } = settings;
     const counts = settings.isBrief ? [MILLION] : COUNTERS;
@@ -40,14 +40,14 @@ export const scale: Bench = {
 /** Measures the cost of a larger cluster, in which more nodes vote on and learn each increment. */
 async function ofNodes(nodes: number, settings: Settings, report: Report): Promise<void> {
   report.progress.show(`starting ${nodes} nodes`);
-  await during(
+  await withResource(
     bareKoa(nodes).start(''),
     (servers) => servers.stop(),
     (servers) =>
       withQuorate(settings, { nodes, durability: 'disk' }, async (running) => {
         const names = [`${nodes} bare Koa servers`, `${nodes} nodes`] as const;
-        await runIn(names[0], servers, settings, report.progress);
-        await runIn(names[1], running, settings, report.progress);
+        await burnIn(names[0], servers, settings, report.progress);
+        await burnIn(names[1], running, settings, report.progress);
         const common = { clients: CLIENTS, counters: SOME, seed: settings.seed };
         const koa = await Increments.open({
           ...common,
@@ -64,7 +64,7 @@ async function ofNodes(nodes: number, settings: Settings, report: Report): Promi
         report.figure(`${nodes} nodes vs. ${nodes} bare Koa servers`, ratio, 'x', { nodes });
         const each = own.cpu.servers / own.operations / nodes;
         report.figure(`${nodes} nodes: CPU per node and increment`, each, 'µs', { nodes });
-        for (const each of [koa, load]) await verified(each, report);
+        for (const each of [koa, load]) await verify(each, report);
       }),
   );
 }
@@ -86,20 +86,20 @@ async function ofCounters(counters: number, settings: Settings, report: Report):
     );
     const largest = (of: (pid: number) => number) => Math.max(...running.pids.map(of)) / MB;
     const afterWrites = largest(rssOf);
-    await verified(load, report);
+    await verify(load, report);
     const memory = Math.max(afterWrites, largest(rssOf));
     const record = (what: string, value: number, unit: string) =>
       report.figure(`${name}: ${what}`, value, unit, { ...params, series: what });
     record('peak memory of the largest node', largest(peakRssOf), 'MB');
     const disk = Math.max(...running.cluster.nodes.map((node) => diskOf(running.cluster.home(node))));
     const seconds = await restart(running);
-    const bar = (limit: number, what: string, value: number, unit: string) => {
+    const target = (limit: number, what: string, value: number, unit: string) => {
       record(what, value, unit);
       if (counters === MILLION) report.atMost(limit, `${name}: ${what}, ${unit}`, value);
     };
-    bar(400, 'memory of the largest node after the load', memory, 'MB');
-    bar(1_000, 'disk per counter on the largest node', disk / counters, 'bytes');
-    bar(3, 'time from restart to ready', seconds, 's');
+    target(400, 'memory of the largest node after the load', memory, 'MB');
+    target(1_000, 'disk per counter on the largest node', disk / counters, 'bytes');
+    target(3, 'time from restart to ready', seconds, 's');
   });
 }
 

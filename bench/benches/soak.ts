@@ -2,10 +2,10 @@ import { readdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/observe/explain.ts';
-import { endingEarly } from '../during.ts';
 import { rssOf } from '../load/usage.ts';
 import type { LineOf } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
+import { interruptible } from '../resources.ts';
 import { Certificates } from '../soak/certificates.ts';
 import { faults, type Stage } from '../soak/faults.ts';
 import { Traffic } from '../soak/traffic.ts';
@@ -26,20 +26,20 @@ type Part = LineOf<'part'>;
 
 export const soak: Bench = {
   name: 'soak',
-  goal: 'hours of constant load with faults, to detect growth in memory, descriptors, disk or latency',
+  description: 'hours of constant load with faults, to detect growth in memory, descriptors, disk or latency',
   seconds: 4 * 3_600,
   run: (settings, report) =>
     Certificates.with((certificates) =>
       withQuorate(
         settings,
-        { nodes: settings.nodes, durability: 'disk', more: certificates.flags },
+        { nodes: settings.nodes, durability: 'disk', extraFlags: certificates.flags },
         ({ cluster }) =>
-          endingEarly((interrupted) => last({ cluster, certificates }, settings, report, interrupted)),
+          interruptible((interrupted) => runSoak({ cluster, certificates }, settings, report, interrupted)),
       ),
     ),
 };
 
-async function last(
+async function runSoak(
   { cluster, certificates }: Pick<Stage, 'cluster' | 'certificates'>,
   { seconds, seed, rate, isBrief }: Settings,
   report: Report,
@@ -49,7 +49,7 @@ async function last(
   const counters = isBrief ? FEW_COUNTERS : COUNTERS;
   const traffic = new Traffic(() => [...serving], counters, seed);
   const problems: string[] = [];
-  const struck: string[] = [];
+  const injected: string[] = [];
   const over = new AbortController();
   const end = () => over.abort();
   const isOver = AbortSignal.any([over.signal, interrupted]);
@@ -64,17 +64,17 @@ async function last(
   await traffic.begin();
   const since = performance.now();
   const now = () => (performance.now() - since) / 1_000;
-  report.progress.show('soak', () => `of ${seconds} s, ${struck.length} faults`);
-  const strike = async () => {
-    const [elder, ...others] = cluster.nodes;
-    for (let count = 0; elder !== undefined; count += 1) {
+  report.progress.show('soak', () => `of ${seconds} s, ${injected.length} faults`);
+  const inject = async () => {
+    const [survivor, ...others] = cluster.nodes;
+    for (let count = 0; survivor !== undefined; count += 1) {
       await calm(CALM_SECONDS, isOver);
       if (isOver.aborted) return;
       const fault = faults[count % faults.length];
-      const victim = others[Math.floor(count / faults.length) % others.length] ?? elder;
+      const victim = others[Math.floor(count / faults.length) % others.length] ?? survivor;
       if (fault === undefined) return;
-      struck.push(fault.name);
-      await fault.strike({ cluster, certificates, serving, elder, victim });
+      injected.push(fault.name);
+      await fault.inject({ cluster, certificates, serving, survivor, victim });
       for (const node of cluster.nodes) await node.ready();
     }
   };
@@ -87,27 +87,27 @@ async function last(
       if (latency === null) continue;
       const nodes = cluster.nodes.flatMap((node) => sampleOf(node, cluster.home(node)) ?? []);
       const perSecond = operations / (now() - began);
-      report.part({ at: now(), perSecond, latency, nodes, faults: struck.slice(reported) });
-      reported = struck.length;
+      report.part({ at: now(), perSecond, latency, nodes, faults: injected.slice(reported) });
+      reported = injected.length;
     }
     end();
   };
-  await Promise.all([noted(strike()), noted(watch()), noted(traffic.run(rate, isOver))]);
+  await Promise.all([noted(inject()), noted(watch()), noted(traffic.run(rate, isOver))]);
 
   report.progress.show('reading back the counters');
   const watched = now();
-  await noted(revived(cluster.nodes).then(() => traffic.verify()));
+  await noted(revive(cluster.nodes).then(() => traffic.verify()));
   const parts = report.lines.filter((line) => line.type === 'part');
   const trends = trendsOf(parts, cluster.nodes[0]?.id ?? '');
   const logged = eventsOf(cluster.nodes);
-  report.flatness({ seconds: watched, faults: struck.length, trends, problems, logged });
+  report.flatness({ seconds: watched, faults: injected.length, trends, problems, logged });
   if (problems.length === 0) report.sums('soak', traffic.sums);
   const growing = trends.filter(({ grows }) => grows).map(({ name }) => `${name} grows`);
   if (growing.length + problems.length > 0) throw new Violated([...problems, ...growing].join('; '));
 }
 
 /** Restarts the nodes that an interrupt has left down in the middle of a fault. */
-async function revived(nodes: readonly NodeProcess[]): Promise<void> {
+async function revive(nodes: readonly NodeProcess[]): Promise<void> {
   for (const node of nodes) {
     const isReady = await node.request('GET', '/readyz').then(
       ({ status }) => status === 200,
@@ -131,18 +131,18 @@ function sampleOf(node: NodeProcess, home: string): Part['nodes'][number] | null
 }
 
 /** The trends of the node that is never restarted, and of client latency. */
-function trendsOf(parts: readonly Part[], elder: string): LineOf<'flatness'>['trends'] {
+function trendsOf(parts: readonly Part[], survivor: string): LineOf<'flatness'>['trends'] {
   const series = (of: (part: Part) => number | undefined) =>
     parts.flatMap((part) => {
       const value = of(part);
       return value === undefined ? [] : [[part.at, value] as const];
     });
-  const ofElder = (what: 'memory' | 'disk' | 'descriptors') =>
-    series(({ nodes }) => nodes.find(({ name }) => name === elder)?.[what]);
+  const ofSurvivor = (what: 'memory' | 'disk' | 'descriptors') =>
+    series(({ nodes }) => nodes.find(({ name }) => name === survivor)?.[what]);
   const watched = [
-    { name: 'memory', unit: 'MB', points: ofElder('memory') },
-    { name: 'disk', unit: 'MB', points: ofElder('disk') },
-    { name: 'descriptors', unit: '', points: ofElder('descriptors') },
+    { name: 'memory', unit: 'MB', points: ofSurvivor('memory') },
+    { name: 'disk', unit: 'MB', points: ofSurvivor('disk') },
+    { name: 'descriptors', unit: '', points: ofSurvivor('descriptors') },
     { name: 'latency, median', unit: 'ms', points: series(({ latency }) => latency.p50) },
     { name: 'latency, p99', unit: 'ms', points: series(({ latency }) => latency.p99) },
   ];

@@ -1,16 +1,16 @@
 import { bareKoa } from '../bounds/koa.ts';
-import { during } from '../during.ts';
 import { alternate } from '../load/alternate.ts';
+import { burnIn } from '../load/burn-in.ts';
 import { Increments } from '../load/increments.ts';
 import { type Compared, type Merged, perSecond, ratioOf } from '../load/measured.ts';
 import { openLoop } from '../load/open-loop.ts';
 import type { Durability, RunningQuorate } from '../load/quorate.ts';
-import { runIn } from '../load/run-in.ts';
 import { cpuOf } from '../load/usage.ts';
 import type { RunningPeer } from '../peers/peer.ts';
 import type { Params } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
-import { type Bench, type Settings, verified, withQuorate } from './bench.ts';
+import { withResource } from '../resources.ts';
+import { type Bench, type Settings, verify, withQuorate } from './bench.ts';
 
 const COUNTERS = [1, 100, 10_000];
 const FEWER = [1, 4, 16];
@@ -22,14 +22,14 @@ const ROUNDS = 4;
 
 export const throughput: Bench = {
   name: 'throughput',
-  goal: 'throughput of 1 to 256 clients on 1, 100 and 10,000 counters, spread across the nodes',
+  description: 'throughput of 1 to 256 clients on 1, 100 and 10,000 counters, spread across the nodes',
   seconds: 6,
   async run(settings, report) {
-    await during(
+    await withResource(
       bareKoa(settings.nodes).start(''),
       (servers) => servers.stop(),
       async (servers) => {
-        await runIn(koaName(settings), servers, settings, report.progress);
+        await burnIn(koaName(settings), servers, settings, report.progress);
         for (const durability of settings.durabilities) {
           await withQuorate(settings, { nodes: settings.nodes, durability }, (running) =>
             matrix(durability, { servers, running }, settings, report),
@@ -46,7 +46,7 @@ interface Both {
 }
 
 async function matrix(durability: Durability, both: Both, settings: Settings, report: Report): Promise<void> {
-  await runIn(durability, both.running, settings, report.progress);
+  await burnIn(durability, both.running, settings, report.progress);
   for (const clients of settings.isBrief ? [] : FEWER)
     await side(durability, both, [clients], settings, report);
   const measured = await side(durability, both, [MANY, MORE], settings, report);
@@ -57,7 +57,7 @@ async function matrix(durability: Durability, both: Both, settings: Settings, re
     return one;
   };
   const many = of(`${some}, ${MANY} clients`);
-  const koa = of(`${besideKoa(durability, settings)}, ${MANY} clients`);
+  const koa = of(`${koaSeries(durability, settings)}, ${MANY} clients`);
   judge(
     `${some}, ${MANY} clients vs. ${koaName(settings)}`,
     durability,
@@ -88,7 +88,7 @@ async function atConstantRate(
   const measured = await openLoop(load.workers, { ...settings, rate, cpu: () => cpuOf(running.pids) });
   report.measurement(name, measured, { rate, counters: SOME, durability });
   report.figure(`${name}: load generator lag, p99`, measured.lateness.at(99), 'ms', { durability });
-  await verified(load, report);
+  await verify(load, report);
 }
 
 /** Measures every load at each of these client counts, in alternating rounds. */
@@ -108,7 +108,7 @@ async function side(
     loads.push({ load, params: { series, clients, counters, durability } });
   };
   for (const clients of numbers) {
-    await open(besideKoa(durability, settings), servers, clients, SOME);
+    await open(koaSeries(durability, settings), servers, clients, SOME);
     for (const counters of isBrief ? [SOME] : COUNTERS) {
       await open(`${durability}, ${counters} counters`, running, clients, counters);
     }
@@ -118,7 +118,7 @@ async function side(
   for (const [index, one] of measured.entries()) {
     report.measurement(all[index]?.name ?? '', one, loads[index]?.params);
   }
-  for (const load of all) await verified(load, report);
+  for (const load of all) await verify(load, report);
   return new Map(measured.map((one, index) => [all[index]?.name ?? '', one]));
 }
 
@@ -127,6 +127,6 @@ function koaName({ nodes }: Settings): string {
 }
 
 /** The Koa servers are measured again for each durability setting. */
-function besideKoa(durability: Durability, settings: Settings): string {
+function koaSeries(durability: Durability, settings: Settings): string {
   return `${koaName(settings)} (vs. ${durability})`;
 }

@@ -1,8 +1,8 @@
-import { during } from '../during.ts';
+import { type BurnIn, burnIn, serve } from '../load/burn-in.ts';
 import type { Worker } from '../load/measured.ts';
 import type { Durability } from '../load/quorate.ts';
-import { type RunIn, runIn, serve } from '../load/run-in.ts';
 import type { Progress } from '../report/progress.ts';
+import { withResource } from '../resources.ts';
 import { withFlush } from './flush.ts';
 import { bareKoa } from './koa.ts';
 import { withLink } from './link.ts';
@@ -17,7 +17,7 @@ export interface Bounds {
 /** Starts and warms up all three baselines. */
 export function withBounds<T>(
   durability: Durability,
-  settings: RunIn,
+  settings: BurnIn,
   progress: Progress,
   use: (bounds: Bounds) => Promise<T>,
 ): Promise<T> {
@@ -33,15 +33,15 @@ export function withBounds<T>(
 
 /** Starts only the HTTP baseline. */
 export function withHttp<T>(
-  settings: RunIn,
+  settings: BurnIn,
   progress: Progress,
   use: (http: Worker) => Promise<T>,
 ): Promise<T> {
-  return during(
+  return withResource(
     bareKoa(1).start(''),
     (server) => server.stop(),
     async (server) => {
-      await runIn('a bare Koa server', server, settings, progress);
+      await burnIn('a bare Koa server', server, settings, progress);
       const client = await server.connect(0);
       return use(() => client.add('one', 1)).finally(() => client.close());
     },

@@ -1,7 +1,7 @@
 import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { Origins } from '../../src/counter/state.ts';
-import { during } from '../during.ts';
 import type { Worker } from '../load/measured.ts';
+import { withResource } from '../resources.ts';
 import { endChild, startChild } from './child.ts';
 import { linked } from './linked.ts';
 
@@ -20,8 +20,8 @@ export async function withLink<T>(use: (roundTrip: Worker) => Promise<T>): Promi
   const up = new Promise<void>((resolve) => {
     isUp = resolve;
   });
-  return during(startChild('link-server.ts'), endChild, (child) =>
-    during(
+  return withResource(startChild('link-server.ts'), endChild, (child) =>
+    withResource(
       linked({ up: () => isUp(), receive: () => received() }),
       (end) => end.close(),
       async (end) => {

@@ -8,23 +8,23 @@ export interface Load {
   readonly name: string;
   readonly workers: readonly Worker[];
   /** Background load. Its latency is not measured, but its CPU is. */
-  readonly beside?: readonly Worker[];
+  readonly background?: readonly Worker[];
   /** The PIDs of the servers. */
   readonly pids: readonly number[];
 }
 
 /** A load that an external program generates and measures. */
-export interface OwnLoad extends Pick<Load, 'name' | 'pids'> {
+export interface ExternalLoad extends Pick<Load, 'name' | 'pids'> {
   measure(time: LoadTime): Promise<Measured>;
 }
 
 /** A load whose increments can be verified by reading the counters back. */
-export interface Kept {
+export interface Verifiable {
   readonly name: string;
   readonly counters: readonly string[];
   readonly sums: Pick<Sums, 'counters' | 'total' | 'recorded'>;
   /** False if the server is stateless, so there is nothing to read back. */
-  readonly isKept: boolean;
+  readonly isVerifiable: boolean;
   /** Throws if the counters are not the sum of the acknowledged increments. */
   close(): Promise<void>;
 }
@@ -44,7 +44,7 @@ export interface Rounds {
  * the results in the order of `loads`.
  */
 export async function alternate(
-  loads: readonly (Load | OwnLoad)[],
+  loads: readonly (Load | ExternalLoad)[],
   { seconds, warmUp, rounds }: Rounds,
   progress: Progress,
 ): Promise<Merged[]> {
@@ -58,7 +58,7 @@ export async function alternate(
       const time = { seconds: seconds / rounds, warmUp, cpu: () => cpuOf(load.pids) };
       const measured = await ('measure' in load
         ? load.measure(time)
-        : closedLoop(load.workers, time, load.beside));
+        : closedLoop(load.workers, time, load.background));
       if (round > 0) parts[index]?.push(measured);
     }
   }

@@ -8,7 +8,7 @@ import { type LoadTime, type Measured, Meter, type Worker } from './measured.ts'
 export async function closedLoop(
   workers: readonly Worker[],
   { seconds, warmUp, cpu }: LoadTime,
-  beside: readonly Worker[] = [],
+  background: readonly Worker[] = [],
 ): Promise<Measured> {
   const meter = new Meter(cpu, () => performance.now());
   const timed = workers.map((operate) => async () => {
@@ -16,9 +16,9 @@ export async function closedLoop(
     await operate();
     meter.record(performance.now() - start);
   });
-  const counted = beside.map((operate) => async () => {
+  const counted = background.map((operate) => async () => {
     await operate();
-    meter.countBeside();
+    meter.countBackground();
   });
   return meanwhile([...timed, ...counted], async (signal) => {
     await pause(warmUp * 1_000, undefined, { signal });

@@ -1,6 +1,6 @@
 import { SeededRandom } from '../../spec/history/random.ts';
 import type { PeerClient, RunningPeer } from '../peers/peer.ts';
-import type { Kept, Load } from './alternate.ts';
+import type { Load, Verifiable } from './alternate.ts';
 import type { Worker } from './measured.ts';
 import { Sums } from './sums.ts';
 
@@ -15,7 +15,7 @@ export interface IncrementsOptions {
 let opened = 0;
 
 /** Clients that repeatedly add 1 to a counter picked uniformly at random. */
-export class Increments implements Load, Kept {
+export class Increments implements Load, Verifiable {
   readonly name: string;
   readonly clients: readonly PeerClient[];
   readonly counters: readonly string[];
@@ -51,13 +51,13 @@ export class Increments implements Load, Kept {
   }
 
   /** Whether there is anything to read back. */
-  get isKept(): boolean {
-    return this.#running.keepsNothing !== true;
+  get isVerifiable(): boolean {
+    return this.#running.isStateless !== true;
   }
 
   /** Throws if a counter is not the sum of its acknowledged increments. */
   async close(): Promise<void> {
-    if (this.isKept) await this.sums.verify(this.clients);
+    if (this.isVerifiable) await this.sums.verify(this.clients);
     await Promise.all(this.clients.map((client) => client.close()));
   }
 

@@ -9,7 +9,7 @@ export interface Measured {
   readonly seconds: number;
   readonly durations: Durations;
   /** The number of background operations. */
-  readonly beside: number;
+  readonly background: number;
   /** The CPU of all operations, including those in the background. */
   readonly cpu: Cpu;
 }
@@ -55,7 +55,7 @@ export function merge(parts: readonly Measured[]): Merged {
     operations: sum(({ operations }) => operations),
     seconds: sum(({ seconds }) => seconds),
     durations,
-    beside: sum(({ beside }) => beside),
+    background: sum(({ background }) => background),
     cpu: { servers: sum(({ cpu }) => cpu.servers), generator: sum(({ cpu }) => cpu.generator) },
     parts,
   };
@@ -66,7 +66,7 @@ export class Meter {
   readonly #cpu: () => Cpu;
   readonly #now: () => number;
   readonly #durations = new Durations();
-  #beside = 0;
+  #background = 0;
   #since: { readonly time: number; readonly cpu: Cpu } | null = null;
 
   constructor(cpu: () => Cpu, now: () => number) {
@@ -82,8 +82,8 @@ export class Meter {
     if (this.#since !== null) this.#durations.record(ms);
   }
 
-  countBeside(): void {
-    if (this.#since !== null) this.#beside += 1;
+  countBackground(): void {
+    if (this.#since !== null) this.#background += 1;
   }
 
   /** Stops recording and returns the results. */
@@ -96,7 +96,7 @@ export class Meter {
       operations: this.#durations.count,
       seconds: (this.#now() - time) / 1_000,
       durations: this.#durations,
-      beside: this.#beside,
+      background: this.#background,
       cpu: { servers: servers - cpu.servers, generator: generator - cpu.generator },
     };
   }

@@ -26,7 +26,7 @@ export async function openLoop(
   const lateness = new Durations();
   const free = [...workers];
   const due: number[] = [];
-  const underWay = new Set<Promise<void>>();
+  const inFlight = new Set<Promise<void>>();
   let failure: unknown = null;
   let since = Number.POSITIVE_INFINITY;
 
@@ -48,8 +48,8 @@ export async function openLoop(
       .catch((error: unknown) => {
         failure ??= error;
       })
-      .finally(() => underWay.delete(working));
-    underWay.add(working);
+      .finally(() => inFlight.delete(working));
+    inFlight.add(working);
   };
 
   await metronome.beat(rate, warmUp, fallDue);
@@ -62,7 +62,7 @@ export async function openLoop(
     fallDue(intended);
   });
   // Wait for all scheduled operations, because dropping them would omit exactly the slowest ones.
-  while (underWay.size > 0) await Promise.all(underWay);
+  while (inFlight.size > 0) await Promise.all(inFlight);
   if (failure !== null) throw failure;
   return { ...meter.stop(), lateness };
 }

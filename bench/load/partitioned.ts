@@ -62,7 +62,7 @@ export class PartitionedCluster {
   /** Resolves once all nodes are ready. */
   async ready(): Promise<void> {
     for (let index = 0; index < this.size; index += 1) {
-      await eventually(`node ${index + 1} is ready`, () => this.#ask(index, 'readyz'));
+      await eventually(`node ${index + 1} is ready`, () => this.#probe(index, 'readyz'));
     }
   }
 
@@ -90,13 +90,13 @@ export class PartitionedCluster {
     });
     const body = JSON.stringify({ actors: addresses });
     for (const [index] of addresses.entries()) {
-      await eventually(`node ${index + 1} is live`, () => this.#ask(index, 'livez'));
+      await eventually(`node ${index + 1} is live`, () => this.#probe(index, 'livez'));
       await fetch(`${this.url(index)}/config`, { method: 'POST', body });
     }
     await this.ready();
   }
 
-  #ask(index: number, path: string): Promise<true | null> {
+  #probe(index: number, path: string): Promise<true | null> {
     return fetch(`${this.url(index)}/${path}`).then(
       ({ status }) => (status === 200 ? true : null),
       () => null,

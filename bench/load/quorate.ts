@@ -13,7 +13,7 @@ export interface QuorateOptions {
   /** Whether to record node traces and client responses, which `examine` checks against the specification. */
   readonly isTraced?: boolean;
   /** Additional flags for each node. */
-  readonly more?: readonly string[];
+  readonly extraFlags?: readonly string[];
   /** If set, the nodes require these tokens, and HTTP clients send one. */
   readonly tokens?: Tokens;
 }
@@ -94,16 +94,16 @@ export class QuorateClient implements PeerClient {
 
   /** Returns `recorded` for a 202: the increment is durable, but no majority has applied it yet. */
   async add(counter: string, amount: number): Promise<'counted' | 'recorded'> {
-    return (await this.#ask('increment', counter, amount)) === null ? 'recorded' : 'counted';
+    return (await this.#request('increment', counter, amount)) === null ? 'recorded' : 'counted';
   }
 
   async read(counter: string): Promise<bigint> {
-    return (await this.#ask('read', counter, 0)) ?? 0n;
+    return (await this.#request('read', counter, 0)) ?? 0n;
   }
 
   /** A local read, which may be stale. */
   async value(counter: string): Promise<bigint> {
-    return (await this.#ask('value', counter, 0)) ?? 0n;
+    return (await this.#request('value', counter, 0)) ?? 0n;
   }
 
   close(): void {
@@ -111,7 +111,7 @@ export class QuorateClient implements PeerClient {
   }
 
   /** Returns null for a 202, which has no value. */
-  async #ask(kind: Operation['kind'], counter: string, amount: number): Promise<bigint | null> {
+  async #request(kind: Operation['kind'], counter: string, amount: number): Promise<bigint | null> {
     const operation = this.#begin(kind, counter, amount);
     const path = PATHS[kind](counter);
     const asked = kind === 'increment' ? this.#client.post(path, String(amount)) : this.#client.get(path);
@@ -148,12 +148,12 @@ const GUARANTEES: Readonly<Record<Durability, string>> = {
   process: 'linearizable; written on a majority, but not flushed',
 };
 
-export function quorate({ nodes, durability, isTraced = false, more = [], tokens }: QuorateOptions) {
+export function quorate({ nodes, durability, isTraced = false, extraFlags = [], tokens }: QuorateOptions) {
   const flags = (port: number) => [
     ...['--durability', durability, '--log-level', 'warn'],
     ...['--redis', `${REDIS_HOST}:${port}`],
     ...(tokens?.flags ?? []),
-    ...more,
+    ...extraFlags,
   ];
   return {
     name: durability === 'disk' ? 'Quorate' : `Quorate, durability ${durability}`,

@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { quorate } from '../../spec/cli/quorate.ts';
-import { during } from '../during.ts';
+import { withResource } from '../resources.ts';
 
 export interface Tokens {
   /** The flags that make a node use it. */
@@ -15,7 +15,7 @@ export interface Tokens {
 }
 
 export function withTokens<T>(use: (tokens: Tokens) => Promise<T>): Promise<T> {
-  return during(
+  return withResource(
     mkdtemp(join(tmpdir(), 'quorate-tokens-')),
     (directory) => rm(directory, { recursive: true }),
     async (directory) => {

@@ -26,21 +26,21 @@ export function cpuOf(pids: readonly number[]): Cpu {
 
 /** The resident set size, in bytes. */
 export function rssOf(pid: number): number {
-  return told(pid, 'status', /^VmRSS:\s+(\d+) kB/m) * 1_024;
+  return readNumber(pid, 'status', /^VmRSS:\s+(\d+) kB/m) * 1_024;
 }
 
 /** The peak resident set size, in bytes. */
 export function peakRssOf(pid: number): number {
-  return told(pid, 'status', /^VmHWM:\s+(\d+) kB/m) * 1_024;
+  return readNumber(pid, 'status', /^VmHWM:\s+(\d+) kB/m) * 1_024;
 }
 
 /** The number of bytes that the process has written to disk. */
 export function writtenBy(pid: number): number {
-  return told(pid, 'io', /^write_bytes: (\d+)/m);
+  return readNumber(pid, 'io', /^write_bytes: (\d+)/m);
 }
 
 /** Throws if the value cannot be read, because a default of 0 would meet every target. */
-function told(pid: number, file: string, pattern: RegExp): number {
+function readNumber(pid: number, file: string, pattern: RegExp): number {
   const [, value] = pattern.exec(readProc(pid, file)) ?? [];
   if (value !== undefined) return Number(value);
   const wanted = `the process must be running as this user, and the kernel must report ${pattern}`;

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { freePorts } from '../../spec/cluster/processes.ts';
 import { Client } from '../load/client.ts';
-import { backOff } from './back-off.ts';
+import { backOff } from './backoff.ts';
 import type { Peer, PeerClient, RunningPeer } from './peer.ts';
 import { findProgram, Servers, startOrStop, versionOf } from './servers.ts';
 
@@ -37,7 +37,7 @@ const parse = ({ kvs }: Range): Current => ({
  */
 async function client(url: string): Promise<PeerClient> {
   const http = await Client.open(url);
-  const ask = async <T>(path: string, body: object): Promise<T> => {
+  const request = async <T>(path: string, body: object): Promise<T> => {
     const answer = await http.post(`/v3/kv/${path}`, JSON.stringify(body));
     if (answer.status !== 200) throw new Error(`etcd returned ${answer.status}: ${answer.body}`);
     return JSON.parse(answer.body);
@@ -49,10 +49,10 @@ async function client(url: string): Promise<PeerClient> {
     async add(counter, amount) {
       const key = base64(counter);
       // A local, possibly stale read is enough, because the comparison detects a stale value.
-      let current = own.get(counter) ?? parse(await ask<Range>('range', { key, serializable: true }));
+      let current = own.get(counter) ?? parse(await request<Range>('range', { key, serializable: true }));
       for (let failures = 1; ; failures++) {
         const value = current.value + BigInt(amount);
-        const { succeeded, header, responses } = await ask<Txn>('txn', {
+        const { succeeded, header, responses } = await request<Txn>('txn', {
           compare: [{ key, target: 'MOD', mod_revision: current.revision }],
           success: [{ request_put: { key, value: base64(String(value)) } }],
           failure: [{ request_range: { key } }],
@@ -68,7 +68,7 @@ async function client(url: string): Promise<PeerClient> {
         if (failures > 1) await backOff(failures - 1);
       }
     },
-    read: async (counter) => parse(await ask<Range>('range', { key: base64(counter) })).value,
+    read: async (counter) => parse(await request<Range>('range', { key: base64(counter) })).value,
     close: () => http.close(),
   };
 }

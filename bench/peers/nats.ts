@@ -35,7 +35,7 @@ async function client(port: number): Promise<Client> {
   const reply = createInbox();
   let answered: (error: Error | null, answer: Msg) => void = () => {};
   connection.subscribe(reply, { callback: (error, message) => answered(error, message) });
-  const ask = (subject: string, body = '', head?: MsgHdrs, timeoutMs = TIMEOUT_MS) =>
+  const request = (subject: string, body = '', head?: MsgHdrs, timeoutMs = TIMEOUT_MS) =>
     new Promise<Answer>((resolve, reject) => {
       const timer = setTimeout(() => reject(new Error('NATS did not respond')), timeoutMs);
       answered = (error, message) => {
@@ -61,18 +61,20 @@ async function client(port: number): Promise<Client> {
         // The last message holds the value, so earlier ones can be discarded.
         max_msgs_per_subject: 1,
       };
-      return check(await ask(`$JS.API.STREAM.CREATE.${STREAM}`, JSON.stringify(config), undefined, START_MS));
+      return check(
+        await request(`$JS.API.STREAM.CREATE.${STREAM}`, JSON.stringify(config), undefined, START_MS),
+      );
     },
     async add(counter, amount) {
       const head = headers();
       head.set('Nats-Incr', `+${amount}`);
-      const { val } = check(await ask(`${STREAM}.${counter}`, '', head));
+      const { val } = check(await request(`${STREAM}.${counter}`, '', head));
       if (val === undefined) throw new Error('NATS returned no counter value');
     },
     async read(counter) {
       // The leader serves this request. Direct reads, which any node serves, can be stale.
       const body = JSON.stringify({ last_by_subj: `${STREAM}.${counter}` });
-      const answer = await ask(`$JS.API.STREAM.MSG.GET.${STREAM}`, body);
+      const answer = await request(`$JS.API.STREAM.MSG.GET.${STREAM}`, body);
       if (answer.error?.err_code === NOT_FOUND) return 0n;
       const { message } = check(answer);
       return BigInt(JSON.parse(Buffer.from(message?.data ?? '', 'base64').toString()).val);

@@ -20,7 +20,7 @@ export interface RunningPeer {
    */
   connect(index: number): Promise<PeerClient>;
   /** Set for a stateless server, whose counters cannot be read back. */
-  readonly keepsNothing?: true;
+  readonly isStateless?: true;
   /** Stops the servers and waits for them to exit. The data is discarded. */
   stop(): Promise<void>;
 }

@@ -101,9 +101,9 @@ async function start(directory: string): Promise<RunningPeer> {
       // Both standbys are cloned concurrently, and the checkpoint for one would remove WAL that the other still needs.
       wal_keep_size: '256MB',
     });
-    const ask = connection(port);
+    const sql = connection(port);
     try {
-      await servers.until('the primary', () => ask`SELECT`);
+      await servers.until('the primary', () => sql`SELECT`);
       await Promise.all(
         STANDBYS.map(async (name, index) => {
           const from = ['-h', '127.0.0.1', '-p', String(port), '-U', 'postgres', '--checkpoint=fast'];
@@ -114,13 +114,13 @@ async function start(directory: string): Promise<RunningPeer> {
         }),
       );
       await servers.until('both standbys', async () => {
-        const standbys = await ask`SELECT FROM pg_stat_replication WHERE sync_state = 'quorum'`;
+        const standbys = await sql`SELECT FROM pg_stat_replication WHERE sync_state = 'quorum'`;
         return standbys.length === STANDBYS.length ? true : null;
       });
       // Leave free space in each page for HOT updates, which do not touch the index.
-      await ask`CREATE TABLE counters (name text PRIMARY KEY, value bigint NOT NULL) WITH (fillfactor = 50)`;
+      await sql`CREATE TABLE counters (name text PRIMARY KEY, value bigint NOT NULL) WITH (fillfactor = 50)`;
     } finally {
-      await ask.end();
+      await sql.end();
     }
     return {
       pids: servers.pids,

@@ -29,7 +29,7 @@ const VALKEY = { title: 'Valkey', name: 'valkey-server', variable: 'VALKEY_SERVE
 const LOSES = 'no consensus, so a failover to the other replica loses it';
 
 /** A standalone server: the fastest configuration in which Redis still survives a crash without data loss. */
-const ALONE = {
+const STANDALONE = {
   title: 'standalone',
   replicas: 0,
   since: '7.0',
@@ -96,7 +96,7 @@ async function start(
     }
     await servers.until(`${replicas} replicas`, async () => {
       const connection = await RespClient.open(address);
-      const answers = await connection.ask([count]).finally(() => connection.close());
+      const answers = await connection.send([count]).finally(() => connection.close());
       return Number(answers.at(-1)) === replicas ? true : null;
     });
     return {
@@ -123,4 +123,4 @@ export const redisPeers: readonly Peer[] = [REDIS, VALKEY].flatMap((program) =>
   [WAIT, WAITAOF].map((acknowledgement) => peer(program, acknowledgement)),
 );
 
-export const singleRedis = peer(REDIS, ALONE);
+export const standaloneRedis = peer(REDIS, STANDALONE);

@@ -19,11 +19,11 @@ export async function openCounting(address: Address, waits: readonly string[] = 
   const connection = await RespClient.open(address);
   return {
     async add(counter, amount) {
-      const answers = await connection.ask([`INCRBY ${counter} ${amount}`, ...waits]);
+      const answers = await connection.send([`INCRBY ${counter} ${amount}`, ...waits]);
       if (waits.length > 0 && Number(answers.at(-1)) < 1) throw new Error(`${waits} returned ${answers}`);
     },
     async read(counter) {
-      const [value] = await connection.ask([`GET ${counter}`]);
+      const [value] = await connection.send([`GET ${counter}`]);
       return BigInt(value ?? '');
     },
     close: () => connection.close(),
@@ -69,7 +69,7 @@ export class RespClient {
   /**
    * Sends commands whose arguments contain no spaces. An array reply yields its last element, and nil an empty string.
    */
-  ask(commands: readonly string[]): Promise<string[]> {
+  send(commands: readonly string[]): Promise<string[]> {
     if (this.#broken !== null) return Promise.reject(this.#broken);
     return new Promise((resolve, reject) => {
       this.#waiting = { count: commands.length, resolve, reject };

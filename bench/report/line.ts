@@ -20,7 +20,7 @@ const settings = z.object({
   seed: z.number(),
   seconds: z.number(),
   warmUp: z.number(),
-  runIn: z.number().default(0),
+  burnIn: z.number().default(0),
   nodes: z.number().optional(),
   durabilities: z
     .array(z.enum(['disk', 'process']))
@@ -78,7 +78,7 @@ export const line = z.discriminatedUnion('type', [
     unit: z.string(),
   }),
   z.object({
-    type: z.literal('bar'),
+    type: z.literal('target'),
     command: z.string(),
     name: z.string(),
     demand: z.enum(['at least', 'at most']),

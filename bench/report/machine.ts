@@ -21,10 +21,10 @@ export interface Machine {
   readonly policy: string;
 }
 
-const USUAL = 'SCHED_OTHER';
+const DEFAULT_POLICY = 'SCHED_OTHER';
 /** Indexed by their Linux policy numbers. */
 const POLICIES = [
-  USUAL,
+  DEFAULT_POLICY,
   'SCHED_FIFO',
   'SCHED_RR',
   'SCHED_BATCH',
@@ -33,15 +33,15 @@ const POLICIES = [
   'SCHED_DEADLINE',
 ];
 
-export class UnusualScheduling extends Error {
+export class SchedulingError extends Error {
   override readonly name = 'UnusualScheduling';
 }
 
 /** Under SCHED_BATCH, the bare Koa baseline is about 25% faster than it would be in real use. */
-export function demandUsualScheduling(policy = policyOf(process.pid)): void {
-  if (policy === USUAL) return;
+export function requireDefaultScheduling(policy = policyOf(process.pid)): void {
+  if (policy === DEFAULT_POLICY) return;
   const start = 'use a shell with the default policy, or run `chrt --other 0 npm run bench`';
-  throw new UnusualScheduling(`the scheduling policy is ${policy}, but must be ${USUAL}: ${start}`);
+  throw new SchedulingError(`the scheduling policy is ${policy}, but must be ${DEFAULT_POLICY}: ${start}`);
 }
 
 export async function describeMachine(): Promise<Machine> {
@@ -77,7 +77,15 @@ function machineId(): string {
   }
 }
 
-export function inWords({ kernel, cpu, cores, memoryBytes, fileSystem, node, commit }: Machine): string {
+export function formatMachine({
+  kernel,
+  cpu,
+  cores,
+  memoryBytes,
+  fileSystem,
+  node,
+  commit,
+}: Machine): string {
   const memory = `${(memoryBytes / 2 ** 30).toFixed(1)} GiB`;
   return `${cores} x ${cpu}, ${memory}, ${fileSystem}, ${kernel}, Node.js ${node}, commit ${commit}`;
 }

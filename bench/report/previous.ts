@@ -21,8 +21,8 @@ export function previous(lines: readonly Line[], file: string, command: string):
 function howMeasured(lines: readonly Line[]): string {
   const run = runOf(lines);
   if (run === undefined) return '';
-  const { nodes, seconds, warmUp, runIn, isTraced, machine } = run;
-  return JSON.stringify([machine.id, machine.policy, nodes, seconds, warmUp, runIn, isTraced]);
+  const { nodes, seconds, warmUp, burnIn, isTraced, machine } = run;
+  return JSON.stringify([machine.id, machine.policy, nodes, seconds, warmUp, burnIn, isTraced]);
 }
 
 function hasPassed(lines: readonly Line[]): boolean {

@@ -1,4 +1,4 @@
-const EVERY_MS = 200;
+const REFRESH_INTERVAL_MS = 200;
 const CLEAR = '\r\x1b[K';
 
 /**
@@ -18,7 +18,7 @@ export class Progress {
       process.stderr.write(`${CLEAR}${text.slice(0, (process.stderr.columns ?? 80) - 1)}`);
     };
     draw();
-    this.#timer = setInterval(draw, EVERY_MS);
+    this.#timer = setInterval(draw, REFRESH_INTERVAL_MS);
     this.#timer.unref();
   }
 

@@ -8,7 +8,7 @@ import { type Line, type LineOf, type Params, parseResults } from './line.ts';
 import { describeMachine } from './machine.ts';
 import { plotsOf } from './plots.ts';
 import { Progress } from './progress.ts';
-import { barsText, inMarkdown, inText } from './table.ts';
+import { targetsText, toMarkdown, toText } from './table.ts';
 
 export interface ReportOptions {
   readonly command: string;
@@ -48,10 +48,10 @@ export class Report {
   }
 
   measurement(name: string, measured: Measured, params: Params = {}): void {
-    const { operations, beside, seconds, durations, cpu } = measured;
+    const { operations, background, seconds, durations, cpu } = measured;
     const { latency, curve } = durations;
     if (latency === null) throw new Error(`${name}: no operation completed in ${seconds.toFixed(1)} s`);
-    const all = operations + beside;
+    const all = operations + background;
     const perOperation = { servers: cpu.servers / all, generator: cpu.generator / all };
     const counts = { operations, seconds, perSecond: perSecond(measured) };
     const command = this.#command;
@@ -70,16 +70,16 @@ export class Report {
     });
   }
 
-  figure(name: string, told: number | Compared | Unfinished, unit: string, params: Params = {}): void {
-    this.#add({ type: 'figure', command: this.#command, name, params, ...valued(told), unit });
+  figure(name: string, result: number | Compared | Unfinished, unit: string, params: Params = {}): void {
+    this.#add({ type: 'figure', command: this.#command, name, params, ...valued(result), unit });
   }
 
-  atLeast(bound: number, name: string, told: number | Compared): void {
-    this.#bar('at least', bound, name, told, valued(told).value >= bound);
+  atLeast(bound: number, name: string, result: number | Compared): void {
+    this.#target('at least', bound, name, result, valued(result).value >= bound);
   }
 
-  atMost(bound: number, name: string, told: number | Compared): void {
-    this.#bar('at most', bound, name, told, valued(told).value <= bound);
+  atMost(bound: number, name: string, result: number | Compared): void {
+    this.#target('at most', bound, name, result, valued(result).value <= bound);
   }
 
   verdict(passed: boolean, comparedWith: string | null, reasons: readonly string[]): void {
@@ -124,29 +124,29 @@ export class Report {
     const { lines } = this;
     const stem = this.file.slice(0, -'.jsonl'.length);
     const plots = plotsOf(lines).map(({ name, svg }) => ({ file: `${stem}-${name}.svg`, text: svg }));
-    const files = [{ file: `${stem}.md`, text: inMarkdown(lines) }, ...plots];
+    const files = [{ file: `${stem}.md`, text: toMarkdown(lines) }, ...plots];
     for (const { file, text } of files) writeFileSync(file, text);
-    for (const text of barsText(lines)) this.print(text);
+    for (const text of targetsText(lines)) this.print(text);
     return [this.file, ...files.map(({ file }) => file)];
   }
 
-  #bar(
+  #target(
     demand: 'at least' | 'at most',
     bound: number,
     name: string,
-    told: number | Compared,
+    result: number | Compared,
     met: boolean,
   ): void {
-    this.#add({ type: 'bar', command: this.#command, name, demand, bound, ...valued(told), met });
+    this.#add({ type: 'target', command: this.#command, name, demand, bound, ...valued(result), met });
   }
 
   #add(line: Line): void {
     this.progress.clear();
     appendFileSync(this.file, `${JSON.stringify(line)}\n`);
-    this.print(inText(line));
+    this.print(toText(line));
   }
 }
 
-function valued<T extends { readonly value: number }>(told: number | T): T | { readonly value: number } {
-  return typeof told === 'number' ? { value: told } : told;
+function valued<T extends { readonly value: number }>(result: number | T): T | { readonly value: number } {
+  return typeof result === 'number' ? { value: result } : result;
 }

@@ -24,7 +24,7 @@ const PLOT = { left: 70, top: 48, right: 560, bottom: 400 };
 const HEIGHT = 450;
 const LEGEND = { left: 580, line: 20 };
 /** The Okabe-Ito palette, which is safe for color-blind readers. */
-const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#7f7f7f', '#b2a000'];
+const COLORS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#7f7f7f', '#b2a000'];
 const DASHES = ['none', '6 3', '2 3'];
 const STYLE = `
 text { font: 12px system-ui, sans-serif; fill: #222 }
@@ -94,9 +94,9 @@ function curve(
   toY: Scale,
   legendLine: number,
 ): string[] {
-  const colour = COLOURS[index % COLOURS.length];
-  const dash = DASHES[Math.floor(index / COLOURS.length) % DASHES.length];
-  const stroke = `style="stroke: ${colour}" stroke-dasharray="${dash}"`;
+  const color = COLORS[index % COLORS.length];
+  const dash = DASHES[Math.floor(index / COLORS.length) % DASHES.length];
+  const stroke = `style="stroke: ${color}" stroke-dasharray="${dash}"`;
   const path = points.map(([x, y]) => `${toX.at(x).toFixed(1)},${toY.at(y).toFixed(1)}`).join(' ');
   const top = PLOT.top + 10 + index * legendLine;
   return [

@@ -1,7 +1,7 @@
 /** Formats results for the terminal and as Markdown. */
 import { SETTLED } from '../soak/trend.ts';
 import type { Line, LineOf } from './line.ts';
-import { inWords } from './machine.ts';
+import { formatMachine } from './machine.ts';
 
 const NAME_WIDTH = 57;
 const COLUMNS = ['/s', 'p50 ms', 'p90', 'p99', 'p99.9', 'max', 'CPU µs servers', 'generator'] as const;
@@ -9,16 +9,16 @@ const WIDTHS = COLUMNS.map((column) => Math.max(9, column.length + 2));
 
 export const head = row('', COLUMNS);
 
-export function inText(line: Line): string {
+export function toText(line: Line): string {
   switch (line.type) {
     case 'run':
-      return `\n${line.command}: ${inWords(line.machine)}; seed ${line.seed}\n${head}`;
+      return `\n${line.command}: ${formatMachine(line.machine)}; seed ${line.seed}\n${head}`;
     case 'measurement':
       return row(line.name, cells(line));
     case 'figure':
       return row(line.name, [figureText(line)]);
-    case 'bar':
-      return barText(line);
+    case 'target':
+      return targetText(line);
     case 'verdict':
       return verdictTexts(line).join('\n');
     case 'sums':
@@ -36,11 +36,11 @@ export function inText(line: Line): string {
   }
 }
 
-export function inMarkdown(lines: readonly Line[]): string {
+export function toMarkdown(lines: readonly Line[]): string {
   const of = <T extends Line['type']>(type: T) =>
     lines.filter((line): line is LineOf<T> => line.type === type);
   const runs = of('run').map(
-    (run) => `# ${run.command}\n\n${run.time}: ${inWords(run.machine)}; seed ${run.seed}.`,
+    (run) => `# ${run.command}\n\n${run.time}: ${formatMachine(run.machine)}; seed ${run.seed}.`,
   );
   const table = (header: readonly string[], rows: readonly (readonly string[])[]) =>
     rows.length === 0
@@ -58,8 +58,8 @@ export function inMarkdown(lines: readonly Line[]): string {
       ['', 'figure'],
       of('figure').map((one) => [one.name, figureText(one)]),
     ),
-    ...list(of('bar').map(barText)),
-    ...barsText(lines),
+    ...list(of('target').map(targetText)),
+    ...targetsText(lines),
     ...list(of('verdict').flatMap(verdictTexts)),
     ...of('flatness').flatMap((found) => {
       const [verdict = '', ...rest] = flatnessTexts(found);
@@ -67,7 +67,7 @@ export function inMarkdown(lines: readonly Line[]): string {
     }),
     ...list(of('sums').map(sumsText)),
     ...list(of('peer').map(peerText)),
-    ...list(of('skipped').map(inText)),
+    ...list(of('skipped').map(toText)),
   ];
   return `${parts.join('\n\n')}\n`;
 }
@@ -86,19 +86,21 @@ function figureText({ value, isAtLeast = false, unit, spread }: LineOf<'figure'>
   return `${isAtLeast ? 'at least ' : ''}${number(value)} ${unit}${spreadText(spread)}`;
 }
 
-function barText({ name, demand, bound, value, spread, met }: LineOf<'bar'>): string {
+function targetText({ name, demand, bound, value, spread, met }: LineOf<'target'>): string {
   return `target ${demand} ${bound}: ${number(value)} ${met ? 'met' : 'not met'}${spreadText(spread)}: ${name}`;
 }
 
 /** Summarizes which targets a run met. Empty if it has none. */
-export function barsText(lines: readonly Line[]): string[] {
-  const bars = lines.filter((line) => line.type === 'bar');
-  const missed = bars.filter(({ met }) => !met).map(({ name }) => name);
+export function targetsText(lines: readonly Line[]): string[] {
+  const targets = lines.filter((line) => line.type === 'target');
+  const missed = targets.filter(({ met }) => !met).map(({ name }) => name);
   const names = missed.length === 0 ? '' : `; not met: ${missed.join('; ')}`;
-  return bars.length === 0 ? [] : [`targets: ${bars.length - missed.length} of ${bars.length} met${names}`];
+  return targets.length === 0
+    ? []
+    : [`targets: ${targets.length - missed.length} of ${targets.length} met${names}`];
 }
 
-function spreadText(spread: LineOf<'bar'>['spread']): string {
+function spreadText(spread: LineOf<'target'>['spread']): string {
   return spread === undefined ? '' : ` (rounds ${number(spread[0])} to ${number(spread[1])})`;
 }
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { connect, setDefaultCACertificates } from 'node:tls';
 import { quorate } from '../../spec/cli/quorate.ts';
 import { eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
-import { during } from '../during.ts';
+import { withResource } from '../resources.ts';
 
 const HOST = '127.0.0.1';
 
@@ -18,7 +18,7 @@ export async function operate(...args: readonly string[]): Promise<void> {
 }
 
 export class Certificates {
-  readonly authority: string;
+  readonly ca: string;
   /** The flags that make a node use these certificates. */
   readonly flags: readonly string[];
   readonly #directory: string;
@@ -27,20 +27,20 @@ export class Certificates {
   private constructor(directory: string) {
     this.#directory = directory;
     this.#certificate = join(directory, `${HOST}.pem`);
-    this.authority = join(directory, 'ca.pem');
+    this.ca = join(directory, 'ca.pem');
     const key = join(directory, `${HOST}-key.pem`);
-    this.flags = ['--tls-cert', this.#certificate, '--tls-key', key, '--tls-ca', this.authority];
+    this.flags = ['--tls-cert', this.#certificate, '--tls-key', key, '--tls-ca', this.ca];
   }
 
   /** Creates the files, and removes them after `use`. From then on, this process trusts only the new CA. */
   static with<T>(use: (certificates: Certificates) => Promise<T>): Promise<T> {
-    return during(
+    return withResource(
       mkdtemp(join(tmpdir(), 'quorate-certs-')),
       (directory) => rm(directory, { recursive: true }),
       async (directory) => {
         const made = new Certificates(directory);
         await operate('certs', '--dir', directory, HOST);
-        setDefaultCACertificates([await readFile(made.authority, 'utf8')]);
+        setDefaultCACertificates([await readFile(made.ca, 'utf8')]);
         return use(made);
       },
     );

@@ -13,19 +13,19 @@ export interface Stage {
   /** The nodes that clients may use. A fault can remove one temporarily. */
   readonly serving: Set<NodeProcess>;
   /** The node that is never restarted, so that leaks become visible there. */
-  readonly elder: NodeProcess;
+  readonly survivor: NodeProcess;
   /** One of the other nodes, in rotation. */
   readonly victim: NodeProcess;
 }
 
 export interface Fault {
   readonly name: string;
-  strike(stage: Stage): Promise<void>;
+  inject(stage: Stage): Promise<void>;
 }
 
 const killed: Fault = {
   name: 'kill -9',
-  async strike({ victim }) {
+  async inject({ victim }) {
     await victim.stop('SIGKILL');
     await pause(FOR_MS);
     await victim.start();
@@ -34,7 +34,7 @@ const killed: Fault = {
 
 const stopped = (name: string, which: (stage: Stage) => NodeProcess): Fault => ({
   name,
-  async strike(stage) {
+  async inject(stage) {
     const node = which(stage);
     node.signal('SIGSTOP');
     await pause(FOR_MS);
@@ -44,7 +44,7 @@ const stopped = (name: string, which: (stage: Stage) => NodeProcess): Fault => (
 
 const lost: Fault = {
   name: 'a lost disk',
-  async strike(stage) {
+  async inject(stage) {
     const { cluster, serving, victim } = stage;
     // Increments that got a 202 here would be lost with the disk, so drain the node first.
     serving.delete(victim);
@@ -65,7 +65,7 @@ const lost: Fault = {
 
 const changed: Fault = {
   name: 'a node added and removed',
-  async strike(stage) {
+  async inject(stage) {
     const { cluster, serving } = stage;
     const [added] = await cluster.add(1);
     if (added === undefined) throw new RangeError('no node was added');
@@ -86,10 +86,10 @@ export const faults: readonly Fault[] = [
   stopped('SIGSTOP', ({ victim }) => victim),
   lost,
   changed,
-  { name: 'certificates renewed', strike: ({ cluster, certificates }) => certificates.renew(cluster.nodes) },
-  stopped('SIGSTOP of the oldest process', ({ elder }) => elder),
+  { name: 'certificates renewed', inject: ({ cluster, certificates }) => certificates.renew(cluster.nodes) },
+  stopped('SIGSTOP of the oldest process', ({ survivor }) => survivor),
 ];
 
-function members({ elder, certificates }: Stage, ...args: readonly string[]): Promise<void> {
-  return operate('members', ...args, '--node', elder.node, '--tls-ca', certificates.authority);
+function members({ survivor, certificates }: Stage, ...args: readonly string[]): Promise<void> {
+  return operate('members', ...args, '--node', survivor.node, '--tls-ca', certificates.ca);
 }

@@ -9,9 +9,9 @@ import type { PeerClient } from '../peers/peer.ts';
 
 const CLIENTS = 64;
 /** One in this many operations is a read, and the rest are increments. */
-const OPERATIONS_A_READ = 10;
+const OPERATIONS_PER_READ = 10;
 /** A client reconnects to a random node after this many operations. */
-const STAY = 200;
+const OPERATIONS_PER_CONNECTION = 200;
 /** The delay before a client retries, and the time after which it gives up, in milliseconds. */
 const RETRY_MS = 50;
 const TIMEOUT_MS = 60_000;
@@ -19,29 +19,29 @@ const TIMEOUT_MS = 60_000;
 const SUSPENDED_MS = 2_000;
 
 /** Returns the nodes that clients may currently use. */
-export type Places = () => readonly NodeProcess[];
+export type AvailableNodes = () => readonly NodeProcess[];
 
 /** A realistic client: it fails over to another node, and never resends an increment whose outcome is unknown. */
-class Roamer implements PeerClient {
-  readonly #places: Places;
+class FailoverClient implements PeerClient {
+  readonly #nodes: AvailableNodes;
   readonly #random: SeededRandom;
   #node: NodeProcess | null = null;
   #client: Client | null = null;
   #asked = 0;
 
-  constructor(places: Places, seed: number) {
-    this.#places = places;
+  constructor(nodes: AvailableNodes, seed: number) {
+    this.#nodes = nodes;
     this.#random = new SeededRandom(seed);
   }
 
   async add(counter: string, amount: number): Promise<'counted' | 'recorded'> {
-    const ask = (client: Client) => client.post(`/counter/${counter}`, String(amount));
-    return (await this.#served(ask, false)).status === 200 ? 'counted' : 'recorded';
+    const send = (client: Client) => client.post(`/counter/${counter}`, String(amount));
+    return (await this.#served(send, false)).status === 200 ? 'counted' : 'recorded';
   }
 
   async read(counter: string): Promise<bigint> {
-    const ask = (client: Client) => client.get(`/counter/${counter}/consistent_value`);
-    return BigInt((await this.#served(ask, true)).body);
+    const send = (client: Client) => client.get(`/counter/${counter}/consistent_value`);
+    return BigInt((await this.#served(send, true)).body);
   }
 
   close(): void {
@@ -50,26 +50,27 @@ class Roamer implements PeerClient {
   }
 
   /** Tries one node after another. Throws if the outcome is unknown and the request is not safe to retry. */
-  async #served(ask: (client: Client) => Promise<Answer>, isRepeatable: boolean): Promise<Answer> {
+  async #served(send: (client: Client) => Promise<Answer>, isRetryable: boolean): Promise<Answer> {
     for (const since = performance.now(); ; ) {
-      const answer = await ask(this.#connected()).catch((error: NodeJS.ErrnoException) => error);
+      const answer = await send(this.#connected()).catch((error: NodeJS.ErrnoException) => error);
       const isError = answer instanceof Error;
       if (!isError && (answer.status === 200 || answer.status === 202)) return answer;
       this.close();
       const said = isError ? answer.message : `${answer.status} ${answer.body.trim()}`;
       const isUnknown = isError ? answer.code !== 'ECONNREFUSED' : answer.status === 520;
-      if (isUnknown && !isRepeatable) throw new Error(said);
+      if (isUnknown && !isRetryable) throw new Error(said);
       if (performance.now() - since > TIMEOUT_MS) throw new Unserved(said);
       await pause(RETRY_MS);
     }
   }
 
   #connected(): Client {
-    const places = this.#places();
+    const nodes = this.#nodes();
     this.#asked += 1;
-    if (this.#node === null || !places.includes(this.#node) || this.#asked % STAY === 0) this.close();
+    if (this.#node === null || !nodes.includes(this.#node) || this.#asked % OPERATIONS_PER_CONNECTION === 0)
+      this.close();
     if (this.#client === null) {
-      this.#node = this.#random.pick(places);
+      this.#node = this.#random.pick(nodes);
       this.#client = new Client(this.#node.url);
     }
     return this.#client;
@@ -90,26 +91,29 @@ export interface Part {
 export class Traffic {
   readonly sums = new Sums();
   readonly counters: readonly string[];
-  readonly #clients: readonly Roamer[];
-  readonly #free: Roamer[];
+  readonly #clients: readonly FailoverClient[];
+  readonly #free: FailoverClient[];
   readonly #due: number[] = [];
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   readonly #random: SeededRandom;
   #durations = new Durations();
   /** Set if no node has served a client for a minute. Its message is the last response. */
   #unserved: Unserved | null = null;
 
-  constructor(places: Places, counters: number, seed: number) {
+  constructor(nodes: AvailableNodes, counters: number, seed: number) {
     this.counters = Array.from({ length: counters }, (_, index) => `soak-${index}`);
     this.#random = new SeededRandom(seed);
-    this.#clients = Array.from({ length: CLIENTS }, (_, index) => new Roamer(places, seed * 1_000 + index));
+    this.#clients = Array.from(
+      { length: CLIENTS },
+      (_, index) => new FailoverClient(nodes, seed * 1_000 + index),
+    );
     this.#free = [...this.#clients];
   }
 
   /** Writes each counter once, so that the cost of creating it is not measured. */
   async begin(): Promise<void> {
     const left = [...this.counters];
-    const write = async (client: Roamer) => {
+    const write = async (client: FailoverClient) => {
       for (let counter = left.pop(); counter !== undefined; counter = left.pop())
         await this.sums.add(client, counter);
     };
@@ -123,7 +127,7 @@ export class Traffic {
       if (now - next > SUSPENDED_MS) next = now;
       for (; next <= now; next += 1_000 / rate) this.#fallDue(next);
     }
-    while (this.#underWay.size > 0) await Promise.all(this.#underWay);
+    while (this.#inFlight.size > 0) await Promise.all(this.#inFlight);
   }
 
   take(): Part {
@@ -145,14 +149,14 @@ export class Traffic {
       this.#due.push(intended);
       return;
     }
-    const working = this.#work(client, intended).finally(() => this.#underWay.delete(working));
-    this.#underWay.add(working);
+    const working = this.#work(client, intended).finally(() => this.#inFlight.delete(working));
+    this.#inFlight.add(working);
   }
 
-  async #work(client: Roamer, first: number): Promise<void> {
+  async #work(client: FailoverClient, first: number): Promise<void> {
     for (let intended: number | undefined = first; intended !== undefined; intended = this.#due.shift()) {
       const counter = this.#random.pick(this.counters);
-      const isRead = this.#random.below(OPERATIONS_A_READ) === 0;
+      const isRead = this.#random.below(OPERATIONS_PER_READ) === 0;
       // An increment without a response may or may not have been applied. `sums` allows for both.
       await (isRead ? client.read(counter) : this.sums.add(client, counter)).catch((error: unknown) => {
         if (error instanceof Unserved) this.#unserved = error;

@@ -13,7 +13,7 @@ export interface Trend {
 /** This initial fraction of a run is ignored, because the process is still filling caches and compiling code. */
 export const SETTLED = 1 / 3;
 /** The run is split into this many buckets, whose medians hide individual faults and garbage collections. */
-const STRETCHES = 15;
+const BUCKETS = 15;
 /** The z-score at which noise is mistaken for growth once in 200 runs. */
 const CERTAINTY = 2.58;
 /** Growth by less than this fraction of the median over the observed period is ignored. */
@@ -24,18 +24,18 @@ const DAY = 86_400;
 export function trendOf(points: readonly Point[]): Trend | null {
   const end = points.at(-1)?.[0] ?? 0;
   const settled = points.filter(([at]) => at >= end * SETTLED);
-  if (settled.length < 2 * STRETCHES) return null;
-  const stretches = Array.from({ length: STRETCHES }, (_, index): Point => {
-    const border = (at: number) => Math.round((at * settled.length) / STRETCHES);
-    const stretch = settled.slice(border(index), border(index + 1));
-    return [median(stretch.map(([at]) => at)), median(stretch.map(([, value]) => value))];
+  if (settled.length < 2 * BUCKETS) return null;
+  const buckets = Array.from({ length: BUCKETS }, (_, index): Point => {
+    const border = (at: number) => Math.round((at * settled.length) / BUCKETS);
+    const bucket = settled.slice(border(index), border(index + 1));
+    return [median(bucket.map(([at]) => at)), median(bucket.map(([, value]) => value))];
   });
-  const slopes = stretches
+  const slopes = buckets
     .flatMap(([at, value], index) =>
-      stretches.slice(index + 1).map(([later, other]) => (other - value) / (later - at)),
+      buckets.slice(index + 1).map(([later, other]) => (other - value) / (later - at)),
     )
     .sort((a, b) => a - b);
-  const deviation = Math.sqrt((STRETCHES * (STRETCHES - 1) * (2 * STRETCHES + 5)) / 18);
+  const deviation = Math.sqrt((BUCKETS * (BUCKETS - 1) * (2 * BUCKETS + 5)) / 18);
   const outside = Math.floor((slopes.length - CERTAINTY * deviation) / 2);
   const [low = 0, high = 0] = [slopes[outside], slopes[slopes.length - 1 - outside]];
   const level = median(settled.map(([, value]) => value));

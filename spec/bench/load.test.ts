@@ -1,6 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import test from 'ava';
-import { demandDisk, during, NotStarted } from '../../bench/during.ts';
 import { alternate } from '../../bench/load/alternate.ts';
 import { closedLoop, meanwhile } from '../../bench/load/closed-loop.ts';
 import { Gaps } from '../../bench/load/gaps.ts';
@@ -8,6 +7,7 @@ import { Durations } from '../../bench/load/histogram.ts';
 import { merge, perSecond, ratioOf } from '../../bench/load/measured.ts';
 import { cpuOf, peakRssOf, rssOf, writtenBy } from '../../bench/load/usage.ts';
 import { Progress } from '../../bench/report/progress.ts';
+import { NotStarted, requireDisk, withResource } from '../../bench/resources.ts';
 
 const cpu = () => ({ servers: 0, generator: 0 });
 
@@ -71,16 +71,16 @@ test('background operations are counted, but their latency is not recorded', asy
     name: 'reads',
     pids: [],
     workers: [() => pause(2)],
-    beside: [() => pause(1), () => pause(1)],
+    background: [() => pause(1), () => pause(1)],
   };
   const [measured] = await alternate([load], { seconds: 0.1, warmUp: 0.01, rounds: 2 }, new Progress());
-  t.true((measured?.beside ?? 0) > (measured?.operations ?? 0));
+  t.true((measured?.background ?? 0) > (measured?.operations ?? 0));
   t.is(measured?.durations.count, measured?.operations);
 });
 
 test('a ratio covers all rounds, and reports the lowest and highest round', (t) => {
   const part = (operations: number) => ({
-    ...{ operations, seconds: 1, beside: 0, durations: new Durations() },
+    ...{ operations, seconds: 1, background: 0, durations: new Durations() },
     cpu: { servers: 0, generator: 0 },
   });
   const ratio = ratioOf(perSecond, merge([part(10), part(30)]), merge([part(20), part(20)]));
@@ -91,10 +91,10 @@ test('merging measurements adds them up', (t) => {
   const part = (ms: number) => {
     const durations = new Durations();
     durations.record(ms);
-    return { operations: 1, seconds: 2, durations, beside: 5, cpu: { servers: 3, generator: 4 } };
+    return { operations: 1, seconds: 2, durations, background: 5, cpu: { servers: 3, generator: 4 } };
   };
-  const { operations, seconds, durations, beside, cpu: used } = merge([part(1), part(9)]);
-  t.deepEqual([operations, seconds, beside, used.servers, used.generator], [2, 4, 10, 6, 8]);
+  const { operations, seconds, durations, background, cpu: used } = merge([part(1), part(9)]);
+  t.deepEqual([operations, seconds, background, used.servers, used.generator], [2, 4, 10, 6, 8]);
   t.true(durations.at(50) < 1.1 && durations.at(100) > 8.9);
 });
 
@@ -130,20 +130,20 @@ test('an unreadable process statistic throws instead of returning 0', (t) => {
 test('an in-memory file system is rejected as a disk', (t) => {
   const TMPFS = 0x01021994;
   const EXT4 = 0xef53;
-  t.notThrows(() => demandDisk('somewhere', EXT4));
-  t.throws(() => demandDisk('somewhere', TMPFS), { message: /^somewhere is in memory.*TMPDIR=/ });
+  t.notThrows(() => requireDisk('somewhere', EXT4));
+  t.throws(() => requireDisk('somewhere', TMPFS), { message: /^somewhere is in memory.*TMPDIR=/ });
 });
 
 test('a resource is stopped exactly once if it started, even after an error', async (t) => {
   const stopped: number[] = [];
-  const use = during(
+  const use = withResource(
     Promise.resolve(7),
     (resource) => stopped.push(resource),
     () => Promise.reject(new Error('failed')),
   );
   await t.throwsAsync(use, { message: 'failed' });
   t.deepEqual(stopped, [7]);
-  const failing = during(
+  const failing = withResource(
     Promise.reject(new Error('no')),
     () => stopped.push(8),
     async () => 1,

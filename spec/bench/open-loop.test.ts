@@ -98,13 +98,13 @@ test("above 1,000 per second, the metronome issues each millisecond's calls toge
   const intended: number[] = [];
   await preciseMetronome.beat(2_500, 0.1, (time) => intended.push(time));
   t.is(intended.length, 250);
-  const strikes = [...new Set(intended)];
-  t.is(strikes.length, 100);
-  const [first = 0] = strikes;
-  t.true(strikes.every((time, index) => Math.abs(time - first - index) < 1e-6));
+  const ticks = [...new Set(intended)];
+  t.is(ticks.length, 100);
+  const [first = 0] = ticks;
+  t.true(ticks.every((time, index) => Math.abs(time - first - index) < 1e-6));
   // It alternates between two and three calls, so it never drifts from the rate.
-  for (const [index, time] of strikes.entries()) {
+  for (const [index, time] of ticks.entries()) {
     const ahead = intended.filter((other) => other <= time).length - 2.5 * (index + 1);
-    t.true(Math.abs(ahead) <= 0.5, `${ahead} ahead at strike ${index}`);
+    t.true(Math.abs(ahead) <= 0.5, `${ahead} ahead at tick ${index}`);
   }
 });

@@ -6,16 +6,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { demandDisk } from '../../bench/during.ts';
 import { parseResults } from '../../bench/report/line.ts';
-import { demandUsualScheduling } from '../../bench/report/machine.ts';
+import { requireDefaultScheduling } from '../../bench/report/machine.ts';
+import { requireDisk } from '../../bench/resources.ts';
 import { slowTest } from '../extent.ts';
 
 /** The benchmarks do not run under a non-default scheduling policy or on an in-memory file system. */
 function canMeasure(): boolean {
   try {
-    demandUsualScheduling();
-    demandDisk();
+    requireDefaultScheduling();
+    requireDisk();
     return true;
   } catch {
     return false;
@@ -58,7 +58,7 @@ measuring('latency measures increments and their lower bounds, then verifies the
     '0.5',
     '--warm-up',
     '0',
-    '--run-in',
+    '--burn-in',
     '0.2',
     '--durability',
     'disk',

@@ -1,19 +1,19 @@
 /** Keeps a network namespace alive, and forwards its parent's requests to the node inside it. */
 import { execFileSync } from 'node:child_process';
 
-export interface Question {
+export interface AgentRequest {
   readonly method: 'GET' | 'POST';
   readonly path: string;
   readonly body: string | null;
 }
 
 /** `status` is 0 if there was no response. */
-export interface Answer {
+export interface AgentResponse {
   readonly status: number;
   readonly body: string;
 }
 
-async function ask({ method, path, body }: Question): Promise<Answer> {
+async function request({ method, path, body }: AgentRequest): Promise<AgentResponse> {
   try {
     const response = await fetch(`http://127.0.0.1:7777${path}`, { method, body });
     return { status: response.status, body: await response.text() };
@@ -23,5 +23,5 @@ async function ask({ method, path, body }: Question): Promise<Answer> {
 }
 
 execFileSync('ip', ['link', 'set', 'lo', 'up']);
-process.on('message', async (question: Question) => process.send?.(await ask(question)));
+process.on('message', async (message: AgentRequest) => process.send?.(await request(message)));
 process.send?.('ready');

@@ -9,7 +9,7 @@ import { type Environment, type Network, obstacle, type Program, Site, UID } fro
 const EXECUTABLE = './challenge/bin/challenge-executable';
 const LIMIT_BYTES = 48_000_000;
 /** The target is 1,500 ms. The limit is generous because the machine may be busy. */
-const START_WITHIN_MS = 5_000;
+const START_TIMEOUT_MS = 5_000;
 
 const archive = hasArtifact ? await artifact() : '';
 const built = hasArtifact ? test.serial : test.serial.skip;
@@ -70,20 +70,20 @@ function isolated(title: string, body: (t: ExecutionContext, site: Site) => Prom
 /** Starts a node and waits until it responds. */
 async function start(site: Site, network: Network, id: string, environment?: Environment): Promise<Program> {
   const program = site.spawn(network, [EXECUTABLE, id], environment);
-  await program.answers();
+  await program.live();
   return program;
 }
 
 async function configure(network: Network): Promise<void> {
-  await network.ask('POST', '/config', '{"actors": ["127.0.0.1"]}');
+  await network.request('POST', '/config', '{"actors": ["127.0.0.1"]}');
 }
 
 async function add(network: Network, amount: string): Promise<string> {
-  return (await network.ask('POST', '/counter/a', amount)).body;
+  return (await network.request('POST', '/counter/a', amount)).body;
 }
 
 async function read(network: Network): Promise<string> {
-  return (await network.ask('GET', '/counter/a/consistent_value')).body;
+  return (await network.request('GET', '/counter/a/consistent_value')).body;
 }
 
 /** The data directory that the node logged. */
@@ -99,11 +99,11 @@ isolated(
     const program = await start(site, network, '1');
     const took = performance.now() - spawned;
     t.log(`responded ${Math.round(took)} ms after the start`);
-    t.true(took < START_WITHIN_MS);
+    t.true(took < START_TIMEOUT_MS);
     await configure(network);
     t.is(await add(network, '5'), '5');
     t.regex(dataOf(program), /^\/challenge\/quorate-65534-[0-9a-f]{16}\/1$/);
-    t.is(await program.end('SIGKILL'), null);
+    t.is(await program.stop('SIGKILL'), null);
     await start(site, network, '1');
     t.is(await read(network), '5');
   },
@@ -112,7 +112,7 @@ isolated(
 isolated('the launcher execs the node, so no shell remains and SIGTERM stops it', async (t, site) => {
   const program = await start(site, await site.network(), '1');
   t.deepEqual(await site.processes(), [program.pid]);
-  t.is(await program.end('SIGTERM'), 0);
+  t.is(await program.stop('SIGTERM'), 0);
   t.deepEqual(await site.processes(), []);
   // The challenge requires an open cluster, so there is no warning about that.
   t.notRegex(program.output, /"level":"warn"/);
@@ -127,11 +127,11 @@ isolated(
     // The child nodes need /dev/null for their standard streams.
     await mkdir(site.path('/dev'));
     await writeFile(site.path('/dev/null'), '');
-    await site.give('/dev/null', UID);
+    await site.chown('/dev/null', UID);
     const program = site.spawn(await site.network(), [EXECUTABLE, 'cluster', '--nodes', '1']);
-    await program.answers();
+    await program.live();
     t.is((await site.processes()).length, 2);
-    t.is(await program.end('SIGTERM'), 0);
+    t.is(await program.stop('SIGTERM'), 0);
     t.deepEqual(await site.processes(), []);
   },
 );
@@ -149,10 +149,10 @@ isolated('extracting the tarball again over an old copy starts with no data', as
   const program = await start(site, network, '1');
   await configure(network);
   t.is(await add(network, '5'), '5');
-  await program.end('SIGTERM');
+  await program.stop('SIGTERM');
   await site.extract(archive);
   await start(site, network, '1');
-  t.like(await network.ask('GET', '/counter/a/value'), { status: 503 });
+  t.like(await network.request('GET', '/counter/a/value'), { status: 503 });
   await configure(network);
   t.is(await read(network), '0');
 });
@@ -161,20 +161,20 @@ isolated(
   'with a read-only directory, the node finds its data again regardless of TMPDIR',
   async (t, site) => {
     const network = await site.network();
-    await site.give('/challenge', 0);
+    await site.chown('/challenge', 0);
     const first = await start(site, network, '1');
     t.regex(dataOf(first), /^\/tmp\/quorate-65534-[0-9a-f]{16}\/1$/);
     t.is((await stat(site.path(dirname(dataOf(first))))).mode & 0o777, 0o700);
     await configure(network);
     t.is(await add(network, '5'), '5');
-    await first.end('SIGKILL');
+    await first.stop('SIGKILL');
     // The directory is writable now, but existing data takes precedence.
-    await site.give('/challenge', UID);
+    await site.chown('/challenge', UID);
     for (const TMPDIR of ['/nowhere', '', 'relative', '/challenge']) {
       const next = await start(site, network, '1', { TMPDIR });
       t.is(dataOf(next), dataOf(first), TMPDIR);
       t.is(await read(network), '5');
-      await next.end('SIGTERM');
+      await next.stop('SIGTERM');
     }
   },
 );
@@ -182,43 +182,43 @@ isolated(
 isolated(
   'without /tmp, the node falls back to TMPDIR and HOME, or else lists the paths that it tried',
   async (t, site) => {
-    await site.give('/challenge', 0);
+    await site.chown('/challenge', 0);
     await chmod(site.path('/tmp'), 0o755);
-    const refused = await site.run([EXECUTABLE, '1']);
-    t.is(await refused.ended(), 1);
-    t.regex(refused.output, /^challenge-executable: no directory works for the data; set QUORATE_DATA/);
+    const failed = await site.run([EXECUTABLE, '1']);
+    t.is(await failed.exited(), 1);
+    t.regex(failed.output, /^challenge-executable: no directory works for the data; set QUORATE_DATA/);
     t.regex(
-      refused.output,
+      failed.output,
       /\n {2}\/challenge\/quorate-.*EACCES.*\n {2}\/var\/tmp\/quorate-.*ENOENT.*\n {2}\/tmp\/quorate-/,
     );
 
     const network = await site.network();
     for (const variable of ['TMPDIR', 'HOME', 'QUORATE_DATA']) {
-      const place = `/a place/${variable}`;
-      await mkdir(site.path(place), { recursive: true });
-      await site.give(place, UID);
-      const program = await start(site, network, variable, { [variable]: place });
-      t.true(dataOf(program).startsWith(`${place}/`), dataOf(program));
-      await program.end('SIGTERM');
+      const directory = `/a place/${variable}`;
+      await mkdir(site.path(directory), { recursive: true });
+      await site.chown(directory, UID);
+      const program = await start(site, network, variable, { [variable]: directory });
+      t.true(dataOf(program).startsWith(`${directory}/`), dataOf(program));
+      await program.stop('SIGTERM');
     }
   },
 );
 
 isolated('invalid arguments and --help print the usage', async (t, site) => {
-  const refusals: readonly (readonly [args: readonly string[], message: RegExp])[] = [
+  const cases: readonly (readonly [args: readonly string[], message: RegExp])[] = [
     [[], /missing required argument 'id'.*Usage: challenge-executable <id>/s],
     [[''], /Expected 1 to 64 letters, digits.*Usage/s],
     [['../1'], /Expected 1 to 64 letters, digits.*Usage/s],
     [['1', '2'], /too many arguments.*Usage/s],
     [['--port', '1'], /unknown option '--port'.*Usage/s],
   ];
-  for (const [args, message] of refusals) {
+  for (const [args, message] of cases) {
     const program = await site.run([EXECUTABLE, ...args]);
-    t.is(await program.ended(), 1);
+    t.is(await program.exited(), 1);
     t.regex(program.output, message);
   }
   const help = await site.run([EXECUTABLE, '--help']);
-  t.is(await help.ended(), 0);
+  t.is(await help.exited(), 0);
   t.regex(help.output, /^Usage: challenge-executable \[options\] <id>.*QUORATE_DATA.*\/var\/tmp/s);
 });
 

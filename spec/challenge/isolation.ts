@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { eventually } from '../cluster/processes.ts';
-import type { Answer, Question } from './agent.ts';
+import type { AgentRequest, AgentResponse } from './agent.ts';
 
 export type Environment = Readonly<Record<string, string>>;
 
@@ -39,9 +39,13 @@ export class Network {
   }
 
   /** Only one request may be in flight at a time. */
-  async ask(method: Question['method'], path: string, body: string | null = null): Promise<Answer> {
-    this.#agent.send({ method, path, body } satisfies Question);
-    const [answer]: Answer[] = await once(this.#agent, 'message');
+  async request(
+    method: AgentRequest['method'],
+    path: string,
+    body: string | null = null,
+  ): Promise<AgentResponse> {
+    this.#agent.send({ method, path, body } satisfies AgentRequest);
+    const [answer]: AgentResponse[] = await once(this.#agent, 'message');
     if (answer === undefined) throw new Error('no response');
     return answer;
   }
@@ -74,22 +78,22 @@ export class Program {
   }
 
   /** Waits until the node responds. */
-  async answers(): Promise<void> {
+  async live(): Promise<void> {
     await eventually('the node responds', async () => {
       if (this.#child.exitCode !== null) throw new Error(this.output);
-      return (await this.#network.ask('GET', '/livez')).status === 200 ? true : null;
+      return (await this.#network.request('GET', '/livez')).status === 200 ? true : null;
     });
   }
 
   /** Waits for the exit. Returns the exit code, or null if a signal killed the process. */
-  async ended(): Promise<number | null> {
+  async exited(): Promise<number | null> {
     await this.#exited;
     return this.#child.exitCode;
   }
 
-  async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<number | null> {
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<number | null> {
     this.#child.kill(signal);
-    return this.ended();
+    return this.exited();
   }
 }
 
@@ -121,7 +125,7 @@ export class Site {
   /** Extracts the tarball, overwriting existing files. */
   async extract(archive: string): Promise<void> {
     await execute('tar', ['-xzf', archive, '-C', this.#directory]);
-    await this.give('/challenge', UID);
+    await this.chown('/challenge', UID);
   }
 
   /** Copies the files that `other` has extracted. */
@@ -129,7 +133,7 @@ export class Site {
     await execute('cp', ['-a', other.path('/challenge'), this.#directory]);
   }
 
-  async give(path: string, uid: number): Promise<void> {
+  async chown(path: string, uid: number): Promise<void> {
     await chown(this.path(path), uid, uid);
   }
 
@@ -153,7 +157,7 @@ export class Site {
   /** Runs a command to completion. */
   async run(command: readonly string[], environment: Environment = {}): Promise<Program> {
     const program = this.spawn(await this.network(), command, environment);
-    await program.ended();
+    await program.exited();
     return program;
   }
 
@@ -165,7 +169,7 @@ export class Site {
   }
 
   async remove(): Promise<void> {
-    await Promise.all(this.#programs.map((program) => program.end('SIGKILL')));
+    await Promise.all(this.#programs.map((program) => program.stop('SIGKILL')));
     for (const network of this.#networks) network.close();
     await rm(this.#directory, { recursive: true, force: true });
   }
@@ -178,7 +182,7 @@ export async function obstacle(): Promise<string | null> {
     const site = await Site.create();
     try {
       const shell = await site.run(['/bin/sh', '-c', ':']);
-      return (await shell.ended()) === 0 ? null : shell.output;
+      return (await shell.exited()) === 0 ? null : shell.output;
     } finally {
       await site.remove();
     }

@@ -11,14 +11,14 @@ async function three(t: ExecutionContext): Promise<[ProcessCluster, NodeProcess,
   return [cluster, a, b, c];
 }
 
-async function empty(cluster: ProcessCluster, node: NodeProcess): Promise<void> {
+async function wipe(cluster: ProcessCluster, node: NodeProcess): Promise<void> {
   await node.stop('SIGTERM');
   await cluster.lose(node);
   await node.start();
 }
 
 /** Asserts that the node rejects all reads and writes, and gives `reason` in every response and in its log. */
-async function expectRefused(t: ExecutionContext, node: NodeProcess, reason: RegExp): Promise<void> {
+async function expectRejected(t: ExecutionContext, node: NodeProcess, reason: RegExp): Promise<void> {
   await eventually(`node ${node.id} reports that it was rejected`, async () =>
     reason.test((await node.request('GET', '/readyz')).body) ? true : null,
   );
@@ -40,8 +40,8 @@ test.serial(
   async (t) => {
     const [cluster, a, b, c] = await three(t);
     t.is((await a.request('POST', '/counter/a', '1000')).body, '1000');
-    await empty(cluster, c);
-    await expectRefused(t, c, /has lost its store/);
+    await wipe(cluster, c);
+    await expectRejected(t, c, /has lost its store/);
     t.is((await a.request('POST', '/counter/a', '1')).body, '1001');
     // A stale startup script must not undo a membership change.
     const other = await c.request(
@@ -55,8 +55,8 @@ test.serial(
     await c.ready();
     t.is((await c.request('POST', '/counter/a', '1')).body, '1002');
 
-    await empty(cluster, b);
-    await expectRefused(t, b, /has lost its store/);
+    await wipe(cluster, b);
+    await expectRejected(t, b, /has lost its store/);
     t.is((await a.request('POST', '/config', cluster.config)).status, 200);
     // A node is ready with one peer. If that peer were `a`, the next increment would only get a 202.
     await eventually('b reaches both peers', async () =>
@@ -71,13 +71,13 @@ test.serial(
 test.serial('a wiped node that reaches no peer rejects writes, even after it is configured', async (t) => {
   const [cluster, a, b, c] = await three(t);
   await Promise.all([a.stop('SIGTERM'), b.stop('SIGTERM')]);
-  await empty(cluster, c);
+  await wipe(cluster, c);
   t.is((await c.request('POST', '/config', cluster.config)).status, 200);
   const { status, body } = await c.request('POST', '/counter/a', '1');
   t.is(status, 503);
   t.regex(body, /no peer has answered since this node was created/);
   await a.start();
-  await expectRefused(t, c, /has lost its store/);
+  await expectRejected(t, c, /has lost its store/);
 });
 
 slowTest('a node that runs on an old copy of its data is rejected', async (t) => {
@@ -92,7 +92,7 @@ slowTest('a node that runs on an old copy of its data is rejected', async (t) =>
   await rm(cluster.home(c), { recursive: true });
   await cp(copy, cluster.home(c), { recursive: true });
   await c.start();
-  await expectRefused(t, c, /runs on an old copy of its data/);
+  await expectRejected(t, c, /runs on an old copy of its data/);
   t.is((await a.request('GET', '/counter/a/consistent_value')).body, '5');
 });
 
@@ -117,12 +117,12 @@ test.serial(
       a.log.split('\n').filter((line) => /config told/.test(line) && line.includes(c.node)).length;
     const before = configsSent();
     await c.start();
-    await expectRefused(t, c, /runs on an old copy of its data/);
+    await expectRejected(t, c, /runs on an old copy of its data/);
     await eventually('it receives the configuration', async () => (configsSent() > before ? true : null));
     t.is(c.log.match(/"message":"refused"/g)?.length, 1);
     await c.stop('SIGTERM');
     await c.start();
-    await expectRefused(t, c, /runs on an old copy of its data/);
+    await expectRejected(t, c, /runs on an old copy of its data/);
   },
 );
 
@@ -148,7 +148,7 @@ test.serial('an old copy is rejected even if it was started more often than the 
     await c.stop('SIGTERM');
   }
   await Promise.all([a, b, c].map((node) => node.start()));
-  await expectRefused(t, c, /runs on an old copy of its data/);
+  await expectRejected(t, c, /runs on an old copy of its data/);
   t.is((await a.request('GET', '/counter/a/consistent_value')).body, '5');
 });
 
@@ -179,27 +179,27 @@ test.serial(
   async (t) => {
     const [cluster, a, b, c] = await three(t);
     t.is((await a.request('POST', '/counter/a', '5')).body, '5');
-    const newcomer = cluster.another('4', await freePort());
-    t.teardown(() => newcomer.stop('SIGKILL'));
-    await newcomer.start();
-    const config = JSON.stringify({ actors: [a, b, c, newcomer].map(({ node }) => node) });
-    const { status, body } = await newcomer.request('POST', '/config', config);
+    const joining = cluster.another('4', await freePort());
+    t.teardown(() => joining.stop('SIGKILL'));
+    await joining.start();
+    const config = JSON.stringify({ actors: [a, b, c, joining].map(({ node }) => node) });
+    const { status, body } = await joining.request('POST', '/config', config);
     t.is(status, 409);
     t.regex(
       body,
       /holds counters of another cluster.*to add this node to that cluster, POST its new list to/,
     );
-    t.is((await newcomer.request('POST', '/counter/a', '1')).status, 503);
+    t.is((await joining.request('POST', '/counter/a', '1')).status, 503);
     t.is((await a.request('POST', '/config', config)).status, 200);
-    await newcomer.ready();
-    t.is((await newcomer.request('POST', '/counter/a', '1')).body, '6');
+    await joining.ready();
+    t.is((await joining.request('POST', '/counter/a', '1')).body, '6');
   },
 );
 
 slowTest('a new cluster can reuse the address of a lost node of another cluster', async (t) => {
   const [cluster, , , c] = await three(t);
-  await empty(cluster, c);
-  await expectRefused(t, c, /has lost its store/);
+  await wipe(cluster, c);
+  await expectRejected(t, c, /has lost its store/);
   t.is((await c.request('POST', '/config', JSON.stringify({ actors: [c.node] }))).status, 200);
   t.is((await c.request('POST', '/counter/a', '1')).body, '1');
 });

@@ -54,9 +54,9 @@ test.serial(
     t.is((await first.request('POST', '/config', reversed)).status, 200);
     t.is((await first.request('POST', '/counter/a', '1')).status, 200);
     const late = JSON.stringify({ actors: [first.node], epoch: 7 });
-    const refused = await first.request('POST', '/config', late);
-    t.is(refused.status, 409);
-    t.regex(refused.body, /the epoch is 1, not 7; nothing was changed/);
+    const rejected = await first.request('POST', '/config', late);
+    t.is(rejected.status, 409);
+    t.regex(rejected.body, /the epoch is 1, not 7; nothing was changed/);
     t.is((await first.request('POST', '/config', JSON.stringify({ actors: [first.node] }))).status, 428);
     t.is(
       (await first.request('POST', '/config', JSON.stringify({ actors: [first.node], epoch: 1 }))).status,
@@ -97,10 +97,10 @@ test.serial(
       t.is(status, 200);
       return headers.get('counter-unreachable') === third.node ? true : null;
     });
-    const refused = await first.request('GET', '/counter/a/consistent_value?nodes=all');
-    t.is(refused.status, 503);
-    t.true(refused.body.includes(third.node));
-    t.truthy(refused.headers.get('retry-after'));
+    const rejected = await first.request('GET', '/counter/a/consistent_value?nodes=all');
+    t.is(rejected.status, 503);
+    t.true(rejected.body.includes(third.node));
+    t.truthy(rejected.headers.get('retry-after'));
   },
 );
 

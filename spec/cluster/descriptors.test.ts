@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import test from 'ava';
-import { LONG_AMOUNT, turnJournal } from './journal.ts';
+import { LONG_AMOUNT, rotateJournal } from './journal.ts';
 import { eventually, ProcessCluster } from './processes.ts';
 
 const DESCRIPTORS = 256;
@@ -31,7 +31,7 @@ test('clients that leak connections cannot starve the store, peers or other clie
         () => null,
       ),
     );
-  await turnJournal(cluster.home(victim), increment);
+  await rotateJournal(cluster.home(victim), increment);
   await third.stop('SIGKILL');
   await peer.stop('SIGKILL');
   await peer.start();

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { slowTest } from '../extent.ts';
 import { firstLine, start } from '../store/programs/child.ts';
-import { LONG_AMOUNT, turnJournal } from './journal.ts';
+import { LONG_AMOUNT, rotateJournal } from './journal.ts';
 import { type NodeProcess, ProcessCluster } from './processes.ts';
 
 const execute = promisify(execFile);
@@ -100,7 +100,7 @@ slowTest('a hung disk does not prevent a node from exiting on SIGTERM', async (t
   const [node] = cluster.nodes;
   if (node === undefined) throw new RangeError('no node');
   await firstLine(start(t, 'block', join(cluster.home(node), 'quorate.mdb')));
-  await turnJournal(cluster.home(node), (counter) =>
+  await rotateJournal(cluster.home(node), (counter) =>
     node.request('POST', `/counter/${counter}`, LONG_AMOUNT),
   );
   t.is(await node.stop('SIGTERM'), null);

@@ -32,8 +32,8 @@ function scenario(title: string, size: number, faults: (scene: Scene) => Promise
         await Promise.all(cluster.nodes.map((node) => node.ready()));
         await load.succeeds(STRETCH);
         await load.stop();
-        const { violations, tally } = await examine(cluster.nodes, load);
-        t.log([...tally].map(([outcome, count]) => `${outcome}: ${count}`).join(', '));
+        const { violations, counts } = await examine(cluster.nodes, load);
+        t.log([...counts].map(([outcome, count]) => `${outcome}: ${count}`).join(', '));
         t.deepEqual(violations, []);
         t.deepEqual(await cluster.examineTraces(load.operations), []);
       } catch (error) {

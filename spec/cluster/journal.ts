@@ -7,7 +7,7 @@ export const LONG_AMOUNT = '9'.repeat(1_000);
 const LONG_NAME = 'c'.repeat(400);
 
 /** Adds LONG_AMOUNT to new counters until the journal in `home` rotates to its other file. */
-export async function turnJournal(
+export async function rotateJournal(
   home: string,
   increment: (counter: string) => Promise<unknown>,
 ): Promise<void> {

@@ -47,8 +47,8 @@ function scenario(
       await Promise.all(nodes.map((node) => node.ready()));
       await load.succeeds(STRETCH);
       await load.stop();
-      const { violations, tally } = await examine(nodes, load);
-      t.log([...tally].map(([outcome, count]) => `${outcome}: ${count}`).join(', '));
+      const { violations, counts } = await examine(nodes, load);
+      t.log([...counts].map(([outcome, count]) => `${outcome}: ${count}`).join(', '));
       t.deepEqual(violations, []);
     } catch (error) {
       t.log(cluster.logs);
@@ -60,10 +60,14 @@ function scenario(
 }
 
 /** Asks `coordinator` to make `nodes` the members, and points the clients at them. */
-async function change({ t, load }: Scene, driver: NodeProcess, nodes: readonly NodeProcess[]): Promise<void> {
-  const { epoch } = await report(driver);
+async function change(
+  { t, load }: Scene,
+  coordinator: NodeProcess,
+  nodes: readonly NodeProcess[],
+): Promise<void> {
+  const { epoch } = await report(coordinator);
   const actors = nodes.map(({ node }) => node);
-  const { status, body } = await driver.request('POST', '/config', JSON.stringify({ actors, epoch }));
+  const { status, body } = await coordinator.request('POST', '/config', JSON.stringify({ actors, epoch }));
   t.is(status, 200, body);
   load.aim(nodes);
   await load.succeeds(STRETCH);
@@ -91,13 +95,13 @@ function one<T>(item: T | undefined): T {
 
 scenario('grow from 1 node to 3, replace all 3, then shrink to 1', 1, async (scene) => {
   const { t, cluster } = scene;
-  for (const [added, driver, ids, removed] of [
+  for (const [added, coordinator, ids, removed] of [
     [2, 1, [1, 2, 3], []],
     [3, 2, [4, 5, 6], [1, 2, 3]],
     [0, 4, [5], [4, 6]],
   ] as const) {
     await cluster.add(added);
-    await change(scene, one(pick(scene, driver)[0]), pick(scene, ...ids));
+    await change(scene, one(pick(scene, coordinator)[0]), pick(scene, ...ids));
     // Removed nodes exit on their own.
     for (const node of pick(scene, ...removed)) t.is(await node.exited(), 0, node.id);
   }

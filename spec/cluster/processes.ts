@@ -79,7 +79,7 @@ export class NodeProcess {
   /** `https:` if the node accepts only TLS. */
   protocol: 'http:' | 'https:';
   /** Additional flags for the next start. */
-  more: readonly string[] = [];
+  extraFlags: readonly string[] = [];
   readonly #port: number;
   readonly #data: string;
   readonly #flags: readonly string[];
@@ -117,7 +117,7 @@ export class NodeProcess {
   /** Starts the node and waits until it responds. `before` is a shell command to run first, such as a ulimit. */
   async start(before = 'true'): Promise<void> {
     const command = [process.execPath, ...NODE_FLAGS, this.#program, 'start', this.id, '--data', this.#data];
-    const shell = ['-c', `${before} && exec "$@"`, 'sh', ...command, ...this.#flags, ...this.more];
+    const shell = ['-c', `${before} && exec "$@"`, 'sh', ...command, ...this.#flags, ...this.extraFlags];
     const child = spawn('/bin/sh', shell, { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
     this.#child = child;
     this.#closed = once(child, 'close');

@@ -36,7 +36,7 @@ test('TLS can be enabled and certificates rotated while clients keep writing', a
   let expected = 0;
   async function restartEach(...more: readonly string[]): Promise<void> {
     for (const node of nodes) {
-      node.more = more;
+      node.extraFlags = more;
       let isReady = false;
       const restarted = node.stop('SIGTERM').then(() => node.start());
       const ready = restarted.then(() => reachesAll(node)).finally(() => (isReady = true));
@@ -67,14 +67,14 @@ test('TLS can be enabled and certificates rotated while clients keep writing', a
   t.is(others[last.node].node, last.node);
 
   const [port = 0] = await freePorts(1);
-  const stranger = cluster.another('4', port);
-  t.teardown(() => stranger.stop('SIGKILL'));
+  const outsider = cluster.another('4', port);
+  t.teardown(() => outsider.stop('SIGKILL'));
   const foreign = await certs('foreign');
-  stranger.more = foreign.flags;
-  stranger.protocol = 'https:';
+  outsider.extraFlags = foreign.flags;
+  outsider.protocol = 'https:';
   setDefaultCACertificates([await readFile(ca, 'utf8'), await readFile(foreign.ca, 'utf8')]);
-  await stranger.start();
-  const added = await quorate('members', 'add', stranger.node, '--node', first.node, '--tls-ca', ca);
+  await outsider.start();
+  const added = await quorate('members', 'add', outsider.node, '--node', first.node, '--tls-ca', ca);
   t.is(added.code, 1);
   t.regex(added.errors, /cannot prove to be a node of this cluster: TLS fails: .*; nothing was changed$/m);
 

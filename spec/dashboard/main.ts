@@ -115,13 +115,13 @@ async function look(site: Site, browser: Browser, { seconds, screenshots }: Opti
   await site.network.heal();
   await says(page, 'All 3 nodes reach each other');
 
-  await site.instances[2]?.end('SIGKILL');
+  await site.instances[2]?.stop('SIGKILL');
   await seen(page, 'Node 3 does not answer', 'a killed node');
   await page.getByText('Increments are counted: a majority answers.').waitFor();
 
   assert.deepEqual(faults, []);
   load.end();
-  await site.instances[0]?.end('SIGKILL');
+  await site.instances[0]?.stop('SIGKILL');
   await seen(page, /does not answer$/, 'the end of the node that serves the page');
 }
 

@@ -33,7 +33,7 @@ const resp = (...words: string[]) =>
   `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 
 /** Write requests. Each takes effect only when complete, so any truncation of it is harmless. */
-function changes(token?: string) {
+function writes(token?: string) {
   const field = token === undefined ? '' : `Authorization: Bearer ${token}\r\n`;
   const auth = token === undefined ? '' : resp('AUTH', token);
   return {
@@ -52,7 +52,7 @@ function changes(token?: string) {
 }
 
 /** Read requests, which a few corrupted bytes cannot turn into writes. */
-const QUESTIONS = {
+const READS = {
   http: [
     ...['/', '/status', '/metrics', '/config', '/counters?prefix=b&limit=5', '/export?limit=5'],
     ...[`/counter/${NAME}`, `/counter/${NAME}/consistent_value`, '/peer/hello', '/peer/link', '/peer/id'],
@@ -80,16 +80,16 @@ export function callOf(random: SeededRandom, target: Target): Call {
     'replayed TLS': () => random.pick(tls),
     'truncated TLS': () => cut(random.pick(tls)),
     'garbled TLS': () => garbled(random.pick(tls).subarray(0, 2_048)),
-    'truncated write': () => cut(random.pick(changes(token)[port])),
-    'truncated read': () => cut(random.pick(QUESTIONS[port])),
-    'garbled read': () => garbled(random.pick(QUESTIONS[port])),
+    'truncated write': () => cut(random.pick(writes(token)[port])),
+    'truncated read': () => cut(random.pick(READS[port])),
+    'garbled read': () => garbled(random.pick(READS[port])),
     'replayed link': () => link,
     'truncated link': () => cut(link),
     'link of random bytes': () => Buffer.concat([hello, Buffer.alloc(4), noise(256)]),
     // An open node would rightly execute these, since anyone may write its counters or pose as a peer.
     ...(token !== undefined && {
-      'write without a token': () => Buffer.from(random.pick(changes()[port])),
-      'garbled write': () => garbled(random.pick(changes()[port])),
+      'write without a token': () => Buffer.from(random.pick(writes()[port])),
+      'garbled write': () => garbled(random.pick(writes()[port])),
       'garbled link': () => garbled(link.subarray(0, 2_048)),
     }),
   };

@@ -6,8 +6,8 @@ import { randomInt } from 'node:crypto';
 import { loadavg } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Command } from 'commander';
-import { stopAll } from '../../bench/during.ts';
 import { withTokens } from '../../bench/load/tokens.ts';
+import { stopAll } from '../../bench/resources.ts';
 import { Certificates } from '../../bench/soak/certificates.ts';
 import { integer } from '../command-line.ts';
 import { SeededRandom } from '../history/random.ts';
@@ -56,7 +56,7 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
   const random = new SeededRandom(seed);
   const target = { ...site.target, link, tls };
   const sent = new Map<string, number>();
-  const underWay = new Set<Promise<void>>();
+  const inFlight = new Set<Promise<void>>();
   const since = performance.now();
   const now = () => (performance.now() - since) / 1_000;
   const repeat = async (everyMs: number, step: () => unknown) => {
@@ -70,8 +70,8 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
       const next = callOf(random, target);
       sent.set(next.kind, (sent.get(next.kind) ?? 0) + 1);
       const sending = send(next);
-      underWay.add(sending);
-      void sending.then(() => underWay.delete(sending));
+      inFlight.add(sending);
+      void sending.then(() => inFlight.delete(sending));
     }
   };
   await Promise.all([
@@ -79,7 +79,7 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
     repeat(PAUSE_MS, () => site.count()),
     repeat(PAUSE_MS, call),
   ]);
-  await Promise.all(underWay);
+  await Promise.all(inFlight);
   const findings = await site.findings();
   const kinds = [...sent].map(([kind, count]) => `${kind} ${count}`).sort();
   console.log(`\n${site.name}: ${calls} connections: ${kinds.join(', ')}`);

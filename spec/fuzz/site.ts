@@ -1,9 +1,9 @@
 /** Three nodes on loopback. The fuzzer targets the last one while a client writes to it. */
 import { readdirSync } from 'node:fs';
-import { during } from '../../bench/during.ts';
 import { Client } from '../../bench/load/client.ts';
 import type { Tokens } from '../../bench/load/tokens.ts';
 import { rssOf } from '../../bench/load/usage.ts';
+import { withResource } from '../../bench/resources.ts';
 import { type Point, trendOf } from '../../bench/soak/trend.ts';
 import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 import type { Target } from './calls.ts';
@@ -50,7 +50,7 @@ export class Site {
     use: (site: Site) => Promise<T>,
   ): Promise<T> {
     const all = (port: number) => ['--redis', `${REDIS_HOST}:${port}`, ...flags, ...(tokens?.flags ?? [])];
-    return during(
+    return withResource(
       ProcessCluster.spawn(3, all),
       (cluster) => cluster.dispose(),
       async (cluster) => {

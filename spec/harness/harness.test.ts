@@ -10,7 +10,7 @@ import { artifact } from '../built.ts';
 import { eventually } from '../cluster/processes.ts';
 import { slowTest } from '../extent.ts';
 import { missing } from './network.ts';
-import { missedDemands, show } from './report.ts';
+import { missedExpectations, show } from './report.ts';
 import { type RunOptions, runScenario } from './run.ts';
 import { scenarioNamed, scenarios } from './scenarios/index.ts';
 
@@ -51,10 +51,10 @@ if (reason !== null) {
       const report = await runScenario(scenarioNamed(name), options());
       t.log(show(report));
       // Timing depends on what else the machine is doing, so it is logged but not asserted.
-      for (const missed of missedDemands(report)) t.log(`slow: ${missed}`);
+      for (const missed of missedExpectations(report)) t.log(`slow: ${missed}`);
       if (report.violations.length > 0) t.log(report.logs.join('\n'));
       t.deepEqual(report.violations, []);
-      t.true((report.tally['increment counted'] ?? 0) > 0);
+      t.true((report.counts['increment counted'] ?? 0) > 0);
       const cutOff = report.availability.filter(({ side }) => side === 'minority');
       for (const { outcomes } of cutOff) t.is(outcomes.counted ?? 0, 0, 'a minority must not return 200');
       t.deepEqual(await leftovers(), []);

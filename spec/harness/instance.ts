@@ -26,7 +26,7 @@ export interface InstanceOptions {
   readonly traceFile: string | null;
 }
 
-export interface Usage {
+export interface ResourceUsage {
   readonly rssBytes: number;
   readonly fds: number;
 }
@@ -56,7 +56,7 @@ export class Instance implements Target {
   /** Starts the instance and waits until it responds. */
   async start(): Promise<void> {
     this.launch();
-    await this.answers();
+    await this.live();
   }
 
   /** Each wrapper execs the next, so the spawned process becomes the node itself. */
@@ -75,8 +75,8 @@ export class Instance implements Target {
     this.#child = child;
   }
 
-  async answers(): Promise<void> {
-    await this.#until('responds', async () => (await this.ask('/counter/any/value')).status !== null);
+  async live(): Promise<void> {
+    await this.#until('responds', async () => (await this.request('/counter/any/value')).status !== null);
   }
 
   async configure(nodes: readonly NodeId[]): Promise<void> {
@@ -89,11 +89,14 @@ export class Instance implements Target {
   }
 
   /** Waits until the instance reaches a majority. */
-  async serves(): Promise<void> {
-    await this.#until('serves', async () => (await this.ask('/counter/any/consistent_value')).status === 200);
+  async ready(): Promise<void> {
+    await this.#until(
+      'serves',
+      async () => (await this.request('/counter/any/consistent_value')).status === 200,
+    );
   }
 
-  ask(path: string, body: string | null = null) {
+  request(path: string, body: string | null = null) {
     return exchange(this.#agent, `${this.url}${path}`, body);
   }
 
@@ -105,7 +108,7 @@ export class Instance implements Target {
     this.#child?.kill('SIGCONT');
   }
 
-  async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  async stop(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     const child = this.#child;
     if (child === null) return;
     this.#child = null;
@@ -116,7 +119,7 @@ export class Instance implements Target {
   }
 
   /** Waits until the instance exits on its own, and returns its exit code. */
-  async ended(): Promise<number | null> {
+  async exited(): Promise<number | null> {
     const child = this.#child;
     if (child === null) return null;
     if (child.exitCode === null && child.signalCode === null) await once(child, 'exit');
@@ -124,7 +127,7 @@ export class Instance implements Target {
     return child.exitCode;
   }
 
-  async usage(): Promise<Usage | null> {
+  async usage(): Promise<ResourceUsage | null> {
     const pid = this.#child?.pid;
     try {
       const status = await readFile(`/proc/${pid}/status`, 'utf8');

@@ -6,7 +6,7 @@ import { buildChallenge } from '../../scripts/challenge.ts';
 import { integer, named, number } from '../command-line.ts';
 import type { Cut } from './network.ts';
 import { missing } from './network.ts';
-import { isPassed, missedDemands, show, summarize } from './report.ts';
+import { isPassed, missedExpectations, show, summarize } from './report.ts';
 import { type Report, runScenario } from './run.ts';
 import { scenarioNamed, scenarios } from './scenarios/index.ts';
 import { Site } from './site.ts';
@@ -67,7 +67,7 @@ async function main(names: readonly string[], options: Options): Promise<number>
     if (!isPassed(report)) console.log(`  logs: ${await keep(logs)}`);
   }
   console.log(`\n${summarize(reports)}\n\nJSON lines: ${options.results}`);
-  return reports.every((report) => isPassed(report) && missedDemands(report).length === 0) ? 0 : 1;
+  return reports.every((report) => isPassed(report) && missedExpectations(report).length === 0) ? 0 : 1;
 }
 
 async function build(): Promise<string> {

@@ -5,8 +5,8 @@ export function isPassed({ violations }: Report): boolean {
   return violations.length === 0;
 }
 
-export function missedDemands({ demands }: Report): string[] {
-  return demands
+export function missedExpectations({ expectations }: Report): string[] {
+  return expectations
     .filter(({ measured, limit }) => measured > limit)
     .map(({ what, measured, limit }) => `${what}: ${ms(measured)}, limit ${ms(limit)}`);
 }
@@ -16,8 +16,9 @@ const BRIEF_S = 0.2;
 
 /** Formats the report of one scenario. */
 export function show(report: Report): string {
-  const { scenario, nodes, seed, cut, seconds, violations, tally, recoveries, demands, samples } = report;
-  const missed = missedDemands(report);
+  const { scenario, nodes, seed, cut, seconds, violations, counts, recoveries, expectations, samples } =
+    report;
+  const missed = missedExpectations(report);
   const result = !isPassed(report) ? 'FAILED' : missed.length > 0 ? 'correct, but too slow' : 'passed';
   const lines = [
     `${scenario}: ${result} (${nodes} nodes, seed ${seed}, ${cut}, ${seconds.toFixed(0)} s)`,
@@ -44,10 +45,10 @@ export function show(report: Report): string {
       `  after ${after}: all writes readable in ${ms(firstReads)}, on every node in ${ms(fullAgreement)}; all nodes return 200 in ${ms(firstSuccess)}`,
     );
   }
-  for (const { what, measured, limit } of demands) {
+  for (const { what, measured, limit } of expectations) {
     lines.push(`  ${measured <= limit ? 'ok  ' : 'SLOW'} ${what}: ${ms(measured)} (limit ${ms(limit)})`);
   }
-  const outcomes = Object.entries(tally).map(([outcome, count]) => `${count} ${outcome}`);
+  const outcomes = Object.entries(counts).map(([outcome, count]) => `${count} ${outcome}`);
   lines.push(`  ${outcomes.join(', ')}; local reads converged in ${ms(report.agreedWithin)}`);
   lines.push(`  ${usage(samples)}`);
   if (violations.length > 0) lines.push('  VIOLATIONS', ...violations.map((one) => `    ${clip(one)}`));
@@ -62,9 +63,9 @@ export function summarize(reports: readonly Report[]): string {
       report.scenario,
       String(report.nodes),
       String(report.seed),
-      String(Object.values(report.tally).reduce((sum, count) => sum + count, 0)),
+      String(Object.values(report.counts).reduce((sum, count) => sum + count, 0)),
       isPassed(report)
-        ? missedDemands(report).join('; ') || 'passed'
+        ? missedExpectations(report).join('; ') || 'passed'
         : `FAILED: ${clip(report.violations[0] ?? '')}`,
     ]),
   ]);

@@ -35,10 +35,14 @@ export interface Report extends Omit<RunOptions, 'tarball'> {
   readonly seconds: number;
   /** Empty if the cluster behaved correctly. */
   readonly violations: readonly string[];
-  readonly tally: Readonly<Record<string, number>>;
+  readonly counts: Readonly<Record<string, number>>;
   readonly availability: readonly Availability[];
   readonly recoveries: readonly Recovery[];
-  readonly demands: readonly { readonly what: string; readonly measured: number; readonly limit: number }[];
+  readonly expectations: readonly {
+    readonly what: string;
+    readonly measured: number;
+    readonly limit: number;
+  }[];
   /** Milliseconds from the end of the load until local reads agreed on all nodes. */
   readonly agreedWithin: number;
   readonly samples: readonly Sample[];
@@ -55,7 +59,7 @@ const MIXES = [
 ];
 /** Milliseconds between a client's operations. */
 const PACE = 20;
-const SAMPLE_EVERY_MS = 1_000;
+const SAMPLE_INTERVAL_MS = 1_000;
 
 /** Sets up the cluster, runs the scenario, checks the results, and cleans up. */
 export async function runScenario(scenario: Scenario, options: RunOptions): Promise<Report> {
@@ -78,13 +82,13 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
   });
   const stage = new Stage({ site, members, load, random, cut, scale });
   const violations: string[] = [];
-  const watch = new Watch(site);
+  const sampler = new Sampler(site);
   try {
     await Promise.all(site.instances.slice(nodes - spare).map((instance) => instance.start()));
     await site.open(members.slice(0, members.length - late), members);
     await scenario.prepare?.(stage);
     load.start();
-    watch.start();
+    sampler.start();
     try {
       await scenario.run(stage);
     } catch (error) {
@@ -94,10 +98,10 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
     await load.stop();
     const verdict = await examine(stage.members, load);
     violations.push(...verdict.violations);
-    const samples = await watch.stop();
+    const samples = await sampler.stop();
     violations.push(...(await site.examineTraces(load.operations)));
     const seen = stage.phases.flatMap((phase) => availability(load.operations, phase));
-    const demands = violations.length > 0 ? [] : stage.demands;
+    const expectations = violations.length > 0 ? [] : stage.expectations;
     return {
       scenario: scenario.name,
       nodes,
@@ -106,17 +110,21 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
       scale,
       seconds: (performance.now() - began) / 1_000,
       violations,
-      tally: Object.fromEntries(verdict.tally),
+      counts: Object.fromEntries(verdict.counts),
       availability: seen,
       recoveries: stage.recoveries,
-      demands: demands.map(({ what, limit, measure }) => ({ what, limit, measured: measure(seen) })),
+      expectations: expectations.map(({ what, limit, measure }) => ({
+        what,
+        limit,
+        measured: measure(seen),
+      })),
       agreedWithin: verdict.agreedWithin,
       samples,
       logs: violations.length === 0 ? [] : await Promise.all(site.instances.map((one) => site.log(one))),
     };
   } finally {
     await load.stop();
-    await watch.stop();
+    await sampler.stop();
     await site.remove();
   }
 }
@@ -128,7 +136,7 @@ function describeError(error: unknown): string {
 }
 
 /** Samples process and disk usage once per second. */
-class Watch {
+class Sampler {
   readonly #site: Site;
   readonly #samples: Sample[] = [];
   readonly #stopping = new AbortController();
@@ -159,7 +167,7 @@ class Watch {
         fds: Math.max(...usages.map((usage) => usage?.fds ?? 0)),
         diskBytes: await this.#site.diskBytes(),
       });
-      await pause(SAMPLE_EVERY_MS, undefined, { signal }).catch(() => {});
+      await pause(SAMPLE_INTERVAL_MS, undefined, { signal }).catch(() => {});
     }
   }
 }

@@ -58,7 +58,7 @@ export class Site {
     await Promise.all(instances.map((instance) => instance.start()));
     const nodes = members.map(({ node }) => node);
     await Promise.all(instances.map((instance) => instance.configure(nodes)));
-    await Promise.all(instances.map((instance) => instance.serves()));
+    await Promise.all(instances.map((instance) => instance.ready()));
   }
 
   /** The total disk usage of all instances, in bytes. */
@@ -83,7 +83,7 @@ export class Site {
    * the violations.
    */
   async examineTraces(operations: readonly Operation[]): Promise<string[]> {
-    await Promise.all(this.instances.map((instance) => instance.end('SIGTERM')));
+    await Promise.all(this.instances.map((instance) => instance.stop('SIGTERM')));
     if (!this.#isTraced) return [];
     const files = this.instances.map(({ id }) => traceFile(this.#directory, id));
     const violations = examineTraces(files, operations, false);
@@ -140,7 +140,7 @@ export class Site {
   }
 
   async #remove(): Promise<void> {
-    await Promise.all(this.instances.map((instance) => instance.end('SIGKILL')));
+    await Promise.all(this.instances.map((instance) => instance.stop('SIGKILL')));
     await this.network.remove();
     await rm(this.#directory, { recursive: true, force: true });
     Site.#all.delete(this);

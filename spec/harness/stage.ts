@@ -26,7 +26,7 @@ export interface Recovery {
 }
 
 /** A latency limit that a scenario sets in addition to correctness. It is evaluated after the run. */
-export interface Demand {
+export interface Expectation {
   readonly what: string;
   /** Milliseconds. */
   readonly limit: number;
@@ -51,7 +51,7 @@ const RECOVERS_MS = 1_000;
 const RECOVERS_LARGE_MS = 3_000;
 const POLL_MS = 10;
 /** A cluster that has not recovered after this many milliseconds is broken, even on a slow machine. */
-const RECOVERS_WITHIN_MS = 30_000;
+const RECOVERY_TIMEOUT_MS = 30_000;
 /** The maximum number of counters that are read to check for recovery. */
 const WATCHED = 8;
 
@@ -65,7 +65,7 @@ export class Stage {
   readonly random: SeededRandom;
   readonly phases: Phase[] = [];
   readonly recoveries: Recovery[] = [];
-  readonly demands: Demand[] = [];
+  readonly expectations: Expectation[] = [];
   readonly #cut: Cut;
   readonly #scale: number;
   #phase: Omit<Phase, 'end'> | null = null;
@@ -112,12 +112,12 @@ export class Stage {
   }
 
   /** Lets the load run for this many seconds, times the scale. */
-  during(seconds: number): Promise<void> {
+  wait(seconds: number): Promise<void> {
     return pause(seconds * 1_000 * this.#scale);
   }
 
   /** Blocks all packets between `some` and the other instances. */
-  async part(some: readonly Instance[], how = this.#cut): Promise<void> {
+  async partition(some: readonly Instance[], how = this.#cut): Promise<void> {
     const others = this.others(...some);
     await Promise.all([this.cut(some, others, how), this.cut(others, some, how)]);
   }
@@ -129,7 +129,7 @@ export class Stage {
   }
 
   /** Makes `node` the leader of a counter that no other node has written yet. */
-  async hold(node: Instance, counter: string): Promise<void> {
+  async makeLeader(node: Instance, counter: string): Promise<void> {
     for (let i = 0; i < 10; i += 1) await this.load.increment(node, counter);
   }
 
@@ -164,36 +164,36 @@ export class Stage {
     this.recoveries.push({ after, firstSuccess, firstReads, fullAgreement });
     const limit = this.nodes.length > 10 ? RECOVERS_LARGE_MS : RECOVERS_MS;
     const what = `after ${after}: time until all acknowledged writes are readable`;
-    this.demands.push({ what, limit, measure: () => firstReads });
+    this.expectations.push({ what, limit, measure: () => firstReads });
     this.phase(`${after}, recovered`);
   }
 
   /** Expects that this side never goes more than `limit` milliseconds without a 200. */
-  demandCounted(phase: string, side: string, limit: number): void {
+  expectCounted(phase: string, side: string, limit: number): void {
     const measure = (availability: readonly Availability[]) => find(availability, phase, side).gap.counted;
-    this.demands.push({ what: `${phase}, ${side}: longest time without a 200`, limit, measure });
+    this.expectations.push({ what: `${phase}, ${side}: longest time without a 200`, limit, measure });
   }
 
   /** Expects that this side never goes more than `limit` milliseconds without a 200 or 202. */
-  demandServed(phase: string, side: string, limit: number): void {
+  expectServed(phase: string, side: string, limit: number): void {
     const measure = (availability: readonly Availability[]) => find(availability, phase, side).gap.accepted;
-    this.demands.push({ what: `${phase}, ${side}: longest time without a 200 or 202`, limit, measure });
+    this.expectations.push({ what: `${phase}, ${side}: longest time without a 200 or 202`, limit, measure });
   }
 
   /** Expects this side to return 202s, with a p99 latency of at most `limit` milliseconds. */
-  demandRecorded(phase: string, side: string, limit: number): void {
+  expectRecorded(phase: string, side: string, limit: number): void {
     const measure = (availability: readonly Availability[]) => {
       const { outcomes, recorded } = find(availability, phase, side);
       return (outcomes.recorded ?? 0) > 0 ? recorded.p99 : Infinity;
     };
-    this.demands.push({ what: `${phase}, ${side}: p99 latency of 202s`, limit, measure });
+    this.expectations.push({ what: `${phase}, ${side}: p99 latency of 202s`, limit, measure });
   }
 
   async #reads(node: Instance, counter: string, amounts: bigint): Promise<void> {
     await within(
       `a consistent read of ${counter} at ${node.node} includes all acknowledged increments`,
       async () => {
-        const { status, body } = await node.ask(`/counter/${counter}/consistent_value`);
+        const { status, body } = await node.request(`/counter/${counter}/consistent_value`);
         return status === 200 && includes(body, amounts);
       },
     );
@@ -208,10 +208,10 @@ export class Stage {
 }
 
 async function within(what: string, holds: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + RECOVERS_WITHIN_MS;
+  const deadline = performance.now() + RECOVERY_TIMEOUT_MS;
   while (!(await holds())) {
     if (performance.now() > deadline)
-      throw new InvariantViolation(`timed out after ${RECOVERS_WITHIN_MS} ms: ${what}`);
+      throw new InvariantViolation(`timed out after ${RECOVERY_TIMEOUT_MS} ms: ${what}`);
     await pause(POLL_MS);
   }
 }

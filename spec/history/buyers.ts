@@ -5,7 +5,7 @@ import { InvariantViolation } from './operation.ts';
 const TIMEOUT_MS = 200;
 const COUNTER = '/counter/stock';
 
-interface Told {
+interface Reply {
   readonly status: number;
   readonly text: string;
 }
@@ -34,10 +34,10 @@ export class Buyers {
 
   /** Fills the stock, and resolves once the clients have bought all of it. */
   async run(clients: number): Promise<void> {
-    const filled = await this.#insist(0, '', `${this.#stock}`, uuidBorn(Date.now(), clients));
+    const filled = await this.#retry(0, '', `${this.#stock}`, uuidBorn(Date.now(), clients));
     if (filled.text !== `${this.#stock}`) throw new InvariantViolation(`the stock is ${filled.text}`);
-    const refusals = await Promise.all(Array.from({ length: clients }, (_, client) => this.#buy(client)));
-    const wrong = refusals.find(
+    const rejections = await Promise.all(Array.from({ length: clients }, (_, client) => this.#buy(client)));
+    const wrong = rejections.find(
       ({ text }) => !text.startsWith('the value is 0: to add -1 would go below min=0'),
     );
     if (wrong !== undefined)
@@ -45,18 +45,18 @@ export class Buyers {
     if (this.sold !== this.#stock) throw new InvariantViolation(`sold ${this.sold} of ${this.#stock}`);
   }
 
-  async #buy(client: number): Promise<Told> {
+  async #buy(client: number): Promise<Reply> {
     const key = uuidBorn(Date.now(), client);
     for (let number = 1; ; number += 1) {
-      const told = await this.#insist(client, '?min=0', '-1', `"${key}/${number}"`);
-      if (told.status === 409) return told;
+      const reply = await this.#retry(client, '?min=0', '-1', `"${key}/${number}"`);
+      if (reply.status === 409) return reply;
       this.sold += 1;
       this.#waiting.get(this.sold)?.();
     }
   }
 
   /** Retries on one node after another until it gets a definite outcome. */
-  async #insist(first: number, query: string, body: string, key: string): Promise<Told> {
+  async #retry(first: number, query: string, body: string, key: string): Promise<Reply> {
     for (let at = first; ; at += 1) {
       const url = `${this.#urls[at % this.#urls.length]}${COUNTER}${query}`;
       const headers = { 'Idempotency-Key': key };
@@ -67,8 +67,8 @@ export class Buyers {
           headers,
           signal: AbortSignal.timeout(TIMEOUT_MS),
         });
-        const told = { status: response.status, text: await response.text() };
-        if (told.status === 200 || told.status === 409) return told;
+        const reply = { status: response.status, text: await response.text() };
+        if (reply.status === 200 || reply.status === 409) return reply;
       } catch {
         // The node is down, partitioned, paused or slow.
       }

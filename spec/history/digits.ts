@@ -14,11 +14,11 @@ export function hasDoubled(total: bigint): boolean {
 }
 
 /** The positions of the nonzero digits, which identify the increments in `total`. */
-export function placesOf(total: bigint): number[] {
+export function positionsOf(total: bigint): number[] {
   const digits = total.toString(8);
-  const places: number[] = [];
-  for (let place = 0; place < digits.length; place += 1) {
-    if (digits.charCodeAt(digits.length - 1 - place) !== 48) places.push(place);
+  const positions: number[] = [];
+  for (let position = 0; position < digits.length; position += 1) {
+    if (digits.charCodeAt(digits.length - 1 - position) !== 48) positions.push(position);
   }
-  return places;
+  return positions;
 }

@@ -1,55 +1,59 @@
 import test from 'ava';
+import { observed } from './fixtures.ts';
 import { kept } from './kept.ts';
 import { linearizable } from './linearizable.ts';
 import { monotone } from './monotone.ts';
-import { told } from './notes.ts';
 import { InvariantViolation, type Operation } from './operation.ts';
 import { recorded } from './recorded.ts';
 
 const historyOf = (...operations: Operation[]) => ({ operations });
 const violation = (message: RegExp) => ({ instanceOf: InvariantViolation, message });
 
-const first = told('increment', [0, 10], 'counted', 0o1n, { amount: 0o1n });
-const second = told('increment', [20, 30], 'counted', 0o11n, { amount: 0o10n });
+const first = observed('increment', [0, 10], 'counted', 0o1n, { amount: 0o1n });
+const second = observed('increment', [20, 30], 'counted', 0o11n, { amount: 0o10n });
 
 for (const [title, wrong, message] of [
-  ['a read that misses an earlier increment', told('read', [40, 50], 'read', 0o1n), /go back in time/],
+  ['a read that misses an earlier increment', observed('read', [40, 50], 'read', 0o1n), /go back in time/],
   [
     'a result that misses its own increment',
-    told('increment', [40, 50], 'counted', 0o1011n, { amount: 0o100n }),
+    observed('increment', [40, 50], 'counted', 0o1011n, { amount: 0o100n }),
     /miss themselves/,
   ],
   [
     'two increments with the same result',
-    told('increment', [15, 50], 'counted', 0o11n, { amount: 0o1n }),
+    observed('increment', [15, 50], 'counted', 0o11n, { amount: 0o1n }),
     /same result/,
   ],
   [
     'a read that sees a later increment',
-    told('read', [12, 14], 'read', 0o11n),
+    observed('read', [12, 14], 'read', 0o11n),
     /see the future|back in time/,
   ],
-  ['two results that each lack part of the other', told('read', [25, 50], 'read', 0o101n), /do not follow/],
+  [
+    'two results that each lack part of the other',
+    observed('read', [25, 50], 'read', 0o101n),
+    /do not follow/,
+  ],
 ] as const) {
   test(`linearizable: detects ${title}`, (t) => {
-    t.notThrows(() => linearizable(historyOf(first, second, told('read', [25, 50], 'read', 0o1n))));
+    t.notThrows(() => linearizable(historyOf(first, second, observed('read', [25, 50], 'read', 0o1n))));
     t.throws(() => linearizable(historyOf(first, second, wrong)), violation(message));
   });
 }
 
 test('recorded: detects a read that misses a 202 from a node that it reached', (t) => {
-  const promised = told('increment', [0, 10], 'recorded', 0n, { amount: 0o1n });
+  const promised = observed('increment', [0, 10], 'recorded', 0n, { amount: 0o1n });
   const others = { node: 'c', unheard: ['a'] };
-  t.notThrows(() => recorded(historyOf(promised, told('read', [20, 30], 'read', 0n, others))));
-  t.notThrows(() => recorded(historyOf(promised, told('read', [5, 30], 'read', 0n))), 'they overlap');
+  t.notThrows(() => recorded(historyOf(promised, observed('read', [20, 30], 'read', 0n, others))));
+  t.notThrows(() => recorded(historyOf(promised, observed('read', [5, 30], 'read', 0n))), 'they overlap');
   t.throws(
-    () => recorded(historyOf(promised, told('read', [20, 30], 'read', 0n))),
+    () => recorded(historyOf(promised, observed('read', [20, 30], 'read', 0n))),
     violation(/misses increment 8\^0/),
   );
 });
 
 test('monotone: detects a local read that goes backward', (t) => {
-  const values = [told('value', [11, 20], 'read', 0o1n), told('value', [5, 10], 'read', 0o11n)];
+  const values = [observed('value', [11, 20], 'read', 0o1n), observed('value', [5, 10], 'read', 0o11n)];
   t.throws(() => monotone(historyOf(...values)), violation(/from 11 to 20 ms: read = 0o1 goes down after/));
   t.notThrows(() => monotone(historyOf(...values.map((value) => ({ ...value, start: 0 })))), 'they overlap');
   const elsewhere = values.map((value, i) => ({ ...value, node: `${i}` }));
@@ -58,16 +62,16 @@ test('monotone: detects a local read that goes backward', (t) => {
 
 test('kept: detects a lost 200 or 202, and a rejected increment that was applied', (t) => {
   for (const outcome of ['counted', 'recorded'] as const) {
-    const history = historyOf(told('increment', [0, 10], outcome, 0n, { amount: 0o1n }));
+    const history = historyOf(observed('increment', [0, 10], outcome, 0n, { amount: 0o1n }));
     t.notThrows(() => kept(history, new Map([['hits', 0o1n]])));
     t.throws(() => kept(history, new Map([['hits', 0o10n]])), violation(/is lost/));
   }
   for (const outcome of ['unknown', 'lost'] as const) {
-    const history = historyOf(told('increment', [0, 10], outcome, 0n, { amount: 0o1n }));
+    const history = historyOf(observed('increment', [0, 10], outcome, 0n, { amount: 0o1n }));
     t.notThrows(() => kept(history, new Map([['hits', 0o1n]])));
     t.notThrows(() => kept(history, new Map()));
   }
-  const refused = historyOf(told('increment', [0, 10], 'refused', 0n, { amount: 0o1n }));
+  const refused = historyOf(observed('increment', [0, 10], 'refused', 0n, { amount: 0o1n }));
   t.notThrows(() => kept(refused, new Map()));
   t.throws(() => kept(refused, new Map([['hits', 0o1n]])), violation(/is counted/));
 });

@@ -1,4 +1,4 @@
-import { hasDoubled, isWithin, placesOf } from './digits.ts';
+import { hasDoubled, isWithin, positionsOf } from './digits.ts';
 import { describe, InvariantViolation, isLinearized, type Operation, type Operations } from './operation.ts';
 import { firstDecrease } from './order.ts';
 
@@ -9,19 +9,19 @@ import { firstDecrease } from './order.ts';
  */
 export function linearizable({ operations }: Operations): void {
   for (const ofOne of Map.groupBy(operations, ({ counter }) => counter).values()) {
-    const told = ofOne.filter(isLinearized).sort((a, b) => compare(a.value, b.value));
-    formChain(told);
-    keepToTime(told);
-    foretellNothing(told, ofOne);
+    const results = ofOne.filter(isLinearized).sort((a, b) => compare(a.value, b.value));
+    checkChain(results);
+    checkRealTime(results);
+    checkCausality(results, ofOne);
   }
 }
 
-function formChain(told: readonly Operation[]): void {
-  for (const one of told) {
+function checkChain(results: readonly Operation[]): void {
+  for (const one of results) {
     if (hasDoubled(one.value)) fail(one, one, 'count twice');
     if (one.outcome === 'counted' && !isWithin(one.amount, one.value)) fail(one, one, 'miss themselves');
   }
-  told.reduce<Operation | null>((lower, higher) => {
+  results.reduce<Operation | null>((lower, higher) => {
     if (lower !== null && !isWithin(lower.value, higher.value))
       fail(lower, higher, 'do not follow from each other');
     const isSame = lower !== null && lower.value === higher.value;
@@ -35,24 +35,24 @@ function formChain(told: readonly Operation[]): void {
  * In a chain, each total includes all smaller ones, so an operation must return at least the total of every operation
  * that finished before it started.
  */
-function keepToTime(told: readonly Operation[]): void {
-  const decrease = firstDecrease(told);
+function checkRealTime(results: readonly Operation[]): void {
+  const decrease = firstDecrease(results);
   if (decrease !== null) fail(decrease.earlier, decrease.later, 'go back in time');
 }
 
 /** An increment must have started before the end of any operation whose total includes it. */
-function foretellNothing(told: readonly Operation[], operations: readonly Operation[]): void {
+function checkCausality(results: readonly Operation[], operations: readonly Operation[]): void {
   const asked = new Map<number, Operation>();
   for (const operation of operations) {
     if (operation.kind === 'increment') asked.set(operation.amount.toString(8).length - 1, operation);
   }
   const seen = new Map<number, Operation>();
-  for (const one of told.toSorted((a, b) => a.end - b.end)) {
-    for (const place of placesOf(one.value)) if (!seen.has(place)) seen.set(place, one);
+  for (const one of results.toSorted((a, b) => a.end - b.end)) {
+    for (const position of positionsOf(one.value)) if (!seen.has(position)) seen.set(position, one);
   }
-  for (const [place, first] of seen) {
-    const increment = asked.get(place);
-    if (increment === undefined) fail(first, first, `include 8^${place}, which no client sent`);
+  for (const [position, first] of seen) {
+    const increment = asked.get(position);
+    if (increment === undefined) fail(first, first, `include 8^${position}, which no client sent`);
     else if (first.end < increment.start) fail(first, increment, 'see the future');
   }
 }

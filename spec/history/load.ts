@@ -114,12 +114,12 @@ export class Load {
     this.operations.push(operation);
     const path = { increment: '', value: '/value', read: '/consistent_value' }[kind];
     const body = kind === 'increment' ? amount.toString() : null;
-    const told = await exchange(agent, `${target.url}/counter/${counter}${path}`, body);
+    const reply = await exchange(agent, `${target.url}/counter/${counter}${path}`, body);
     operation.end = performance.now();
-    operation.outcome = outcomeOf(kind, told.status);
-    if (told.status === 200) operation.value = BigInt(told.body);
-    operation.unheard = told.unreachable;
-    if (told.status === 200 || told.status === 202) this.#succeeded();
+    operation.outcome = outcomeOf(kind, reply.status);
+    if (reply.status === 200) operation.value = BigInt(reply.body);
+    operation.unheard = reply.unreachable;
+    if (reply.status === 200 || reply.status === 202) this.#succeeded();
     return operation.outcome;
   }
 
@@ -158,7 +158,7 @@ function outcomeOf(kind: Operation['kind'], status: number | null): Outcome {
   throw new Error(`unexpected status ${status} for ${kind}`);
 }
 
-interface Told {
+interface Reply {
   /** Null if the connection closed before a response arrived. */
   readonly status: number | null;
   readonly body: string;
@@ -166,7 +166,7 @@ interface Told {
 }
 
 /** Sends one request: a POST if there is a body, and a GET otherwise. */
-export function exchange(agent: Agent, url: string, body: string | null): Promise<Told> {
+export function exchange(agent: Agent, url: string, body: string | null): Promise<Reply> {
   return new Promise((resolve) => {
     const lost = () => resolve({ status: null, body: '', unreachable: [] });
     const sent = request(

@@ -57,8 +57,8 @@ export function describe({ kind, node, counter, amount, outcome, start, end, val
   const what = kind === 'increment' ? `increment ${power(amount)} of ${counter}` : `${kind} of ${counter}`;
   const when = `from ${Math.round(start)} to ${Math.round(end)} ms`;
   const hasValue = outcome === 'counted' || outcome === 'read' || outcome === 'out of bounds';
-  const told = hasValue ? `${outcome} = 0o${value.toString(8)}` : outcome;
-  return `${what} at ${node} ${when}: ${told}`;
+  const result = hasValue ? `${outcome} = 0o${value.toString(8)}` : outcome;
+  return `${what} at ${node} ${when}: ${result}`;
 }
 
 /** Formats an amount as a power of 8, which is shorter. */

@@ -11,13 +11,13 @@ export interface Verdict {
   /** One line per violation, naming the operations involved. */
   readonly violations: readonly string[];
   /** Counts by kind and outcome, with keys such as `increment counted`. */
-  readonly tally: ReadonlyMap<string, number>;
+  readonly counts: ReadonlyMap<string, number>;
   /** Milliseconds until local reads last disagreed with consistent reads, or 0 if they never did. */
   readonly agreedWithin: number;
 }
 
 /** Milliseconds within which local reads must converge on all nodes. */
-const AGREES_WITHIN_MS = 1_000;
+const CONVERGENCE_TIMEOUT_MS = 1_000;
 const POLL_MS = 20;
 /** The maximum number of concurrent connections to one node. */
 const SOCKETS = 16;
@@ -31,27 +31,27 @@ export async function examine(targets: readonly Target[], { operations }: Operat
   const counters = [...new Set(operations.map(({ counter }) => counter))];
   const agent = new Agent({ keepAlive: true, maxSockets: SOCKETS });
   const totals = new Map<string, bigint>();
-  const ask = (target: Target, counter: string, path: string) =>
+  const read = (target: Target, counter: string, path: string) =>
     exchange(agent, `${target.url}/counter/${counter}/${path}`, null);
 
   async function agreedTotal(counter: string): Promise<void> {
-    const told = await Promise.all(targets.map((target) => ask(target, counter, 'consistent_value')));
-    const refused = told.findIndex(({ status }) => status !== 200);
-    if (refused >= 0) {
+    const replies = await Promise.all(targets.map((target) => read(target, counter, 'consistent_value')));
+    const failed = replies.findIndex(({ status }) => status !== 200);
+    if (failed >= 0) {
       violations.push(
-        `consistent_value of ${counter} at ${targets[refused]?.node}: ${told[refused]?.status}`,
+        `consistent_value of ${counter} at ${targets[failed]?.node}: ${replies[failed]?.status}`,
       );
       return;
     }
-    const values = new Set(told.map(({ body }) => body));
+    const values = new Set(replies.map(({ body }) => body));
     if (values.size > 1) violations.push(`consistent_value of ${counter} is ${[...values].join(' and ')}`);
     totals.set(counter, BigInt([...values][0] ?? '0'));
   }
 
   /** Describes a node whose local read differs from `total`, or returns null if all agree. */
   async function dissenter(counter: string, total: bigint): Promise<string | null> {
-    const told = await Promise.all(targets.map((target) => ask(target, counter, 'value')));
-    const index = told.findIndex(({ status, body }) => status !== 200 || BigInt(body) !== total);
+    const replies = await Promise.all(targets.map((target) => read(target, counter, 'value')));
+    const index = replies.findIndex(({ status, body }) => status !== 200 || BigInt(body) !== total);
     return index < 0 ? null : `value of ${counter} at ${targets[index]?.node} is not ${total}`;
   }
 
@@ -64,8 +64,8 @@ export async function examine(targets: readonly Target[], { operations }: Operat
         const dissent = await dissenter(counter, total);
         if (dissent === null) return;
         agreedWithin = performance.now() - since;
-        if (agreedWithin > AGREES_WITHIN_MS) {
-          violations.push(`${dissent} within ${AGREES_WITHIN_MS} ms`);
+        if (agreedWithin > CONVERGENCE_TIMEOUT_MS) {
+          violations.push(`${dissent} within ${CONVERGENCE_TIMEOUT_MS} ms`);
           return;
         }
         await pause(POLL_MS);
@@ -85,12 +85,12 @@ export async function examine(targets: readonly Target[], { operations }: Operat
       violations.push(error.message);
     }
   }
-  const tally = new Map<string, number>();
+  const counts = new Map<string, number>();
   for (const { kind, outcome } of operations) {
     const key = `${kind} ${outcome}`;
-    tally.set(key, (tally.get(key) ?? 0) + 1);
+    counts.set(key, (counts.get(key) ?? 0) + 1);
   }
-  return { violations, tally, agreedWithin };
+  return { violations, counts, agreedWithin };
 }
 
 const CHECKS = [linearizable, recorded, monotone];

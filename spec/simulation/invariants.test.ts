@@ -1,6 +1,6 @@
 import test from 'ava';
 import { zero } from '../../src/counter/state.ts';
-import { told } from '../history/notes.ts';
+import { observed } from '../history/fixtures.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import { ballot } from '../paxos/notes.ts';
 import { History } from './history.ts';
@@ -70,7 +70,7 @@ test('once: an increment that a chosen state counts twice is caught', (t) => {
 
 test('shown: a value that was never chosen is caught', (t) => {
   const history = new History(NODES);
-  history.operations.push(told('value', [0, 10], 'read', 0n), told('value', [20, 30], 'read', 0o1n));
+  history.operations.push(observed('value', [0, 10], 'read', 0n), observed('value', [20, 30], 'read', 0o1n));
   t.throws(() => shown(history), violation(/was never chosen/));
   choose(history, '1.a', 1, 0o1n);
   t.notThrows(() => shown(history));

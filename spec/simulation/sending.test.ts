@@ -2,7 +2,7 @@ import test from 'ava';
 import type { CounterMessage } from '../../src/cluster/messages.ts';
 import { zero } from '../../src/counter/state.ts';
 import type { CounterRegister } from '../../src/store/store.ts';
-import { told } from '../history/notes.ts';
+import { observed } from '../history/fixtures.ts';
 import { InvariantViolation } from '../history/operation.ts';
 import { ballot } from '../paxos/notes.ts';
 import { History } from './history.ts';
@@ -71,7 +71,7 @@ test('learned: a chosen vote that was not chosen is caught, in messages and on d
 test('covered: a 202 that is neither below the watermark nor in the chosen vote is caught', (t) => {
   const answer = { type: 'readReply', round, promised: null, vote: null, watermark: null } as const;
   const hidden = sending({ ...answer, chosen: null });
-  hidden.history.recorded.push(told('increment', [0, 10], 'recorded', 0n, { amount: 0o1n }));
+  hidden.history.recorded.push(observed('increment', [0, 10], 'recorded', 0n, { amount: 0o1n }));
   t.throws(() => covered(hidden), violation(/conceals/));
   t.notThrows(() => covered({ ...hidden, message: { ...answer, chosen: low } }));
   t.notThrows(() =>

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { told } from '../history/notes.ts';
+import { observed } from '../history/fixtures.ts';
 import type { Operation } from '../history/operation.ts';
 import { Client, readHistory, writeHistory } from './client.ts';
 import type { Line } from './line.ts';
@@ -32,13 +32,16 @@ function contradictions(...operations: Operation[]): string[] {
   return client.contradictions();
 }
 
-const counted = told('increment', [0, 10], 'counted', 3n, { amount: 3n });
-const recorded = told('increment', [20, 30], 'recorded', 0n, { amount: 4n });
-const read = told('read', [40, 50], 'read', 3n);
+const counted = observed('increment', [0, 10], 'counted', 3n, { amount: 3n });
+const recorded = observed('increment', [20, 30], 'recorded', 0n, { amount: 4n });
+const read = observed('read', [40, 50], 'read', 3n);
 
 test('answers that the nodes gave are fine, and so are those that nobody got', (t) => {
-  t.deepEqual(contradictions(counted, recorded, read, told('value', [60, 70], 'read', 3n)), []);
-  t.deepEqual(contradictions(counted, recorded, told('increment', [0, 10], 'lost', 0n, { amount: 9n })), []);
+  t.deepEqual(contradictions(counted, recorded, read, observed('value', [60, 70], 'read', 3n)), []);
+  t.deepEqual(
+    contradictions(counted, recorded, observed('increment', [0, 10], 'lost', 0n, { amount: 9n })),
+    [],
+  );
 });
 
 for (const [title, operation, pattern] of [
@@ -71,8 +74,8 @@ test('contradicts the trace: one answer, told twice', (t) => {
 });
 
 test('what goes back in real time is found, though every answer was given', (t) => {
-  const late = told('increment', [60, 70], 'counted', 3n, { amount: 3n });
-  const early = told('read', [0, 5], 'read', 7n);
+  const late = observed('increment', [60, 70], 'counted', 3n, { amount: 3n });
+  const early = observed('read', [0, 5], 'read', 7n);
   const client = new Client([late, early]);
   for (const line of LINES) client.hear(line);
   client.hear({ ...LINES[2], total: '7' } as Line);

@@ -11,15 +11,15 @@ const killOne: Scenario = {
   goal: 'The leader of a single hot counter is killed with kill -9 and restarted, for three nodes in turn. The others see the connection reset and fail over quickly.',
   nodes: 5,
   load: { counters: [HOT] },
-  prepare: (stage) => stage.hold(stage.node(1), HOT),
+  prepare: (stage) => stage.makeLeader(stage.node(1), HOT),
   async run(stage) {
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     for (const [index, victim] of stage.nodes.slice(0, 3).entries()) {
       const name = `killed ${index + 1}`;
       await kill(stage, name, [victim]);
-      await stage.during(3);
-      stage.demandCounted(name, 'others', KILLED_MS);
+      await stage.wait(3);
+      stage.expectCounted(name, 'others', KILLED_MS);
       await restart(stage, [victim]);
     }
   },
@@ -31,15 +31,15 @@ const killMinority: Scenario = {
   nodes: 5,
   async run(stage) {
     const { nodes, majority } = stage;
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     for (const [name, victims] of Object.entries({
       'last killed': nodes.slice(majority),
       'first killed': nodes.slice(0, nodes.length - majority),
     })) {
       await kill(stage, name, victims);
-      await stage.during(3);
-      stage.demandCounted(name, 'others', KILLED_MS);
+      await stage.wait(3);
+      stage.expectCounted(name, 'others', KILLED_MS);
       await restart(stage, victims);
     }
   },
@@ -50,12 +50,12 @@ const killAll: Scenario = {
   goal: 'All instances are killed at once under load and restarted without a new config, twice. No acknowledged write is lost.',
   nodes: 5,
   async run(stage) {
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     for (const name of ['all killed', 'all killed again']) {
       await kill(stage, name, stage.nodes);
       await restart(stage, stage.nodes);
-      await stage.during(2);
+      await stage.wait(2);
     }
   },
 };
@@ -64,18 +64,18 @@ const pause: Scenario = {
   name: 'pause',
   goal: 'The leader of the hot counter is paused with SIGSTOP for 10 seconds, so its connections stay open but silent. The others fail over, and the stale leader does no harm when it resumes.',
   nodes: 5,
-  prepare: (stage) => stage.hold(stage.node(1), HOT),
+  prepare: (stage) => stage.makeLeader(stage.node(1), HOT),
   async run(stage) {
     const leader = stage.node(1);
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     leader.pause();
     stage.phase('stopped', { others: stage.others(leader) });
-    await stage.during(10);
-    stage.demandCounted('stopped', 'others', STOPPED_MS);
+    await stage.wait(10);
+    stage.expectCounted('stopped', 'others', STOPPED_MS);
     leader.resume();
     await stage.recover();
-    await stage.during(1);
+    await stage.wait(1);
   },
 };
 
@@ -84,15 +84,15 @@ const rolling: Scenario = {
   goal: 'Each instance in turn is shut down with SIGTERM and restarted, as in a rolling upgrade. The others are barely affected.',
   nodes: 5,
   async run(stage) {
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     for (const node of stage.nodes) {
       const name = `${node.id} stopped`;
       stage.phase(name, { others: stage.others(node) });
-      await node.end('SIGTERM');
-      await stage.during(1);
+      await node.stop('SIGTERM');
+      await stage.wait(1);
       await node.start();
-      stage.demandCounted(name, 'others', KILLED_MS);
+      stage.expectCounted(name, 'others', KILLED_MS);
       await stage.recover();
     }
   },
@@ -107,27 +107,27 @@ const lateConfig: Scenario = {
     const { nodes, majority } = stage;
     const late = stage.node(nodes.length);
     stage.phase('one missing', { others: stage.others(late) });
-    await stage.during(3);
+    await stage.wait(3);
     await late.start();
     await stage.recover();
-    await stage.during(2);
+    await stage.wait(2);
     const victims = nodes.slice(0, nodes.length - majority);
     await kill(stage, 'late node needed', victims);
-    await stage.during(3);
-    stage.demandCounted('late node needed', 'others', KILLED_MS);
+    await stage.wait(3);
+    stage.expectCounted('late node needed', 'others', KILLED_MS);
     await restart(stage, victims);
   },
 };
 
 async function kill(stage: Stage, name: string, victims: readonly Instance[]): Promise<void> {
   stage.phase(name, { others: stage.others(...victims) });
-  await Promise.all(victims.map((victim) => victim.end('SIGKILL')));
+  await Promise.all(victims.map((victim) => victim.stop('SIGKILL')));
 }
 
 async function restart(stage: Stage, victims: readonly Instance[]): Promise<void> {
   await Promise.all(victims.map((victim) => victim.start()));
   await stage.recover();
-  await stage.during(1);
+  await stage.wait(1);
 }
 
 export const crashes: readonly Scenario[] = [killOne, killMinority, killAll, pause, rolling, lateConfig];

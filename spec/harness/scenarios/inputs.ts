@@ -7,7 +7,7 @@ const bigNumbers: Scenario = {
   goal: 'Amounts around and far beyond 2^64 are sent to several instances, with a kill -9 of the leader in between. The total stays exact. Zero and leading zeros are valid too.',
   nodes: 5,
   async run(stage) {
-    stage.phase('calm');
+    stage.phase('steady');
     const amounts = [
       2n ** 53n - 1n,
       2n ** 53n,
@@ -22,19 +22,19 @@ const bigNumbers: Scenario = {
     let total = 0n;
     for (const [index, amount] of [...amounts, ...amounts].entries()) {
       if (index === amounts.length) {
-        await stage.node(1).end('SIGKILL');
+        await stage.node(1).stop('SIGKILL');
         await stage.node(1).start();
-        await stage.node(1).serves();
+        await stage.node(1).ready();
       }
       const node = stage.node(1 + (index % stage.nodes.length));
-      const response = await node.ask('/counter/big', index % 2 === 0 ? `${amount}` : `000${amount}`);
+      const response = await node.request('/counter/big', index % 2 === 0 ? `${amount}` : `000${amount}`);
       total += amount;
       expect(
         response.status === 200 && BigInt(response.body) === total,
         `${amount} at ${node.node}: ${response.status}, ${response.body}`,
       );
     }
-    for (const node of stage.nodes) await isTotal(node, 'big', total);
+    for (const node of stage.nodes) await expectTotal(node, 'big', total);
     await stage.recover();
   },
 };
@@ -86,37 +86,37 @@ const badInput: Scenario = {
   goal: 'Under load, every instance receives invalid bodies, names, methods and configs. All are rejected with a 4xx, nothing changes, and other clients are unaffected.',
   nodes: 3,
   async run(stage) {
-    stage.phase('calm');
-    await stage.during(1);
+    stage.phase('steady');
+    await stage.wait(1);
     stage.phase('bad input');
-    await stage.node(1).ask('/counter/precious', '7');
+    await stage.node(1).request('/counter/precious', '7');
     for (const node of stage.nodes) {
-      for (const body of BAD_AMOUNTS) await isRefused(node, '/counter/precious', body);
-      for (const body of BAD_CONFIGS) await isRefused(node, '/config', body);
+      for (const body of BAD_AMOUNTS) await expectRejected(node, '/counter/precious', body);
+      for (const body of BAD_CONFIGS) await expectRejected(node, '/config', body);
       for (const path of BAD_PATHS) {
-        await isRefused(node, path, null);
-        await isRefused(node, path, '1');
+        await expectRejected(node, path, null);
+        await expectRejected(node, path, '1');
       }
-      await isRefused(node, '/config', '{"actors": ["1.2.3.4", "1.2.3.5"]}');
-      await isRefused(node, '/counter/precious/value', '1');
-      await isRefused(node, '/counter/precious/consistent_value', '1');
+      await expectRejected(node, '/config', '{"actors": ["1.2.3.4", "1.2.3.5"]}');
+      await expectRejected(node, '/counter/precious/value', '1');
+      await expectRejected(node, '/counter/precious/consistent_value', '1');
     }
-    for (const node of stage.nodes) await isTotal(node, 'precious', 7n);
+    for (const node of stage.nodes) await expectTotal(node, 'precious', 7n);
     await stage.recover();
-    stage.demandCounted('bad input', 'all', 500);
+    stage.expectCounted('bad input', 'all', 500);
   },
 };
 
 /** Expects a client error, or a closed connection for a request that is too long to read. */
-async function isRefused(node: Instance, path: string, body: string | null): Promise<void> {
-  const { status } = await node.ask(path, body);
+async function expectRejected(node: Instance, path: string, body: string | null): Promise<void> {
+  const { status } = await node.request(path, body);
   const isFine = status === null || (status >= 400 && status < 500);
   const shown = body === null ? '' : ` ${JSON.stringify(body.slice(0, 50))}`;
   expect(isFine, `${node.node} returned ${status} for ${path.slice(0, 50)}${shown}`);
 }
 
-async function isTotal(node: Instance, counter: string, total: bigint): Promise<void> {
-  const { status, body } = await node.ask(`/counter/${counter}/consistent_value`);
+async function expectTotal(node: Instance, counter: string, total: bigint): Promise<void> {
+  const { status, body } = await node.request(`/counter/${counter}/consistent_value`);
   expect(
     status === 200 && BigInt(body) === total,
     `${counter} at ${node.node}: ${status}, ${body}, not ${total}`,

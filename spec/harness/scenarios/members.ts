@@ -29,7 +29,7 @@ const LOAD = {
 async function change(
   stage: Stage,
   name: string,
-  driver: Instance,
+  coordinator: Instance,
   members: readonly Instance[],
   limit = GAP_MS,
   fault = async () => {},
@@ -40,18 +40,18 @@ async function change(
   stage.phase(name, { ...sides, all: [...new Set([...before, ...members])] });
   await fault();
   const running = sidesOf(staying.filter((node) => node.isRunning));
-  for (const side of [...Object.keys(running), 'all']) stage.demandServed(name, side, limit);
+  for (const side of [...Object.keys(running), 'all']) stage.expectServed(name, side, limit);
   const began = performance.now();
-  await accepted(driver, members, before);
+  await accepted(coordinator, members, before);
   const took = performance.now() - began;
   const within = limit === GAP_MS ? GAP_AFTER_FAULT_MS : ANSWERED_MS;
-  stage.demands.push({ what: `${name}: POST /config`, limit: within, measure: () => took });
+  stage.expectations.push({ what: `${name}: POST /config`, limit: within, measure: () => took });
   stage.members = members;
-  await stage.during(1);
+  await stage.wait(1);
   const after = `${name}, after`;
   stage.phase(after, sidesOf(members));
-  await stage.during(2);
-  for (const node of members) if (node.isRunning) stage.demandServed(after, `${node.id}`, limit);
+  await stage.wait(2);
+  for (const node of members) if (node.isRunning) stage.expectServed(after, `${node.id}`, limit);
 }
 
 /** Makes each node its own side, so that availability is measured per node. */
@@ -60,23 +60,27 @@ function sidesOf(nodes: readonly Instance[]): Record<string, Instance[]> {
 }
 
 async function accepted(
-  driver: Instance,
+  coordinator: Instance,
   members: readonly Instance[],
   before: readonly Instance[],
 ): Promise<void> {
   const keepsMajority = 2 * before.filter((node) => members.includes(node)).length > before.length;
-  const { status, body } = await post(driver, members, keepsMajority ? null : await epochAt(driver));
-  expect(status === 200, `${driver.node} returned ${status} for a membership change: ${body}`);
+  const { status, body } = await post(
+    coordinator,
+    members,
+    keepsMajority ? null : await epochAt(coordinator),
+  );
+  expect(status === 200, `${coordinator.node} returned ${status} for a membership change: ${body}`);
 }
 
-function post(driver: Instance, members: readonly Instance[], epoch: number | null = null) {
-  return driver.ask('/config', JSON.stringify({ actors: members.map(({ node }) => node), epoch }));
+function post(coordinator: Instance, members: readonly Instance[], epoch: number | null = null) {
+  return coordinator.request('/config', JSON.stringify({ actors: members.map(({ node }) => node), epoch }));
 }
 
 /** Waits for removed nodes to exit on their own. */
 async function leave(...removed: readonly Instance[]): Promise<void> {
   for (const node of removed) {
-    const code = await node.ended();
+    const code = await node.exited();
     expect(code === 0, `${node.node} was removed, but exited with code ${code}`);
   }
 }
@@ -86,7 +90,7 @@ function expect(holds: boolean, otherwise: string): void {
 }
 
 async function loseDisk(stage: Stage, node: Instance): Promise<void> {
-  await node.end('SIGKILL');
+  await node.stop('SIGKILL');
   await stage.site.lose(node);
   stage.load.lose(node);
 }
@@ -99,8 +103,8 @@ const grow: Scenario = {
   load: LOAD,
   async run(stage) {
     const { nodes } = stage;
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     await change(stage, '1 to 3', stage.node(1), nodes.slice(0, 3));
     await change(stage, '3 to 5', stage.node(2), nodes.slice(0, 5));
     await change(stage, '5 to 3', stage.node(4), nodes.slice(2, 5));
@@ -119,8 +123,8 @@ const replace: Scenario = {
   load: LOAD,
   async run(stage) {
     const [first, second, third, fourth] = [1, 2, 3, 4].map((id) => stage.node(id)) as Four;
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     await loseDisk(stage, third);
     await third.start();
     await change(stage, 'same address', first, [first, second, third], GAP_AFTER_FAULT_MS);
@@ -140,11 +144,11 @@ const away: Scenario = {
   load: LOAD,
   async run(stage) {
     const [first, second, third, fourth, fifth, sixth] = stage.nodes as [...Four, Instance, Instance];
-    stage.phase('calm');
-    await stage.during(2);
-    await stage.part([fourth, fifth]);
+    stage.phase('steady');
+    await stage.wait(2);
+    await stage.partition([fourth, fifth]);
     stage.phase('cut', { cut: [fourth, fifth] });
-    await stage.during(2);
+    await stage.wait(2);
     await change(
       stage,
       'changed while partitioned',
@@ -168,8 +172,8 @@ const twoChanges: Scenario = {
   load: LOAD,
   async run(stage) {
     const [first, second, third, fourth, fifth] = stage.nodes as [...Four, Instance];
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     stage.phase('two changes', sidesOf([first, second, third]));
     const lists = [
       [first, second, third, fourth],
@@ -179,13 +183,13 @@ const twoChanges: Scenario = {
     const statuses = answers.map(({ status }) => status);
     const summary = answers.map(({ status, body }) => `${status} ${body}`).join('; ');
     expect(statuses.includes(200) && statuses.every((one) => one === 200 || one === 409), summary);
-    const { body } = await first.ask('/config');
+    const { body } = await first.request('/config');
     const { actors } = JSON.parse(body) as { readonly actors: readonly string[] };
     const won = lists.find((list) => list.every(({ node }) => actors.includes(node)));
     expect(won !== undefined, `the nodes are ${actors.join(', ')}`);
     stage.members = won ?? [];
-    for (const { id } of [first, second, third]) stage.demandServed('two changes', `${id}`, GAP_MS);
-    await stage.during(1);
+    for (const { id } of [first, second, third]) stage.expectServed('two changes', `${id}`, GAP_MS);
+    await stage.wait(1);
     await stage.recover();
   },
 };
@@ -198,25 +202,25 @@ const move: Scenario = {
   load: LOAD,
   async run(stage) {
     const [first, second, third, fourth] = stage.nodes as Four;
-    await fourth.end('SIGTERM');
-    stage.phase('calm');
-    await stage.during(2);
+    await fourth.stop('SIGTERM');
+    stage.phase('steady');
+    await stage.wait(2);
     stage.phase('moving', sidesOf([first, second]));
-    await third.end('SIGTERM');
+    await third.stop('SIGTERM');
     await stage.site.moveDisk(third, fourth);
     await fourth.start();
     stage.members = [first, second, fourth];
     stage.phase('moved', sidesOf(stage.members));
-    await stage.during(3);
-    for (const { id } of [first, second]) stage.demandCounted('moving', `${id}`, GAP_MS);
-    for (const { id } of stage.members) stage.demandCounted('moved', `${id}`, GAP_MS);
+    await stage.wait(3);
+    for (const { id } of [first, second]) stage.expectCounted('moving', `${id}`, GAP_MS);
+    for (const { id } of stage.members) stage.expectCounted('moved', `${id}`, GAP_MS);
     expect((await epochAt(first)) === 1, 'moving a node changed the epoch');
     await stage.recover();
   },
 };
 
 async function epochAt(node: Instance): Promise<number> {
-  return (JSON.parse((await node.ask('/config')).body) as { readonly epoch: number }).epoch;
+  return (JSON.parse((await node.request('/config')).body) as { readonly epoch: number }).epoch;
 }
 
 const STEPS = ['probe', 'decide', 'close', 'transfer'] as const;
@@ -227,7 +231,7 @@ const HELD_AFTER_MS = 100;
  * Requests a change from the first node and kills it at the given stage. The last two stages are short, and may be over
  * by then.
  */
-async function killDriver(
+async function killCoordinator(
   stage: Stage,
   step: (typeof STEPS)[number],
   members: readonly Instance[],
@@ -243,13 +247,13 @@ async function killDriver(
   });
   if (step === 'probe' || step === 'decide') await pause(HELD_AFTER_MS);
   else while (!isAnswered && (await epochAt(step === 'close' ? first : second)) === epoch) await pause(1);
-  await first.end('SIGKILL');
+  await first.stop('SIGKILL');
   fourth.resume();
   await asked;
   if (step === 'decide') await stage.site.network.heal([first.id]);
 }
 
-const driver: Scenario = {
+const coordinator: Scenario = {
   name: 'kill-driver',
   goal: 'The coordinator of a membership change is killed at each stage: probe, decide, close and transfer. The same change is then requested from another node, and is applied exactly once.',
   nodes: 4,
@@ -257,12 +261,14 @@ const driver: Scenario = {
   load: LOAD,
   async run(stage) {
     const [first, second, third, fourth] = [1, 2, 3, 4].map((id) => stage.node(id)) as Four;
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     const three = [first, second, third];
     for (const step of STEPS) {
       const members = stage.members.length === 3 ? [...three, fourth] : three;
-      await change(stage, step, second, members, GAP_AFTER_FAULT_MS, () => killDriver(stage, step, members));
+      await change(stage, step, second, members, GAP_AFTER_FAULT_MS, () =>
+        killCoordinator(stage, step, members),
+      );
       if (!members.includes(fourth)) {
         await leave(fourth);
         await stage.site.lose(fourth);
@@ -274,4 +280,4 @@ const driver: Scenario = {
   },
 };
 
-export const members: readonly Scenario[] = [grow, replace, move, away, twoChanges, driver];
+export const members: readonly Scenario[] = [grow, replace, move, away, twoChanges, coordinator];

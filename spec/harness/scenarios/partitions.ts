@@ -20,18 +20,18 @@ const majorityMinority: Scenario = {
   nodes: 5,
   async run(stage) {
     const sides = sidesOf(stage);
-    stage.phase('calm');
-    await stage.during(3);
-    await stage.part(sides.minority);
+    stage.phase('steady');
+    await stage.wait(3);
+    await stage.partition(sides.minority);
     stage.phase('cut', sides);
-    await stage.during(2);
+    await stage.wait(2);
     stage.phase('later', sides);
-    await stage.during(4);
-    stage.demandCounted('cut', 'majority', FAILOVER_MS);
-    stage.demandCounted('later', 'majority', FAILOVER_MS);
-    stage.demandRecorded('later', 'minority', RECORDED_MS);
+    await stage.wait(4);
+    stage.expectCounted('cut', 'majority', FAILOVER_MS);
+    stage.expectCounted('later', 'majority', FAILOVER_MS);
+    stage.expectRecorded('later', 'minority', RECORDED_MS);
     await stage.heal();
-    await stage.during(2);
+    await stage.wait(2);
   },
 };
 
@@ -42,17 +42,17 @@ const halves: Scenario = {
   async run(stage) {
     const half = Math.ceil(stage.nodes.length / 2);
     const sides = { left: stage.nodes.slice(0, half), right: stage.nodes.slice(half) };
-    stage.phase('calm');
-    await stage.during(2);
-    await stage.part(sides.left);
+    stage.phase('steady');
+    await stage.wait(2);
+    await stage.partition(sides.left);
     stage.phase('cut', sides);
-    await stage.during(2);
+    await stage.wait(2);
     stage.phase('later', sides);
-    await stage.during(3);
+    await stage.wait(3);
     for (const side of ['right', ...(half > stage.nodes.length / 2 ? [] : ['left'])])
-      stage.demandRecorded('later', side, RECORDED_MS);
+      stage.expectRecorded('later', side, RECORDED_MS);
     await stage.heal();
-    await stage.during(2);
+    await stage.wait(2);
   },
 };
 
@@ -60,25 +60,25 @@ const oneWay: Scenario = {
   name: 'one-way',
   goal: 'The leader of the hot counter can receive but not send, and then send but not receive. The others fail over, and the old leader never commits anything on its own.',
   nodes: 5,
-  prepare: (stage) => stage.hold(stage.node(1), HOT),
+  prepare: (stage) => stage.makeLeader(stage.node(1), HOT),
   async run(stage) {
     const leader = stage.node(1);
     const others = stage.others(leader);
     const sides = { others, leader: [leader] };
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     await stage.cut([leader], others);
     stage.phase('cannot send', sides);
-    await stage.during(4);
+    await stage.wait(4);
     await stage.heal();
-    await stage.during(2);
+    await stage.wait(2);
     await stage.cut(others, [leader]);
     stage.phase('cannot receive', sides);
-    await stage.during(4);
-    stage.demandCounted('cannot send', 'others', FAILOVER_MS);
-    stage.demandCounted('cannot receive', 'others', FAILOVER_MS);
+    await stage.wait(4);
+    stage.expectCounted('cannot send', 'others', FAILOVER_MS);
+    stage.expectCounted('cannot receive', 'others', FAILOVER_MS);
     await stage.heal();
-    await stage.during(1);
+    await stage.wait(1);
   },
 };
 
@@ -88,8 +88,8 @@ const ring: Scenario = {
   nodes: 5,
   async run(stage) {
     const { nodes } = stage;
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     const isNeighbour = (a: number, b: number) =>
       Math.abs(a - b) === 1 || (nodes.length > 3 && Math.abs(a - b) === nodes.length - 1);
     for (const [a, node] of nodes.entries()) {
@@ -97,10 +97,10 @@ const ring: Scenario = {
       await stage.cut([node], unreachable);
     }
     stage.phase('ring');
-    await stage.during(6);
-    if (nodes.length <= 5) stage.demandCounted('ring', 'all', FAILOVER_MS);
+    await stage.wait(6);
+    if (nodes.length <= 5) stage.expectCounted('ring', 'all', FAILOVER_MS);
     await stage.heal();
-    await stage.during(1);
+    await stage.wait(1);
   },
 };
 
@@ -110,18 +110,18 @@ function isolateLeader(how: Cut): Scenario {
     goal: `The leader of a single hot counter is isolated by ${how === 'drop' ? 'silently dropping packets' : 'rejecting packets with TCP resets'}, for three nodes in turn. The others fail over quickly each time.`,
     nodes: 5,
     load: { counters: [HOT] },
-    prepare: (stage) => stage.hold(stage.node(1), HOT),
+    prepare: (stage) => stage.makeLeader(stage.node(1), HOT),
     async run(stage) {
-      stage.phase('calm');
-      await stage.during(2);
+      stage.phase('steady');
+      await stage.wait(2);
       for (const [index, leader] of stage.nodes.slice(0, 3).entries()) {
         const name = `isolated ${index + 1}`;
-        await stage.part([leader], how);
+        await stage.partition([leader], how);
         stage.phase(name, { others: stage.others(leader), leader: [leader] });
-        await stage.during(3);
-        stage.demandCounted(name, 'others', how === 'drop' ? FAILOVER_MS : RESET_FAILOVER_MS);
+        await stage.wait(3);
+        stage.expectCounted(name, 'others', how === 'drop' ? FAILOVER_MS : RESET_FAILOVER_MS);
         await stage.heal();
-        await stage.during(1);
+        await stage.wait(1);
       }
     },
   };
@@ -133,19 +133,19 @@ const flapping: Scenario = {
   nodes: 5,
   async run(stage) {
     const { random, nodes, site } = stage;
-    stage.phase('calm');
-    await stage.during(1);
+    stage.phase('steady');
+    await stage.wait(1);
     stage.phase('flapping');
     for (let i = 0; i < 25; i += 1) {
       const [a, b] = [random.pick(nodes), random.pick(nodes)];
       const how = random.pick(['drop', 'reject'] as const);
       await stage.cut([a], [b], how);
       if (random.chance(0.7)) await stage.cut([b], [a], how);
-      await stage.during(random.between(0.1, 0.9));
+      await stage.wait(random.between(0.1, 0.9));
       if (random.chance(0.6)) await site.network.heal([random.pick(nodes).id]);
     }
     await stage.heal();
-    await stage.during(1);
+    await stage.wait(1);
   },
 };
 
@@ -154,16 +154,16 @@ const blackout: Scenario = {
   goal: 'No instance can reach any other, so each returns 202. After the network heals, every write is applied exactly once and all instances agree.',
   nodes: 5,
   async run(stage) {
-    stage.phase('calm');
-    await stage.during(2);
+    stage.phase('steady');
+    await stage.wait(2);
     await stage.cut(stage.nodes, stage.nodes);
     stage.phase('dark');
-    await stage.during(2);
+    await stage.wait(2);
     stage.phase('later');
-    await stage.during(4);
-    stage.demandRecorded('later', 'all', RECORDED_MS);
+    await stage.wait(4);
+    stage.expectRecorded('later', 'all', RECORDED_MS);
     await stage.heal();
-    await stage.during(2);
+    await stage.wait(2);
   },
 };
 
@@ -174,23 +174,23 @@ const unplug: Scenario = {
   async run(stage) {
     const { site } = stage;
     const [one, two] = [stage.node(1), stage.node(2)];
-    stage.phase('calm');
-    await stage.during(1);
+    stage.phase('steady');
+    await stage.wait(1);
     await site.network.unplug(one.id);
     stage.phase('unplugged', { others: stage.others(one) });
-    await stage.during(4);
+    await stage.wait(4);
     await site.network.plug(one.id);
     await stage.recover();
-    await stage.during(1);
+    await stage.wait(1);
     await site.network.unplug(two.id);
     stage.phase('unplugged and killed', { others: stage.others(two) });
-    await two.end('SIGKILL');
+    await two.stop('SIGKILL');
     two.launch();
-    await stage.during(2);
+    await stage.wait(2);
     await site.network.plug(two.id);
-    await two.answers();
+    await two.live();
     await stage.recover();
-    await stage.during(1);
+    await stage.wait(1);
   },
 };
 
@@ -200,20 +200,20 @@ const restartInside: Scenario = {
   nodes: 5,
   async run(stage) {
     const sides = sidesOf(stage);
-    stage.phase('calm');
-    await stage.during(2);
-    await stage.part(sides.minority);
+    stage.phase('steady');
+    await stage.wait(2);
+    await stage.partition(sides.minority);
     stage.phase('cut', sides);
-    await stage.during(3);
+    await stage.wait(3);
     for (const node of [...sides.minority, ...sides.majority.slice(0, 1)]) {
-      await node.end('SIGKILL');
+      await node.stop('SIGKILL');
       await node.start();
     }
     stage.phase('restarted', sides);
-    await stage.during(3);
-    stage.demandRecorded('restarted', 'minority', RECORDED_MS);
+    await stage.wait(3);
+    stage.expectRecorded('restarted', 'minority', RECORDED_MS);
     await stage.heal();
-    await stage.during(1);
+    await stage.wait(1);
   },
 };
 

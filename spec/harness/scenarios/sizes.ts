@@ -6,8 +6,8 @@ const smoke: Scenario = {
   goal: 'No faults: every write is applied, latency stays low, and all instances agree.',
   nodes: 5,
   async run(stage) {
-    stage.phase('calm');
-    await stage.during(5);
+    stage.phase('steady');
+    await stage.wait(5);
     await stage.recover();
   },
 };
@@ -20,19 +20,19 @@ const twentyOne: Scenario = {
   async run(stage) {
     const { nodes, majority } = stage;
     const sides = { majority: nodes.slice(0, majority), minority: nodes.slice(majority) };
-    stage.phase('calm');
-    await stage.during(5);
-    await stage.part(sides.minority);
+    stage.phase('steady');
+    await stage.wait(5);
+    await stage.partition(sides.minority);
     stage.phase('cut', sides);
-    await stage.during(8);
+    await stage.wait(8);
     await stage.heal();
-    await stage.during(2);
+    await stage.wait(2);
     stage.phase('killed', { others: sides.majority });
-    await Promise.all(sides.minority.map((node) => node.end('SIGKILL')));
-    await stage.during(4);
+    await Promise.all(sides.minority.map((node) => node.stop('SIGKILL')));
+    await stage.wait(4);
     await Promise.all(sides.minority.map((node) => node.start()));
     await stage.recover();
-    await stage.during(2);
+    await stage.wait(2);
   },
 };
 
@@ -56,18 +56,18 @@ const tenThousand: Scenario = {
   },
   async run(stage) {
     const { nodes, majority } = stage;
-    stage.phase('calm');
-    await stage.during(4);
+    stage.phase('steady');
+    await stage.wait(4);
     const minority = nodes.slice(majority);
-    await stage.part(minority);
+    await stage.partition(minority);
     stage.phase('cut', { majority: nodes.slice(0, majority), minority });
-    await stage.during(6);
+    await stage.wait(6);
     await stage.heal();
     stage.phase('all killed', {});
-    await Promise.all(nodes.map((node) => node.end('SIGKILL')));
+    await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
     await Promise.all(nodes.map((node) => node.start()));
     await stage.recover();
-    await stage.during(2);
+    await stage.wait(2);
   },
 };
 
@@ -80,31 +80,31 @@ const soak: Scenario = {
     const until = 60;
     for (let passed = 0; passed < until; ) {
       const seconds = stage.random.between(1, 4);
-      await strike(stage, seconds);
-      await stage.during(1);
+      await inject(stage, seconds);
+      await stage.wait(1);
       passed += seconds + 1;
     }
     await stage.recover();
   },
 };
 
-async function strike(stage: Stage, seconds: number): Promise<void> {
+async function inject(stage: Stage, seconds: number): Promise<void> {
   const { random, nodes } = stage;
   const some = nodes.filter(() => random.chance(0.4));
   const fault = random.pick(['part', 'cut', 'kill', 'stop', 'pause'] as const);
   if (fault === 'part' || fault === 'cut') {
     const how = random.pick(['drop', 'reject'] as const);
-    if (fault === 'part') await stage.part(some, how);
+    if (fault === 'part') await stage.partition(some, how);
     else await stage.cut(some, nodes, how);
-    await stage.during(seconds);
+    await stage.wait(seconds);
     await stage.site.network.heal();
   } else if (fault === 'pause') {
     for (const node of some) node.pause();
-    await stage.during(seconds);
+    await stage.wait(seconds);
     for (const node of some) node.resume();
   } else {
-    await Promise.all(some.map((node) => node.end(fault === 'kill' ? 'SIGKILL' : 'SIGTERM')));
-    await stage.during(seconds);
+    await Promise.all(some.map((node) => node.stop(fault === 'kill' ? 'SIGKILL' : 'SIGTERM')));
+    await stage.wait(seconds);
     await Promise.all(some.map((node) => node.start()));
   }
 }

@@ -24,9 +24,9 @@ const stock: Scenario = {
       stage.phase(`${fault} ${at + 1}`);
       const victims =
         at % 2 === 0 ? [stage.random.pick(stage.nodes)] : stage.nodes.slice(at % 3, (at % 3) + 2);
-      if (fault === 'part') await stage.part(victims);
+      if (fault === 'part') await stage.partition(victims);
       for (const victim of victims) {
-        if (fault === 'kill') await victim.end('SIGKILL');
+        if (fault === 'kill') await victim.stop('SIGKILL');
         if (fault === 'pause') victim.pause();
       }
       await buyers.sells(from + 1 / 16);

@@ -5,22 +5,22 @@ import { closedLoop } from './closed-loop.ts';
 import { Increments } from './increments.ts';
 import { cpuOf } from './usage.ts';
 
-export interface RunIn {
+export interface BurnIn {
   /** Seconds; 0 skips the burn-in. */
-  readonly runIn: number;
+  readonly burnIn: number;
   readonly seed: number;
 }
 
 /**
  * Puts a freshly started server under load from 64 clients before it is measured, so that its JIT compiler can warm up.
  */
-export async function runIn(
+export async function burnIn(
   name: string,
   running: RunningPeer,
-  settings: RunIn,
+  settings: BurnIn,
   progress: Progress,
 ): Promise<void> {
-  if (settings.runIn === 0) return;
+  if (settings.burnIn === 0) return;
   const load = await Increments.open({ name, running, clients: 64, counters: 100, seed: settings.seed });
   await serve(load, settings, progress);
   await load.close();
@@ -29,7 +29,7 @@ export async function runIn(
 /** The same burn-in for an arbitrary load. */
 export async function serve(
   { name, workers, pids }: Load,
-  { runIn: seconds }: RunIn,
+  { burnIn: seconds }: BurnIn,
   progress: Progress,
 ): Promise<void> {
   if (seconds === 0) return;

@@ -1,6 +1,6 @@
 import test from 'ava';
+import { FakeService, type Flaw } from './fake-service.ts';
 import { Load } from './load.ts';
-import { type Flaw, StandIn } from './stand-in.ts';
 import { examine } from './verdict.ts';
 
 const CAUGHT: Readonly<Record<Exclude<Flaw, 'none'>, RegExp>> = {
@@ -18,7 +18,7 @@ const CAUGHT: Readonly<Record<Exclude<Flaw, 'none'>, RegExp>> = {
 };
 
 async function judge(flaw: Flaw, seed: number): Promise<readonly string[]> {
-  const service = new StandIn(3, flaw);
+  const service = new FakeService(3, flaw);
   try {
     const targets = await service.listen();
     const load = new Load({ targets, clients: 8, counters: ['stock-1', 'stock-2'], seed });

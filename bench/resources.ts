@@ -14,7 +14,7 @@ export class NotStarted extends Error {
  * Runs `use` with the resource, then stops it. After an interrupt, a resource that is still starting is stopped once it
  * is up.
  */
-export async function during<R, T>(
+export async function withResource<R, T>(
   starting: Promise<R>,
   stop: (resource: R) => unknown,
   use: (resource: R) => Promise<T>,
@@ -44,22 +44,22 @@ export async function stopAll(): Promise<void> {
   for (const stop of [...stops].reverse()) await stop().catch(() => {});
 }
 
-let ending: AbortController | null = null;
+let running: AbortController | null = null;
 
 /** Passes interrupts to `use` as an abort signal, so that it can finish gracefully with partial results. */
-export async function endingEarly<T>(use: (interrupted: AbortSignal) => Promise<T>): Promise<T> {
-  ending = new AbortController();
+export async function interruptible<T>(use: (interrupted: AbortSignal) => Promise<T>): Promise<T> {
+  running = new AbortController();
   try {
-    return await use(ending.signal);
+    return await use(running.signal);
   } finally {
-    ending = null;
+    running = null;
   }
 }
 
 /** Aborts the running `interruptible` call. Returns false if there is none, or it was already aborted. */
-export function endEarly(): boolean {
-  if (ending === null || ending.signal.aborted) return false;
-  ending.abort();
+export function interrupt(): boolean {
+  if (running === null || running.signal.aborted) return false;
+  running.abort();
   return true;
 }
 
@@ -71,7 +71,7 @@ export class NoDisk extends Error {
 }
 
 /** Rejects an in-memory file system, on which durability `disk` would appear to be free. */
-export function demandDisk(directory = tmpdir(), type = statfsSync(directory).type): void {
+export function requireDisk(directory = tmpdir(), type = statfsSync(directory).type): void {
   if (!IN_MEMORY.includes(type)) return;
   const wanted = 'durability disk requires a real disk: TMPDIR=DIRECTORY npm run bench …';
   throw new NoDisk(`${directory} is in memory, where flushes are free; ${wanted}`);
@@ -80,14 +80,14 @@ export function demandDisk(directory = tmpdir(), type = statfsSync(directory).ty
 const PREFIX = 'quorate-bench-';
 
 /** Points TMPDIR at a new directory while `use` runs, and removes it afterward. */
-export async function temporary<T>(use: () => Promise<T>): Promise<T> {
+export async function withTemporaryDirectory<T>(use: () => Promise<T>): Promise<T> {
   await removeLeftovers();
   const parent = tmpdir();
   const remove = async (directory: string) => {
     process.env.TMPDIR = parent;
     await rm(directory, { recursive: true, force: true, maxRetries: 5 });
   };
-  return during(mkdtemp(join(parent, `${PREFIX}${process.pid}-`)), remove, async (directory) => {
+  return withResource(mkdtemp(join(parent, `${PREFIX}${process.pid}-`)), remove, async (directory) => {
     // Some servers drop root privileges, and must still be able to reach their data.
     await chmod(directory, 0o711);
     process.env.TMPDIR = directory;

@@ -23,12 +23,12 @@ const READS_ONE_IN = 3;
 const READ_FLAWS: readonly Flaw[] = ['serves stale reads', 'lets local reads go backward'];
 /** Most increments get a 200, and some a 202 or 503, as they would from a real cluster under faults. */
 const RECORDED_ONE_IN = 5;
-const REFUSED_ONE_IN = 7;
+const REJECTED_ONE_IN = 7;
 
 /**
  * A fake cluster with several ports and one shared state. It is correct except for its flaw, which tests the checkers.
  */
-export class StandIn {
+export class FakeService {
   readonly #flaw: Flaw;
   readonly #servers: readonly Server[];
   /** Every total that each counter has ever had. */
@@ -98,7 +98,7 @@ export class StandIn {
       this.#recorded.push({ counter, amount });
       return { status: 202, body: '' };
     }
-    if (this.#requests % REFUSED_ONE_IN === 0) {
+    if (this.#requests % REJECTED_ONE_IN === 0) {
       if (this.#flaw === 'applies a rejected increment') this.#add(counter, amount);
       return { status: 503, body: '' };
     }

@@ -1,7 +1,7 @@
 import type { Operation } from './operation.ts';
 
 /** Builds an operation on node `a` for tests. By convention, the increments are 0o1, 0o10, 0o100 and so on. */
-export function told(
+export function observed(
   kind: Operation['kind'],
   [start, end]: readonly [number, number],
   outcome: Operation['outcome'],
