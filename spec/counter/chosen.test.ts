@@ -20,7 +20,7 @@ const command = fc.oneof(
   { weight: 2, arbitrary: fc.record({ name: fc.constant('duplicate' as const), pick }) },
   { weight: 2, arbitrary: fc.record({ name: fc.constant('tick' as const), ticks }) },
   { weight: 1, arbitrary: fc.record({ name: fc.constant('cut' as const), node, other: node }) },
-  { weight: 5, arbitrary: fc.record({ name: fc.constant('mend' as const), node, other: node }) },
+  { weight: 5, arbitrary: fc.record({ name: fc.constant('heal' as const), node, other: node }) },
   { weight: 1, arbitrary: fc.record({ name: fc.constant('crash' as const), node }) },
   { weight: 4, arbitrary: fc.record({ name: fc.constant('restart' as const), node }) },
 );
@@ -63,7 +63,7 @@ function perform(bench: Bench, witness: Witness, command: Command): void {
       bench.tick(command.ticks);
       break;
     case 'cut':
-    case 'mend':
+    case 'heal':
       if (command.node !== command.other) bench[command.name](command.node, command.other);
   }
 }
@@ -74,7 +74,7 @@ test('P2: whatever happens, chosen states form one chain, which every higher vot
   holds(
     fc.property(commands, (each) => {
       const witness = new Witness(NODES.length);
-      const bench = new Bench(NODES, { minority: 'accept', note: () => {}, left: witness.left });
+      const bench = new Bench(NODES, { minority: 'accept', note: () => {}, onSend: witness.left });
       for (const one of each) perform(bench, witness, one);
       const chosen = [...witness.chosen.values()];
       const ballots = new Set(chosen.map(({ ballot }) => `${ballot.round}.${ballot.node}`)).size;

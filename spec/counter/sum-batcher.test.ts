@@ -183,7 +183,7 @@ test('what a preferred leader does not answer is proposed here', (t) => {
 
 test('the waits between tries grow, and are bounded', (t) => {
   const originating = new Originating();
-  originating.world.dice = 0.999_999;
+  originating.world.nextRandom = 0.999_999;
   originating.increments(5);
   originating.counted('1.1', 5);
   Object.assign(originating.world, { commitTimeout: Infinity });

@@ -3,7 +3,7 @@ import { type CounterState, compareNumbers } from '../../src/counter/state.ts';
 import { compareVotes, type NodeId, type Vote } from '../../src/paxos/ballot.ts';
 import { majority } from '../../src/paxos/environment.ts';
 import { idWords } from '../paxos/words.ts';
-import type { Leaving } from '../transcripts/bench.ts';
+import type { Outgoing } from '../transcripts/bench.ts';
 
 /** The answer to a request has to include every increment that was answered before the request was made. */
 interface Asked {
@@ -38,7 +38,7 @@ export class Witness {
     this.#asked.set(request, { amount, after: this.#answered });
   }
 
-  readonly left = (from: NodeId, effect: Leaving): void => {
+  readonly left = (from: NodeId, effect: Outgoing): void => {
     if (effect.type === 'reply') this.#answer(effect.request, effect.reply);
     else if (effect.message.type === 'accept') this.#propose(effect.message.vote);
     else if (effect.message.type === 'accepted') this.#accept(from, idWords(effect.message));

@@ -5,39 +5,41 @@ import { type Ballot, compareBallots, compareVotes, type Vote } from '../../src/
 import { ballot, type Note, vote } from './notes.ts';
 import { holds } from './properties.ts';
 
-/** What is in the message: a prepare of this ballot, or an accept of this vote. */
+/** The message under test is a prepare for this vote's ballot, or an accept of this vote. */
 const asked = vote('5.c/3 a1 b1');
 
-/** The acceptor's promise, seen from the message's ballot. */
+/** The acceptor's promise, relative to the message's ballot. */
 const promises = {
   none: null,
-  'of a lower round': ballot('4.d'),
-  'of the same round, by a lower node': ballot('5.b'),
-  'of the same ballot': ballot('5.c'),
-  'of the same round, by a higher node': ballot('5.d'),
-  'of a higher round': ballot('6.b'),
+  'in a lower round': ballot('4.d'),
+  'in the same round from a lower node': ballot('5.b'),
+  'in the same ballot': ballot('5.c'),
+  'in the same round from a higher node': ballot('5.d'),
+  'in a higher round': ballot('6.b'),
 };
 
-/** The acceptor's vote, seen from the message's; slots that a comparison of slots first would get wrong. */
+/**
+ * The acceptor's vote, relative to the message's. The slots are picked so that comparing slots first fails.
+ */
 const votes = {
   none: null,
-  'of a lower ballot': vote('3.d/9 a1'),
-  'of the same round, by a lower node': vote('5.b/9 a1'),
-  'of the same ballot, in a lower slot': vote('5.c/2 a1'),
-  'the same': vote('5.c/3 a1 b1'),
-  'of the same ballot, in a higher slot': vote('5.c/4 a1 b1 c1'),
-  'of the same round, by a higher node': vote('5.d/1 a1'),
-  'of a higher ballot': vote('6.b/1 a1'),
+  'in a lower ballot': vote('3.d/9 a1'),
+  'in the same round from a lower node': vote('5.b/9 a1'),
+  'in the same ballot at a lower slot': vote('5.c/2 a1'),
+  identical: vote('5.c/3 a1 b1'),
+  'in the same ballot at a higher slot': vote('5.c/4 a1 b1 c1'),
+  'in the same round from a higher node': vote('5.d/1 a1'),
+  'in a higher ballot': vote('6.b/1 a1'),
 };
 
 interface Outcome {
   readonly verdict: AcceptorVerdict;
-  readonly promise: 'kept' | 'of the message';
-  readonly vote: 'kept' | 'of the message';
+  readonly promise: 'kept' | 'updated';
+  readonly vote: 'kept' | 'updated';
 }
 
-const PROMISED: Outcome = { verdict: 'promised', promise: 'of the message', vote: 'kept' };
-const ACCEPTED: Outcome = { verdict: 'accepted', promise: 'of the message', vote: 'of the message' };
+const PROMISED: Outcome = { verdict: 'promised', promise: 'updated', vote: 'kept' };
+const ACCEPTED: Outcome = { verdict: 'accepted', promise: 'updated', vote: 'updated' };
 const DUPLICATE: Outcome = { verdict: 'duplicate', promise: 'kept', vote: 'kept' };
 const REJECTED: Outcome = { verdict: 'rejected', promise: 'kept', vote: 'kept' };
 
@@ -46,73 +48,73 @@ interface Cell {
   readonly accept: Outcome;
 }
 
-/** A vote in a ballot is a promise of that ballot: no acceptor has a vote above its promise. */
+/** Voting in a ballot implies promising it, so an acceptor's vote is never above its promise. */
 const UNREACHABLE = 'unreachable';
 
 const below: Cell = { prepare: PROMISED, accept: ACCEPTED };
 const above: Cell = { prepare: REJECTED, accept: REJECTED };
 
-/** One line for each promise, one cell for each vote. A missing cell does not compile. */
+/** One row per promise and one cell per vote. A missing cell is a compile error. */
 const table: Record<keyof typeof promises, Record<keyof typeof votes, Cell | typeof UNREACHABLE>> = {
   none: {
     none: below,
-    'of a lower ballot': UNREACHABLE,
-    'of the same round, by a lower node': UNREACHABLE,
-    'of the same ballot, in a lower slot': UNREACHABLE,
-    'the same': UNREACHABLE,
-    'of the same ballot, in a higher slot': UNREACHABLE,
-    'of the same round, by a higher node': UNREACHABLE,
-    'of a higher ballot': UNREACHABLE,
+    'in a lower ballot': UNREACHABLE,
+    'in the same round from a lower node': UNREACHABLE,
+    'in the same ballot at a lower slot': UNREACHABLE,
+    identical: UNREACHABLE,
+    'in the same ballot at a higher slot': UNREACHABLE,
+    'in the same round from a higher node': UNREACHABLE,
+    'in a higher ballot': UNREACHABLE,
   },
-  'of a lower round': {
+  'in a lower round': {
     none: below,
-    'of a lower ballot': below,
-    'of the same round, by a lower node': UNREACHABLE,
-    'of the same ballot, in a lower slot': UNREACHABLE,
-    'the same': UNREACHABLE,
-    'of the same ballot, in a higher slot': UNREACHABLE,
-    'of the same round, by a higher node': UNREACHABLE,
-    'of a higher ballot': UNREACHABLE,
+    'in a lower ballot': below,
+    'in the same round from a lower node': UNREACHABLE,
+    'in the same ballot at a lower slot': UNREACHABLE,
+    identical: UNREACHABLE,
+    'in the same ballot at a higher slot': UNREACHABLE,
+    'in the same round from a higher node': UNREACHABLE,
+    'in a higher ballot': UNREACHABLE,
   },
-  'of the same round, by a lower node': {
+  'in the same round from a lower node': {
     none: below,
-    'of a lower ballot': below,
-    'of the same round, by a lower node': below,
-    'of the same ballot, in a lower slot': UNREACHABLE,
-    'the same': UNREACHABLE,
-    'of the same ballot, in a higher slot': UNREACHABLE,
-    'of the same round, by a higher node': UNREACHABLE,
-    'of a higher ballot': UNREACHABLE,
+    'in a lower ballot': below,
+    'in the same round from a lower node': below,
+    'in the same ballot at a lower slot': UNREACHABLE,
+    identical: UNREACHABLE,
+    'in the same ballot at a higher slot': UNREACHABLE,
+    'in the same round from a higher node': UNREACHABLE,
+    'in a higher ballot': UNREACHABLE,
   },
-  'of the same ballot': {
+  'in the same ballot': {
     none: { prepare: DUPLICATE, accept: ACCEPTED },
-    'of a lower ballot': { prepare: DUPLICATE, accept: ACCEPTED },
-    'of the same round, by a lower node': { prepare: DUPLICATE, accept: ACCEPTED },
-    'of the same ballot, in a lower slot': { prepare: DUPLICATE, accept: ACCEPTED },
-    'the same': { prepare: DUPLICATE, accept: DUPLICATE },
-    'of the same ballot, in a higher slot': { prepare: DUPLICATE, accept: REJECTED },
-    'of the same round, by a higher node': UNREACHABLE,
-    'of a higher ballot': UNREACHABLE,
+    'in a lower ballot': { prepare: DUPLICATE, accept: ACCEPTED },
+    'in the same round from a lower node': { prepare: DUPLICATE, accept: ACCEPTED },
+    'in the same ballot at a lower slot': { prepare: DUPLICATE, accept: ACCEPTED },
+    identical: { prepare: DUPLICATE, accept: DUPLICATE },
+    'in the same ballot at a higher slot': { prepare: DUPLICATE, accept: REJECTED },
+    'in the same round from a higher node': UNREACHABLE,
+    'in a higher ballot': UNREACHABLE,
   },
-  'of the same round, by a higher node': {
+  'in the same round from a higher node': {
     none: above,
-    'of a lower ballot': above,
-    'of the same round, by a lower node': above,
-    'of the same ballot, in a lower slot': above,
-    'the same': above,
-    'of the same ballot, in a higher slot': above,
-    'of the same round, by a higher node': above,
-    'of a higher ballot': UNREACHABLE,
+    'in a lower ballot': above,
+    'in the same round from a lower node': above,
+    'in the same ballot at a lower slot': above,
+    identical: above,
+    'in the same ballot at a higher slot': above,
+    'in the same round from a higher node': above,
+    'in a higher ballot': UNREACHABLE,
   },
-  'of a higher round': {
+  'in a higher round': {
     none: above,
-    'of a lower ballot': above,
-    'of the same round, by a lower node': above,
-    'of the same ballot, in a lower slot': above,
-    'the same': above,
-    'of the same ballot, in a higher slot': above,
-    'of the same round, by a higher node': above,
-    'of a higher ballot': above,
+    'in a lower ballot': above,
+    'in the same round from a lower node': above,
+    'in the same ballot at a lower slot': above,
+    identical: above,
+    'in the same ballot at a higher slot': above,
+    'in the same round from a higher node': above,
+    'in a higher ballot': above,
   },
 };
 
@@ -139,7 +141,7 @@ for (const { promiseIs, voteIs, cell } of cells) {
   }
 }
 
-test('the cells that cannot be reached are those with a vote above the promise', (t) => {
+test('the unreachable cells are exactly those with a vote above the promise', (t) => {
   for (const { promiseIs, voteIs, cell } of cells) {
     const isAbove = compareBallots(votes[voteIs]?.ballot ?? null, promises[promiseIs]) > 0;
     t.is(cell === UNREACHABLE, isAbove, `promise ${promiseIs}, vote ${voteIs}`);
@@ -155,7 +157,7 @@ const someInput: fc.Arbitrary<AcceptorInput<readonly Note[]>> = fc.oneof(
   }),
 );
 
-test('whatever it is sent: its promise and its vote never go down, and no vote is above its promise', (t) => {
+test('for any input, promise and vote never decrease, and the vote is never above the promise', (t) => {
   holds(
     fc.property(fc.array(someInput), (inputs) => {
       const acceptor = new Acceptor<readonly Note[]>(null, null);
@@ -171,8 +173,8 @@ test('whatever it is sent: its promise and its vote never go down, and no vote i
   );
 });
 
-// Paxos Made Simple, P1a, of those votes that an acceptor has not gone beyond yet.
-test('P1a: it accepts a vote if and only if it has not promised a higher ballot', (t) => {
+// Paxos Made Simple, P1a, restricted to votes above the acceptor's current vote.
+test('P1a: an acceptor accepts a vote if and only if it has not promised a higher ballot', (t) => {
   holds(
     fc.property(fc.array(someInput), (inputs) => {
       const acceptor = new Acceptor<readonly Note[]>(null, null);

@@ -11,7 +11,7 @@ import {
 import { ballot, vote } from './notes.ts';
 import { holds } from './properties.ts';
 
-/** Few rounds, slots and nodes, so that equal ones are frequent. */
+/** Small ranges, so that ties are common. */
 const someBallot: fc.Arbitrary<Ballot> = fc.record({
   round: fc.nat(3),
   node: fc.constantFrom('10.0.0.1', '10.0.0.1:7778', '10.0.0.2'),
@@ -37,12 +37,12 @@ function isTotalOrder<T>(
 
 const sameBallot = (a: Ballot | null, b: Ballot | null) => a?.round === b?.round && a?.node === b?.node;
 
-test('ballots are in a total order, and only a ballot equals itself', (t) => {
+test('ballots are totally ordered, and only identical ballots compare equal', (t) => {
   isTotalOrder(maybeBallot, compareBallots, sameBallot);
   t.pass();
 });
 
-test('votes are in a total order, and only the same slot of the same ballot is equal', (t) => {
+test('votes are totally ordered, and compare equal only if ballot and slot match', (t) => {
   isTotalOrder(
     maybeVote,
     compareVotes,
@@ -64,7 +64,7 @@ test('votes are ordered by ballot, then slot', (t) => {
   t.true(compareVotes(vote('2.a/10'), vote('2.a/9')) > 0);
 });
 
-test('none is below every ballot and every vote', (t) => {
+test('null sorts below every ballot and every vote', (t) => {
   t.true(compareBallots(null, ballot('0.a')) < 0);
   t.true(compareBallots(ballot('0.a'), null) > 0);
   t.true(compareVotes(null, vote('0.a/0')) < 0);
@@ -73,7 +73,7 @@ test('none is below every ballot and every vote', (t) => {
   t.is(compareVotes(null, null), 0);
 });
 
-test('the highest is at or above every other, in whatever order they come', (t) => {
+test('highestBallot and highestVote return the maximum regardless of input order', (t) => {
   holds(
     fc.property(fc.array(maybeBallot), fc.array(maybeVote), (ballots, votes) => {
       const [ballotOnTop, voteOnTop] = [highestBallot(...ballots), highestVote(votes)];

@@ -3,8 +3,8 @@ import { NOTIFY_INTERVAL_TICKS } from '../../src/limits.ts';
 import { DistinguishedLearner } from '../../src/paxos/learner.ts';
 import { lines, type Notes, vote, worldOf } from './notes.ts';
 
-/** Of a, which was chosen with b: c and d were not asked. */
-function telling() {
+/** Node a's learner. Votes are chosen by a and b, and c and d are not sent the accept. */
+function setUp() {
   const world = worldOf('a', 'a', 'b', 'c', 'd');
   const learner = new DistinguishedLearner<Notes>(world);
   return {
@@ -20,8 +20,8 @@ function telling() {
   };
 }
 
-test('who was asked is told the name of the vote, who was not the state', (t) => {
-  const { chosen, learner } = telling();
+test('nodes that got the accept are sent the vote ID, and the others the full state', (t) => {
+  const { chosen, learner } = setUp();
   t.deepEqual(chosen('1.a/1 a1'), [
     'to a: learn 1.a/1 = [a1]',
     'to b, lazily: chosen 1.a/1',
@@ -31,8 +31,8 @@ test('who was asked is told the name of the vote, who was not the state', (t) =>
   t.is(learner.alarm, null);
 });
 
-test('the state is not told again at once, but to an origin; then the last one is', (t) => {
-  const { chosen, learner, tickAt } = telling();
+test('within the notify interval only origins get the state, and the others get the latest one afterward', (t) => {
+  const { chosen, learner, tickAt } = setUp();
   chosen('1.a/1 a1');
   t.deepEqual(chosen('1.a/2 a1 c1', ['c', 'b']), [
     'to a: learn 1.a/2 = [a1 c1]',
@@ -51,19 +51,19 @@ test('the state is not told again at once, but to an origin; then the last one i
 });
 
 for (const origins of [[], ['c']]) {
-  test(`while votes are chosen all the time, the state is told every NOTIFY_INTERVAL_TICKS ticks; origins: ${origins}`, (t) => {
-    const { chosen, world } = telling();
-    const told = [];
+  test(`under constant load, the state is sent every NOTIFY_INTERVAL ticks (origins: ${origins})`, (t) => {
+    const { chosen, world } = setUp();
+    const reported = [];
     for (world.now = 0; world.now <= 3 * NOTIFY_INTERVAL_TICKS; world.now += 1) {
-      const isTold = chosen(`1.a/${world.now + 1} a1`, origins).some((line) => line.startsWith('to d'));
-      if (isTold) told.push(world.now);
+      const isNotified = chosen(`1.a/${world.now + 1} a1`, origins).some((line) => line.startsWith('to d'));
+      if (isNotified) reported.push(world.now);
     }
-    t.deepEqual(told, [0, NOTIFY_INTERVAL_TICKS, 2 * NOTIFY_INTERVAL_TICKS, 3 * NOTIFY_INTERVAL_TICKS]);
+    t.deepEqual(reported, [0, NOTIFY_INTERVAL_TICKS, 2 * NOTIFY_INTERVAL_TICKS, 3 * NOTIFY_INTERVAL_TICKS]);
   });
 }
 
-test('who was asked after all has nothing left to be told', (t) => {
-  const { chosen, learner, tickAt } = telling();
+test('a node that gets a later accept no longer needs a notification', (t) => {
+  const { chosen, learner, tickAt } = setUp();
   chosen('1.a/1 a1');
   chosen('1.a/2 a1 a2');
   t.is(learner.alarm, NOTIFY_INTERVAL_TICKS);
@@ -71,8 +71,8 @@ test('who was asked after all has nothing left to be told', (t) => {
   t.deepEqual(tickAt(NOTIFY_INTERVAL_TICKS, '1.a/3 a1 a2 a3'), ['to d, lazily: learn 1.a/3 = [a1 a2 a3]']);
 });
 
-test('who cannot be reached is not told: it asks when it can', (t) => {
-  const { chosen, learner, tickAt, world } = telling();
+test('unreachable nodes are not notified', (t) => {
+  const { chosen, learner, tickAt, world } = setUp();
   world.alive = new Set(['a', 'b', 'd']);
   t.deepEqual(chosen('1.a/1 a1').slice(2), ['to d, lazily: learn 1.a/1 = [a1]']);
   chosen('1.a/2 a1 a2');

@@ -4,7 +4,7 @@ import type { Message, TypeConfig } from '../../src/paxos/message.ts';
 
 type MessageType = Message<TypeConfig>['type'];
 
-/** What tells of something that a crash could still take back waits for the disk. */
+/** Messages that report state a crash could lose must wait for the flush. */
 const release: Record<MessageType, Release> = {
   prepare: 'immediately',
   promise: 'after flush',
@@ -26,7 +26,7 @@ const release: Record<MessageType, Release> = {
 };
 
 for (const type of Object.keys(release) as MessageType[]) {
-  test(`${type} release ${release[type]}`, (t) => {
+  test(`${type} is released ${release[type]}`, (t) => {
     t.is(send('b', { type }).release, release[type]);
     t.is(send('b', { type }, 'after flush').release, 'after flush', 'a sender may be stricter');
   });

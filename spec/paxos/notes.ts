@@ -1,4 +1,4 @@
-/** A register of notes in the order of their counting, so that the roles are tested without a counter. */
+/** A toy state machine, an append-only list of notes, for testing the roles without a counter. */
 import type { Ballot, NodeId, Vote } from '../../src/paxos/ballot.ts';
 import type { Effect } from '../../src/paxos/effects.ts';
 import type { Environment, Machine } from '../../src/paxos/environment.ts';
@@ -15,7 +15,7 @@ export interface Note {
 export interface Notes {
   readonly state: readonly Note[];
   readonly command: Note;
-  /** Its place among all notes, from 1. */
+  /** The note's position in the list, starting at 1. */
   readonly outcome: number;
   readonly watermark: number;
 }
@@ -44,30 +44,30 @@ const noteWords = ({ origin, number }: Note) => `${origin}${number}`;
 export const noteTaking: Words<Notes> = {
   state: (state) => `[${state.map(noteWords).join(' ')}]`,
   command: noteWords,
-  outcome: (place) => `as number ${place}`,
+  outcome: (position) => `as number ${position}`,
   watermark: String,
 };
 
-/** The effects of the roles, one line each. */
+/** Formats effects, one per line. */
 export function lines(effects: readonly Effect<Notes, ReadReply<Notes>>[]): string[] {
   return effects.flatMap((effect) =>
     effectWords(effect, noteTaking, (answer) => readWords(answer, noteTaking)),
   );
 }
 
-/** `a1` is the first note of a. */
+/** `a1` is node a's first note. */
 export function note(text: string): Note {
   return { origin: text.slice(0, 1), number: Number(text.slice(1)) };
 }
 
-/** `3.b` is the ballot of b in round 3. */
+/** `3.b` is node b's ballot in round 3. */
 export function ballot(text: string): Ballot {
   const [round, node] = text.split('.');
-  if (node === undefined) throw new TypeError(`${text} is no ballot`);
+  if (node === undefined) throw new TypeError(`${text} is not a ballot`);
   return { round: Number(round), node };
 }
 
-/** `3.b/1 a1 b1`: in slot 1 of ballot 3.b, the notes a1 and b1. */
+/** `3.b/1 a1 b1` is the vote for the notes a1 and b1 in slot 1 of ballot 3.b. */
 export function vote(text: string): Vote<readonly Note[]> {
   const [id = '', ...written] = text.split(' ');
   const [name = '', slot] = id.split('/');
@@ -84,7 +84,7 @@ export interface World extends Environment {
   adaptiveTimeout: number;
   hedge: number;
   /** The next random number, in [0, 1). */
-  dice: number;
+  nextRandom: number;
 }
 
 /** The environment of `self` in its first incarnation, with all `nodes` alive. */
@@ -107,9 +107,9 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     quorum: nodes,
     adaptiveTimeout: 20,
     hedge: 20,
-    dice: 0,
+    nextRandom: 0,
     random() {
-      return this.dice;
+      return this.nextRandom;
     },
     nextSequence: () => ++sequence,
     get lastSequence() {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 
-/** The same cases on every machine and in every run. */
+/** Fixed, so that every run generates the same cases. */
 const SEED = 1998;
 
 export function holds<T>(property: fc.IProperty<T>, numRuns = 300): void {

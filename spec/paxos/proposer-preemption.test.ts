@@ -1,183 +1,187 @@
 import test from 'ava';
 import { MAX_BACKOFF_TICKS, MIN_BACKOFF_TICKS } from '../../src/limits.ts';
-import { Proposing } from './proposing.ts';
+import { ProposerHarness } from './proposer-harness.ts';
 
-test('a nack with a higher ballot ends the ballot at once, in phase 1 and in phase 2', (t) => {
-  const preparing = new Proposing('a', 'b', 'c');
+test('a nack with a higher ballot preempts the proposer in both phases', (t) => {
+  const preparing = new ProposerHarness('a', 'b', 'c');
   preparing.submit('a1');
   preparing.promise('a', '1.a');
   t.deepEqual(preparing.nack('1.a', '2.c'), ['to c: submit a1, leader 2.c']);
-  t.deepEqual(preparing.promise('b', '1.a'), [], 'a majority that comes late comes too late');
+  t.deepEqual(preparing.promise('b', '1.a'), [], 'a late majority is ignored');
 
-  const accepting = Proposing.leading(null, 'b', 'c');
+  const accepting = ProposerHarness.leading(null, 'b', 'c');
   t.deepEqual(accepting.nack('1.a', '2.c'), ['to c: submit b1, leader 2.c']);
   accepting.accepted('a', '1.a/1');
   t.deepEqual(accepting.accepted('b', '1.a/1'), []);
 });
 
-test('it never proposes in an ended ballot again', (t) => {
-  const proposing = Proposing.leading('a1', 'b', 'c');
-  proposing.submit('a2');
-  proposing.nack('1.a', '2.c');
-  t.false(proposing.proposer.engaged);
-  proposing.world.alive.delete('c');
-  t.deepEqual(proposing.submit('b1'), ['to a: prepare 3.a'], 'a ballot of its own above the other');
+test('a proposer never reuses a preempted ballot', (t) => {
+  const harness = ProposerHarness.leading('a1', 'b', 'c');
+  harness.submit('a2');
+  harness.nack('1.a', '2.c');
+  t.false(harness.proposer.engaged);
+  harness.world.alive.delete('c');
+  t.deepEqual(harness.submit('b1'), ['to a: prepare 3.a'], 'a new ballot above the one that preempted it');
 });
 
-for (const [refused, promised] of [
+for (const [rejected, promised] of [
   ['1.a', '1.a'],
   ['1.a', '0.c'],
   ['0.a', '2.c'],
 ] as const) {
-  test(`a nack of ${refused} with the promise ${promised} does not end the ballot 1.a`, (t) => {
-    const proposing = Proposing.leading('a1', 'b', 'c');
-    proposing.submit('a2');
-    const { known } = proposing;
+  test(`a nack for ${rejected} that reports promise ${promised} does not preempt ballot 1.a`, (t) => {
+    const harness = ProposerHarness.leading('a1', 'b', 'c');
+    harness.submit('a2');
+    const { known } = harness;
     const { highest } = known;
-    t.deepEqual(proposing.nack(refused, promised), []);
+    t.deepEqual(harness.nack(rejected, promised), []);
     known.highest = highest;
-    proposing.accepted('a', '1.a/2');
-    t.is(proposing.accepted('b', '1.a/2')[0], 'to a: counted as number 2, slot 2');
+    harness.accepted('a', '1.a/2');
+    t.is(harness.accepted('b', '1.a/2')[0], 'to a: counted as number 2, slot 2');
   });
 }
 
-test('waiting batches and reads go to the new leader if it is alive', (t) => {
-  const proposing = Proposing.leading('a1', 'b', 'c');
-  proposing.submit('a2');
-  proposing.submit('b1');
-  proposing.piggyback('c', 7);
-  t.deepEqual(proposing.nack('1.a', '2.c'), [
+test('queued batches and reads are forwarded to the new leader if it is alive', (t) => {
+  const harness = ProposerHarness.leading('a1', 'b', 'c');
+  harness.submit('a2');
+  harness.submit('b1');
+  harness.piggyback('c', 7);
+  t.deepEqual(harness.nack('1.a', '2.c'), [
     'to c: submit a2, leader 2.c',
     'to c: submit b1, leader 2.c',
     'to c: piggybackedRead round 1.7 of c at 9.z/9, leader 2.c',
   ]);
-  t.false(proposing.proposer.busy, 'they wait there now');
+  t.false(harness.proposer.busy, 'the queue was handed over');
 });
 
-test('reads that ride on the accept that was refused ride on', (t) => {
-  const proposing = Proposing.leading('a1', 'b', 'c');
-  proposing.piggyback('b', 3);
-  t.deepEqual(proposing.nack('1.a', '2.c'), ['to c: piggybackedRead round 1.3 of b at 9.z/9, leader 2.c']);
+test('reads piggybacked on a rejected accept are forwarded to the new leader', (t) => {
+  const harness = ProposerHarness.leading('a1', 'b', 'c');
+  harness.piggyback('b', 3);
+  t.deepEqual(harness.nack('1.a', '2.c'), ['to c: piggybackedRead round 1.3 of b at 9.z/9, leader 2.c']);
 });
 
-test('of two reads of one reader, the later round rides on', (t) => {
-  const proposing = Proposing.leading('a1', 'b', 'c');
-  proposing.piggyback('b', 3);
-  proposing.piggyback('b', 4);
-  t.deepEqual(proposing.nack('1.a', '2.c'), ['to c: piggybackedRead round 1.4 of b at 9.z/9, leader 2.c']);
+test('only the latest read round from each reader is forwarded', (t) => {
+  const harness = ProposerHarness.leading('a1', 'b', 'c');
+  harness.piggyback('b', 3);
+  harness.piggyback('b', 4);
+  t.deepEqual(harness.nack('1.a', '2.c'), ['to c: piggybackedRead round 1.4 of b at 9.z/9, leader 2.c']);
 });
 
-test('if the new leader is not alive: phase 1 again after a pause, with all that waited', (t) => {
-  const proposing = Proposing.leading('a1', 'b', 'c');
-  proposing.submit('a2');
-  proposing.submit('b1');
-  proposing.piggyback('b', 3);
-  proposing.world.alive.delete('c');
-  t.deepEqual(proposing.nack('1.a', '2.c'), []);
-  const pause = proposing.proposer.alarm ?? 0;
+test('if the new leader is down, the proposer backs off and reruns phase 1 with its queue intact', (t) => {
+  const harness = ProposerHarness.leading('a1', 'b', 'c');
+  harness.submit('a2');
+  harness.submit('b1');
+  harness.piggyback('b', 3);
+  harness.world.alive.delete('c');
+  t.deepEqual(harness.nack('1.a', '2.c'), []);
+  const pause = harness.proposer.alarm ?? 0;
   t.true(pause > 0);
-  t.deepEqual(proposing.submit('b2'), [], 'what arrives meanwhile waits with it');
-  t.deepEqual(proposing.tickAt(pause - 1), []);
-  t.deepEqual(proposing.tickAt(pause), ['to a: prepare 3.a']);
-  proposing.promise('a', '3.a', '1.a/2 a1 a2');
+  t.deepEqual(harness.submit('b2'), [], 'new work is queued during the backoff');
+  t.deepEqual(harness.tickAt(pause - 1), []);
+  t.deepEqual(harness.tickAt(pause), ['to a: prepare 3.a']);
+  harness.promise('a', '3.a', '1.a/2 a1 a2');
   t.is(
-    proposing.promise('b', '3.a')[0],
+    harness.promise('b', '3.a')[0],
     'to a: accept 3.a/3 = [a1 a2 b2]',
-    'b2 stands for b1: b submits a batch only when the one before it is counted',
+    'b2 supersedes b1, because b submits a batch only after the previous one is committed',
   );
 });
 
-/** How long it pauses after each of so many defeats in a row by a leader that is not alive. */
-function pauses(defeats: number, dice: number): number[] {
-  const proposing = new Proposing('a', 'b', 'c');
-  const { world } = proposing;
-  world.dice = dice;
+/** The backoff after each of several consecutive preemptions by a leader that is down. */
+function pauses(preemptions: number, nextRandom: number): number[] {
+  const harness = new ProposerHarness('a', 'b', 'c');
+  const { world } = harness;
+  world.nextRandom = nextRandom;
   world.alive.delete('c');
-  proposing.submit('a1');
+  harness.submit('a1');
   let round = 1;
-  return Array.from({ length: defeats }, () => {
-    proposing.nack(`${round}.a`, `${round + 1}.c`);
-    const until = proposing.proposer.alarm ?? world.now;
+  return Array.from({ length: preemptions }, () => {
+    harness.nack(`${round}.a`, `${round + 1}.c`);
+    const until = harness.proposer.alarm ?? world.now;
     const pause = until - world.now;
-    proposing.tickAt(until);
+    harness.tickAt(until);
     round += 2;
     return pause;
   });
 }
 
-test('the pause is random, growing and bounded', (t) => {
+test('the backoff is exponential, jittered and capped', (t) => {
   const [least, most] = [pauses(12, 0), pauses(12, 0.999_999)];
-  most.forEach((pause, defeats) => {
-    const ceiling = Math.min(MAX_BACKOFF_TICKS, MIN_BACKOFF_TICKS * 2 ** defeats);
+  most.forEach((pause, preemptions) => {
+    const ceiling = Math.min(MAX_BACKOFF_TICKS, MIN_BACKOFF_TICKS * 2 ** preemptions);
     t.is(pause, ceiling);
-    t.is(least[defeats], Math.ceil(ceiling / 2));
+    t.is(least[preemptions], Math.ceil(ceiling / 2));
   });
   t.is(most.at(-1), MAX_BACKOFF_TICKS);
 });
 
-test('a chosen vote makes the next pause short again', (t) => {
-  const proposing = new Proposing('a', 'b', 'c');
-  proposing.world.alive.delete('c');
-  proposing.world.dice = 0.999_999;
-  proposing.submit('a1');
-  proposing.nack('1.a', '2.c');
-  proposing.tickAt(proposing.proposer.alarm ?? 0);
-  proposing.promise('a', '3.a');
-  proposing.promise('b', '3.a');
-  proposing.submit('a2');
-  proposing.accepted('a', '3.a/1');
-  proposing.accepted('b', '3.a/1');
-  proposing.nack('3.a', '4.c');
-  t.is((proposing.proposer.alarm ?? 0) - proposing.world.now, MIN_BACKOFF_TICKS);
+test('a chosen vote resets the backoff', (t) => {
+  const harness = new ProposerHarness('a', 'b', 'c');
+  harness.world.alive.delete('c');
+  harness.world.nextRandom = 0.999_999;
+  harness.submit('a1');
+  harness.nack('1.a', '2.c');
+  harness.tickAt(harness.proposer.alarm ?? 0);
+  harness.promise('a', '3.a');
+  harness.promise('b', '3.a');
+  harness.submit('a2');
+  harness.accepted('a', '3.a/1');
+  harness.accepted('b', '3.a/1');
+  harness.nack('3.a', '4.c');
+  t.is((harness.proposer.alarm ?? 0) - harness.world.now, MIN_BACKOFF_TICKS);
 });
 
-test('who pauses without work is not woken for it', (t) => {
-  const proposing = Proposing.leading('a1', 'b', 'c');
-  proposing.world.alive.delete('c');
-  proposing.nack('1.a', '2.c');
-  t.is(proposing.proposer.alarm, null);
-  t.deepEqual(proposing.tickAt(1_000), []);
+test('a proposer with an empty queue sets no backoff timer', (t) => {
+  const harness = ProposerHarness.leading('a1', 'b', 'c');
+  harness.world.alive.delete('c');
+  harness.nack('1.a', '2.c');
+  t.is(harness.proposer.alarm, null);
+  t.deepEqual(harness.tickAt(1_000), []);
 });
 
-test('who hears of a higher ballot proposes nothing new, and lets the accept under way end', (t) => {
-  const proposing = Proposing.leading('a1', 'b', 'c');
-  proposing.submit('a2');
-  proposing.see('2.c');
-  t.true(proposing.proposer.engaged);
-  proposing.submit('b1');
-  proposing.accepted('a', '1.a/2');
-  t.deepEqual(proposing.accepted('b', '1.a/2'), [
+test('after seeing a higher ballot, a proposer finishes the accept in flight and proposes nothing new', (t) => {
+  const harness = ProposerHarness.leading('a1', 'b', 'c');
+  harness.submit('a2');
+  harness.see('2.c');
+  t.true(harness.proposer.engaged);
+  harness.submit('b1');
+  harness.accepted('a', '1.a/2');
+  t.deepEqual(harness.accepted('b', '1.a/2'), [
     'to a: counted as number 2, slot 2',
     'to a: learn 1.a/2 = [a1 a2]',
     'to b, lazily: chosen 1.a/2',
     'to c, lazily: chosen 1.a/2',
     'to c: submit b1, leader 2.c',
   ]);
-  t.false(proposing.proposer.engaged);
+  t.false(harness.proposer.engaged);
 });
 
-test('who holds an overtaken ballot and has nothing under way does not take work on as its own', (t) => {
-  const proposing = Proposing.leading('a1', 'b', 'c');
-  t.true(proposing.proposer.engaged);
-  proposing.see('2.c');
-  t.false(proposing.proposer.engaged);
-  t.deepEqual(proposing.submit('a2'), ['to c: submit a2, leader 2.c'], 'nor does it propose what reaches it');
+test('an idle proposer with a preempted ballot does not take on new work', (t) => {
+  const harness = ProposerHarness.leading('a1', 'b', 'c');
+  t.true(harness.proposer.engaged);
+  harness.see('2.c');
+  t.false(harness.proposer.engaged);
+  t.deepEqual(
+    harness.submit('a2'),
+    ['to c: submit a2, leader 2.c'],
+    'it forwards work instead of harness it',
+  );
 });
 
-test('whatever an accept’s outcome was, its batches stay waiting until a chosen state counts them', (t) => {
-  const proposing = Proposing.leading('a1', 'b', 'c');
-  proposing.submit('b1');
-  proposing.world.alive.delete('c');
-  proposing.nack('1.a', '2.c');
-  proposing.tickAt(proposing.proposer.alarm ?? 0);
-  proposing.promise('a', '3.a', '1.a/1 a1');
-  t.is(proposing.promise('b', '3.a', '2.c/2 a1 c1')[0], 'to a: accept 3.a/3 = [a1 c1 b1]');
-  proposing.nack('3.a', '4.c');
-  proposing.tickAt(proposing.proposer.alarm ?? 0);
-  proposing.promise('a', '5.a', '3.a/3 a1 c1 b1');
-  t.is(proposing.promise('b', '5.a', '3.a/3 a1 c1 b1')[0], 'to a: accept 5.a/4 = [a1 c1 b1]');
-  t.true(proposing.proposer.busy);
-  proposing.accepted('a', '5.a/4');
-  t.is(proposing.accepted('b', '5.a/4')[0], 'to b: counted as number 3, slot 4');
-  t.false(proposing.proposer.busy);
+test('batches stay queued across failed accepts until a chosen state includes them', (t) => {
+  const harness = ProposerHarness.leading('a1', 'b', 'c');
+  harness.submit('b1');
+  harness.world.alive.delete('c');
+  harness.nack('1.a', '2.c');
+  harness.tickAt(harness.proposer.alarm ?? 0);
+  harness.promise('a', '3.a', '1.a/1 a1');
+  t.is(harness.promise('b', '3.a', '2.c/2 a1 c1')[0], 'to a: accept 3.a/3 = [a1 c1 b1]');
+  harness.nack('3.a', '4.c');
+  harness.tickAt(harness.proposer.alarm ?? 0);
+  harness.promise('a', '5.a', '3.a/3 a1 c1 b1');
+  t.is(harness.promise('b', '5.a', '3.a/3 a1 c1 b1')[0], 'to a: accept 5.a/4 = [a1 c1 b1]');
+  t.true(harness.proposer.busy);
+  harness.accepted('a', '5.a/4');
+  t.is(harness.accepted('b', '5.a/4')[0], 'to b: counted as number 3, slot 4');
+  t.false(harness.proposer.busy);
 });

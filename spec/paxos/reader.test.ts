@@ -1,132 +1,133 @@
 import test from 'ava';
-import { Reading } from './reading.ts';
+import { ReaderHarness } from './reader-harness.ts';
 
 const asks = (round: string, ...nodes: string[]) => nodes.map((to) => `to ${to}: read round ${round}`);
 
-test('ask all nodes; nothing is written, no ballot is disturbed', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  t.deepEqual(reading.read(), asks('1.1', 'a', 'b', 'c'));
-  t.is(reading.known.highest, null);
-  t.deepEqual(reading.hear('a'), []);
-  t.deepEqual(reading.hear('b'), []);
-  t.deepEqual(reading.hear('c'), ['reply 1: read none']);
-  t.false(reading.reader.busy);
+test('a read queries all nodes without writing or starting a ballot', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c');
+  t.deepEqual(harness.read(), asks('1.1', 'a', 'b', 'c'));
+  t.is(harness.known.highest, null);
+  t.deepEqual(harness.receive('a'), []);
+  t.deepEqual(harness.receive('b'), []);
+  t.deepEqual(harness.receive('c'), ['reply 1: read none']);
+  t.false(harness.reader.busy);
 });
 
-test('from a majority of answers; those reached by now are all considered', (t) => {
-  const reading = new Reading('a', 'b', 'c', 'd', 'e');
-  reading.world.alive.delete('e');
-  reading.read();
+test('a read waits for every reachable node, not just a majority', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c', 'd', 'e');
+  harness.world.alive.delete('e');
+  harness.read();
   for (const from of ['a', 'b', 'c']) {
     t.deepEqual(
-      reading.hear(from, { vote: '1.a/1 a1', chosen: '1.a/1 a1' }),
+      harness.receive(from, { vote: '1.a/1 a1', chosen: '1.a/1 a1' }),
       [],
-      'd is reached, and not heard',
+      'd is reachable and has not replied',
     );
   }
-  t.deepEqual(reading.hear('d', { vote: '1.a/2 a1 b1', chosen: '1.a/2 a1 b1' }), [
-    'reply 1: read 1.a/2 = [a1 b1], not heard: e',
+  t.deepEqual(harness.receive('d', { vote: '1.a/2 a1 b1', chosen: '1.a/2 a1 b1' }), [
+    'reply 1: read 1.a/2 = [a1 b1], no reply from: e',
     'to a: learn 1.a/2 = [a1 b1]',
   ]);
 });
 
-test('who is suspected meanwhile is not waited for any more', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  reading.read();
-  reading.hear('a', { vote: '1.a/1 a1' });
-  t.deepEqual(reading.hear('b', { vote: '1.a/1 a1' }), []);
-  t.is(reading.liveness('a', 'b').at(-2), 'reply 1: read 1.a/1 = [a1], not heard: c');
+test('a read stops waiting for a node that becomes suspected', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c');
+  harness.read();
+  harness.receive('a', { vote: '1.a/1 a1' });
+  t.deepEqual(harness.receive('b', { vote: '1.a/1 a1' }), []);
+  t.is(harness.liveness('a', 'b').at(-2), 'reply 1: read 1.a/1 = [a1], no reply from: c');
 });
 
-test('fewer answers than of a majority are none, however few can be reached', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  reading.world.alive = new Set(['a']);
-  reading.read({ deadline: 50 });
-  t.deepEqual(reading.hear('a', { vote: '1.a/1 a1', chosen: '1.a/1 a1' }), []);
-  t.deepEqual(reading.tickAt(49), []);
-  t.deepEqual(reading.tickAt(50), ['reply 1: no majority, not heard: b c']);
-  t.false(reading.reader.busy);
+test('a read fails without replies from a majority', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c');
+  harness.world.alive = new Set(['a']);
+  harness.read({ deadline: 50 });
+  t.deepEqual(harness.receive('a', { vote: '1.a/1 a1', chosen: '1.a/1 a1' }), []);
+  t.deepEqual(harness.tickAt(49), []);
+  t.deepEqual(harness.tickAt(50), ['reply 1: no majority, no reply from: b c']);
+  t.false(harness.reader.busy);
 });
 
-test('a read that demands all nodes names those that were not heard in time', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  reading.world.alive.delete('c');
-  reading.read({ all: true, deadline: 50 });
-  reading.hear('a', { vote: '1.a/1 a1' });
-  t.deepEqual(reading.hear('b', { vote: '1.a/1 a1' }), []);
-  t.deepEqual(reading.tickAt(50), ['reply 1: no majority, not heard: c']);
-  reading.read({ all: true });
-  for (const from of ['a', 'b']) t.deepEqual(reading.hear(from, { vote: '1.a/1 a1' }, 2), []);
-  t.is(reading.hear('c', { vote: '1.a/1 a1' }, 2)[0], 'reply 2: read 1.a/1 = [a1]');
+test('a read that requires all nodes lists those that did not reply in time', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c');
+  harness.world.alive.delete('c');
+  harness.read({ all: true, deadline: 50 });
+  harness.receive('a', { vote: '1.a/1 a1' });
+  t.deepEqual(harness.receive('b', { vote: '1.a/1 a1' }), []);
+  t.deepEqual(harness.tickAt(50), ['reply 1: no majority, no reply from: c']);
+  harness.read({ all: true });
+  for (const from of ['a', 'b']) t.deepEqual(harness.receive(from, { vote: '1.a/1 a1' }, 2), []);
+  t.is(harness.receive('c', { vote: '1.a/1 a1' }, 2)[0], 'reply 2: read 1.a/1 = [a1]');
 });
 
 test('a read joins only a round that had not been sent when the read arrived', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  reading.step({ type: 'read', request: 1, all: false, deadline: 1_000 });
-  reading.step({ type: 'read', request: 2, all: false, deadline: 1_000 });
-  t.deepEqual(reading.turn(), asks('1.1', 'a', 'b', 'c'), 'the reads of one turn share a round');
-  t.deepEqual(reading.step({ type: 'read', request: 3, all: false, deadline: 1_000 }), []);
-  t.deepEqual(reading.turn(), [], 'and those that arrive while it asks share the next');
-  reading.hear('a', { vote: '1.a/1 a1' });
-  reading.hear('b', { vote: '1.a/1 a1' });
-  t.deepEqual(reading.hear('c', {}), [
+  const harness = new ReaderHarness('a', 'b', 'c');
+  harness.step({ type: 'read', request: 1, all: false, deadline: 1_000 });
+  harness.step({ type: 'read', request: 2, all: false, deadline: 1_000 });
+  t.deepEqual(harness.turn(), asks('1.1', 'a', 'b', 'c'), 'the reads of one turn share a round');
+  t.deepEqual(harness.step({ type: 'read', request: 3, all: false, deadline: 1_000 }), []);
+  t.deepEqual(harness.turn(), [], 'reads that arrive while a round is in flight share the next one');
+  harness.receive('a', { vote: '1.a/1 a1' });
+  harness.receive('b', { vote: '1.a/1 a1' });
+  t.deepEqual(harness.receive('c', {}), [
     'reply 1: read 1.a/1 = [a1]',
     'reply 2: read 1.a/1 = [a1]',
     ...asks('1.2', 'a', 'b', 'c'),
     'to a: learn 1.a/1 = [a1]',
   ]);
-  for (const from of ['a', 'b', 'c']) t.deepEqual(reading.hear(from, {}, 1), [], 'the first is over');
+  for (const from of ['a', 'b', 'c'])
+    t.deepEqual(harness.receive(from, {}, 1), [], 'the first round has ended');
 });
 
-test('a read that demands all nodes does not join a round that does not', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  reading.read();
-  t.deepEqual(reading.read({ all: true }), asks('1.2', 'a', 'b', 'c'));
+test('a read that requires all nodes does not join a majority round', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c');
+  harness.read();
+  t.deepEqual(harness.read({ all: true }), asks('1.2', 'a', 'b', 'c'));
 });
 
-test('a late answer to a round of an earlier life is no answer', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  reading.world.alive.delete('c');
-  reading.read();
-  reading.hear('a');
-  t.deepEqual(reading.hear('b', {}, 1, 0), []);
-  t.deepEqual(reading.hear('b', {}, 1, 1), ['reply 1: read none, not heard: c']);
+test('a late reply to a round from a previous incarnation is ignored', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c');
+  harness.world.alive.delete('c');
+  harness.read();
+  harness.receive('a');
+  t.deepEqual(harness.receive('b', {}, 1, 0), []);
+  t.deepEqual(harness.receive('b', {}, 1, 1), ['reply 1: read none, no reply from: c']);
 });
 
-test('the first answer of a node to a round is its answer', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  reading.world.alive.delete('c');
-  reading.read();
-  reading.hear('b', { vote: '1.a/1 a1' });
-  reading.hear('b', { vote: '1.a/2 a1 b1' });
-  t.is(reading.hear('a', { vote: '1.a/1 a1' })[0], 'reply 1: read 1.a/1 = [a1], not heard: c');
+test('only the first reply from each node counts in a round', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c');
+  harness.world.alive.delete('c');
+  harness.read();
+  harness.receive('b', { vote: '1.a/1 a1' });
+  harness.receive('b', { vote: '1.a/2 a1 b1' });
+  t.is(harness.receive('a', { vote: '1.a/1 a1' })[0], 'reply 1: read 1.a/1 = [a1], no reply from: c');
 });
 
-test('who has not answered is asked again, when it is time or when the links have changed', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  reading.read();
-  reading.hear('a');
-  t.is(reading.reader.alarm, 20);
-  t.deepEqual(reading.tickAt(19), []);
-  t.deepEqual(reading.tickAt(20), asks('1.1', 'b', 'c'));
-  t.is(reading.reader.alarm, 40);
-  t.deepEqual(reading.liveness('a', 'b', 'c'), asks('1.1', 'b', 'c'));
+test('read requests are resent to nodes that have not replied, on timeout or when a link changes', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c');
+  harness.read();
+  harness.receive('a');
+  t.is(harness.reader.alarm, 20);
+  t.deepEqual(harness.tickAt(19), []);
+  t.deepEqual(harness.tickAt(20), asks('1.1', 'b', 'c'));
+  t.is(harness.reader.alarm, 40);
+  t.deepEqual(harness.liveness('a', 'b', 'c'), asks('1.1', 'b', 'c'));
 });
 
-test('without a majority alive only the deadline wakes it', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  reading.world.alive = new Set(['a']);
-  reading.read({ deadline: 70 });
-  t.is(reading.reader.alarm, 70);
-  t.deepEqual(reading.tickAt(20), []);
+test('without a live majority, the reader wakes only for the deadline', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c');
+  harness.world.alive = new Set(['a']);
+  harness.read({ deadline: 70 });
+  t.is(harness.reader.alarm, 70);
+  t.deepEqual(harness.tickAt(20), []);
 });
 
-test('who is not suspected, but does not answer, is waited for only so long; then the answer names it', (t) => {
-  const reading = new Reading('a', 'b', 'c');
-  reading.read();
-  reading.hear('a', { vote: '1.a/1 a1' });
-  t.deepEqual(reading.hear('b', { vote: '1.a/1 a1' }), []);
-  const { adaptiveTimeout } = reading.world;
-  t.deepEqual(reading.tickAt(adaptiveTimeout - 1), []);
-  t.is(reading.tickAt(adaptiveTimeout)[0], 'reply 1: read 1.a/1 = [a1], not heard: c');
+test('a read times out on an unresponsive node and lists it in the result', (t) => {
+  const harness = new ReaderHarness('a', 'b', 'c');
+  harness.read();
+  harness.receive('a', { vote: '1.a/1 a1' });
+  t.deepEqual(harness.receive('b', { vote: '1.a/1 a1' }), []);
+  const { adaptiveTimeout } = harness.world;
+  t.deepEqual(harness.tickAt(adaptiveTimeout - 1), []);
+  t.is(harness.tickAt(adaptiveTimeout)[0], 'reply 1: read 1.a/1 = [a1], no reply from: c');
 });

@@ -7,7 +7,7 @@ import { type Notes, notes, vote, worldOf } from './notes.ts';
 
 type Effects = readonly Effect<Notes, ReadReply<Notes>>[];
 
-/** A replica at a, in the second epoch. The nodes of the first one were a and b. */
+/** Node a's replica in epoch 2. The voters of epoch 1 were a and b. */
 function inSecondEpoch(isBehindCursor: () => boolean) {
   const world = { ...worldOf('a', 'a'), epoch: 2, before: ['a', 'b'] };
   const register = { promise: null, vote: null, chosen: null };
@@ -19,46 +19,46 @@ function inSecondEpoch(isBehindCursor: () => boolean) {
     () => register,
     isBehindCursor,
   );
-  /** What a hears from itself, as soon as all is durable. */
-  const hearItself = (effects: Effects) =>
+  /** Delivers a's messages to itself, as the engine would after a flush. */
+  const deliverToSelf = (effects: Effects) =>
     effects.flatMap((effect) =>
       effect.type === 'send' && effect.to === 'a' && effect.message.type === 'transferReply'
         ? replica.receive('a', effect.message)
         : [],
     );
-  return { world, replica, hearItself };
+  return { world, replica, deliverToSelf };
 }
 
 const later = (round: number, node: string) => ({ round: startOf(2).round + round, node });
 const types = (effects: Effects) => effects.map((effect) => effect.type === 'send' && effect.message.type);
 
-test('a question is answered once this node has gone through all registers, though no other node answers', (t) => {
+test('a deferred prepare is answered once the bulk transfer passes the register, even if no peer replies', (t) => {
   let isBehindCursor = false;
-  const { world, replica, hearItself } = inSecondEpoch(() => isBehindCursor);
+  const { world, replica, deliverToSelf } = inSecondEpoch(() => isBehindCursor);
   t.deepEqual(types(replica.receive('a', { type: 'prepare', ballot: later(1, 'a') })), ['transfer']);
   isBehindCursor = true;
   world.now = replica.alarm ?? 0;
-  t.true(types(hearItself(replica.tick())).includes('promise'));
+  t.true(types(deliverToSelf(replica.tick())).includes('promise'));
   t.is(replica.alarm, null);
 });
 
-test('a vote of this epoch that is carried over promises its ballot', (t) => {
+test('adopting a transferred vote from the current epoch also promises its ballot', (t) => {
   const { replica } = inSecondEpoch(() => false);
   replica.receive('a', { type: 'prepare', ballot: later(1, 'a') });
   const carried = { ...vote('1.b/1 b1'), ballot: later(5, 'b') };
-  const told = {
+  const reported = {
     type: 'transferReply',
     epoch: 2,
     vote: carried,
     chosen: null,
     isTransferred: true,
   } as const;
-  const effects = replica.receive('b', told);
+  const effects = replica.receive('b', reported);
   t.deepEqual(replica.register.promise, later(5, 'b'));
   t.true(types(effects).includes('nack'));
 });
 
-test('a read also asks the removed nodes that may have pending commands', (t) => {
+test('a read also queries removed nodes that may have pending commands', (t) => {
   const { world, replica } = inSecondEpoch(() => true);
   Object.assign(world, { leavers: ['b'] });
   replica.step({ type: 'read', request: 1, all: false, deadline: 100 });
@@ -69,7 +69,7 @@ test('a read also asks the removed nodes that may have pending commands', (t) =>
   );
 });
 
-test('a read of another epoch gets no answer: its reader does not ask the nodes that vote now', (t) => {
+test('a read request from another epoch is ignored', (t) => {
   const { replica } = inSecondEpoch(() => true);
   const round = { incarnation: 1, sequence: 1 };
   for (const epoch of [1, 2, 3]) {
@@ -78,16 +78,16 @@ test('a read of another epoch gets no answer: its reader does not ask the nodes 
   }
 });
 
-test('a node that had not carried the register over is asked again: it may have done so since', (t) => {
+test('a node that had not completed its transfer is queried again', (t) => {
   const { world, replica } = inSecondEpoch(() => false);
-  // The former voters have ended.
+  // The previous voters have exited.
   Object.assign(world, { nodes: ['a', 'd'], before: ['x', 'y', 'z'] });
   replica.receive('d', { type: 'prepare', ballot: later(1, 'd') });
-  const told = { type: 'transferReply', epoch: 2, vote: null, chosen: null } as const;
-  replica.receive('d', { ...told, isTransferred: false });
+  const reported = { type: 'transferReply', epoch: 2, vote: null, chosen: null } as const;
+  replica.receive('d', { ...reported, isTransferred: false });
   world.now = replica.alarm ?? 0;
   const asked = replica.tick().flatMap((effect) => (effect.type === 'send' ? [effect.to] : []));
   t.true(asked.includes('d'));
-  replica.receive('d', { ...told, isTransferred: true });
+  replica.receive('d', { ...reported, isTransferred: true });
   t.deepEqual(replica.register.promise, later(1, 'd'));
 });

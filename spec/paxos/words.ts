@@ -1,4 +1,4 @@
-/** Messages and effects as one line each, for tests to compare and people to read. */
+/** Formats messages and effects as single lines, for assertions and for people to read. */
 import type { Ballot, VoteId } from '../../src/paxos/ballot.ts';
 import type { Effect } from '../../src/paxos/effects.ts';
 import type { Message, RoundId, TypeConfig, VoteOf } from '../../src/paxos/message.ts';
@@ -77,13 +77,13 @@ export function messageWords<T extends TypeConfig>(message: Message<T>, words: W
 }
 
 export function readWords<T extends TypeConfig>(answer: ReadReply<T>, words: Words<T>): string {
-  const unheard = answer.unheard.length === 0 ? '' : `, not heard: ${answer.unheard.join(' ')}`;
+  const unheard = answer.unheard.length === 0 ? '' : `, no reply from: ${answer.unheard.join(' ')}`;
   return answer.type === 'read'
     ? `read ${voteWords(answer.vote, words)}${unheard}`
     : `${answer.type}${unheard}`;
 }
 
-/** Leaves out observations: they affect only the timing of later steps. */
+/** Omits observations, which affect only the timing of later steps. */
 export function effectWords<T extends TypeConfig, A>(
   effect: Effect<T, A>,
   words: Words<T>,

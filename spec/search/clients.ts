@@ -1,4 +1,4 @@
-/** The clients' operations and their answers. `null` stands for one that has not begun. */
+/** Client operations and their results. `null` is an operation that has not started. */
 import type { CounterReply } from '../../src/counter/counter.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
@@ -6,49 +6,56 @@ import type { NodeInput } from './node.ts';
 
 export const COUNTER = 'hits';
 
-export type Told = readonly (Operation | null)[];
+export type ClientHistory = readonly (Operation | null)[];
 
 export interface Replied {
   readonly request: number;
   readonly reply: CounterReply;
 }
 
-/** The operations after `self` has handled `input`. Times only order the end of one operation and the begin of another. */
-export function tell(before: Told, self: NodeId, input: NodeInput, replies: readonly Replied[]): Told {
+/**
+ * The operations after `self` has handled `input`. Timestamps only order one's end against another's start.
+ */
+export function updateClients(
+  before: ClientHistory,
+  self: NodeId,
+  input: NodeInput,
+  replies: readonly Replied[],
+): ClientHistory {
   const asks = input.type === 'increment' || input.type === 'read';
   if (!asks && input.type !== 'crash' && replies.length === 0) return before;
-  const told = [...before];
+  const clients = [...before];
   if (asks) {
     const start =
-      1 + Math.max(-1, ...told.map((one) => (one !== null && one.end !== Infinity ? one.end : -1)));
+      1 + Math.max(-1, ...clients.map((one) => (one !== null && one.end !== Infinity ? one.end : -1)));
     const amount = input.type === 'increment' ? input.amount : 0n;
-    told[input.request] = begin({ kind: input.type, node: self, counter: COUNTER, amount, start });
+    clients[input.request] = begin({ kind: input.type, node: self, counter: COUNTER, amount, start });
   }
   if (input.type === 'crash') {
-    told.forEach((one, request) => {
-      if (one?.node === self && one.outcome === 'pending') told[request] = { ...one, outcome: 'lost' };
+    clients.forEach((one, request) => {
+      if (one?.node === self && one.outcome === 'pending') clients[request] = { ...one, outcome: 'lost' };
     });
   }
-  const end = Math.max(0, ...told.map((one) => one?.start ?? 0));
+  const end = Math.max(0, ...clients.map((one) => one?.start ?? 0));
   for (const { request, reply } of replies) {
-    const one = told[request] ?? null;
+    const one = clients[request] ?? null;
     if (one?.outcome !== 'pending') throw new InvariantViolation(`${one?.kind} ${request} is answered twice`);
-    told[request] = { ...one, end, ...answerOf(reply) };
+    clients[request] = { ...one, end, ...answerOf(reply) };
   }
-  return told;
+  return clients;
 }
 
-/** Leaves out the kind and the node of each operation: the configuration has those. */
-export function textOfTold(told: Told): string {
-  return told
+/** Omits each operation's kind and node, which the configuration determines. */
+export function serializeClients(clients: ClientHistory): string {
+  return clients
     .map((one) => one && `${one.start} ${one.end} ${one.outcome} ${one.value} ${one.unheard}`)
     .join();
 }
 
-/** Whether that operation, if it is one, was asked for and is no longer waited for. */
-export function isOver(told: Told, after: number | null): boolean {
+/** Whether the operation with index `after` has completed. True if `after` is null. */
+export function isOver(clients: ClientHistory, after: number | null): boolean {
   if (after === null) return true;
-  const other = told[after] ?? null;
+  const other = clients[after] ?? null;
   return other !== null && other.outcome !== 'pending';
 }
 
@@ -65,7 +72,7 @@ function answerOf(reply: CounterReply): Pick<Operation, 'outcome' | 'value' | 'u
     case 'keyed':
     case 'key unknown':
     case 'operation rejected':
-      throw new TypeError('no client of the search takes steps');
+      throw new TypeError('search clients only increment and read');
     default:
       return { outcome: reply.type, value: 0n, unheard: [] };
   }

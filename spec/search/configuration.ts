@@ -2,8 +2,8 @@ import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Setting } from './node.ts';
 
-/** An operation of a client. With `after`, it begins only when that other operation is over. */
-export interface Asked {
+/** A client operation. If `after` is set, it starts only once that operation has completed. */
+export interface ClientRequest {
   readonly kind: 'increment' | 'read';
   readonly node: NodeId;
   readonly after: number | null;
@@ -11,32 +11,34 @@ export interface Asked {
 
 type MessageType = CounterMessage['type'];
 
-/** A small cluster, and how much may happen to it. */
+/** A small cluster and its fault budget. */
 export interface Configuration {
   readonly name: string;
   readonly nodes: readonly NodeId[];
   readonly setting: Setting;
-  /** Each is asked for once, at any time. */
-  readonly operations: readonly Asked[];
-  /** This many operations run to their end first, one after the other. The search begins after them. */
+  /** Each is requested once, at any time. */
+  readonly operations: readonly ClientRequest[];
+  /** The number of operations that run to completion, in order, before the search starts. */
   readonly before: number;
-  /** The steps that follow them, in the words of a counterexample. */
+  /** Steps to run next, before the search starts, in the format of a counterexample. */
   readonly script: readonly string[];
-  readonly crashes: { readonly at: readonly NodeId[]; readonly most: number };
-  /** How many messages arrive twice. */
-  readonly doubles: number;
-  readonly suspicions: { readonly at: readonly NodeId[]; readonly most: number };
-  /** How often something falls due at each node. */
+  readonly crashes: { readonly at: readonly NodeId[]; readonly max: number };
+  /** How many messages may be duplicated. */
+  readonly duplicates: number;
+  readonly suspicions: { readonly at: readonly NodeId[]; readonly max: number };
+  /** How many timeouts may fire on each node. */
   readonly alarms: Readonly<Record<NodeId, number>>;
-  /** Messages that are always lost, to keep the rest small: of a type, or also from one node to another. */
+  /**
+   * Messages that are always lost, to keep the state space small. Selected by type, and optionally by link.
+   */
   readonly lost: readonly (MessageType | `${MessageType} ${NodeId}>${NodeId}`)[];
-  /** Whether chosen votes are flushed though nothing else is. */
+  /** Whether a chosen vote may be flushed on its own. */
   readonly isLazy: boolean;
-  /** How many things happen at the most; Infinity: until nothing can happen. */
+  /** The maximum number of steps. Infinity searches until no step is possible. */
   readonly depth: number;
 }
 
-const CALM = {
+const DEFAULTS = {
   nodes: ['a', 'b', 'c'],
   setting: {
     preferredLeader: null,
@@ -49,9 +51,9 @@ const CALM = {
   operations: [],
   before: 0,
   script: [],
-  crashes: { at: [], most: 0 },
-  doubles: 0,
-  suspicions: { at: [], most: 0 },
+  crashes: { at: [], max: 0 },
+  duplicates: 0,
+  suspicions: { at: [], max: 0 },
   alarms: {},
   lost: [],
   isLazy: false,
@@ -62,5 +64,5 @@ export function configuration(
   name: string,
   wanted: Partial<Omit<Configuration, 'setting'>> & { readonly setting?: Partial<Setting> },
 ): Configuration {
-  return { ...CALM, ...wanted, name, setting: { ...CALM.setting, ...wanted.setting } };
+  return { ...DEFAULTS, ...wanted, name, setting: { ...DEFAULTS.setting, ...wanted.setting } };
 }

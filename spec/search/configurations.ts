@@ -1,20 +1,20 @@
-/** The worlds that are searched. Each stresses one thing, and has its number of distinct states. */
+/** The configurations to search. Each stresses one scenario and pins its number of distinct states. */
 import { type Configuration, configuration } from './configuration.ts';
 import { increment, LEFT_BEHIND, read } from './scenes.ts';
 
 export interface Searched {
   readonly configuration: Configuration;
-  /** Distinct states, from the first to the deepest that is searched. */
+  /** The number of distinct states. */
   readonly states: number;
-  /** The length of the longest of the shortest paths to them. */
+  /** The number of steps needed to reach the farthest state. */
   readonly depth: number;
 }
 
 export const SEARCHED: readonly Searched[] = [
   {
-    configuration: configuration('one increment, and a crash of any node', {
+    configuration: configuration('one increment with a crash of any node', {
       operations: [increment('a')],
-      crashes: { at: ['a', 'b', 'c'], most: 1 },
+      crashes: { at: ['a', 'b', 'c'], max: 1 },
       isLazy: true,
     }),
     states: 26_369,
@@ -29,7 +29,7 @@ export const SEARCHED: readonly Searched[] = [
     depth: 32,
   },
   {
-    configuration: configuration('two proposers duel, and give up waiting', {
+    configuration: configuration('two proposers duel with timeouts', {
       operations: [increment('a'), increment('b')],
       alarms: { a: 1, b: 1 },
       depth: 14,
@@ -41,7 +41,7 @@ export const SEARCHED: readonly Searched[] = [
     configuration: configuration('the leader crashes', {
       operations: [increment('a'), increment('a'), increment('b')],
       before: 1,
-      crashes: { at: ['a'], most: 1 },
+      crashes: { at: ['a'], max: 1 },
       lost: ['chosen', 'fetch'],
     }),
     states: 41_754,
@@ -50,17 +50,17 @@ export const SEARCHED: readonly Searched[] = [
   {
     configuration: configuration('an acceptor restarts between its promises and its votes', {
       operations: [increment('a'), increment('b')],
-      crashes: { at: ['c'], most: 1 },
+      crashes: { at: ['c'], max: 1 },
       lost: ['chosen', 'counted', 'fetch', 'nack'],
     }),
     states: 35_450,
     depth: 28,
   },
   {
-    configuration: configuration('messages come twice', {
+    configuration: configuration('messages are duplicated', {
       operations: [increment('a'), increment('b')],
       before: 1,
-      doubles: 2,
+      duplicates: 2,
     }),
     states: 5_461,
     depth: 15,
@@ -74,7 +74,7 @@ export const SEARCHED: readonly Searched[] = [
     depth: 19,
   },
   {
-    configuration: configuration('a read and a vote that was left behind', {
+    configuration: configuration('a read finds an abandoned vote', {
       operations: [increment('a'), read('c')],
       script: LEFT_BEHIND,
       lost: ['chosen', 'fetch'],
@@ -83,7 +83,7 @@ export const SEARCHED: readonly Searched[] = [
     depth: 13,
   },
   {
-    configuration: configuration('a read that runs phase 1 for a vote that was left behind', {
+    configuration: configuration('a read runs phase 1 for an abandoned vote', {
       operations: [increment('a'), read('c')],
       script: LEFT_BEHIND,
       alarms: { c: 1 },
@@ -94,7 +94,7 @@ export const SEARCHED: readonly Searched[] = [
     depth: 21,
   },
   {
-    configuration: configuration('a read, and two votes of two ballots', {
+    configuration: configuration('a read finds votes from two ballots', {
       operations: [increment('a'), increment('b'), read('c')],
       script: LEFT_BEHIND,
       lost: ['chosen', 'fetch', 'piggybackedRead', 'nack'],
@@ -115,24 +115,24 @@ export const SEARCHED: readonly Searched[] = [
     depth: 34,
   },
   {
-    configuration: configuration('a 202, and a crash of its origin', {
+    configuration: configuration('the origin crashes after a 202', {
       operations: [increment('a'), increment('b')],
       before: 1,
       setting: { commitTimeout: 5 },
       alarms: { b: 1 },
-      crashes: { at: ['b'], most: 1 },
+      crashes: { at: ['b'], max: 1 },
       isLazy: true,
     }),
     states: 17_335,
     depth: 21,
   },
   {
-    configuration: configuration('a 202 and an open batch, and a crash of their origin', {
+    configuration: configuration('the origin crashes after a 202, with an open batch', {
       operations: [increment('a'), increment('b'), increment('b')],
       before: 1,
       setting: { commitTimeout: 5 },
       alarms: { b: 1 },
-      crashes: { at: ['b'], most: 1 },
+      crashes: { at: ['b'], max: 1 },
       depth: 14,
     }),
     states: 67_744,
@@ -142,7 +142,7 @@ export const SEARCHED: readonly Searched[] = [
     configuration: configuration('an origin without a majority', {
       operations: [increment('a'), increment('b'), increment('b')],
       before: 1,
-      suspicions: { at: ['b'], most: 3 },
+      suspicions: { at: ['b'], max: 3 },
       lost: ['chosen', 'fetch'],
       depth: 11,
     }),
@@ -150,11 +150,11 @@ export const SEARCHED: readonly Searched[] = [
     depth: 11,
   },
   {
-    configuration: configuration('an origin without a majority that refuses', {
+    configuration: configuration('an origin without a majority rejects writes', {
       operations: [increment('a'), increment('b'), increment('b')],
       before: 1,
       setting: { minority: 'refuse' },
-      suspicions: { at: ['b'], most: 3 },
+      suspicions: { at: ['b'], max: 3 },
       lost: ['chosen', 'fetch'],
       depth: 11,
     }),
@@ -162,10 +162,10 @@ export const SEARCHED: readonly Searched[] = [
     depth: 11,
   },
   {
-    configuration: configuration('increments are left to a preferred leader, which crashes', {
+    configuration: configuration('the preferred leader crashes', {
       setting: { preferredLeader: 'c' },
       operations: [increment('a'), increment('b')],
-      crashes: { at: ['c'], most: 1 },
+      crashes: { at: ['c'], max: 1 },
       alarms: { a: 1 },
       lost: ['chosen', 'fetch', 'nack'],
       depth: 15,
@@ -174,12 +174,12 @@ export const SEARCHED: readonly Searched[] = [
     depth: 15,
   },
   {
-    configuration: configuration('a majority is asked, the third when it does not answer', {
+    configuration: configuration('thrifty accepts fall back to the third node', {
       setting: { isThrifty: true },
       operations: [increment('a'), increment('c'), read('c')],
       before: 1,
       alarms: { a: 2 },
-      crashes: { at: ['a'], most: 1 },
+      crashes: { at: ['a'], max: 1 },
       lost: ['fetch', 'nack'],
       depth: 13,
     }),

@@ -7,7 +7,7 @@ import { equalTable, mutantsTable, statesTable, stepsTable } from './tables.ts';
 const module = readFileSync(join(import.meta.dirname, '../tla/Quorate.tla'), 'utf8');
 const readme = readFileSync(join(import.meta.dirname, 'README.md'), 'utf8');
 
-/** What `Steps` and `Events` say can happen. */
+/** The actions listed in `Steps` and `Events`. */
 function actionsOf(text: string): string[] {
   const next = ['Steps(nodes)', 'Events'].map((name) => {
     const [, body] = text.split(`\n${name} ==\n`);
@@ -17,7 +17,7 @@ function actionsOf(text: string): string[] {
   return [...new Set([...named].flatMap(([, name]) => name ?? []))].sort();
 }
 
-test('each action of Quorate.tla has its row, and no other', (t) => {
+test('the table has exactly one row for each action of Quorate.tla', (t) => {
   const actions = actionsOf(module);
   t.true(actions.length >= 18);
   t.deepEqual([...ACTIONS.map(({ action }) => action)].sort(), actions);
@@ -28,7 +28,7 @@ test('every step, message, effect and event is in some row', (t) => {
   t.is(new Set(ROWS.map(({ action }) => action)).size, ROWS.length);
 });
 
-test('the README has the tables as they are', (t) => {
+test('the tables in the README are up to date', (t) => {
   const text = readme.replaceAll(/ +/g, ' ').replaceAll(/-{3,}/g, '---');
   for (const table of [
     statesTable(),

@@ -1,6 +1,6 @@
 /**
- * Which step of a role is which action of spec/tla/Quorate.tla, and which events of a trace tell of it. The compiler keeps it
- * complete: every input of every role, every message, every effect and every event has to be in some row.
+ * Maps the steps of each role to the actions of spec/tla/Quorate.tla and to the trace events that record
+ * them. The compiler checks that every role input, message, effect and event appears in some row.
  */
 
 import type { CounterMessage } from '../../src/cluster/messages.ts';
@@ -32,7 +32,7 @@ export interface Row {
   /** The action of Quorate.tla, or the reason why there is none. */
   readonly action: string;
   readonly steps: readonly Step[];
-  /** The messages that lead to it. */
+  /** The messages that trigger it. */
   readonly takes: readonly CounterMessage['type'][];
   readonly gives: readonly Given[];
   readonly events: readonly TraceEvent['event'][];
@@ -185,21 +185,21 @@ export const ACTIONS = [
 /** The steps that need no action, each with the reason. */
 export const NO_ACTION = [
   {
-    action: 'every message is handed to the role that it is for',
+    action: 'only dispatches a message to its role',
     steps: ['Counter message'],
     takes: [],
     gives: [],
     events: [],
   },
   {
-    action: 'a refusal is not sent: ProposerRefused looks at the promise',
+    action: 'nacks are not modeled: ProposerRefused looks at the promise',
     steps: ['Acceptor prepare', 'Acceptor accept'],
     takes: ['prepare', 'accept'],
     gives: ['send nack'],
     events: ['nack'],
   },
   {
-    action: 'messages are never taken away, so none is sent again',
+    action: 'messages are never removed, so none is resent',
     steps: [
       'Proposer tick',
       'Proposer liveness',
@@ -213,14 +213,14 @@ export const NO_ACTION = [
     events: ['prepare', 'accept', 'sealed'],
   },
   {
-    action: 'a batch may reach any proposer, so none is passed on',
+    action: 'a batch may reach any proposer, so none is forwarded',
     steps: [],
     takes: ['submit', 'piggybackedRead'],
     gives: ['send submit', 'send piggybackedRead'],
     events: ['submit'],
   },
   {
-    action: 'a chosen notice has its state with it',
+    action: 'a chosen notice includes its state',
     steps: [],
     takes: ['fetch'],
     gives: ['send fetch', 'send learn'],
@@ -234,7 +234,7 @@ export const NO_ACTION = [
     events: ['sealed'],
   },
   {
-    action: 'the model has no answers that promise nothing',
+    action: 'the model has no error responses',
     steps: ['Origin increment', 'Origin tick', 'Reader tick'],
     takes: [],
     gives: ['reply refused', 'reply unknown', 'reply no majority'],
@@ -248,7 +248,7 @@ export const NO_ACTION = [
     events: ['link up', 'link down', 'failed'],
   },
   {
-    action: 'the nodes never change: Membership.tla models changes',
+    action: 'membership is fixed: Membership.tla models changes',
     steps: ['Counter epoch', 'Counter transfer', 'Proposer epoch', 'Reader epoch'],
     takes: ['transfer', 'transferReply'],
     gives: ['send transfer', 'send transferReply'],
@@ -285,5 +285,5 @@ type Missing =
   | Exclude<Given, Written['gives'][number]>
   | Exclude<TraceEvent['event'], Written['events'][number]>;
 
-/** Does not compile if something is missing, and says what. */
+/** Fails to compile if anything is missing, and the error names it. */
 export const IS_COMPLETE: [Missing] extends [never] ? true : { readonly missing: Missing } = true;

@@ -14,15 +14,15 @@ const STEPS = 60;
 const wild = configuration('everything', {
   operations: ['a', 'b', 'c', 'a', 'b', 'c'].flatMap((node) => [increment(node), read(node)]),
   setting: { commitTimeout: 30 },
-  crashes: { at: ['a', 'b', 'c'], most: 3 },
-  doubles: 3,
-  suspicions: { at: ['a', 'b', 'c'], most: 6 },
+  crashes: { at: ['a', 'b', 'c'], max: 3 },
+  duplicates: 3,
+  suspicions: { at: ['a', 'b', 'c'], max: 6 },
   alarms: { a: 10, b: 10, c: 10 },
   isLazy: true,
 });
 
-/** A node that is never written down and read again, and what it says. */
-class Continuing {
+/** A node that is never serialized, along with its output. */
+class LiveNode {
   readonly said: string[] = [];
   readonly node: SearchedNode;
 
@@ -41,23 +41,24 @@ class Continuing {
   }
 }
 
-test('a node that is written down and read again does as one that goes on, and as one of the text of src', async (t) => {
+test('serializing a node between steps and exposing its private fields do not change its behavior', async (t) => {
   const roles = await loadRoles();
   const world = new SearchedWorld(wild, roles);
   let steps = 0;
   for (let seed = 1; seed <= WALKS; seed += 1) {
     const random = new SeededRandom(seed);
-    const readable = wild.nodes.map((self) => new Continuing(self, roles));
-    const shipped = wild.nodes.map((self) => new Continuing(self, { Counter }));
+    const readable = wild.nodes.map((self) => new LiveNode(self, roles));
+    const shipped = wild.nodes.map((self) => new LiveNode(self, { Counter }));
     let state = world.first();
     for (let step = 0; step < STEPS; step += 1) {
       const actions = world.actions(state);
       if (actions.length === 0) break;
       const action = random.pick(actions);
       const [one, other] = [readable[action.node], shipped[action.node]];
-      if (one === undefined || other === undefined) throw new RangeError('there is no such node');
+      if (one === undefined || other === undefined) throw new RangeError('no such node');
       const said = one.take(action.input);
-      if (other.take(action.input) !== said) return t.fail(`walk ${seed}: src does something else`);
+      if (other.take(action.input) !== said)
+        return t.fail(`walk ${seed}: the unmodified source behaves differently`);
       state = world.take(state, action) ?? state;
       const text = write(one.node);
       if (world.textOf(state, action.node) !== text)
@@ -68,18 +69,18 @@ test('a node that is written down and read again does as one that goes on, and a
   t.true(steps > WALKS * 20, `${steps} steps`);
 });
 
-test('what is read is what was written', async (t) => {
+test('a node round-trips through serialization', async (t) => {
   const roles = await loadRoles();
-  const fresh = () => new Continuing('a', roles).node;
+  const fresh = () => new LiveNode('a', roles).node;
   const one = fresh();
   one.take({ type: 'increment', request: 0, amount: 1n });
   one.take({ type: 'read', request: 1 });
   t.is(write(written(write(one), fresh())), write(one));
 });
 
-test('the text tells all private fields of the roles', async (t) => {
+test('serialization includes the private fields of the roles', async (t) => {
   const roles = await loadRoles();
-  const text = write(new Continuing('a', roles).node);
+  const text = write(new LiveNode('a', roles).node);
   for (const field of [
     '_phase',
     '_waiting',
@@ -93,7 +94,7 @@ test('the text tells all private fields of the roles', async (t) => {
     t.true(text.includes(`"${field}"`), field);
 });
 
-test('what is neither data nor made by a constructor has no text', (t) => {
+test('serialization throws on values that it cannot restore', (t) => {
   t.throws(() => textOf({ when: new Date(0) }), { instanceOf: TypeError });
   t.throws(() => textOf({ at: Number.NaN }), { instanceOf: TypeError });
   t.throws(() => textOf([() => 0]), { instanceOf: TypeError });

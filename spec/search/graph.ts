@@ -1,9 +1,10 @@
 /**
- * Serialises the whole state of an object as one text, and restores it.
+ * Serializes an object's entire state to a string, and restores it.
  *
- * An object with methods, functions or getters is a *part*. Its constructor makes it anew, so that its functions see
- * the new parts, and then it is filled from the text. Everything else is data, and written out. Parts are written once,
- * at the first place that leads to them. An object that is no data and is not made by a constructor throws.
+ * An object with methods, functions or getters is a *part*. To restore a part, its constructor creates a
+ * fresh instance, so that its closures refer to the new parts, and the fields are then filled in. Everything
+ * else is plain data. Each part is serialized once, where it is first reached. Any other kind of object
+ * throws.
  */
 import { type Counted, Origins } from '../../src/counter/state.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
@@ -12,28 +13,28 @@ import { originsOf } from '../counter/origins.ts';
 type Data = null | boolean | number | string | readonly Data[] | { readonly [name: string]: Data };
 type Fields = Record<string, unknown>;
 
-/** Fields without state. */
+/** Fields that hold no state. */
 const SKIPPED = new Set(['_machine']);
 
-/** Collections whose order of insertion no role looks at. */
+/** Collections whose insertion order no role depends on. */
 const UNORDERED = new Set(['origins', 'promises', 'answers', 'floor', 'asked', 'accepted', '_unnotified']);
 
 export function write(root: object): string {
   return JSON.stringify(writePart(root, new Set()));
 }
 
-/** Fills `fresh`, as its constructor made it, from `text`. */
+/** Restores `text` into the newly constructed object `fresh`. */
 export function read<T extends object>(text: string, fresh: T): T {
   fill(fresh, JSON.parse(text) as Data, new Set());
   return fresh;
 }
 
-/** The text of plain data. */
+/** Serializes plain data. */
 export function textOf(value: unknown): string {
   return JSON.stringify(writeData('', value));
 }
 
-/** The roles under search are a copy of src, with a class of its own. */
+/** Compares by name, because the search loads its own copy of src and `instanceof` would fail. */
 function isOrigins(value: object): value is Origins {
   return value.constructor?.name === Origins.name;
 }
@@ -82,7 +83,7 @@ function writeData(name: string, value: unknown): Data {
     if (UNORDERED.has(name)) entries.sort(([a], [b]) => (String(a) < String(b) ? -1 : 1));
     return [value instanceof Map ? 'm' : 'o', ...entries];
   }
-  if (typeof value !== 'object' || isPart(value)) throw new TypeError(`${name} is no data: ${value}`);
+  if (typeof value !== 'object' || isPart(value)) throw new TypeError(`${name} is not plain data: ${value}`);
   const fields = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
   return Object.fromEntries(
     fields.filter(([, one]) => one !== undefined).map(([key, one]) => [key, writeData(key, one)]),

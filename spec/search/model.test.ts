@@ -4,7 +4,7 @@ import { search } from './search.ts';
 import { loadRoles } from './shipped.ts';
 
 for (const { configuration, states } of EQUAL) {
-  test(`${configuration.name}: as many states as Quorate.tla`, async (t) => {
+  test(`${configuration.name}: the search finds as many states as Quorate.tla`, async (t) => {
     const met = new Set<string>();
     const report = search(configuration, await loadRoles(), (world, state) =>
       met.add(modelState(world, state)),

@@ -1,4 +1,4 @@
-/** A state of the search as a state of spec/tla/Quorate.tla: where both take the same steps, they have as many. */
+/** Maps search states to states of spec/tla/Quorate.tla. Where both take the same steps, the counts match. */
 
 import type { CounterMessage } from '../../src/cluster/messages.ts';
 import { compareBallots, compareVotes, type NodeId } from '../../src/paxos/ballot.ts';
@@ -11,8 +11,8 @@ import type { SearchedWorld, State } from './world.ts';
 export interface Equal {
   readonly configuration: Configuration;
   /**
-   * The constants that differ from: one proposer and origin of three nodes, one round, slot and increment, no learner
-   * and no crash.
+   * Overrides of the default constants: three nodes, one proposer and origin, one round, slot and increment,
+   * no learners and no crashes.
    */
   readonly constants: string;
   /** Distinct states of Quorate.tla with these constants. */
@@ -23,13 +23,13 @@ const ALONE = { operations: [increment('a')], setting: { isModel: true } };
 
 export const EQUAL: readonly Equal[] = [
   {
-    configuration: configuration('the model, nobody learns', { ...ALONE, lost: ['chosen', 'fetch'] }),
+    configuration: configuration('the model without learners', { ...ALONE, lost: ['chosen', 'fetch'] }),
     constants: '',
     states: 43,
   },
   { configuration: configuration('the model', ALONE), constants: 'Learners = Nodes', states: 87 },
   {
-    configuration: configuration('the model, of five', {
+    configuration: configuration('the model with five nodes', {
       ...ALONE,
       nodes: ['a', 'b', 'c', 'd', 'e'],
       lost: ['chosen', 'fetch'],
@@ -38,9 +38,9 @@ export const EQUAL: readonly Equal[] = [
     states: 547,
   },
   {
-    configuration: configuration('the model, and an acceptor crashes', {
+    configuration: configuration('the model with an acceptor crash', {
       ...ALONE,
-      crashes: { at: ['b'], most: 1 },
+      crashes: { at: ['b'], max: 1 },
     }),
     constants: 'Learners = Nodes, Crashing = {2}, MaxCrashes = 1',
     states: 174,
@@ -49,7 +49,9 @@ export const EQUAL: readonly Equal[] = [
 
 type Promised = CounterMessage & { readonly type: 'promise' };
 
-/** The parts of a node's text that are `disk` and `memory` of the model. Each is where the text first reaches it. */
+/**
+ * The parts of a serialized node that map to the model's `disk` and `memory`, at the paths where they appear.
+ */
 interface Remembered {
   readonly register: unknown;
   readonly pending: unknown;
@@ -75,19 +77,19 @@ interface Phase {
   readonly accepting?: unknown;
 }
 
-/** Equal for states that are one state of the model. */
+/** Returns the same string for all search states that map to one model state. */
 export function modelState(world: SearchedWorld, state: State): string {
   const nodes = state.locals.map((_, node) => once(world.textOf(state, node), remembered));
   const envelopes = world.envelopes(state);
   const sent = new Set([...envelopes.flatMap(inModel), ...firstPromises(envelopes)]);
-  const increments = world.toldIn(state).map((one) => one && `${one.outcome} ${one.value}`);
+  const increments = world.clientsIn(state).map((one) => one && `${one.outcome} ${one.value}`);
   return [...nodes, ...[...sent].sort(), ...increments].join('\n');
 }
 
 const texts = new Map<string, string>();
 const words = new WeakMap<object, string>();
 
-/** There are few texts and messages, and many states. */
+/** Memoizes `work`. There are many states, but few distinct nodes and messages. */
 function once(text: string, work: (text: string) => string): string {
   const known = texts.get(text) ?? work(text);
   texts.set(text, known);
@@ -123,7 +125,7 @@ function remembered(text: string): string {
   ]);
 }
 
-/** The messages that the model has, but promises. That a vote is chosen is seen at the chosen vote of its proposer. */
+/** The model's messages, except for promises. A chosen notice is implied by the proposer's chosen vote. */
 function inModel({ from, message }: Envelope): string[] {
   switch (message.type) {
     case 'prepare':
@@ -138,8 +140,8 @@ function inModel({ from, message }: Envelope): string[] {
 }
 
 /**
- * In the model a promise is given once. Here it is given again, with what the acceptor knows by then: a vote in that very
- * ballot, or a higher chosen vote. No proposer waits for those.
+ * The model sends each promise once. The code may send it again with newer information: a vote in the same
+ * ballot, or a higher chosen vote. No proposer waits for those duplicates, so they are left out.
  */
 function firstPromises(envelopes: readonly Envelope[]): string[] {
   const first = new Map<string, { readonly from: NodeId; readonly message: Promised }>();

@@ -1,4 +1,4 @@
-/** Ways to break the protocol, each of one place, and the smallest world that shows it. */
+/** One-line changes that break the protocol, each with the smallest configuration that exposes it. */
 import { type Configuration, configuration } from './configuration.ts';
 import { increment, LEFT_BEHIND, read } from './scenes.ts';
 import type { Change } from './shipped.ts';
@@ -7,7 +7,7 @@ export interface Mutant {
   readonly name: string;
   readonly change: Change;
   readonly configuration: Configuration;
-  /** The violation that the search has to find. */
+  /** The violation that the search must find. */
   readonly broken: RegExp;
   /** The length of the shortest counterexample. */
   readonly length: number;
@@ -33,7 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
     length: 14,
   },
   {
-    name: 'a read takes a chosen vote that is at least as high',
+    name: 'a read treats a higher chosen vote as proof',
     change: {
       file: 'paxos/reader.ts',
       from: 'const known = replies.some(({ chosen }) => isHighest(chosen));',
@@ -64,7 +64,7 @@ export const MUTANTS: readonly Mutant[] = [
     length: 13,
   },
   {
-    name: 'a read takes votes that are at least as high as one of them',
+    name: 'a read counts higher votes toward a majority',
     change: {
       file: 'paxos/reader.ts',
       from: '  const highest = highestVote(replies.map(({ vote }) => vote));',
@@ -78,7 +78,7 @@ export const MUTANTS: readonly Mutant[] = [
     length: 11,
   },
   {
-    name: 'a read takes votes whose slots are as high',
+    name: 'a read compares only slots',
     change: {
       file: 'paxos/reader.ts',
       from: 'const isHighest = (vote: VoteId | null) => compareVotes(vote, highest) === 0;',
@@ -92,7 +92,7 @@ export const MUTANTS: readonly Mutant[] = [
     length: 11,
   },
   {
-    name: "a recorded batch is settled by the proposer's word",
+    name: 'a recorded batch is settled before it is learned',
     change: {
       file: 'counter/sum-batcher.ts',
       from: '    if (batch.isRecorded && !isLearned) return replies;\n',
@@ -108,7 +108,7 @@ export const MUTANTS: readonly Mutant[] = [
     length: 13,
   },
   {
-    name: 'a proposer counts promises of others before its own is durable',
+    name: 'prepare is sent before the local promise is durable',
     change: {
       file: 'paxos/proposer.ts',
       from: "return [send(self, { type: 'prepare', ballot })];",
@@ -116,27 +116,27 @@ export const MUTANTS: readonly Mutant[] = [
     },
     configuration: configuration('crash', {
       operations: [increment('a'), increment('a')],
-      crashes: { at: ['a'], most: 1 },
+      crashes: { at: ['a'], max: 1 },
     }),
     broken: /carries two different states/,
     length: 12,
   },
   {
-    name: 'a promise leaves before it is durable',
+    name: 'a promise is sent before it is durable',
     change: { file: 'paxos/effects.ts', from: "promise: 'after flush',", to: "promise: 'immediately'," },
     configuration: configuration('one increment', { operations: [increment('a')] }),
-    broken: /promise leaves before/,
+    broken: /promise was sent before/,
     length: 1,
   },
   {
     name: 'a vote is reported before it is durable',
     change: { file: 'paxos/effects.ts', from: "accepted: 'after flush',", to: "accepted: 'immediately'," },
     configuration: configuration('one increment', { operations: [increment('a')] }),
-    broken: /accepted leaves before/,
+    broken: /accepted was sent before/,
     length: 5,
   },
   {
-    name: 'a notice makes any vote chosen that is as high',
+    name: 'a notice marks a higher vote as chosen',
     change: {
       file: 'paxos/learner.ts',
       from: 'compareVotes(own, id) !== 0',

@@ -1,6 +1,6 @@
 /**
- * One node of a search: the shipped roles of one counter, their durable state, and the effects that wait for the flush.
- * It stands in for src/engine/engine.ts and flushes.ts. Each input is a turn of its own.
+ * One node in a search: the production roles for one counter, their durable state, and the effects waiting
+ * for a flush. It stands in for src/engine. Each input is handled in its own turn.
  */
 
 import type { CounterMessage } from '../../src/cluster/messages.ts';
@@ -14,17 +14,17 @@ import { FIRST_EPOCH } from '../membership.ts';
 import type { Roles } from './shipped.ts';
 
 export interface Setting {
-  /** The node that gets batches without a live leader. Null: the origin proposes them itself. */
+  /** The node that gets batches when no leader is alive. If null, the origin proposes them itself. */
   readonly preferredLeader: NodeId | null;
-  /** Whether a majority is asked for a vote, and the others when it does not answer; else all are. */
+  /** Whether accepts go to a majority first and to the other nodes only after a timeout. */
   readonly isThrifty: boolean;
   readonly minority: 'accept' | 'refuse';
-  /** Ticks. */
+  /** In ticks. */
   readonly commitTimeout: number;
   readonly readTimeout: number;
   /**
-   * As in Quorate.tla: the end of a turn is a step of its own, and so is a node's message to itself. A step and the
-   * flush that its answer waits for are one.
+   * Whether to take the same steps as Quorate.tla. The end of a turn and a node's message to itself are then
+   * separate steps, while a step and the flush that its reply waits for are a single one.
    */
   readonly isModel: boolean;
 }
@@ -33,15 +33,15 @@ export type NodeInput =
   | { readonly type: 'message'; readonly from: NodeId; readonly message: CounterMessage }
   | { readonly type: 'increment'; readonly request: number; readonly amount: bigint }
   | { readonly type: 'read'; readonly request: number }
-  /** The end of a turn, where it is a step of its own. */
+  /** The end of a turn, when that is a separate step. */
   | { readonly type: 'turn' }
-  /** The time passes until something is due. */
+  /** Time advances to the next timeout. */
   | { readonly type: 'alarm' }
-  /** The flush under way is done. */
+  /** The flush in progress completes. */
   | { readonly type: 'flush' }
-  /** A flush starts though no effect waits for it. */
-  | { readonly type: 'leisure' }
-  /** The node stops, and starts again. No other node learns whether a flush under way happened. */
+  /** A flush starts even though no effect is waiting for it. */
+  | { readonly type: 'lazyFlush' }
+  /** The node crashes and restarts. Other nodes can't tell whether a flush in progress completed. */
   | { readonly type: 'crash'; readonly flushed: boolean }
   | { readonly type: 'suspect'; readonly node: NodeId }
   | { readonly type: 'trust'; readonly node: NodeId };
@@ -49,22 +49,22 @@ export type NodeInput =
 export interface World {
   sent(from: NodeId, to: NodeId, message: CounterMessage): void;
   replied(request: number, reply: CounterReply): void;
-  /** The whole register is durable. */
+  /** Called when the register has been flushed. */
   durable(node: NodeId, register: CounterRegister): void;
 }
 
-type Leaving = Exclude<CounterEffect, { type: 'persist' | 'observe' }>;
+type Outgoing = Exclude<CounterEffect, { type: 'persist' | 'observe' }>;
 
 interface Flush {
   readonly register: CounterRegister | null;
   readonly pending: { readonly records: Pending | null } | null;
-  readonly held: Leaving[];
+  readonly held: Outgoing[];
 }
 
-/** The messages to itself that a node of the model receives in a step of their own. */
+/** The messages to itself that a node in the model receives in a separate step. */
 const APART: readonly CounterMessage['type'][] = ['submit', 'accept', 'accepted'];
 
-/** Ticks; a constant, since no claim of the protocol depends on how long one waits. */
+/** In ticks. It can be constant, because no safety property depends on how long a node waits. */
 const ADAPTIVE_TIMEOUT = 20;
 
 export class SearchedNode {
@@ -74,7 +74,7 @@ export class SearchedNode {
   registerIsUnwritten = false;
   recordsAreUnwritten = false;
   isNeeded = false;
-  held: Leaving[] = [];
+  held: Outgoing[] = [];
   flush: Flush | null = null;
   environment: ReturnType<typeof environmentOf>;
   counter: InstanceType<Roles['Counter']>;
@@ -82,7 +82,7 @@ export class SearchedNode {
   readonly world: () => World;
   readonly setting: () => Setting;
 
-  /** Functions hold the things that are no state of this node, which keeps them out of its text. */
+  /** Dependencies are wrapped in functions to keep them out of the serialized state. */
   constructor(self: NodeId, nodes: readonly NodeId[], roles: Roles, setting: Setting, world: World) {
     this.roles = () => roles;
     this.world = () => world;
@@ -110,7 +110,7 @@ export class SearchedNode {
       case 'trust':
         this.#review(input);
         break;
-      case 'leisure':
+      case 'lazyFlush':
         this.isNeeded = true;
         this.#start();
         break;
@@ -123,7 +123,7 @@ export class SearchedNode {
     }
   }
 
-  /** Core.#livenessChanged */
+  /** Mirrors how the engine handles a liveness change. */
   #review({ type, node }: NodeInput & { type: 'suspect' | 'trust' }): void {
     const alive = new Set(this.environment.alive);
     if (type === 'trust') alive.add(node);
@@ -132,7 +132,7 @@ export class SearchedNode {
     this.#turn(this.counter.isBusy ? [{ type: 'liveness' }] : []);
   }
 
-  /** Engine.run: a node's messages to itself belong to the same turn. */
+  /** Mirrors a turn of the engine: a node's messages to itself are handled in the same turn. */
   #turn(inputs: CounterInput[]): void {
     let touched = inputs.length > 0;
     while (touched) {
@@ -149,7 +149,7 @@ export class SearchedNode {
     for (const effect of this.counter.step(input)) {
       if (effect.type === 'observe') continue;
       if (effect.type === 'persist') this.#persist(effect.what, effect.when);
-      else if (effect.release !== 'after flush' || !this.#lead(effect)) this.#carryOut(effect, inbox);
+      else if (effect.release !== 'after flush' || !this.#hold(effect)) this.#carryOut(effect, inbox);
     }
   }
 
@@ -160,27 +160,27 @@ export class SearchedNode {
     if (when === 'now') this.isNeeded = true;
   }
 
-  #lead(effect: Leaving): boolean {
+  #hold(effect: Outgoing): boolean {
     if (this.unwritten === 'now') this.held.push(effect);
     else if (this.flush !== null) this.flush.held.push(effect);
     else return false;
     return true;
   }
 
-  #carryOut(effect: Leaving, inbox: CounterInput[]): void {
+  #carryOut(effect: Outgoing, inbox: CounterInput[]): void {
     const { self } = this.environment;
     if (effect.type === 'reply') {
       this.world().replied(effect.request, effect.reply);
       return;
     }
-    this.#heed(effect.message);
+    this.#checkDurable(effect.message);
     this.world().sent(self, effect.to, effect.message);
     const isApart = this.setting().isModel && APART.includes(effect.message.type);
     if (effect.to === self && !isApart) inbox.push({ type: 'message', from: self, message: effect.message });
   }
 
-  /** Persist before send: an acceptor's promise and vote are in its store before it reports them. */
-  #heed(message: CounterMessage): void {
+  /** Checks persist-before-send: an acceptor's promise and vote must be durable before it reports them. */
+  #checkDurable(message: CounterMessage): void {
     const { promise, vote } = this.register;
     const isKept =
       message.type === 'promise'
@@ -190,10 +190,10 @@ export class SearchedNode {
           : message.type === 'readReply'
             ? compareVotes(vote, message.vote) >= 0
             : true;
-    if (!isKept) throw new InvariantViolation(`${message.type} leaves before what it says is durable`);
+    if (!isKept) throw new InvariantViolation(`${message.type} was sent before its contents were durable`);
   }
 
-  /** GroupCommit.start */
+  /** Mirrors the start of a group commit. */
   #start(): void {
     if (this.flush !== null || !this.isNeeded) return;
     this.flush = {
@@ -212,14 +212,14 @@ export class SearchedNode {
     if (pending !== null) this.pending = pending.records;
     if (register === null) return;
     if (compareVotes(register.chosen, this.register.chosen) < 0)
-      throw new InvariantViolation('a durable chosen goes down');
+      throw new InvariantViolation('the durable chosen vote decreased');
     this.register = register;
     this.world().durable(this.environment.self, register);
   }
 
   #flushed(): void {
     const { flush } = this;
-    if (flush === null) throw new RangeError('there is no flush under way');
+    if (flush === null) throw new RangeError('no flush is in progress');
     this.flush = null;
     this.#write(flush);
     const inbox: CounterInput[] = [];
@@ -238,7 +238,7 @@ export class SearchedNode {
     const { self, nodes, incarnation } = this.environment;
     this.environment = environmentOf(self, nodes, incarnation + 1, this.setting());
     this.counter = this.#load();
-    // The node has loaded pending increments, and has to send them again.
+    // The node recovered pending increments and must resubmit them.
     if (this.counter.isBusy) this.#turn([{ type: 'liveness' }]);
   }
 
@@ -249,8 +249,8 @@ export class SearchedNode {
 }
 
 function thrifty(self: NodeId, nodes: readonly NodeId[]): NodeId[] {
-  const place = nodes.indexOf(self);
-  const all = [...nodes.slice(place), ...nodes.slice(0, place)];
+  const index = nodes.indexOf(self);
+  const all = [...nodes.slice(index), ...nodes.slice(0, index)];
   return all.slice(0, majority(nodes.length));
 }
 

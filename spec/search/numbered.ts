@@ -1,4 +1,4 @@
-/** Gives equal texts one number. */
+/** Interns values: equal strings get the same number. */
 export class Numbered<T> {
   readonly values: T[] = [];
   readonly #numbers = new Map<string, number>();
@@ -12,7 +12,7 @@ export class Numbered<T> {
 
   at(number: number): T {
     const value = this.values[number];
-    if (value === undefined) throw new RangeError(`there is no number ${number}`);
+    if (value === undefined) throw new RangeError(`unknown number ${number}`);
     return value;
   }
 }

@@ -1,21 +1,21 @@
-/** Parts that configurations and mutants share. */
+/** Building blocks shared by configurations and mutants. */
 import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { Asked } from './configuration.ts';
+import type { ClientRequest } from './configuration.ts';
 
-export function increment(node: NodeId, after: number | null = null): Asked {
+export function increment(node: NodeId, after: number | null = null): ClientRequest {
   return { kind: 'increment', node, after };
 }
 
-export function read(node: NodeId, after: number | null = null): Asked {
+export function read(node: NodeId, after: number | null = null): ClientRequest {
   return { kind: 'read', node, after };
 }
 
-/** a leads in ballot 1.a, and has the vote 1.a/1 that no other node has heard of. */
+/** Node a leads ballot 1.a and holds vote 1.a/1, which no other node has seen. */
 export const LEFT_BEHIND = [
   'a client increments at a by 0o1',
   "a's flush is done",
-  'c receives of a: prepare 1.a',
+  'c receives from a: prepare 1.a',
   "c's flush is done",
-  'a receives of c: promise 1.a, vote -, chosen -',
+  'a receives from c: promise 1.a, vote -, chosen -',
   "a's flush is done",
 ];

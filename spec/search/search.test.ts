@@ -5,10 +5,10 @@ import { MUTANTS } from './mutants.ts';
 import { search } from './search.ts';
 import { loadRoles } from './shipped.ts';
 
-/** Larger worlds take a minute together. */
-const MOST_STATES = isFull ? Infinity : 40_000;
+/** The larger configurations take about a minute in total. */
+const MAX_STATES = isFull ? Infinity : 40_000;
 
-for (const { configuration, states, depth } of SEARCHED.filter((one) => one.states <= MOST_STATES)) {
+for (const { configuration, states, depth } of SEARCHED.filter((one) => one.states <= MAX_STATES)) {
   const extent =
     configuration.depth === Infinity ? 'all states' : `all states to depth ${configuration.depth}`;
   test.serial(`${configuration.name}: ${extent}`, async (t) => {
@@ -20,9 +20,9 @@ for (const { configuration, states, depth } of SEARCHED.filter((one) => one.stat
 }
 
 for (const { name, change, configuration, broken, length } of MUTANTS) {
-  slowTest(`is found: ${name}`, async (t) => {
+  slowTest(`finds the mutant: ${name}`, async (t) => {
     const { counterexample } = search(configuration, await loadRoles(name.replaceAll(/\W+/g, '-'), [change]));
-    if (counterexample === null) return t.fail('it is not');
+    if (counterexample === null) return t.fail('no counterexample was found');
     const lines = counterexample.actions.map((action, index) => `${index + 1}. ${action}`);
     t.log(`${[...lines, counterexample.broken].join('\n')}`);
     t.regex(counterexample.broken, broken);

@@ -6,15 +6,15 @@ import { type Action, SearchedWorld, type State } from './world.ts';
 export interface SearchReport {
   /** Distinct states. */
   readonly states: number;
-  /** Steps that lead to a state, known or not. */
+  /** Transitions, including those to states that were already visited. */
   readonly steps: number;
-  /** Things that happened on the longest shortest path. */
+  /** The number of steps needed to reach the farthest state. */
   readonly depth: number;
-  /** Whether there is nothing beyond that depth. */
+  /** Whether the search visited every reachable state. */
   readonly isExhaustive: boolean;
-  /** Distinct states of single nodes. */
+  /** The number of distinct single-node states. */
   readonly locals: number;
-  /** A shortest way to break an invariant; null if there is none. */
+  /** A shortest path to an invariant violation, or null if there is none. */
   readonly counterexample: { readonly actions: readonly string[]; readonly broken: string } | null;
 }
 
@@ -26,7 +26,7 @@ interface Found {
 
 type Visit = (world: SearchedWorld, state: State) => void;
 
-/** Breadth first, so that the first violation met is a shortest. Each state is visited once. */
+/** Searches breadth-first, so the first counterexample is a shortest one. Each state is visited once. */
 export function search(
   configuration: Configuration,
   roles: Roles,
@@ -88,29 +88,29 @@ function pathTo(world: SearchedWorld, root: State, { parents, actions }: Found, 
   return indices.map((index) => {
     const action = world.actions(state)[index];
     const next = action && world.take(state, action);
-    if (!action || !next) throw new Error('the path to a state does not lead there');
+    if (!action || !next) throw new Error('the path to a state could not be replayed');
     state = next;
     return world.wordsOf(action);
   });
 }
 
-/** The first state of the search: the first operations have run to their end, and then the script. */
+/** The initial state of the search: the result of running the `before` operations and then the script. */
 function begin(world: SearchedWorld): State {
   const { before, script } = world.configuration;
   let state = world.first();
   for (let request = 0; request < before; request += 1) {
-    let action: Action | null = world.asking(request);
-    for (; action !== null; action = world.calming(state)) {
+    let action: Action | null = world.clientRequest(request);
+    for (; action !== null; action = world.nextQuiescingAction(state)) {
       const { takes } = action;
-      // A message without any effect is removed all the same.
+      // Remove the message even if it had no effect.
       const next: State | null = world.take(state, action);
-      state = next ?? { ...state, flying: state.flying.filter((one) => one !== takes) };
+      state = next ?? { ...state, inFlight: state.inFlight.filter((one) => one !== takes) };
     }
   }
   return script.reduce((at, words) => {
     const action = world.actions(at).find((one) => world.wordsOf(one) === words);
     const next = action && world.take(at, action);
-    if (!next) throw new RangeError(`cannot happen: ${words}`);
+    if (!next) throw new RangeError(`script step is not possible: ${words}`);
     return next;
   }, state);
 }

@@ -1,12 +1,12 @@
 /**
- * The shipped roles with fields that can be read: the text of src as it is, but for `#name`, which becomes `_name`.
- * A search has to see all that a role remembers, or it would take two different states for one.
+ * Loads the production roles with their private fields exposed, by rewriting `#name` to `_name`. The search
+ * must see all of a role's state, or it would treat different states as equal.
  */
 import { registerHooks } from 'node:module';
 
-/** A change of one place in the text of src. `from` has to be there exactly once. */
+/** A text patch for a file in src. `from` must occur exactly once. */
 export interface Change {
-  /** Below src: `paxos/reader.ts`. */
+  /** Relative to src, such as `paxos/reader.ts`. */
   readonly file: string;
   readonly from: string;
   readonly to: string;
@@ -20,7 +20,7 @@ const SOURCES = new URL('../../src/', import.meta.url).href;
 const PARAMETER = 'search';
 const changes = new Map<string, readonly Change[]>();
 
-/** The URL parameter by which the modules of one loading find each other; null if `url` has none. */
+/** The URL parameter that groups the modules of one copy of src, or null if `url` has none. */
 function loadingOf(url: string | undefined): string | null {
   return url?.startsWith(SOURCES) ? new URL(url).searchParams.get(PARAMETER) : null;
 }
@@ -49,12 +49,12 @@ function change(file: string, text: string, wanted: readonly Change[]): string {
   return wanted.reduce((changed, one) => {
     if (one.file !== file) return changed;
     const places = changed.split(one.from).length - 1;
-    if (places !== 1) throw new Error(`${file} has ${places} places of: ${one.from}`);
+    if (places !== 1) throw new Error(`${file} has ${places} occurrences of: ${one.from}`);
     return changed.replace(one.from, () => one.to);
   }, text);
 }
 
-/** `name` identifies this loading: another name loads the modules anew. */
+/** Each distinct `name` loads a separate copy of the modules. */
 export async function loadRoles(name = 'as-shipped', wanted: readonly Change[] = []): Promise<Roles> {
   changes.set(name, wanted);
   return (await import(`${SOURCES}counter/counter.ts?${PARAMETER}=${name}`)) as Roles;

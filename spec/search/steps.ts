@@ -1,4 +1,4 @@
-/** The steps of a node, computed once for each state and input: a step depends on nothing else. */
+/** Memoizes a node's steps. A step depends only on the node's state and the input. */
 
 import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { CounterReply } from '../../src/counter/counter.ts';
@@ -17,7 +17,7 @@ export interface Envelope {
   readonly message: CounterMessage;
 }
 
-/** A state of one node, and the parts of it that the world needs. */
+/** One node's serialized state, plus the properties that the search needs to inspect. */
 export interface Local {
   readonly text: string;
   readonly hasAlarm: boolean;
@@ -26,7 +26,7 @@ export interface Local {
   readonly alive: ReadonlySet<NodeId>;
   /** The sum of the durable pending increments at this node. */
   readonly recorded: bigint;
-  /** The chosen votes here, in memory and durable, by the names of the votes. */
+  /** This node's chosen votes, both in memory and on disk. */
   readonly chosen: readonly Vote<CounterState>[];
 }
 
@@ -55,22 +55,22 @@ export class Steps {
     this.#roles = roles;
   }
 
-  /** The number of the state in which `self` begins. */
+  /** The number of `self`'s initial state. */
   first(self: NodeId): number {
     return this.#intern(this.#fresh(self, NOBODY));
   }
 
-  /** The step of `self` in the state of number `before`. `key` is the same for equal inputs. */
+  /** The step that `self` takes from state number `before`. Equal inputs must have the same `key`. */
   outcomeOf(self: NodeId, before: number, input: NodeInput, key: string): Outcome {
     const name = `${self} ${before} ${key}`;
     const known = this.#outcomes.get(name);
     if (known !== undefined) return known;
-    const outcome = this.#workOut(self, before, input);
+    const outcome = this.#compute(self, before, input);
     this.#outcomes.set(name, outcome);
     return outcome;
   }
 
-  #workOut(self: NodeId, before: number, input: NodeInput): Outcome {
+  #compute(self: NodeId, before: number, input: NodeInput): Outcome {
     const { lost, setting } = this.#configuration;
     const sent = new Set<number>();
     const replies: { request: number; reply: CounterReply }[] = [];

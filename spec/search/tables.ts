@@ -1,4 +1,4 @@
-/** The tables of README.md, but for the spaces in them. */
+/** Generates the tables in README.md, without column padding. */
 import { SEARCHED } from './configurations.ts';
 import type { Row } from './correspondence.ts';
 import { EQUAL } from './model.ts';
@@ -12,11 +12,11 @@ function markdown(rows: readonly (readonly string[])[]): string {
 
 export function statesTable(): string {
   return markdown([
-    ['world', 'states', 'depth', 'always lost'],
-    ...SEARCHED.map(({ configuration: { name, lost, depth: most }, states, depth }) => [
+    ['configuration', 'states', 'depth', 'always lost'],
+    ...SEARCHED.map(({ configuration: { name, lost, depth: max }, states, depth }) => [
       name,
       states.toLocaleString('en'),
-      most === Infinity ? `all, ${depth}` : `to ${depth}`,
+      max === Infinity ? `all, ${depth}` : `to ${depth}`,
       lost.join(', '),
     ]),
   ]);
@@ -28,14 +28,14 @@ export function mutantsTable(): string {
 
 export function equalTable(): string {
   return markdown([
-    ['besides', 'states of Quorate.tla, and of the search'],
+    ['overrides', 'states in Quorate.tla and in the search'],
     ...EQUAL.map(({ constants, states }) => [constants, String(states)]),
   ]);
 }
 
 export function stepsTable(rows: readonly Row[]): string {
   return markdown([
-    ['Quorate.tla', 'step of a role', 'on', 'gives', 'events'],
+    ['Quorate.tla', 'step of a role', 'on', 'effects', 'events'],
     ...rows.map(({ action, steps, takes, gives, events }) => [
       action,
       ...[steps, takes, gives, events].map((words) => words.join(', ')),

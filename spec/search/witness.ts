@@ -1,6 +1,6 @@
 /**
- * The history as seen from outside: which votes were proposed, which node has made which durable, which batches have
- * left, and the answers to clients. It is a part of a state, since later checks depend on it.
+ * The externally observed history: proposed votes, which nodes persisted them, and the responses to clients.
+ * It is part of the search state, because later checks depend on it.
  */
 import type { CounterState } from '../../src/counter/state.ts';
 import { type Ballot, compareBallots, type NodeId, type Vote, type VoteId } from '../../src/paxos/ballot.ts';
@@ -11,7 +11,7 @@ import { recorded } from '../history/recorded.ts';
 import { History } from '../simulation/history.ts';
 import { chain } from '../simulation/invariants/chain.ts';
 import { once } from '../simulation/invariants/once.ts';
-import { COUNTER, type Told } from './clients.ts';
+import { type ClientHistory, COUNTER } from './clients.ts';
 import { textOf } from './graph.ts';
 
 /** A vote that was proposed, and the nodes that have accepted it. */
@@ -21,11 +21,11 @@ export interface Witnessed {
 }
 
 export interface Votes {
-  /** By name. */
+  /** Keyed by vote name. */
   readonly witnessed: ReadonlyMap<string, Witnessed>;
-  /** The names of those that are chosen. */
+  /** The names of the chosen votes. */
   readonly chosen: ReadonlySet<string>;
-  /** All that the chosen states count. */
+  /** The union of the increments in all chosen states. */
   readonly counted: bigint;
   readonly text: string;
 }
@@ -40,7 +40,7 @@ export function ballotName(ballot: Ballot | null): string {
   return ballot === null ? '-' : `${ballot.round}.${ballot.node}`;
 }
 
-/** It is durable at that node, or was, in one flush with a higher one that took its place. */
+/** A vote that is durable on a node, or was superseded by a higher vote in the same flush. */
 export interface Accepted {
   readonly node: NodeId;
   readonly id: VoteId;
@@ -73,7 +73,7 @@ export function witness(
   return text === before.text ? before : { ...chosenOf(witnessed, nodes), witnessed, text };
 }
 
-/** The chosen votes by the simulation's own book-keeping, and its invariants of them. */
+/** Determines the chosen votes with the simulation's bookkeeping, and checks its invariants on them. */
 function chosenOf(witnessed: ReadonlyMap<string, Witnessed>, nodes: number) {
   const history = new History(nodes);
   for (const { vote, acceptors } of witnessed.values()) {
@@ -95,9 +95,9 @@ function chosenOf(witnessed: ReadonlyMap<string, Witnessed>, nodes: number) {
   return { chosen: new Set(votes.map(nameOf)), counted };
 }
 
-/** The answers to clients contradict neither each other nor the chosen votes. */
-export function checkTold(told: Told, { witnessed, chosen, counted }: Votes): void {
-  const operations = told.filter((one) => one !== null);
+/** Checks that the responses to clients are consistent with each other and with the chosen votes. */
+export function checkResponses(clients: ClientHistory, { witnessed, chosen, counted }: Votes): void {
+  const operations = clients.filter((one) => one !== null);
   linearizable({ operations });
   recorded({ operations });
   const totals = [0n, ...[...chosen].map((name) => witnessed.get(name)?.vote.state.total ?? 0n)];
@@ -105,24 +105,28 @@ export function checkTold(told: Told, { witnessed, chosen, counted }: Votes): vo
     if (outcome === 'counted' && !isWithin(amount, counted))
       throw new InvariantViolation(`an increment at ${node} was answered 200, and is in no chosen state`);
     if (kind === 'read' && outcome === 'read' && !totals.includes(value))
-      throw new InvariantViolation(`a read at ${node} tells 0o${value.toString(8)}, which was never chosen`);
+      throw new InvariantViolation(
+        `a read at ${node} returned 0o${value.toString(8)}, which was never chosen`,
+      );
   }
 }
 
-/** An increment that was answered 202 is in a chosen state, or durable at its origin. A refused one is in no state. */
-export function checkKept(
-  told: Told,
+/**
+ * Checks that every 202 increment is chosen or durable on its origin, and no rejected one is in any state.
+ */
+export function checkDurability(
+  clients: ClientHistory,
   { counted, witnessed }: Votes,
   recordedAt: (node: NodeId) => bigint,
 ): void {
-  for (const one of told) {
+  for (const one of clients) {
     if (one?.outcome === 'recorded' && !isWithin(one.amount, counted | recordedAt(one.node)))
       throw new InvariantViolation(`an increment at ${one.node} was answered 202, and is lost`);
     if (one?.outcome !== 'refused' || one.kind !== 'increment') continue;
     for (const { vote } of witnessed.values()) {
       if (isWithin(one.amount, vote.state.total))
         throw new InvariantViolation(
-          `an increment at ${one.node} was refused, and is counted in ${nameOf(vote)}`,
+          `an increment at ${one.node} was rejected, but is included in ${nameOf(vote)}`,
         );
     }
   }

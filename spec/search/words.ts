@@ -1,4 +1,4 @@
-/** Describes the steps of a search in words, for the lines of a counterexample. */
+/** Formats search steps as the lines of a counterexample. */
 
 import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { CounterState } from '../../src/counter/state.ts';
@@ -10,21 +10,21 @@ import { ballotName, nameOf } from './witness.ts';
 export function inputWords(self: NodeId, input: NodeInput): string {
   switch (input.type) {
     case 'message':
-      return `${self} receives of ${input.from}: ${messageWords(input.message)}`;
+      return `${self} receives from ${input.from}: ${messageWords(input.message)}`;
     case 'increment':
       return `a client increments at ${self} by 0o${input.amount.toString(8)}`;
     case 'read':
       return `a client reads at ${self}`;
     case 'turn':
-      return `the turn of ${self} ends`;
+      return `${self}'s turn ends`;
     case 'alarm':
-      return `${self}'s timeout is over`;
+      return `${self}'s timeout fires`;
     case 'flush':
       return `${self}'s flush is done`;
-    case 'leisure':
-      return `${self} flushes its chosen`;
+    case 'lazyFlush':
+      return `${self} flushes its chosen vote`;
     case 'crash':
-      return `${self} crashes and comes back${input.flushed ? ', with the flush that was under way' : ''}`;
+      return `${self} crashes and restarts${input.flushed ? ' after completing its flush' : ''}`;
     case 'suspect':
       return `${self} suspects ${input.node}`;
     case 'trust':

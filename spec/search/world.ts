@@ -1,108 +1,108 @@
-/** The states of a small cluster, and what can happen in each. */
+/** The states of a small cluster and the actions that are possible in each. */
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { InvariantViolation } from '../history/operation.ts';
-import { isOver, type Told, tell, textOfTold } from './clients.ts';
+import { type ClientHistory, isOver, serializeClients, updateClients } from './clients.ts';
 import type { Configuration } from './configuration.ts';
 import type { NodeInput } from './node.ts';
 import { Numbered } from './numbered.ts';
 import type { Roles } from './shipped.ts';
 import { type Envelope, type Outcome, Steps } from './steps.ts';
-import { checkKept, checkTold, NO_VOTES, nameOf, type Votes, witness } from './witness.ts';
+import { checkDurability, checkResponses, NO_VOTES, nameOf, type Votes, witness } from './witness.ts';
 import { inputWords } from './words.ts';
 
-/** Everything by the number that it was given when it was first met. */
+/** A global state. Its components are interned and referred to by number. */
 export interface State {
   /** The state of each node. */
   readonly locals: readonly number[];
-  /** Messages under way: a set, in order of their numbers. */
-  readonly flying: readonly number[];
+  /** The set of messages in flight, sorted by number. */
+  readonly inFlight: readonly number[];
   readonly votes: number;
-  readonly told: number;
-  /** How many faults and alarms of each kind may still happen. */
+  readonly clients: number;
+  /** The remaining budget for each kind of fault and timeout. */
   readonly left: readonly number[];
 }
 
-/** Something that can happen. */
+/** A possible transition. */
 export interface Action {
   readonly node: number;
   readonly input: NodeInput;
-  /** The same for equal inputs of one node. */
+  /** Equal inputs to a node have the same key. */
   readonly key: string;
-  /** The message that is taken away by it. */
+  /** The message that this action consumes. */
   readonly takes: number | null;
   /** The index in `left` of the budget that it uses. */
   readonly uses: number | null;
 }
 
 /** Indexes into `left`. The alarms of each node come after them. */
-const [CRASHES, DOUBLES, SUSPICIONS, ALARMS] = [0, 1, 2, 3];
+const [CRASHES, DUPLICATES, SUSPICIONS, ALARMS] = [0, 1, 2, 3];
 
 export class SearchedWorld {
   readonly configuration: Configuration;
   readonly #steps: Steps;
   readonly #votes = new Numbered<Votes>();
-  readonly #told = new Numbered<Told>();
+  readonly #clients = new Numbered<ClientHistory>();
   readonly #witnessed = new Map<string, number>();
-  readonly #right = new Set<string>();
+  readonly #checked = new Set<string>();
 
   constructor(configuration: Configuration, roles: Roles) {
     this.configuration = configuration;
     this.#steps = new Steps(configuration, roles);
   }
 
-  /** How many states of single nodes it has met. */
+  /** The number of distinct single-node states seen so far. */
   get localStates(): number {
     return this.#steps.locals.values.length;
   }
 
-  /** The whole state of one node. */
+  /** One node's serialized state. */
   textOf(state: State, node: number): string {
     return this.#steps.locals.at(state.locals[node] ?? 0).text;
   }
 
-  /** The messages under way; of a model, all that were ever sent. */
+  /** The messages in flight. With `isModel`, every message ever sent. */
   envelopes(state: State): Envelope[] {
-    return state.flying.map((number) => this.#steps.envelopes.at(number));
+    return state.inFlight.map((number) => this.#steps.envelopes.at(number));
   }
 
-  toldIn(state: State): Told {
-    return this.#told.at(state.told);
+  clientsIn(state: State): ClientHistory {
+    return this.#clients.at(state.clients);
   }
 
-  keyOf({ locals, flying, votes, told, left }: State): string {
-    return `${locals.join()};${flying.join()};${votes};${told};${left.join()}`;
+  keyOf({ locals, inFlight, votes, clients, left }: State): string {
+    return `${locals.join()};${inFlight.join()};${votes};${clients};${left.join()}`;
   }
 
   first(): State {
-    const { nodes, operations, crashes, doubles, suspicions, alarms } = this.configuration;
+    const { nodes, operations, crashes, duplicates, suspicions, alarms } = this.configuration;
     return {
       locals: nodes.map((self) => this.#steps.first(self)),
-      flying: [],
+      inFlight: [],
       votes: this.#votes.numberOf(NO_VOTES.text, () => NO_VOTES),
-      told: this.#internTold(operations.map(() => null)),
-      left: [crashes.most, doubles, suspicions.most, ...nodes.map((node) => alarms[node] ?? 0)],
+      clients: this.#internClients(operations.map(() => null)),
+      left: [crashes.max, duplicates, suspicions.max, ...nodes.map((node) => alarms[node] ?? 0)],
     };
   }
 
-  /** All that can happen in `state`. */
+  /** All actions that are possible in `state`. */
   actions(state: State): Action[] {
     return [
-      ...this.#askings(state),
+      ...this.#clientRequests(state),
       ...this.#deliveries(state),
       ...state.locals.flatMap((local, node) => this.#ownActions(state, local, node)),
     ];
   }
 
-  /** The next action that brings the world to rest without any fault; null if it is at rest. */
-  calming(state: State): Action | null {
+  /** The next fault-free action toward quiescence, or null if the cluster is quiescent. */
+  nextQuiescingAction(state: State): Action | null {
     const [delivery] = this.#deliveries(state);
     if (delivery !== undefined) return delivery;
     const node = state.locals.findIndex((local) => this.#steps.locals.at(local).isFlushing);
     return node < 0 ? null : { ...DONE, node };
   }
 
-  /** A client asks for one of the operations. */
-  asking(request: number): Action {
+  /** The action in which a client starts operation number `request`. */
+  clientRequest(request: number): Action {
     const { kind, node } = this.configuration.operations[request] ?? { kind: 'read', node: '' };
     const input: NodeInput =
       kind === 'read'
@@ -112,10 +112,10 @@ export class SearchedWorld {
   }
 
   #deliveries(state: State): Action[] {
-    const mayDouble = (state.left[DOUBLES] ?? 0) > 0;
-    // In the model messages are never taken away.
+    const mayDuplicate = (state.left[DUPLICATES] ?? 0) > 0;
+    // The model never removes messages.
     const { isModel } = this.configuration.setting;
-    return state.flying.flatMap((number) => {
+    return state.inFlight.flatMap((number) => {
       const { from, to, message } = this.#steps.envelopes.at(number);
       const input: NodeInput = { type: 'message', from, message };
       const taken = {
@@ -125,14 +125,14 @@ export class SearchedWorld {
         takes: isModel ? null : number,
         uses: null,
       };
-      return mayDouble ? [taken, { ...taken, takes: null, uses: DOUBLES }] : [taken];
+      return mayDuplicate ? [taken, { ...taken, takes: null, uses: DUPLICATES }] : [taken];
     });
   }
 
-  #askings({ told }: State): Action[] {
-    const known = this.#told.at(told);
+  #clientRequests({ clients }: State): Action[] {
+    const known = this.#clients.at(clients);
     return this.configuration.operations.flatMap(({ after }, request) =>
-      known[request] === null && isOver(known, after) ? [this.asking(request)] : [],
+      known[request] === null && isOver(known, after) ? [this.clientRequest(request)] : [],
     );
   }
 
@@ -140,7 +140,7 @@ export class SearchedWorld {
     const { nodes, crashes, suspicions, isLazy, setting } = this.configuration;
     const local = this.#steps.locals.at(number);
     const self = nodes[node] ?? '';
-    const isLeft = (place: number) => (state.left[place] ?? 0) > 0;
+    const isLeft = (index: number) => (state.left[index] ?? 0) > 0;
     const own = (input: NodeInput, key: string, uses: number | null): Action => ({
       node,
       input,
@@ -151,7 +151,7 @@ export class SearchedWorld {
     const possible: Action[] = [];
     if (setting.isModel) possible.push(own({ type: 'turn' }, 'turn', null));
     if (local.isFlushing) possible.push({ ...DONE, node });
-    else if (isLazy && local.isUnwritten) possible.push(own({ type: 'leisure' }, 'leisure', null));
+    else if (isLazy && local.isUnwritten) possible.push(own({ type: 'lazyFlush' }, 'lazyFlush', null));
     if (local.hasAlarm && isLeft(ALARMS + node))
       possible.push(own({ type: 'alarm' }, 'alarm', ALARMS + node));
     if (isLeft(CRASHES) && crashes.at.includes(self)) {
@@ -168,29 +168,32 @@ export class SearchedWorld {
     return possible;
   }
 
-  /** Null if nothing comes of it. Throws if an invariant is broken. */
+  /** Returns the next state, or null if the action has no effect. Throws if an invariant is violated. */
   take(state: State, action: Action): State | null {
     const before = state.locals[action.node] ?? 0;
     const self = this.configuration.nodes[action.node] ?? '';
     const outcome = this.#steps.outcomeOf(self, before, action.input, action.key);
     if (outcome.violation !== null) throw new InvariantViolation(outcome.violation);
     const votes = this.#witness(state.votes, outcome);
-    const known = this.#told.at(state.told);
-    const after = tell(known, self, action.input, outcome.replies);
-    const told = after === known ? state.told : this.#internTold(after);
-    const flying = new Set(state.flying);
-    if (action.takes !== null) flying.delete(action.takes);
-    const rest = flying.size;
-    for (const sent of outcome.sent) flying.add(sent);
-    // A step that only removes a message equals its loss, and leads to no new behaviour.
+    const known = this.#clients.at(state.clients);
+    const after = updateClients(known, self, action.input, outcome.replies);
+    const clients = after === known ? state.clients : this.#internClients(after);
+    const inFlight = new Set(state.inFlight);
+    if (action.takes !== null) inFlight.delete(action.takes);
+    const rest = inFlight.size;
+    for (const sent of outcome.sent) inFlight.add(sent);
+    // A step that only removes a message is equivalent to losing it, and leads to no new behavior.
     const isNothing =
-      outcome.local === before && votes === state.votes && told === state.told && flying.size === rest;
+      outcome.local === before &&
+      votes === state.votes &&
+      clients === state.clients &&
+      inFlight.size === rest;
     if (isNothing) return null;
     const next: State = {
       locals: state.locals.with(action.node, outcome.local),
-      flying: [...flying].sort((a, b) => a - b),
+      inFlight: [...inFlight].sort((a, b) => a - b),
       votes,
-      told,
+      clients,
       left:
         action.uses === null ? state.left : state.left.with(action.uses, (state.left[action.uses] ?? 0) - 1),
     };
@@ -200,7 +203,7 @@ export class SearchedWorld {
 
   wordsOf({ node, input, uses }: Action): string {
     const words = inputWords(this.configuration.nodes[node] ?? '', input);
-    return uses === DOUBLES ? `${words}, which comes again` : words;
+    return uses === DUPLICATES ? `${words} (duplicated)` : words;
   }
 
   #witness(before: number, { number, proposed, accepted }: Outcome): number {
@@ -214,19 +217,23 @@ export class SearchedWorld {
     return after;
   }
 
-  #internTold(told: Told): number {
-    return this.#told.numberOf(textOfTold(told), () => told);
+  #internClients(clients: ClientHistory): number {
+    return this.#clients.numberOf(serializeClients(clients), () => clients);
   }
 
-  /** A state that passed once passes again, for the checks that depend only on `told` and `votes`. */
+  /** Checks that depend only on the responses and the votes are cached. */
   #check(state: State, node: number): void {
-    const [told, votes] = [this.#told.at(state.told), this.#votes.at(state.votes)];
-    const key = `${state.told} ${state.votes}`;
-    if (!this.#right.has(key)) {
-      checkTold(told, votes);
-      this.#right.add(key);
+    const [clients, votes] = [this.#clients.at(state.clients), this.#votes.at(state.votes)];
+    const key = `${state.clients} ${state.votes}`;
+    if (!this.#checked.has(key)) {
+      checkResponses(clients, votes);
+      this.#checked.add(key);
     }
-    checkKept(told, votes, (one) => this.#steps.locals.at(state.locals[this.#indexOf(one)] ?? 0).recorded);
+    checkDurability(
+      clients,
+      votes,
+      (one) => this.#steps.locals.at(state.locals[this.#indexOf(one)] ?? 0).recorded,
+    );
     for (const chosen of this.#steps.locals.at(state.locals[node] ?? 0).chosen) {
       if (!votes.chosen.has(nameOf(chosen)))
         throw new InvariantViolation(`${nameOf(chosen)} is learned, and was not chosen`);

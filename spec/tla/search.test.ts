@@ -57,6 +57,6 @@ function expected({ nodes, operations, crashes, lost }: Configuration): Record<s
     Crashing: set(crashes.at),
     Connected: set(nodes),
     MaxIncrements: String(operations.length),
-    MaxCrashes: String(crashes.most),
+    MaxCrashes: String(crashes.max),
   };
 }

@@ -1,4 +1,4 @@
-/** Some nodes with one counter. The test moves time, network and disks, and every event is written down. */
+/** A few nodes with one counter. The test controls time, network and disks, and every event is logged. */
 import { Counter, type CounterEffect, type CounterInput } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
 import type { Pending } from '../../src/counter/sum-batcher.ts';
@@ -8,7 +8,7 @@ import { answerWords, counting, pendingWords } from '../counter/words.ts';
 import { type World, worldOf } from '../paxos/notes.ts';
 import { ballotWords, messageWords, voteWords } from '../paxos/words.ts';
 
-export type Leaving = Exclude<CounterEffect, { type: 'persist' | 'observe' }>;
+export type Outgoing = Exclude<CounterEffect, { type: 'persist' | 'observe' }>;
 
 export interface InFlight {
   readonly from: NodeId;
@@ -16,11 +16,11 @@ export interface InFlight {
   readonly message: Message<CounterShape>;
 }
 
-interface Life {
+interface Incarnation {
   readonly world: World;
   readonly counter: Counter;
-  /** The effects that leave when all earlier writes are durable. */
-  held: Leaving[];
+  /** The effects to release once all earlier writes are durable. */
+  held: Outgoing[];
   hasToFlush: boolean;
 }
 
@@ -28,17 +28,17 @@ interface Host {
   readonly register: Register<CounterShape>;
   readonly pending: Pending | null;
   readonly incarnation: number;
-  readonly life: Life | null;
+  readonly running: Incarnation | null;
 }
 
 export interface BenchOptions {
   readonly minority: 'accept' | 'refuse';
   readonly note: (line: string) => void;
-  /** Hears of every message that leaves a node, and of every answer. */
-  readonly left?: (from: NodeId, effect: Leaving) => void;
+  /** Called for every message and reply that a node sends. */
+  readonly onSend?: (from: NodeId, effect: Outgoing) => void;
 }
 
-/** Ticks. */
+/** In ticks. */
 const COMMIT_TIMEOUT = 100;
 const READ_TIMEOUT = 300;
 
@@ -55,16 +55,16 @@ export class Bench {
     this.#options = options;
     const register = { promise: null, vote: null, chosen: null };
     for (const node of nodes) {
-      this.#hosts.set(node, { register, pending: null, incarnation: 0, life: null });
+      this.#hosts.set(node, { register, pending: null, incarnation: 0, running: null });
       this.restart(node);
     }
   }
 
   isRunning(node: NodeId): boolean {
-    return this.#host(node).life !== null;
+    return this.#host(node).running !== null;
   }
 
-  /** The number that the next increment or read has in its answer. */
+  /** The request number that the next increment or read will get. */
   get nextRequest(): number {
     return this.#requests + 1;
   }
@@ -80,20 +80,20 @@ export class Bench {
 
   read(node: NodeId, all: boolean): void {
     this.#requests += 1;
-    const deadline = this.#life(node).world.now + READ_TIMEOUT;
+    const deadline = this.#running(node).world.now + READ_TIMEOUT;
     this.#run(node, { type: 'read', request: this.#requests, all, deadline });
   }
 
   flush(node: NodeId): void {
-    const life = this.#life(node);
-    const { register, pending } = life.counter;
+    const running = this.#running(node);
+    const { register, pending } = running.counter;
     this.#hosts.set(node, { ...this.#host(node), register, pending });
-    life.hasToFlush = false;
-    const inputs = life.held.splice(0).flatMap((effect) => this.#carryOut(node, effect));
+    running.hasToFlush = false;
+    const inputs = running.held.splice(0).flatMap((effect) => this.#carryOut(node, effect));
     this.#run(node, ...inputs);
   }
 
-  /** Takes messages out of the network; the receiver hears them, unless it is down. */
+  /** Removes messages from the network and delivers them, unless the receiver is down. */
   deliver(messages: readonly InFlight[]): void {
     this.#remove(messages);
     for (const { from, to, message } of messages) {
@@ -105,46 +105,46 @@ export class Bench {
 
   drop(messages: readonly InFlight[]): void {
     this.#remove(messages);
-    for (const message of messages) this.#options.note(`lost: ${wayOf(message)}`);
+    for (const message of messages) this.#options.note(`lost: ${formatMessage(message)}`);
   }
 
-  /** The copies follow all messages that are under way. */
+  /** The copies are queued behind all messages in flight. */
   duplicate(messages: readonly InFlight[]): void {
     this.inFlight.push(...messages.map((message) => ({ ...message })));
-    for (const message of messages) this.#options.note(`doubled: ${wayOf(message)}`);
+    for (const message of messages) this.#options.note(`duplicated: ${formatMessage(message)}`);
   }
 
-  /** Lets time pass at all nodes, tick by tick. */
+  /** Advances time on all nodes, one tick at a time. */
   tick(ticks: number): void {
     for (let i = 0; i < ticks; i += 1) {
       for (const node of this.nodes) {
-        const { life } = this.#host(node);
-        if (life === null) continue;
-        life.world.now += 1;
-        const { alarm } = life.counter;
-        if (alarm !== null && alarm <= life.world.now) this.#run(node, { type: 'tick' });
+        const { running } = this.#host(node);
+        if (running === null) continue;
+        running.world.now += 1;
+        const { alarm } = running.counter;
+        if (alarm !== null && alarm <= running.world.now) this.#run(node, { type: 'tick' });
       }
     }
   }
 
-  /** Both suspect each other, and the messages under way between them are lost. */
+  /** Partitions two nodes: they suspect each other, and messages in flight between them are lost. */
   cut(a: NodeId, b: NodeId): void {
     this.#cuts.add([a, b].sort().join(' '));
     this.drop(this.inFlight.filter(({ from, to }) => this.#isCut(from, to)));
     this.#reviewLiveness();
   }
 
-  mend(a: NodeId, b: NodeId): void {
+  heal(a: NodeId, b: NodeId): void {
     this.#cuts.delete([a, b].sort().join(' '));
     this.#reviewLiveness();
   }
 
   crash(node: NodeId): void {
-    this.#hosts.set(node, { ...this.#host(node), life: null });
+    this.#hosts.set(node, { ...this.#host(node), running: null });
     this.#reviewLiveness();
   }
 
-  /** Starts a new life from the durable state of the last one. */
+  /** Starts a new incarnation from the node's durable state. */
   restart(node: NodeId): void {
     const { register, pending, incarnation } = this.#host(node);
     const world = Object.assign(worldOf(node, ...this.nodes), {
@@ -154,13 +154,13 @@ export class Bench {
     });
     const durable = () => this.#host(node);
     const counter = new Counter(world, register, pending, durable);
-    const life = { world, counter, held: [], hasToFlush: false };
-    this.#hosts.set(node, { register, pending, incarnation: world.incarnation, life });
+    const running = { world, counter, held: [], hasToFlush: false };
+    this.#hosts.set(node, { register, pending, incarnation: world.incarnation, running });
     this.#reviewLiveness(node);
   }
 
   show(node: NodeId): string {
-    const { counter } = this.#life(node);
+    const { counter } = this.#running(node);
     const { promise, vote, chosen } = counter.register;
     const votes = [vote, chosen].map((each) => voteWords(each, counting));
     const records = pendingWords(counter.pending);
@@ -174,7 +174,7 @@ export class Bench {
   }
 
   #run(node: NodeId, ...inputs: CounterInput[]): void {
-    const { counter } = this.#life(node);
+    const { counter } = this.#running(node);
     const inbox = [...inputs];
     for (;;) {
       const input = inbox.shift();
@@ -186,40 +186,40 @@ export class Bench {
 
   /** Returns the node's messages to itself. */
   #take(node: NodeId, effect: CounterEffect): CounterInput[] {
-    const life = this.#life(node);
+    const running = this.#running(node);
     if (effect.type === 'observe') return [];
     if (effect.type === 'persist') {
       this.#options.note(`${node}: persist ${effect.what} ${effect.when}`);
-      if (effect.when !== 'later') life.hasToFlush = true;
-    } else if (effect.release === 'after flush' && life.hasToFlush) {
-      life.held.push(effect);
+      if (effect.when !== 'later') running.hasToFlush = true;
+    } else if (effect.release === 'after flush' && running.hasToFlush) {
+      running.held.push(effect);
     } else return this.#carryOut(node, effect);
     return [];
   }
 
-  #carryOut(from: NodeId, effect: Leaving): CounterInput[] {
-    const { note, left } = this.#options;
-    left?.(from, effect);
+  #carryOut(from: NodeId, effect: Outgoing): CounterInput[] {
+    const { note, onSend } = this.#options;
+    onSend?.(from, effect);
     if (effect.type === 'reply') {
       note(`${from}: reply ${effect.request}: ${answerWords(effect.reply)}`);
       return [];
     }
     const { to, message } = effect;
     const isLost = this.#isCut(from, to);
-    note(`${isLost ? 'lost: ' : ''}${wayOf({ from, to, message })}`);
+    note(`${isLost ? 'lost: ' : ''}${formatMessage({ from, to, message })}`);
     if (to === from) return [{ type: 'message', from, message }];
     if (!isLost) this.inFlight.push({ from, to, message });
     return [];
   }
 
-  /** Updates which nodes are alive: a link that is cut, or closed by a crash, is suspicion at once. */
+  /** Updates which nodes are alive. A peer is suspected as soon as its link is cut or it crashes. */
   #reviewLiveness(restarted: NodeId | null = null): void {
-    for (const [node, { life }] of this.#hosts) {
-      if (life === null) continue;
+    for (const [node, { running }] of this.#hosts) {
+      if (running === null) continue;
       const alive = this.nodes.filter(
-        (other) => other === node || (!this.#isCut(node, other) && this.#hosts.get(other)?.life !== null),
+        (other) => other === node || (!this.#isCut(node, other) && this.#hosts.get(other)?.running !== null),
       );
-      const { world, counter } = life;
+      const { world, counter } = running;
       const isSame = alive.length === world.alive.size && alive.every((other) => world.alive.has(other));
       world.alive = new Set(alive);
       if ((!isSame || node === restarted) && counter.isBusy) this.#run(node, { type: 'liveness' });
@@ -230,19 +230,19 @@ export class Bench {
     return this.#cuts.has([a, b].sort().join(' '));
   }
 
-  #life(node: NodeId): Life {
-    const { life } = this.#host(node);
-    if (life === null) throw new Error(`${node} is down`);
-    return life;
+  #running(node: NodeId): Incarnation {
+    const { running } = this.#host(node);
+    if (running === null) throw new Error(`${node} is down`);
+    return running;
   }
 
   #host(node: NodeId): Host {
     const host = this.#hosts.get(node);
-    if (host === undefined) throw new RangeError(`there is no ${node}`);
+    if (host === undefined) throw new RangeError(`unknown node ${node}`);
     return host;
   }
 }
 
-function wayOf({ from, to, message }: InFlight): string {
+function formatMessage({ from, to, message }: InFlight): string {
   return `${from} -> ${to}: ${messageWords(message, counting)}`;
 }

@@ -1,23 +1,23 @@
 /**
- * Runs a transcript: lines that begin with `> ` are commands, those that begin with `#` comments, and all others are
- * what the command above them caused. (The model is etcd's raft, rafttest/interaction_env.go.)
+ * Runs a transcript. Lines that start with `> ` are commands, lines that start with `#` are comments, and all
+ * others are the output of the preceding command. Modeled on etcd raft's rafttest/interaction_env.go.
  *
- *   cluster a b c [refuse]      nodes with a counter, all alive; `refuse`: increments without a majority
- *   increment a 5 7             increments of one turn at a
- *   read a [all]                a consistent read at a
- *   show a b                    their registers, and the leader that each one knows
- *   deliver [from to [type]]    the messages under way: all, or those that match (`*`: any)
- *   drop | duplicate …          the same, lost, or sent twice (the copy is behind all others)
- *   flush [a …]                 the disks of those, or of all
- *   settle                      flushes and delivers until nothing is left to do
- *   tick 20                     lets time pass
- *   cut a b | mend a b          the link between two nodes
- *   crash a | restart a         a restart goes on from what was flushed
- *   quietly …                   any of these; what it causes is counted, not shown
+ *   cluster a b c [refuse]      start nodes with one counter; `refuse` rejects increments without a majority
+ *   increment a 5 7             submit increments to a in a single turn
+ *   read a [all]                start a linearizable read on a
+ *   show a b                    print each node's register and its view of the leader
+ *   deliver [from to [type]]    deliver all messages in flight, or those that match (`*` matches any)
+ *   drop | duplicate …          lose or duplicate messages (copies go to the back of the queue)
+ *   flush [a …]                 flush the given nodes' disks, or all of them
+ *   settle                      flush and deliver until nothing is left to do
+ *   tick 20                     advance time
+ *   cut a b | heal a b          break or restore the link between two nodes
+ *   crash a | restart a         stop a node, or restart it from its flushed state
+ *   quietly …                   run a command and print only the number of output lines
  */
 import { Bench, type InFlight } from './bench.ts';
 
-/** The transcript as it has to read. */
+/** Returns the transcript with each command's actual output. */
 export function perform(transcript: string): string {
   const run = new Run();
   const output: string[] = [];
@@ -74,7 +74,7 @@ class Run {
         this.bench.tick(Number(first));
         break;
       case 'cut':
-      case 'mend':
+      case 'heal':
         this.bench[name](first, second);
         break;
       case 'crash':
@@ -82,12 +82,12 @@ class Run {
         this.bench[name](first);
         break;
       default:
-        throw new SyntaxError(`there is no command ${name}`);
+        throw new SyntaxError(`unknown command ${name}`);
     }
   }
 
   get bench(): Bench {
-    if (this.#bench === null) throw new SyntaxError('a transcript begins with its cluster');
+    if (this.#bench === null) throw new SyntaxError('a transcript must start with the cluster command');
     return this.#bench;
   }
 
@@ -103,7 +103,7 @@ class Run {
         (to === '*' || to === each.to) &&
         (type === '*' || type === each.message.type),
     );
-    if (selected.length === 0) throw new RangeError(`nothing is under way like ${words.join(' ')}`);
+    if (selected.length === 0) throw new RangeError(`no message in flight matches ${words.join(' ')}`);
     return selected;
   }
 

@@ -1,4 +1,4 @@
-/** UPDATE_TRANSCRIPTS=1 npx ava spec/transcripts    rewrites what the commands cause; then review the difference. */
+/** To regenerate the output, run `UPDATE_TRANSCRIPTS=1 npx ava spec/transcripts` and review the diff. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import test from 'ava';
 import { perform } from './interpreter.ts';
@@ -16,14 +16,14 @@ for (const name of names) {
   });
 }
 
-test('a command that is not known, or that finds nothing to deliver, is an error', (t) => {
+test('unknown commands, unknown nodes and deliveries that match nothing are errors', (t) => {
   t.throws(() => perform('> cluster a b c\n> incremnt a 1'), { instanceOf: SyntaxError });
   t.throws(() => perform('> increment a 1'), { instanceOf: SyntaxError });
   t.throws(() => perform('> cluster a b c\n> deliver a b'), { instanceOf: RangeError });
   t.throws(() => perform('> cluster a b c\n> show d'), { instanceOf: RangeError });
 });
 
-test('what stands below a command is compared, whatever it is', (t) => {
+test('the lines below a command are replaced with its actual output', (t) => {
   t.is(
     perform('# a comment\n\n> cluster a b c\nsomething else\n'),
     '# a comment\n\n> cluster a b c\nnothing happens\n',

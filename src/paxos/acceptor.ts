@@ -5,8 +5,8 @@ export type AcceptorInput<S> =
   | { readonly type: 'accept'; readonly vote: Vote<S> };
 
 /**
- * The result of one message. `promised` and `accepted` must be durable before the answer leaves. A `repeated`
- * message gets the same answer again, and a `refused` one gets a nack.
+ * The result of handling one message. `promised` and `accepted` must be durable before the reply is sent. A
+ * `duplicate` message gets the same reply again, and a `rejected` one gets a nack.
  */
 export type AcceptorVerdict = 'promised' | 'accepted' | 'duplicate' | 'rejected';
 

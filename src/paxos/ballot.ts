@@ -1,17 +1,17 @@
-/** The id of a node. It is drawn with the node's store, and never used again for another one. */
+/** A node's ID. It is generated when the node's store is created and is never reused. */
 export type NodeId = string;
 
 /**
- * An equal string that V8 compares with others of its kind by address, as it does with names of properties. Two
- * UUIDs that arrived on their own take seven times as long, and ballots are compared all the time.
+ * Interns a string, so that V8 can compare it by address, as it does property names. Comparing two UUIDs that
+ * are not interned takes seven times as long, and ballots are compared constantly.
  */
 export function interned(node: NodeId): NodeId {
   return Object.keys({ [node]: true })[0] ?? node;
 }
 
 /**
- * Ballots are ordered by round, then node. Only `node` proposes in its ballot. The upper bits of a round are
- * the epoch in which it counts, as in a zxid of ZooKeeper. The lower 32 bits go on growing from epoch to epoch.
+ * Ballots are ordered by round, then by node. Only `node` may propose in its ballot. As in a ZooKeeper zxid,
+ * the upper bits of the round are the epoch. The lower 32 bits keep increasing across epochs.
  */
 export interface Ballot {
   readonly round: number;
@@ -20,22 +20,22 @@ export interface Ballot {
 
 const ROUNDS_PER_EPOCH = 2 ** 32;
 
-/** The epoch whose voters decide in this ballot. */
+/** The epoch that this ballot belongs to, which determines its voters. */
 export function epochOf({ round }: Ballot): number {
   return Math.floor(round / ROUNDS_PER_EPOCH) + 1;
 }
 
-/** The first ballot of `epoch`. No node proposes in it. To promise it is to close all earlier epochs. */
+/** The lowest ballot of `epoch`. No node proposes in it; promising it fences off all earlier epochs. */
 export function startOf(epoch: number): Ballot {
   return { round: (epoch - 1) * ROUNDS_PER_EPOCH, node: '' };
 }
 
-/** The round within its epoch, from 1 on. */
+/** The round without its epoch bits, starting at 1. */
 export function roundInEpoch({ round }: Ballot): number {
   return round % ROUNDS_PER_EPOCH;
 }
 
-/** A round of `epoch` above `highest`, the highest ballot seen. */
+/** Returns a round in `epoch` that is above `highest`, the highest ballot seen so far. */
 export function nextRound(highest: Ballot | null, epoch: number): number {
   return startOf(epoch).round + (highest === null ? 0 : roundInEpoch(highest)) + 1;
 }
@@ -51,7 +51,7 @@ export interface Vote<S> extends VoteId {
   readonly state: S;
 }
 
-/** Compares as `Array.sort` expects. Null is below every ballot. */
+/** A comparator for `Array.sort`. Null sorts below every ballot. */
 export function compareBallots(a: Ballot | null, b: Ballot | null): number {
   if (a === b) return 0;
   if (a === null) return -1;
@@ -60,7 +60,7 @@ export function compareBallots(a: Ballot | null, b: Ballot | null): number {
   return a.node === b.node ? 0 : a.node < b.node ? -1 : 1;
 }
 
-/** Compares as `Array.sort` expects. Null is below every vote. */
+/** A comparator for `Array.sort`. Null sorts below every vote. */
 export function compareVotes(a: VoteId | null, b: VoteId | null): number {
   if (a === null || b === null) return compareBallots(a?.ballot ?? null, b?.ballot ?? null);
   return compareBallots(a.ballot, b.ballot) || a.slot - b.slot;

@@ -1,45 +1,45 @@
 /**
- * The effects that roles return, and when each may leave. Only the loop carries them out.
+ * When an effect may be released. Roles only return effects; the engine executes them.
  *
- * - `at once`: the effect leaves in this turn.
- * - `after the flush`: it waits until every earlier `persist now` of its counter is durable.
- * - `at leisure`: it goes with the next frame to that node, at the latest a tick later. No client waits for
- *   it, and a frame of its own would cost both nodes as much as an accept.
+ * - `immediately`: in the current turn.
+ * - `after flush`: once every earlier `persist now` for the same counter is durable.
+ * - `lazily`: with the next frame to that node, at most one tick later. No client is waiting for it, and a
+ *   separate frame would cost both nodes as much as an accept.
  */
 import type { NodeId, VoteId } from './ballot.ts';
 import type { Message, RoundId, TypeConfig } from './message.ts';
 
 export type Release = 'immediately' | 'after flush' | 'lazily';
 
-/** Why a role may send a message. Only traces use it. */
+/** The justification for a message. Only the trace recorder uses it. */
 type TraceInfo<T extends TypeConfig> =
-  /** `commands` are applied to `base`. The first accept of a ballot names the majority that `promised`. */
+  /** `commands` were applied to `base`. A ballot's first accept also lists the majority that `promised`. */
   | {
       readonly type: 'accept';
       readonly base: VoteId | null;
       readonly commands: readonly T['command'][];
-      /** When they were applied: milliseconds since 1970. */
+      /** When the commands were applied, as Unix time in milliseconds. */
       readonly time: number;
       readonly promised: readonly NodeId[] | null;
     }
   | { readonly type: 'chosen'; readonly accepted: readonly NodeId[] }
-  /** The origin at this node sends a command of its own. */
+  /** The command originated at this node, rather than being forwarded by it. */
   | { readonly type: 'submit' }
-  /** `began` is the first round of these reads. A repeated round has a new identifier. */
+  /** `began` is the round's original ID. Each retry of the round gets a new one. */
   | { readonly type: 'read'; readonly began: RoundId; readonly reads: number };
 
-/** News about other nodes, for the environment that all roles share. */
+/** Feedback about peers and latency, used to update the environment that all roles share. */
 export type Observation =
-  /** These nodes did not answer an accept in time. */
+  /** These nodes did not reply to an accept in time. */
   | { readonly type: 'late'; readonly nodes: readonly NodeId[] }
-  /** This preferred leader did not answer a command in time. */
+  /** The preferred leader did not reply to a command in time. */
   | { readonly type: 'unanswered'; readonly leader: NodeId }
-  /** A command of this node was counted `ticks` after it was sent. */
+  /** A command from this node was committed `ticks` after it was sent. */
   | { readonly type: 'settled'; readonly ticks: number };
 
 export type Effect<T extends TypeConfig, A = never> =
   | { readonly type: 'observe'; readonly observation: Observation }
-  /** The register or the pending increments changed. If no message waits for that, it is stored `later`. */
+  /** The register or the pending increments changed. `later` means that no message depends on the write. */
   | { readonly type: 'persist'; readonly what: 'register' | 'records'; readonly when: 'now' | 'later' }
   | {
       readonly type: 'send';
@@ -53,28 +53,28 @@ export type Effect<T extends TypeConfig, A = never> =
 type MessageType = Message<TypeConfig>['type'];
 
 const releaseByType: { readonly [T in MessageType]: Release } = {
-  // The proposer asks its own acceptor first. Its promise waits for the flush, and so do the other prepares.
+  // A proposer sends this to its own acceptor first, and to the others only once its own promise is durable.
   prepare: 'immediately',
   promise: 'after flush',
-  // The others vote while the proposer's own vote is being flushed. Its vote counts only after the flush.
+  // Peers vote in parallel with the proposer's own flush. The proposer's vote counts only after that flush.
   accept: 'immediately',
   accepted: 'after flush',
-  // If a crash takes back the higher promise, a ballot is lost. Safety is not.
+  // If a crash loses the higher promise, a ballot was abandoned needlessly, which does not affect safety.
   nack: 'immediately',
   chosen: 'lazily',
   fetch: 'immediately',
-  // A chosen vote is durable at a majority already.
+  // A chosen vote is already durable on a majority.
   learn: 'immediately',
   submit: 'immediately',
   counted: 'immediately',
   piggybackedRead: 'immediately',
   piggybackedReply: 'immediately',
   read: 'immediately',
-  // It contains only durable votes and promises.
+  // Reports only votes and promises that are already durable.
   readReply: 'immediately',
   flushPending: 'immediately',
   transfer: 'immediately',
-  // The vote may be one that this node has only just accepted.
+  // The reported vote may have just been accepted and not be durable yet.
   transferReply: 'after flush',
 };
 
@@ -87,7 +87,7 @@ export function send<const M extends { readonly type: MessageType }, const G = u
   return { type: 'send', to, message, release, traceInfo } as const;
 }
 
-/** Concatenates two lists. Usually one is empty, and nothing is copied. */
+/** Concatenates two lists without copying in the common case where one is empty. */
 export function joined<E>(effects: E[], more: E[]): E[] {
   if (more.length === 0) return effects;
   return effects.length === 0 ? more : [...effects, ...more];

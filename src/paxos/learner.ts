@@ -4,7 +4,7 @@ import { type Effect, send } from './effects.ts';
 import type { Environment } from './environment.ts';
 import type { TypeConfig, VoteOf } from './message.ts';
 
-/** Keeps the highest vote that this node knows to be chosen. It never goes down. */
+/** Tracks the highest vote that this node knows to be chosen. That vote never decreases. */
 export class Learner<S> {
   chosen: Vote<S> | null;
 
@@ -17,8 +17,8 @@ export class Learner<S> {
   }
 
   /**
-   * Handles the news that `id` is chosen. If `own`, the acceptor's vote, is exactly that vote, its state is
-   * known. Otherwise the state is missing: another vote, even a higher one, need not be chosen.
+   * Handles a notice that `id` was chosen. The notice carries no state, so the state is known only if `own`,
+   * the local acceptor's vote, is exactly that vote. Any other vote, even a higher one, might not be chosen.
    */
   notice(id: VoteId, own: Vote<S> | null): 'known' | 'learned' | 'missing' {
     if (this.knows(id)) return 'known';
@@ -27,7 +27,9 @@ export class Learner<S> {
     return 'learned';
   }
 
-  /** Takes a chosen vote with its state. Returns false if this node knew it, or a higher one. */
+  /**
+   * Records a chosen vote and its state. Returns false if this node already knew that vote or a higher one.
+   */
   learn(vote: Vote<S>): boolean {
     if (this.knows(vote)) return false;
     this.chosen = vote;
@@ -37,23 +39,23 @@ export class Learner<S> {
 
 /** How a vote was chosen. */
 interface Choice {
-  /** The nodes that got the accept, and so its state. */
+  /** The nodes that were sent the accept and therefore have its state. */
   readonly asked: readonly NodeId[];
   readonly accepted: readonly NodeId[];
-  /** The nodes with commands that this vote counts for the first time. */
+  /** The origins of the commands that this vote includes for the first time. */
   readonly origins: readonly NodeId[];
 }
 
 /**
- * Tells all nodes which vote is chosen (Lamport, Paxos Made Simple, section 2.3).
+ * Notifies all nodes of the chosen vote (Lamport, Paxos Made Simple, section 2.3).
  *
- * A node that got the accept needs only the vote's identifier. The others need the state. An origin gets it
- * at once, so that its clients see their increments in `value`. The rest get the latest state every
- * NOTIFY_INTERVAL_TICKS ticks.
+ * A node that was sent the accept needs only the vote's ID, while the others need the full state. Origins get
+ * it right away, so that their clients can read their own writes with `value`. All other nodes get the latest
+ * state once every NOTIFY_INTERVAL ticks.
  */
 export class DistinguishedLearner<T extends TypeConfig> {
   readonly #environment: Environment;
-  /** The nodes that have not been told the latest chosen vote. */
+  /** The nodes that have not been sent the latest chosen vote. */
   #unnotified: readonly NodeId[] = [];
   #notifyAt = 0;
 
@@ -61,7 +63,7 @@ export class DistinguishedLearner<T extends TypeConfig> {
     this.#environment = environment;
   }
 
-  /** The tick at which `tick` has something to send; null if it has nothing. */
+  /** The tick at which `tick` next has something to send, or null. */
   get alarm(): number | null {
     return this.#unnotified.length === 0 ? null : this.#notifyAt;
   }
@@ -80,9 +82,9 @@ export class DistinguishedLearner<T extends TypeConfig> {
       } else if (!isDue && !origins.includes(node)) {
         unnotified.push(node);
       } else {
-        // Only a message that was due starts a new pause: a busy origin must not delay the other nodes.
+        // Restart the interval only when it has elapsed, so that a busy origin can't starve the other nodes.
         if (isDue) this.#notifyAt = now + NOTIFY_INTERVAL_TICKS;
-        // A node that cannot be reached now asks for the changes when its link is back.
+        // An unreachable node catches up by itself when its link is restored.
         if (this.#environment.isLinked(node))
           effects.push(send(node, { type: 'learn', chosen: vote }, 'lazily'));
       }
@@ -91,7 +93,7 @@ export class DistinguishedLearner<T extends TypeConfig> {
     return effects;
   }
 
-  /** `chosen` is the highest chosen vote, and so replaces all that the other nodes have missed. */
+  /** `chosen` is the highest chosen vote, which supersedes any that the other nodes missed. */
   tick(chosen: VoteOf<T> | null): Effect<T>[] {
     const { now } = this.#environment;
     if (this.#unnotified.length === 0 || chosen === null || now < this.#notifyAt) return [];

@@ -8,8 +8,8 @@
  *      |<── promise ────|  (or nack)       |── accept ──────>|               |       |
  *                                          |<── accepted ────|  (or nack)    |       |
  *                                          |── counted ─────────────────────>|       |
- *                                          |── chosen ──────────────────────────────>|  asked for the vote
- *                                          |── learn ───────────────────────────────>|  not asked
+ *                                          |── chosen ──────────────────────────────>|  got the accept
+ *                                          |── learn ───────────────────────────────>|  all others
  *
  *   A read round                        A read answered by an accept       Catching up
  *
@@ -17,38 +17,40 @@
  *      |── read ───────>|                  |── piggybackedRead ──>|            |── fetch ───>|
  *      |<── readReply ──|                  |      (accept …)      |            |<── learn ───|
  *      |─ flushPending >|                  |<─ piggybackedReply ──|
- *         (if the answer lacks a 202)
+ *         (if the result is missing an increment acknowledged with 202)
  *
- *   The first question in a new epoch: the acceptor carries the register over before it answers
+ *   The first query in a new epoch: the acceptor transfers the register before it replies
  *
- *   acceptor        voters of the epoch before, and of this one
- *      |── transfer ──────>|
- *      |<── transferReply ─|
+ *   acceptor        voters of the previous and current epochs
+ *      |── transfer ───────>|
+ *      |<── transferReply ──|
  */
 import type { Ballot, NodeId, Vote, VoteId } from './ballot.ts';
 
-/** The types of a register's state machine. */
+/** The types that parameterize a register's state machine. */
 export interface TypeConfig {
   readonly state: unknown;
   /** A change that a proposer applies to the state. */
   readonly command: unknown;
-  /** The result that the origin of a command gets once a chosen state includes the command. */
+  /** The result returned to a command's origin once a chosen state includes the command. */
   readonly outcome: unknown;
-  /** A node has promised its clients that all its commands up to this one will be counted. */
+  /**
+   * A position in a node's commands. The node has guaranteed its clients that all up to it will be applied.
+   */
   readonly watermark: unknown;
 }
 
 export type VoteOf<T extends TypeConfig> = Vote<T['state']>;
 
-/** Identifies a read round of one node. The incarnation excludes late answers to a round before a restart. */
+/** Identifies one node's read round. The incarnation filters out late replies from before a restart. */
 export interface RoundId {
   readonly incarnation: number;
   readonly sequence: number;
 }
 
-/** The part of a register that a node makes durable. */
+/** The durable part of a register. */
 export interface Register<T extends TypeConfig> {
-  /** The acceptor refuses every ballot below this one. */
+  /** The acceptor rejects every ballot below this one. */
   readonly promise: Ballot | null;
   /** The highest vote that this acceptor has accepted. */
   readonly vote: VoteOf<T> | null;
@@ -69,12 +71,12 @@ export type Message<T extends TypeConfig> =
     }
   | { readonly type: 'accept'; readonly vote: VoteOf<T> }
   | { readonly type: 'accepted'; readonly ballot: Ballot; readonly slot: number }
-  /** The acceptor refused `ballot`, because it has promised a higher one. */
+  /** The acceptor rejected `ballot` because it has promised a higher one. */
   | { readonly type: 'nack'; readonly ballot: Ballot; readonly promised: Ballot }
   | { readonly type: 'chosen'; readonly ballot: Ballot; readonly slot: number }
   | { readonly type: 'fetch'; readonly ballot: Ballot; readonly slot: number }
   | { readonly type: 'learn'; readonly chosen: VoteOf<T> }
-  /** `leader` is the highest ballot that the sender knows. It grows with each hop, so work never circles. */
+  /** `leader` is the highest ballot known to the sender. It increases with each hop, which prevents loops. */
   | { readonly type: 'submit'; readonly leader: Ballot | null; readonly command: T['command'] }
   | { readonly type: 'counted'; readonly slot: number; readonly outcome: T['outcome'] }
   | ({ readonly type: 'piggybackedRead'; readonly leader: Ballot | null } & PiggybackedRead)
@@ -91,18 +93,18 @@ export type Message<T extends TypeConfig> =
       readonly isTransferred: boolean;
     };
 
-/** A read that waits for a chosen vote at or above `highest`, the highest vote that its round found. */
+/** A read waiting for a chosen vote at or above `highest`, the highest vote that its round saw. */
 export interface PiggybackedRead {
   readonly reader: NodeId;
   readonly round: RoundId;
   readonly highest: VoteId;
 }
 
-/** The answer of one node to a read round. */
+/** One node's reply to a read round. */
 export interface ReadAnswer<T extends TypeConfig> {
   readonly promised: Ballot | null;
   readonly vote: VoteOf<T> | null;
   readonly chosen: VoteId | null;
-  /** The highest number among the node's batches with pending increments; null if it has none. */
+  /** The node's highest batch number that has pending increments, or null if it has none. */
   readonly watermark: T['watermark'] | null;
 }

@@ -20,15 +20,15 @@ interface Promised<T extends TypeConfig> {
 
 interface Accepting<T extends TypeConfig> {
   readonly vote: VoteOf<T>;
-  /** The nodes that got the accept: at first a majority. */
+  /** The nodes that were sent the accept. Initially just a quorum. */
   asked: readonly NodeId[];
   readonly accepted: NodeId[];
-  /** Reads that get this vote once it is chosen, at most one per reader. */
+  /** Reads to answer with this vote once it is chosen, at most one per reader. */
   reads: readonly PiggybackedRead[];
   resendAt: number;
 }
 
-/** The phases of a proposer. `proposer.ts` shows the transitions. */
+/** The phases of a proposer. See `Proposer` for the transitions. */
 type Phase<T extends TypeConfig> =
   | { readonly name: 'idle' }
   | { readonly name: 'pausing'; readonly until: number }
@@ -41,7 +41,7 @@ type Phase<T extends TypeConfig> =
   | {
       readonly name: 'leading';
       readonly ballot: Ballot;
-      /** The last vote proposed in this ballot; at first the base. */
+      /** The last vote proposed in this ballot. Initially the base found in phase 1. */
       latest: VoteOf<T> | null;
       latestIsChosen: boolean;
       /** The majority that promised this ballot, for the trace. Null after the first accept. */
@@ -60,13 +60,13 @@ export type ProposerInput<T extends TypeConfig> =
   | { readonly type: 'epoch' };
 
 /**
- * Runs phase 1 once per ballot, then phase 2 as long as the ballot lasts (Paxos Made Simple, section 3). Each
- * accept contains every waiting command, one per origin. One accept is under way at a time.
+ * Runs phase 1 once per ballot, then repeats phase 2 for as long as the ballot lasts (Paxos Made Simple,
+ * section 3). Each accept includes all queued commands, and only one accept is in flight at a time.
  *
- *   idle ──> preparing ──> leading ──> pausing ──> preparing …
+ *     idle ──> preparing ──> leading ──> pausing ──> preparing …
  *
- * A higher ballot ends `preparing` and `leading`. If its node is alive, the waiting commands go there, and
- * this proposer is `idle`. Otherwise it pauses and tries again.
+ * A higher ballot preempts `preparing` and `leading`. If its owner is alive, the proposer forwards its queue
+ * there and becomes `idle`. Otherwise it backs off and retries.
  */
 export class Proposer<T extends TypeConfig> {
   readonly #machine: Machine<T>;
@@ -85,7 +85,7 @@ export class Proposer<T extends TypeConfig> {
     this.#learner = new DistinguishedLearner(environment);
   }
 
-  /** Whether this node proposes new commands itself: it has a ballot, and knows of no higher one. */
+  /** Whether this node proposes new commands itself, because it has a ballot that it hasn't given up. */
   get engaged(): boolean {
     const phase = this.#phase;
     if (phase.name === 'preparing') return true;
@@ -96,12 +96,12 @@ export class Proposer<T extends TypeConfig> {
     return !this.#waiting.isEmpty || this.#phase.name === 'preparing' || this.#accepting() !== null;
   }
 
-  /** Whether some node has not been told the latest chosen vote. */
+  /** Whether any node has yet to be sent the latest chosen vote. */
   get isNotifying(): boolean {
     return this.#learner.alarm !== null;
   }
 
-  /** The tick at which `tick` has something to do. Null if there is nothing or no majority. */
+  /** The tick at which `tick` next has work, or null. Retries are suspended while there is no majority. */
   get alarm(): number | null {
     return earlier(this.#learner.alarm, majorityAlive(this.#environment) ? this.#phaseAlarm() : null);
   }
@@ -109,7 +109,7 @@ export class Proposer<T extends TypeConfig> {
   #phaseAlarm(): number | null {
     const phase = this.#phase;
     if (phase.name === 'pausing') return this.#waiting.isEmpty ? null : phase.until;
-    // There is nothing to resend while this node's own promise waits for the disk.
+    // There is nothing to resend until this node's own promise is durable.
     if (phase.name === 'preparing') return phase.promises.has(this.#environment.self) ? phase.resendAt : null;
     return this.#accepting()?.resendAt ?? null;
   }
@@ -139,21 +139,21 @@ export class Proposer<T extends TypeConfig> {
       case 'epoch':
         this.#phase = { name: 'idle' };
         this.#preemptions = 0;
-        // Their readers begin new rounds.
+        // The readers start new rounds in the new epoch.
         this.#waiting.takeReads();
         this.#waiting.keep((command) => this.#environment.isVoter && this.#isListed(command));
         return this.#resume();
     }
   }
 
-  /** Only nodes of this epoch have commands. Those of others may be counted already, and forgotten. */
+  /** Only members may submit commands. A former member's command may have been applied and then forgotten. */
   #isListed(command: T['command']): boolean {
     const { nodes, leavers } = this.#environment;
     const origin = this.#machine.origin(command);
     return nodes.includes(origin) || leavers.includes(origin);
   }
 
-  /** The accept under way answers the read, unless its vote is below `highest`: then the next one does. */
+  /** Attaches a read to the accept in flight, or to the next one if the vote in flight is below `highest`. */
   #piggyback({ reader, round, highest }: PiggybackedRead) {
     const accepting = this.#accepting();
     const isAnswered = accepting !== null && compareVotes(accepting.vote, highest) >= 0;
@@ -163,14 +163,14 @@ export class Proposer<T extends TypeConfig> {
     return this.#advance();
   }
 
-  /** Goes on after a pause, or after a time without a majority. Another node may lead the register by now. */
+  /** Resumes after a backoff or a loss of quorum. Another node may have become the leader in the meantime. */
   #resume(): Effect<T>[] {
     const isIdle = this.#phase.name === 'idle' || this.#phase.name === 'pausing';
     const leader = isIdle && !this.#waiting.isEmpty ? this.#liveLeader() : null;
     return leader === null ? this.#advance() : this.#handOver(leader);
   }
 
-  /** Starts the next phase or the next accept, if something waits for it. */
+  /** Starts phase 1 or the next accept if any work is queued. */
   #advance(): Effect<T>[] {
     const phase = this.#phase;
     if (phase.name === 'leading' && phase.accepting === null) {
@@ -182,7 +182,7 @@ export class Proposer<T extends TypeConfig> {
     return majorityAlive(this.#environment) ? this.#prepare() : [];
   }
 
-  /** Phase 1: takes a round above every ballot seen. */
+  /** Phase 1: picks a round above every ballot seen so far. */
   #prepare() {
     const { self, epoch } = this.#environment;
     const ballot = { round: nextRound(this.#known.highest, epoch), node: self };
@@ -205,16 +205,17 @@ export class Proposer<T extends TypeConfig> {
     return this.#lead(ballot, phase.promises);
   }
 
-  /** Phase 1 is won: the highest vote among the promises of a majority is the base. */
+  /** Phase 1 succeeded. The highest vote among the majority's promises becomes the base for new proposals. */
   #lead(ballot: Ballot, promises: ReadonlyMap<NodeId, Promised<T>>) {
     const promised = [...promises.keys()];
     const base = highestVote([...promises.values()].map(({ vote }) => vote));
     const chosen = highestVote([...promises.values()].map((one) => one.chosen));
     // Invariant: the base is at or above every vote chosen in a lower ballot (Paxos Made Simple, P2c). If
-    // not, an acceptor has lost a promise. A vote chosen in a higher ballot only shows that this one is over.
+    // not, an acceptor has lost a promise. A vote chosen in a higher ballot only means this one was
+    // preempted.
     if (compareVotes(chosen, base) > 0 && compareBallots(chosen?.ballot ?? null, ballot) < 0) {
       throw new Error(
-        `ballot ${ballot.round}.${ballot.node} starts below a chosen vote: a node runs on old or lost data`,
+        `ballot ${ballot.round}.${ballot.node} starts below a chosen vote: a node has stale or missing data`,
       );
     }
     const latestIsChosen = base === null || compareVotes(chosen, base) === 0;
@@ -223,7 +224,7 @@ export class Proposer<T extends TypeConfig> {
     return this.#advance();
   }
 
-  /** Phase 2: proposes the latest state with every waiting command applied. */
+  /** Phase 2: proposes the latest state with all queued commands applied. */
   #accept(phase: Phase<T> & { name: 'leading' }) {
     const { ballot, latest } = phase;
     const { nodes, quorum, now, time, isSynchronized, hedge, isTraced, gone } = this.#environment;
@@ -238,7 +239,7 @@ export class Proposer<T extends TypeConfig> {
     phase.latest = vote;
     phase.latestIsChosen = false;
     // The accept goes to a quorum first ("thrifty" in Moraru, Andersen and Kaminsky, There Is More Consensus
-    // in Egalitarian Parliaments, 2013). If an answer is late, it goes to all nodes ("hedged" in Dean and
+    // in Egalitarian Parliaments, 2013). If a reply is late, it goes to all nodes ("hedged" in Dean and
     // Barroso, The Tail at Scale, 2013).
     const resendAt = quorum.length < nodes.length ? now + hedge : this.#resendTime();
     phase.accepting = { vote, asked: quorum, accepted: [], reads: this.#waiting.takeReads(), resendAt };
@@ -274,12 +275,13 @@ export class Proposer<T extends TypeConfig> {
   #nacked(ballot: Ballot, promised: Ballot): Effect<T>[] {
     const phase = this.#phase;
     if (phase.name !== 'preparing' && phase.name !== 'leading') return [];
-    // A doubled message causes a nack that names this very ballot. A late one names an earlier ballot.
+    // Ignore stale nacks: a duplicated message causes one that names this ballot, a delayed one an earlier
+    // ballot.
     if (compareBallots(ballot, phase.ballot) !== 0 || compareBallots(promised, ballot) <= 0) return [];
     return this.#end();
   }
 
-  /** Gives up this ballot for good. Waiting commands go to the new leader if it is alive. */
+  /** Abandons this ballot. Queued work is forwarded to the new leader if it is alive. */
   #end(): Effect<T>[] {
     const accepting = this.#accepting();
     if (accepting !== null) this.#waiting.piggybackAgain(accepting.reads);
@@ -302,7 +304,9 @@ export class Proposer<T extends TypeConfig> {
     return this.#waiting.handOver(leader);
   }
 
-  /** Repeats unanswered messages when their time is up, or `evenIfEarly` when a link has changed. */
+  /**
+   * Resends unacknowledged messages after a timeout, or right away (`evenIfEarly`) when a link has changed.
+   */
   #resend(evenIfEarly: boolean): Effect<T>[] {
     const phase = this.#phase;
     const { self, nodes, now } = this.#environment;
@@ -331,7 +335,7 @@ export class Proposer<T extends TypeConfig> {
     return this.#environment.now + this.#environment.adaptiveTimeout;
   }
 
-  /** The highest known ballot, if it belongs to another node that is not suspected. */
+  /** The highest known ballot, if it belongs to another node that appears to be alive. */
   #liveLeader(): Ballot | null {
     const { self, alive } = this.#environment;
     const leader = this.#known.highest;
@@ -343,10 +347,10 @@ export class Proposer<T extends TypeConfig> {
   }
 }
 
-/** The queue of a proposer: commands that no chosen state counts yet, and reads for the next accept. */
+/** A proposer's queue: commands not yet included in a chosen state, and reads waiting for the next accept. */
 class ProposalQueue<T extends TypeConfig> {
   readonly #machine: Machine<T>;
-  /** One per lane. A command stays until a chosen state counts it, even if an accept fails. */
+  /** One per lane. A command stays queued until a chosen state includes it, even if an accept fails. */
   #commands: T['command'][] = [];
   /** One per reader. */
   #reads: readonly PiggybackedRead[] = [];
@@ -370,13 +374,12 @@ class ProposalQueue<T extends TypeConfig> {
   /** Adds `command`. Only the latest command of each lane is kept. */
   submit(command: T['command']): void {
     const at = this.#commands.findIndex((other) => this.#machine.isSameLane(command, other));
-    // Not `[-1]`: V8 would look that up as a name.
+    // Avoid `[-1]`, which V8 treats as a slow named-property lookup.
     const other = at < 0 ? undefined : this.#commands[at];
     if (other === undefined) this.#commands.push(command);
     else if (this.#machine.isLater(command, other)) this.#commands[at] = command;
   }
 
-  /** Removes the commands that are not `kept`. */
   keep(isKept: (command: T['command']) => boolean): void {
     this.#commands = this.#commands.filter(isKept);
   }
@@ -385,12 +388,12 @@ class ProposalQueue<T extends TypeConfig> {
     this.#reads = withRead(this.#reads, read);
   }
 
-  /** Takes back the reads of a failed accept. A later read of the same reader replaces an earlier one. */
+  /** Requeues the reads of a failed accept. A newer read from the same reader takes precedence. */
   piggybackAgain(reads: readonly PiggybackedRead[]): void {
     this.#reads = this.#reads.reduce(withRead, reads);
   }
 
-  /** Removes the waiting reads and returns them, for an accept that will answer them. */
+  /** Removes and returns the queued reads, for the accept that will answer them. */
   takeReads(): readonly PiggybackedRead[] {
     const reads = this.#reads;
     this.#reads = [];
@@ -398,9 +401,10 @@ class ProposalQueue<T extends TypeConfig> {
   }
 
   /**
-   * Applies all commands to `base`. Those that it has no room for are removed, and their origins are results: the
-   * commands would be applied in vain again and again. Without a synchronized clock, those that need it are dropped
-   * like lost messages. Their origins send them again, and take over if this node still doesn't answer.
+   * Applies all queued commands to `base`. A command that the state has no capacity for is removed and its
+   * origin is notified, since it would otherwise be retried forever. If the clock is not synchronized,
+   * commands that need it are dropped like lost messages. Their origins resend them, and take over if this
+   * node still doesn't reply.
    */
   applied(base: T['state'], slot: number, time: number, isSynchronized: boolean) {
     const { apply, needsTime, counts, outcome, origin } = this.#machine;
@@ -418,7 +422,7 @@ class ProposalQueue<T extends TypeConfig> {
     return { state, declined };
   }
 
-  /** Removes the commands that `chosen` counts, and returns the results for their origins. */
+  /** Removes the commands that `chosen` includes and returns the replies to their origins. */
   counted(chosen: VoteOf<T>) {
     const results = [];
     const remaining = [];
@@ -434,8 +438,8 @@ class ProposalQueue<T extends TypeConfig> {
   }
 
   /**
-   * Answers commands that were counted before. Their origins may have missed the chosen vote too, and need it
-   * to settle pending increments.
+   * Replies to commands that were already applied. Their origins may also have missed the chosen vote, which
+   * they need in order to settle pending increments.
    */
   countedAgain(base: VoteOf<T>, chosen: VoteOf<T> | null): Effect<T>[] {
     const counted = this.counted(base);
@@ -443,7 +447,7 @@ class ProposalQueue<T extends TypeConfig> {
     return [...counted, ...counted.map(({ to }) => send(to, { type: 'learn', chosen }))];
   }
 
-  /** Sends all commands and reads to another leader, and removes them here. */
+  /** Forwards all queued commands and reads to another leader, emptying the queue. */
   handOver(leader: Ballot): Effect<T>[] {
     const commands = this.#commands.map((command) => send(leader.node, { type: 'submit', leader, command }));
     const reads = this.takeReads().map((read) =>
@@ -454,7 +458,7 @@ class ProposalQueue<T extends TypeConfig> {
   }
 }
 
-/** Adds `read`, which replaces an earlier one of the same reader. */
+/** Adds `read`, replacing any earlier read from the same reader. */
 function withRead(reads: readonly PiggybackedRead[], read: PiggybackedRead): readonly PiggybackedRead[] {
   return [...reads.filter(({ reader }) => reader !== read.reader), read];
 }

@@ -11,24 +11,27 @@ import {
 } from './environment.ts';
 import type { ReadAnswer, RoundId, TypeConfig, VoteOf } from './message.ts';
 
-/** The result of a read: a chosen vote, or null if nothing was chosen yet. */
+/** The result of a read. `vote` is a chosen vote, or null if nothing has been chosen yet. */
 export type ReadReply<T extends TypeConfig> =
   | ({ readonly type: 'read'; readonly vote: VoteOf<T> | null } & ClockReading & Participation)
   | ({ readonly type: 'no majority' } & Participation);
 
-/** The clock when a round began. Expiry must be judged at that time, because by its end the vote may be outdated. */
+/**
+ * The clock at the start of a round. Expiry is evaluated at that time, since the vote may be stale by the
+ * end.
+ */
 type ClockReading = Pick<Environment, 'time' | 'isSynchronized'>;
 
 interface Participation {
-  /** The nodes that did not answer. */
+  /** The nodes that did not reply. */
   readonly unheard: readonly NodeId[];
-  /** The first identifier of the read's round; null if the read joined none. */
+  /** The original ID of the read's round, or null if the read never joined one. */
   readonly began: RoundId | null;
 }
 
 export type ReaderInput<T extends TypeConfig> =
   | { readonly type: 'read'; readonly request: number; readonly all: boolean; readonly deadline: number }
-  /** The turn ends. Its reads share a round. */
+  /** End of turn. All reads that arrived during the turn share one round. */
   | { readonly type: 'turn' }
   | {
       readonly type: 'readReply';
@@ -49,19 +52,21 @@ interface Request {
 
 interface Round<T extends TypeConfig> extends ClockReading {
   id: RoundId;
-  /** Its first identifier. Each repetition gets a new one. */
+  /** The original ID. Each retry replaces `id`. */
   readonly began: RoundId;
-  /** Whether every node has to answer. */
+  /** Whether the round needs a reply from every node. */
   readonly all: boolean;
   readonly drained: readonly NodeId[];
   requests: Request[];
   readonly answers: Map<NodeId, ReadAnswer<T>>;
-  /** When `settling`, the answers are in, and the reader waits for a chosen vote at or above `highest`. */
+  /**
+   * `settling` means the replies are in and the reader is waiting for a chosen vote at or above `highest`.
+   */
   stage: 'asking' | 'settling';
   highest: VoteOf<T> | null;
   /**
-   * The first answer of each node. The result has to include all increments that the node had answered with
-   * 202. They are in its chosen vote, or pending up to its watermark.
+   * Each node's first reply. The result must include every increment that the node had acknowledged with 202
+   * by then. Those are either in its chosen vote or pending at or below its watermark.
    */
   readonly floor: Map<NodeId, Pick<ReadAnswer<T>, 'chosen' | 'watermark'>>;
   tries: number;
@@ -70,13 +75,13 @@ interface Round<T extends TypeConfig> extends ClockReading {
 
 export type Verdict<V extends VoteId> =
   | { readonly type: 'chosen'; readonly vote: V | null }
-  /** The highest vote may not be chosen: a write is under way, or its proposer has stopped. */
+  /** The highest vote might not be chosen: a write is in flight, or its proposer has failed. */
   | { readonly type: 'open'; readonly vote: V };
 
 /**
- * Decides whether the highest vote among the answers of a majority is chosen. Both comparisons must be
- * equalities: a vote that is merely higher proves nothing. Nodes also hold votes of earlier epochs because they
- * carried them over. So a majority that holds such a vote does not prove that it was chosen.
+ * Decides whether the highest vote among a majority's replies is chosen. Both comparisons must be equalities,
+ * because a vote that is merely higher proves nothing. A majority holding a vote from an earlier epoch proves
+ * nothing either, since the nodes may have acquired it by transfer.
  */
 export function judge<V extends VoteId>(
   answers: Iterable<{ readonly vote: V | null; readonly chosen: VoteId | null }>,
@@ -94,13 +99,16 @@ export function judge<V extends VoteId>(
   return known || held ? { type: 'chosen', vote: highest } : { type: 'open', vote: highest };
 }
 
-/** Reads by asking all nodes. It writes nothing and disturbs no ballot (protocol.md, "consistent_value"). */
+/**
+ * Serves linearizable reads by querying all nodes, normally without a write or a new ballot
+ * (docs/protocol.md).
+ */
 export class Reader<T extends TypeConfig> {
   readonly #machine: Machine<T>;
   readonly #environment: Environment;
   readonly #known: Known<T>;
   readonly #rounds = new Map<number, Round<T>>();
-  /** Reads for the next round that needs a majority, and for the next one that needs all nodes. */
+  /** Reads queued for the next majority round, and for the next round that needs all nodes. */
   #nextMajority: Request[] = [];
   #nextAll: Request[] = [];
 
@@ -127,7 +135,7 @@ export class Reader<T extends TypeConfig> {
   }
 
   step(input: ReaderInput<T>): Effect<T, ReadReply<T>>[] {
-    // Every turn and every chosen vote gets here, and usually no read is waiting.
+    // Fast path: this runs on every turn and for every chosen vote, usually with no read pending.
     if (!this.busy && input.type !== 'read') return [];
     switch (input.type) {
       case 'read':
@@ -158,7 +166,7 @@ export class Reader<T extends TypeConfig> {
     }
   }
 
-  /** Asks anew, under a new identifier: late answers to the old one do not count. */
+  /** Restarts the round under a new ID, so that late replies to the old one are ignored. */
   #restart(round: Round<T>): void {
     this.#rounds.delete(round.id.sequence);
     round.id = { ...round.id, sequence: this.#environment.nextSequence() };
@@ -168,7 +176,10 @@ export class Reader<T extends TypeConfig> {
     round.wakeAt = this.#environment.now + this.#environment.adaptiveTimeout;
   }
 
-  /** Starts a round, unless one of its kind is asking. A read must not join a round that has been sent. */
+  /**
+   * Starts a round unless one of the same kind is collecting replies. Joining that one could return stale
+   * data.
+   */
   #begin(waiting: Request[], all: boolean) {
     if (waiting.length === 0) return [];
     for (const round of this.#rounds.values()) if (round.all === all && round.stage === 'asking') return [];
@@ -207,13 +218,13 @@ export class Reader<T extends TypeConfig> {
   #answered(from: NodeId, id: RoundId, answer: ReadAnswer<T>) {
     const round = this.#find(id);
     if (round === null || round.stage !== 'asking' || round.answers.has(from)) return [];
-    // Leavers have pending increments, but no vote.
+    // Departing nodes may have pending increments, but they don't vote.
     if (this.#environment.nodes.includes(from)) round.answers.set(from, answer);
     if (!round.floor.has(from)) round.floor.set(from, answer);
     return this.#evaluate(round);
   }
 
-  /** A majority is enough, but until `wakeAt` the round also waits for the other live nodes. */
+  /** A majority is sufficient, but until `wakeAt` the round also waits for the other connected nodes. */
   #evaluate(round: Round<T>): Effect<T, ReadReply<T>>[] {
     if (round.stage !== 'asking') return [];
     const { nodes, now, epoch } = this.#environment;
@@ -235,14 +246,16 @@ export class Reader<T extends TypeConfig> {
   }
 
   /**
-   * Whether `chosen`, learned after the answers, can be the result. Every vote chosen before the round is at
-   * or below `highest`, and each chosen state includes the chosen states below it.
+   * Whether `chosen`, learned after the replies arrived, is a valid result. Every vote chosen before the
+   * round is at or below `highest`, and each chosen state includes all lower chosen states.
    */
   #isSettledBy(round: Round<T>, chosen: VoteOf<T>): boolean {
     return round.stage === 'settling' && compareVotes(chosen, round.highest) >= 0;
   }
 
-  /** Asks the leader to answer with its next accept. If that has failed, phase 1 here replaces it. */
+  /**
+   * Asks the leader to answer the read with its next accept. On a retry, this node takes over with phase 1.
+   */
   #piggyback(round: Round<T>, { ballot, slot }: VoteId): Effect<T, ReadReply<T>>[] {
     const { self } = this.#environment;
     const leader = round.tries === 0 ? null : this.#known.highest;
@@ -253,7 +266,9 @@ export class Reader<T extends TypeConfig> {
     return [send(self, { type: 'piggybackedRead', leader, reader: self, round: round.id, highest })];
   }
 
-  /** Answers with the chosen `vote`, once it includes all increments that `floor` demands. */
+  /**
+   * Completes the reads with the chosen `vote`, provided it includes all increments that `floor` requires.
+   */
   #settle(round: Round<T>, vote: VoteOf<T> | null): Effect<T, ReadReply<T>>[] {
     const state = vote?.state ?? this.#machine.zero;
     const missing: Effect<T>[] = [];

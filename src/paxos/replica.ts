@@ -8,10 +8,10 @@ import { Proposer, type ProposerInput } from './proposer.ts';
 import { Reader, type ReaderInput, type ReadReply } from './reader.ts';
 import { type Query, Transfer } from './transfer.ts';
 
-/** Messages for the origin at this node. The replica does not handle them. */
+/** Messages addressed to this node's batchers rather than to the replica. */
 export type OriginMessage = 'counted' | 'flushPending';
 
-/** The roles of one register at one node. Pure: it returns effects and carries out none. */
+/** The Paxos roles of one register on one node. Pure: it returns effects and never executes them. */
 export class Replica<T extends TypeConfig> {
   readonly #environment: Environment;
   readonly #watermark: () => T['watermark'] | null;
@@ -24,8 +24,8 @@ export class Replica<T extends TypeConfig> {
   readonly #known: Known<T>;
 
   /**
-   * `durable` returns what a crash would leave of `register`. `isBehindCursor` says whether this node has carried over
-   * all registers up to this one.
+   * `durable` returns the register as it would be recovered after a crash. `isBehindCursor` returns whether
+   * this epoch's bulk state transfer has already passed this register.
    */
   constructor(
     machine: Machine<T>,
@@ -47,7 +47,7 @@ export class Replica<T extends TypeConfig> {
     this.#transfer = new Transfer(environment, this.#acceptor, durable, isBehindCursor);
   }
 
-  /** The part of this replica that has to be durable. */
+  /** The state that must be persisted. */
   get register(): Register<T> {
     return { promise: this.#acceptor.promise, vote: this.#acceptor.vote, chosen: this.#learner.chosen };
   }
@@ -56,7 +56,7 @@ export class Replica<T extends TypeConfig> {
     return this.#learner.chosen;
   }
 
-  /** The highest known ballot. Its node is the leader. */
+  /** The highest known ballot. Its owner is presumed to be the leader. */
   get highest(): Ballot | null {
     return this.#known.highest;
   }
@@ -65,7 +65,7 @@ export class Replica<T extends TypeConfig> {
     return this.#proposer.busy;
   }
 
-  /** Whether some node has not been told the latest vote that was chosen here. */
+  /** Whether any node has yet to be sent the latest vote chosen here. */
   get isNotifying(): boolean {
     return this.#proposer.isNotifying;
   }
@@ -78,12 +78,12 @@ export class Replica<T extends TypeConfig> {
     return this.#transfer.alarm !== null;
   }
 
-  /** Whether this node holds every vote that was chosen in earlier epochs, or a higher one. */
+  /** Whether this node holds a vote at least as high as any vote chosen in an earlier epoch. */
   get isTransferred(): boolean {
     return this.#transfer.isDone;
   }
 
-  /** The tick at which `tick` has something to do; null if it has nothing. */
+  /** The tick at which `tick` next has work, or null. */
   get alarm(): number | null {
     return earlier(this.#transfer.alarm, earlier(this.#proposer.alarm, this.#reader.alarm));
   }
@@ -97,7 +97,7 @@ export class Replica<T extends TypeConfig> {
     return [...transfer, ...this.#proposer.step({ type: 'tick' }), ...this.#reader.step({ type: 'tick' })];
   }
 
-  /** Another epoch has begun. Ballots and read rounds of the last one are over. */
+  /** Starts a new epoch, abandoning the previous epoch's ballots and read rounds. */
   enterEpoch(): Effect<T, ReadReply<T>>[] {
     this.#transfer.reset();
     return [...this.#proposer.step({ type: 'epoch' }), ...this.#reader.step({ type: 'epoch' })];
@@ -112,8 +112,8 @@ export class Replica<T extends TypeConfig> {
   }
 
   /**
-   * Questions of another epoch get no answer: its voters are others. All other messages either name the query
-   * that they answer, or report a chosen vote, which is true in every epoch.
+   * Requests from another epoch are ignored, because that epoch has different voters. Every other message
+   * either identifies the request it replies to or reports a chosen vote, which is valid in any epoch.
    */
   receive(from: NodeId, message: Exclude<Message<T>, { type: OriginMessage }>): Effect<T, ReadReply<T>>[] {
     const { epoch } = this.#environment;
@@ -168,7 +168,7 @@ export class Replica<T extends TypeConfig> {
     }
   }
 
-  /** The effects of a query that has to wait until the register is carried over; null if it need not. */
+  /** Defers a query until the register is transferred. Returns null if the query can be answered now. */
   #waits(from: NodeId, query: Query<T>): Effect<T, ReadReply<T>>[] | null {
     if (!this.#environment.isVoter || this.#transfer.canAnswer(query)) return null;
     return [...this.#transfer.wait(from, query), ...this.#finishTransfer()];
@@ -226,14 +226,14 @@ export class Replica<T extends TypeConfig> {
       : [persist('register', 'later'), ...this.#reader.step({ type: 'learned', chosen })];
   }
 
-  /** Answers with the durable register: a reader must not count a vote that a crash can take back. */
+  /** Replies from the durable register, because a reader must not count a vote that a crash could lose. */
   #answer(to: NodeId, round: RoundId): Effect<T>[] {
     const { promise: promised, vote } = this.#durable();
     const watermark = this.#watermark();
     return [send(to, { type: 'readReply', round, promised, vote, chosen: this.chosen, watermark })];
   }
 
-  /** Answers the read if this node knows a chosen vote that is high enough. Otherwise the leader has to. */
+  /** Answers the read if this node knows a high enough chosen vote. Otherwise routes it to the leader. */
   #piggyback(sender: Ballot | null, { reader, round, highest }: PiggybackedRead): Effect<T>[] {
     const { chosen } = this;
     return chosen !== null && compareVotes(chosen, highest) >= 0
@@ -242,9 +242,9 @@ export class Replica<T extends TypeConfig> {
   }
 
   /**
-   * Passes work on to the leader. This node's proposer takes it if it has a ballot itself, or if no other
-   * leader is alive. If the sender knew of this leader and still sent the work here, phase 1 replaces the
-   * leader.
+   * Forwards work to the leader. The local proposer handles it instead if it has a ballot or if no other
+   * leader is alive. If the sender already knew of this leader and still sent the work here, this node takes
+   * over by running phase 1.
    */
   #route(
     sender: Ballot | null,
@@ -273,14 +273,16 @@ export class Replica<T extends TypeConfig> {
       : [send(leader.node, { ...work, leader })];
   }
 
-  /** Ballots of later epochs do not count here: the next round of this one has to be above all of this one. */
+  /** Ignores ballots from later epochs, which would hide the highest round of the current epoch. */
   #see(ballot: Ballot | null): void {
     if (ballot !== null && epochOf(ballot) > this.#environment.epoch) return;
     if (compareBallots(ballot, this.#known.highest) > 0) this.#known.highest = ballot;
   }
 }
 
-/** A class, because V8 gives each object literal with a getter a shape of its own, which is slow to read. */
+/**
+ * A class because V8 gives each object literal with a getter its own hidden class, which makes reads slow.
+ */
 class LocalKnowledge<T extends TypeConfig> implements Known<T> {
   highest: Ballot | null;
   readonly #learner: Learner<T['state']>;

@@ -4,32 +4,34 @@ import { type Effect, persist, send } from './effects.ts';
 import { type Environment, isMajority } from './environment.ts';
 import type { Message, Register, TypeConfig, VoteOf } from './message.ts';
 
-/** A message that a voter answers only once it has carried the register over. */
+/** A request that a voter may answer only after it has transferred the register to the current epoch. */
 export type Query<T extends TypeConfig> = Message<T> & { readonly type: 'prepare' | 'read' };
 
-/** A node's answer to a node that carries the register over. */
+/** What a node reports to a peer that is transferring the register. */
 export interface PriorVote<T extends TypeConfig> {
   readonly vote: VoteOf<T> | null;
-  /** The node is a voter of this epoch, and has carried the register over itself. */
+  /** Whether the sender is a voter in this epoch and has already completed its own transfer. */
   readonly isTransferred: boolean;
 }
 
 /**
- * Carries a register over into a new epoch (docs/protocol.md, "Carrying over"). From then on this node holds a
- * vote at least as high as all that was chosen in earlier epochs. It asks the voters of the epoch before and
- * those of this one. A majority of the former is enough, and so is one of the latter that is done.
+ * Transfers a register to a new epoch (see docs/protocol.md). Afterward, this node holds a vote at least as
+ * high as any vote chosen in an earlier epoch.
+ *
+ * It queries the voters of both the previous and the current epoch. It needs replies from a majority of the
+ * previous voters, or from one current voter that has completed its transfer.
  */
 export class Transfer<T extends TypeConfig> {
   readonly #environment: Environment;
   readonly #acceptor: Acceptor<T['state']>;
   readonly #durable: () => Register<T>;
   readonly #isBehindCursor: () => boolean;
-  /** The latest query of each node and type. */
+  /** Deferred queries: the latest of each type from each node. */
   #queries: readonly (readonly [NodeId, Query<T>])[] = [];
   #replies: Map<NodeId, PriorVote<T>> | null = null;
   #resendAt = 0;
 
-  /** `isBehindCursor`: whether this node has gone through all registers up to this one in this epoch. */
+  /** `isBehindCursor` returns whether this epoch's bulk state transfer has already passed this register. */
   constructor(
     environment: Environment,
     acceptor: Acceptor<T['state']>,
@@ -54,12 +56,12 @@ export class Transfer<T extends TypeConfig> {
     return { vote: this.#acceptor.vote, isTransferred: this.#environment.isVoter && this.isDone };
   }
 
-  /** Whether this node can answer `query` now. A read is answered from the durable register. */
+  /** Reads are answered from the durable register, so they also wait for the transfer to be flushed. */
   canAnswer(query: Query<T>): boolean {
     return query.type === 'read' ? this.#isInCurrentEpoch(this.#durable().promise) : this.isDone;
   }
 
-  /** Keeps `query` until it can be answered. */
+  /** Defers `query` until it can be answered. */
   wait(from: NodeId, query: Query<T>): Effect<T>[] {
     const at = this.#queries.findIndex(([node, { type }]) => node === from && type === query.type);
     this.#queries = this.#queries.toSpliced(at < 0 ? Infinity : at, 1, [from, query]);
@@ -74,12 +76,11 @@ export class Transfer<T extends TypeConfig> {
     return this.#ask();
   }
 
-  /** Notes the answer of `from`. */
   receive(from: NodeId, priorVote: PriorVote<T>): void {
     this.#replies?.set(from, priorVote);
   }
 
-  /** Takes the highest vote heard, if that is enough. */
+  /** Once enough nodes have replied, adopts the highest vote among the replies. */
   tryComplete(): Effect<T>[] {
     const replies = this.#replies;
     const { before, epoch } = this.#environment;
@@ -101,7 +102,7 @@ export class Transfer<T extends TypeConfig> {
     return [persist('register', 'now'), this.#wake];
   }
 
-  /** Removes and returns the queries that can be answered now. */
+  /** Removes and returns the deferred queries that can now be answered. */
   takeReady(): (readonly [NodeId, Query<T>])[] {
     const ready = this.#queries.filter(([, query]) => this.canAnswer(query));
     this.#queries = this.#queries.filter((one) => !ready.includes(one));
@@ -110,17 +111,17 @@ export class Transfer<T extends TypeConfig> {
 
   tick(): Effect<T>[] {
     if (this.#replies === null || this.#environment.now < this.#resendAt) return [];
-    // The node may have gone through all registers meanwhile. The others may have ended since.
+    // The bulk state transfer may have passed this register by now, and the previous voters may be gone.
     return this.isDone ? [this.#wake] : this.#ask();
   }
 
-  /** The epoch ends, and with it all queries. */
+  /** Discards the deferred queries and the replies when the epoch ends. */
   reset(): void {
     this.#queries = [];
     this.#replies = null;
   }
 
-  /** Comes back to this node when the register is durable. */
+  /** A message to this node, delivered once the register is durable, that resumes the deferred queries. */
   get #wake(): Effect<T> {
     const { self, epoch } = this.#environment;
     return send(self, { type: 'transferReply', epoch, chosen: null, ...this.priorVote });
@@ -134,7 +135,7 @@ export class Transfer<T extends TypeConfig> {
   #ask(): Effect<T>[] {
     const { self, before, nodes, epoch, now, adaptiveTimeout } = this.#environment;
     this.#resendAt = now + adaptiveTimeout;
-    // Also asks the nodes that have answered: they may have carried the register over since.
+    // Include nodes that have already replied: they may have completed their transfer since.
     const others = new Set([...before, ...nodes].filter((node) => node !== self));
     return [...others].map((node) => send(node, { type: 'transfer', epoch }));
   }

@@ -1,14 +1,14 @@
-/** A proposer of notes by itself. Its inputs are written as text, and its effects come back as lines. */
+/** Drives a proposer in isolation. Inputs are written as text, and effects are returned as lines. */
 import { highestBallot, type Vote } from '../../src/paxos/ballot.ts';
 import type { Known } from '../../src/paxos/environment.ts';
 import { Proposer, type ProposerInput } from '../../src/paxos/proposer.ts';
 import { ballot, lines, type Note, type Notes, note, notes, vote, type World, worldOf } from './notes.ts';
 
-export class Proposing {
+export class ProposerHarness {
   readonly world: World;
   readonly known: Known<Notes> & { chosen: Vote<readonly Note[]> | null } = { highest: null, chosen: null };
   readonly proposer: Proposer<Notes>;
-  /** Nodes that were found late with their votes. */
+  /** The nodes that the proposer reported as late. */
   readonly late: string[] = [];
 
   constructor(...[self = 'a', ...others]: string[]) {
@@ -16,7 +16,7 @@ export class Proposing {
     this.proposer = new Proposer(notes, this.world, this.known);
   }
 
-  /** Notes a ballot, as the replica does with every ballot that it meets. */
+  /** Records a ballot, as the replica does for every ballot it sees. */
   see(name: string): void {
     this.known.highest = highestBallot(this.known.highest, ballot(name));
   }
@@ -25,7 +25,7 @@ export class Proposing {
     return this.#step({ type: 'command', command: note(text) });
   }
 
-  /** `highest`: the highest vote that the read has heard of. */
+  /** `highest` is the highest vote that the read saw. */
   piggyback(reader: string, sequence: number, highest = '9.z/9'): string[] {
     const { ballot, slot } = vote(highest);
     return this.#step({
@@ -62,12 +62,12 @@ export class Proposing {
   }
 
   /** A proposer that leads in ballot 1.a. If `text` is given, all nodes have accepted that first note. */
-  static leading(text: string | null, ...nodes: string[]): Proposing {
-    const proposing = new Proposing('a', ...nodes);
-    proposing.submit(text ?? 'b1');
-    for (const node of ['a', ...nodes]) proposing.promise(node, '1.a');
-    if (text !== null) for (const node of ['a', ...nodes]) proposing.accepted(node, '1.a/1');
-    return proposing;
+  static leading(text: string | null, ...nodes: string[]): ProposerHarness {
+    const harness = new ProposerHarness('a', ...nodes);
+    harness.submit(text ?? 'b1');
+    for (const node of ['a', ...nodes]) harness.promise(node, '1.a');
+    if (text !== null) for (const node of ['a', ...nodes]) harness.accepted(node, '1.a/1');
+    return harness;
   }
 
   #step(input: ProposerInput<Notes>): string[] {

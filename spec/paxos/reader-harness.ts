@@ -1,17 +1,17 @@
-/** A reader of notes by itself. Its inputs are written as text, and its effects come back as lines. */
+/** Drives a reader in isolation. Inputs are written as text, and effects are returned as lines. */
 import type { ReadAnswer, RoundId } from '../../src/paxos/message.ts';
 import { Reader, type ReaderInput } from '../../src/paxos/reader.ts';
 import { ballot, lines, type Notes, notes, vote, type World, worldOf } from './notes.ts';
 
-/** An answer of a node, as text. A missing field is null. */
-export interface Told {
+/** A node's reply, as text. Omitted fields are null. */
+export interface ReplyText {
   readonly vote?: string;
   readonly chosen?: string;
   readonly promised?: string;
   readonly watermark?: number;
 }
 
-export function answer({ vote: own, chosen, promised, watermark }: Told): ReadAnswer<Notes> {
+export function answer({ vote: own, chosen, promised, watermark }: ReplyText): ReadAnswer<Notes> {
   return {
     promised: promised === undefined ? null : ballot(promised),
     vote: own === undefined ? null : vote(own),
@@ -20,7 +20,7 @@ export function answer({ vote: own, chosen, promised, watermark }: Told): ReadAn
   };
 }
 
-export class Reading {
+export class ReaderHarness {
   readonly world: World;
   readonly known: { highest: ReturnType<typeof ballot> | null; chosen: ReturnType<typeof vote> | null } = {
     highest: null,
@@ -34,7 +34,7 @@ export class Reading {
     this.reader = new Reader(notes, this.world, this.known);
   }
 
-  /** A read that arrives, and the end of the turn in which it does. */
+  /** Submits a read and ends the turn. */
   read(options: { readonly all?: boolean; readonly deadline?: number } = {}): string[] {
     const { all = false, deadline = 1_000 } = options;
     this.#requests += 1;
@@ -45,13 +45,13 @@ export class Reading {
     return this.step({ type: 'turn' });
   }
 
-  /** `sequence` names the round; the first of a reader is 1. */
-  hear(from: string, told: Told = {}, sequence = 1, incarnation = 1): string[] {
+  /** `sequence` identifies the round, starting at 1. */
+  receive(from: string, reported: ReplyText = {}, sequence = 1, incarnation = 1): string[] {
     return this.step({
       type: 'readReply',
       from,
       round: this.#round(sequence, incarnation),
-      answer: answer(told),
+      answer: answer(reported),
     });
   }
 
@@ -59,7 +59,7 @@ export class Reading {
     return this.step({ type: 'piggybackedReply', round: this.#round(sequence), vote: vote(own) });
   }
 
-  /** A vote becomes known to be chosen here. */
+  /** Simulates this node learning a chosen vote. */
   learned(own: string): string[] {
     this.known.chosen = vote(own);
     return this.step({ type: 'learned', chosen: this.known.chosen });
