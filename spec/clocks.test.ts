@@ -1,7 +1,7 @@
 import test from 'ava';
 import { ClusterClock } from '../src/cluster/clocks.ts';
 import { TICK_MS } from '../src/limits.ts';
-import { Agenda } from './simulation/agenda.ts';
+import { EventQueue } from './simulation/agenda.ts';
 
 const EPOCH = 1_700_000_000_000;
 const HOUR = 3_600_000;
@@ -19,7 +19,7 @@ interface Machine {
 class Clocks {
   readonly machines: Machine[];
   readonly log: string[] = [];
-  readonly #agenda = new Agenda();
+  readonly #agenda = new EventQueue();
 
   constructor(errors: readonly number[], { down = [] as number[], delay = 1 } = {}) {
     this.machines = errors.map((error) => ({ error, missed: 0, delay, clock: null }));

@@ -72,7 +72,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     from: 'incarnation: store.incarnation,',
     to: 'incarnation: 1,',
     seed: 3,
-    caughtBy: 'no node stops',
+    caughtBy: 'no exceptions',
   },
   {
     name: 'batch counted as often as it comes',
@@ -108,7 +108,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     from: 'if (known === null) return null;',
     to: 'return null;',
     seed: 9,
-    caughtBy: 'no node stops',
+    caughtBy: 'no exceptions',
   },
   {
     name: 'how far it has caught up durable before the chosen votes',

@@ -9,7 +9,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     from: 'return epoch === 1 || (promise !== null && epochOf(promise) === epoch) || this.#isBehindCursor();',
     to: 'return true;',
     seed: 6,
-    caughtBy: 'no node stops',
+    caughtBy: 'no exceptions',
   },
   {
     name: 'a counter is carried over from one former voter, not from a majority',
@@ -36,7 +36,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     from: '[...stored.flat(), ...this.#entries.keys()]',
     to: '[...this.#entries.keys()]',
     seed: 16,
-    caughtBy: 'no node stops',
+    caughtBy: 'no exceptions',
   },
   {
     name: 'a new node overlooks the counters in its memory',
@@ -45,7 +45,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     from: '[...stored.flat(), ...this.#entries.keys()]',
     to: 'stored.flat()',
     seed: 2,
-    caughtBy: 'no node stops',
+    caughtBy: 'no exceptions',
   },
   {
     name: 'a page is done when its new counters are durable',
@@ -122,7 +122,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     from: 'if (isVote && !this.#options.isCaughtUp()) return;',
     to: '',
     seed: 1960,
-    caughtBy: 'no node stops',
+    caughtBy: 'no exceptions',
   },
   {
     name: 'a driver proposes its own change though it finds another one',

@@ -91,7 +91,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     this.#see(register.chosen?.ballot ?? null);`,
     to: 'new LocalKnowledge(null, this.#learner);',
     seed: 46,
-    caughtBy: 'one state a vote',
+    caughtBy: 'one state per vote',
   },
   {
     name: 'vote below the promise taken',
@@ -118,7 +118,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     from: 'const base = highestVote(',
     to: 'const base = ((votes) => votes.sort(compareVotes)[0] ?? null)(',
     seed: 1,
-    caughtBy: 'no node stops',
+    caughtBy: 'no exceptions',
   },
   {
     name: 'votes ordered by slot, then ballot',

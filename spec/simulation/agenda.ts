@@ -4,8 +4,10 @@ interface Due {
   readonly run: () => void;
 }
 
-/** Virtual time, in milliseconds. Events that are due at the same time happen in the order in which they were planned. */
-export class Agenda {
+/**
+ * An event queue in virtual time (milliseconds). Simultaneous events run in the order they were scheduled.
+ */
+export class EventQueue {
   #heap: Due[] = [];
   #order = 0;
   #now = 0;
@@ -19,7 +21,7 @@ export class Agenda {
     this.#push({ at: this.#now + delay, order: this.#order++, run });
   }
 
-  /** Lets time pass until `end`. */
+  /** Runs all events up to time `end`. */
   runUntil(end: number): void {
     for (let next = this.#heap[0]; next !== undefined && next.at <= end; next = this.#heap[0]) {
       this.#pop();

@@ -3,11 +3,11 @@ import { drawChangingPlan } from './plan.ts';
 import { run } from './run.ts';
 
 const SEEDS = 300;
-/** So many in one test, so that it shows how far it is. */
-const A_TEST = 50;
+/** Seeds are split across tests to show progress. */
+const SEEDS_PER_TEST = 50;
 
-/** What has to have happened in sum: else the runs are hollow. */
-const HAPPENED = {
+/** Minimum totals across all runs. Below these, the runs would not be exercising much. */
+const EXPECTED_EVENTS = {
   epoch: 500,
   'epoch without a node': 50,
   rivals: 100,
@@ -25,48 +25,43 @@ const HAPPENED = {
 
 const happened = new Map<string, number>();
 
-for (let first = 1; first <= SEEDS; first += A_TEST) {
-  const last = first + A_TEST - 1;
-  test.serial(
-    `seeds ${first} to ${last}: nodes are changed while clients count, and nothing is lost`,
-    (t) => {
-      for (let seed = first; seed <= last; seed += 1) {
-        try {
-          const { tally } = run(drawChangingPlan(seed));
-          for (const [kind, count] of Object.entries(tally))
-            happened.set(kind, (happened.get(kind) ?? 0) + count);
-        } catch (cause) {
-          throw new Error(`seed ${seed} fails; npm run sim -- --changes --seed ${seed}    replays it`, {
-            cause,
-          });
-        }
+for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
+  const last = first + SEEDS_PER_TEST - 1;
+  test.serial(`seeds ${first} to ${last}: no increment is lost during membership changes`, (t) => {
+    for (let seed = first; seed <= last; seed += 1) {
+      try {
+        const { tally } = run(drawChangingPlan(seed));
+        for (const [kind, count] of Object.entries(tally))
+          happened.set(kind, (happened.get(kind) ?? 0) + count);
+      } catch (cause) {
+        throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --changes --seed ${seed}`, {
+          cause,
+        });
       }
-      t.pass();
-    },
-  );
+    }
+    t.pass();
+  });
 }
 
-test.serial('the runs are not hollow: nodes come, leave, lose their disks and are given up', (t) => {
+test.serial('the runs cover nodes joining, leaving, losing their disks and being forgotten', (t) => {
   t.log(Object.fromEntries(happened));
-  for (const [kind, least] of Object.entries(HAPPENED)) t.true((happened.get(kind) ?? 0) >= least, kind);
+  for (const [kind, least] of Object.entries(EXPECTED_EVENTS))
+    t.true((happened.get(kind) ?? 0) >= least, kind);
 });
 
-/** Runs that failed before. */
+/** Regression tests: seeds that once failed. */
 const FOUND = [
+  ['a node requests a page again once its sender has transferred it', { seed: 502_403, areBounded: false }],
   [
-    'a node asks again for a page that its sender has carried over since',
-    { seed: 502_403, areBounded: false },
-  ],
-  [
-    'a chosen vote that is stored with a page is a change that peers hear of',
+    'a chosen vote that is stored with a page is reported to peers as a change',
     { seed: 201_791, areBounded: false },
   ],
-  ['a store that fails while it is given a page does not show 0', { seed: 934, areBounded: false }],
+  ['a node whose store fails while receiving a page does not return 0', { seed: 934, areBounded: false }],
   [
-    'a store that fails before it has the first chosen vote does not show 0',
+    'a node whose store fails before its first chosen vote does not return 0',
     { seed: 2_018_660, areBounded: true },
   ],
-  ['a value that had to be read is durable before it is shown', { seed: 200_003, areBounded: false }],
+  ['a value fetched from peers is durable before it is returned', { seed: 200_003, areBounded: false }],
 ] as const;
 
 for (const [title, { seed, areBounded }] of FOUND) {
@@ -75,26 +70,26 @@ for (const [title, { seed, areBounded }] of FOUND) {
   });
 }
 
-test.serial('an increment with an unknown outcome may be counted while the last reads are made', (t) => {
+test.serial('an increment with an unknown outcome may be applied during the final reads', (t) => {
   t.notThrows(() => run(drawChangingPlan(9_036_902)));
 });
 
-test.serial('an abandoned change may be decided right before the last increments', (t) => {
+test.serial('an abandoned membership change may be decided right before the final increments', (t) => {
   t.notThrows(() => run(drawChangingPlan(9_062_142)));
 });
 
-test.serial('an abandoned change may be decided right before the last reads', (t) => {
+test.serial('an abandoned membership change may be decided right before the final reads', (t) => {
   t.notThrows(() => run(drawChangingPlan(9_348_597)));
 });
 
-test.serial('a voter may crash right after it has heard that a leaver has drained', (t) => {
+test.serial('a voter may crash right after learning that a departing node has drained', (t) => {
   t.notThrows(() => run(drawChangingPlan(9_512_809)));
 });
 
-test.serial('the disk of a new node may fail while it stores a page', (t) => {
+test.serial("a joining node's disk may fail while it stores a page", (t) => {
   t.notThrows(() => run(drawChangingPlan(9_609_751)));
 });
 
-test.serial('a seed replays: the same run, event by event', (t) => {
+test.serial('the same seed produces the same run', (t) => {
   for (const seed of [4, 5]) t.deepEqual(run(drawChangingPlan(seed)), run(drawChangingPlan(seed)));
 });

@@ -31,8 +31,8 @@ const WATCHED: readonly (readonly [string, (sending: Sending) => void])[] = [
 ];
 
 /** Milliseconds after which a client that was not served tries another node. */
-const TRIES_AGAIN_AFTER = 20;
-const INVITES_EVERY = 100;
+const RETRY_DELAY_MS = 20;
+const INVITE_INTERVAL_MS = 100;
 /** More than the counters of a run. */
 const PAGE = 100;
 
@@ -78,7 +78,7 @@ export class Cluster {
         sendClock: (from, to, message) => this.network.carryClock(from.node, to, message),
         ended: (operations) => {
           for (const operation of operations) this.#end(operation, 'lost');
-          if (this.#askedNow.some(({ driver }) => driver === node)) world.history.strike('driver stopped');
+          if (this.#askedNow.some(({ driver }) => driver === node)) world.history.count('driver stopped');
         },
         inEpoch: (first, configuration) => this.#inEpoch(first, configuration),
         remembered: ({ disk }) => must('caught up', () => caughtUp(node, disk, this.#disks())),
@@ -123,7 +123,7 @@ export class Cluster {
     const members = [...hosts].map(({ node, address }) => ({ address, id: node }));
     if (members.length === 0 || host.life === null) return;
     const asked = { driver, epoch: this.epoch, nodes: members.map(({ id }) => id) };
-    if (this.#askedNow.some(({ nodes }) => String(nodes) !== String(asked.nodes))) history.strike('rivals');
+    if (this.#askedNow.some(({ nodes }) => String(nodes) !== String(asked.nodes))) history.count('rivals');
     this.#asked.push(asked);
     host.run(host.life, ({ core }) => {
       const { configuration, stores } = core.members.membership;
@@ -149,8 +149,8 @@ export class Cluster {
     const configuration = history.configuration(this.host(reader).epoch);
     const listed =
       configuration === null ? nodes : this.#nodesOf([...configuration.voters, ...configuration.leavers]);
-    const strangers = [...this.#hosts.keys()].filter((node) => !listed.includes(node));
-    return [...strangers, ...named.flatMap((name) => this.#nodesAt(name))];
+    const nonMembers = [...this.#hosts.keys()].filter((node) => !listed.includes(node));
+    return [...nonMembers, ...named.flatMap((name) => this.#nodesAt(name))];
   }
 
   /** The nodes that a name can mean: an id, or the address of a node that was never met. */
@@ -167,7 +167,7 @@ export class Cluster {
     const spares = this.#world.spares.map((node) => this.host(node));
     const other = this.#replaced.get(host.node) ?? spares.findLast(isFree);
     if (other === undefined) return host;
-    if (!this.#replaced.has(host.node)) this.#world.history.strike('disk replaced');
+    if (!this.#replaced.has(host.node)) this.#world.history.count('disk replaced');
     this.#replaced.set(host.node, other);
     other.address = host.address;
     return this.#storeAt(other);
@@ -179,14 +179,14 @@ export class Cluster {
     if ((disk.membership?.configuration.epoch ?? 0) < configuration.epoch)
       throw new Violation('durable', `${node} is in epoch ${configuration.epoch} before that is durable`);
     if (!history.enter(configuration)) return;
-    history.strike('epoch');
+    history.count('epoch');
     const before = this.#nodesOf(configuration.before).map((one) => this.host(one));
     const isAway = (other: Host) =>
       !other.isAwake || (other.node !== node && !this.network.reaches(node, other.node));
-    if (before.some(isAway)) history.strike('epoch without a node');
-    if (configuration.leavers.some(({ id }) => id === null)) history.strike('removed unmet');
+    if (before.some(isAway)) history.count('epoch without a node');
+    if (configuration.leavers.some(({ id }) => id === null)) history.count('removed unmet');
     for (const gone of configuration.gone.filter((one) => history.isGivenUp(one))) {
-      history.strike('given up');
+      history.count('given up');
       history.release(gone);
     }
   }
@@ -208,7 +208,7 @@ export class Cluster {
         this.host(id).join(news);
       }
     }
-    this.#world.agenda.after(INVITES_EVERY, () => this.#invite());
+    this.#world.agenda.after(INVITE_INTERVAL_MS, () => this.#invite());
   }
 
   get hosts(): Iterable<Host> {
@@ -259,7 +259,7 @@ export class Cluster {
     this.isHealed = true;
     this.#late.clear();
     this.#world.journal?.note('all faults stop');
-    this.#world.climate = { loss: 0, duplication: 0, delay: 2, flush: 2 };
+    this.#world.faultRates = { loss: 0, duplication: 0, delay: 2, flush: 2 };
     this.network.heal();
     for (const host of this.#hosts.values()) host.heal();
   }
@@ -298,7 +298,7 @@ export class Cluster {
     ask: (life: Life, answer: (reply: CoreReply) => void) => void,
   ): void {
     const host = this.host(node);
-    this.#world.history.strike('repeated with a key');
+    this.#world.history.count('repeated with a key');
     this.#repeated.add(operation);
     host.life?.operations.add(operation);
     if (host.life === null) this.#end(operation, 'unknown');
@@ -424,7 +424,7 @@ export class Cluster {
     this.#repeats.delete(operation);
     const isServed = told === 'counted' || told === 'out of bounds';
     if (repeat !== undefined && !isServed) {
-      agenda.after(TRIES_AGAIN_AFTER, repeat);
+      agenda.after(RETRY_DELAY_MS, repeat);
       return;
     }
     // The first request may still be counted.
@@ -438,7 +438,7 @@ export class Cluster {
     const again = this.#retries.get(operation);
     this.#retries.delete(operation);
     if (again !== undefined && (outcome === 'lost' || outcome === 'refused' || outcome === 'unknown'))
-      agenda.after(TRIES_AGAIN_AFTER, () => !this.isHealed && again());
+      agenda.after(RETRY_DELAY_MS, () => !this.isHealed && again());
   }
 
   #disks(): Map<NodeId, MemoryDisk> {
@@ -453,7 +453,7 @@ export class Cluster {
       if (message.type === 'counter') this.#watch(from, message);
       if (!this.network.isUp(from.node, to)) continue;
       this.network.carry(from.node, to, message);
-      if (message.type === 'counter') from.comesTo(`sends ${message.message.type}`);
+      if (message.type === 'counter') from.reach(`sends ${message.message.type}`);
     }
   }
 
@@ -467,7 +467,7 @@ export class Cluster {
       history,
       now: agenda.now,
     };
-    must('one state a vote', () => history.sent(from.node, counter, message));
+    must('one state per vote', () => history.sent(from.node, counter, message));
     for (const [invariant, watch] of WATCHED) must(invariant, () => watch(sending));
   }
 }

@@ -2,47 +2,50 @@ import type { NodeId } from '../../src/paxos/ballot.ts';
 import { isWithin } from '../history/digits.ts';
 import { describe, InvariantViolation, type Operation } from '../history/operation.ts';
 import type { Cluster } from './cluster.ts';
-import { unchanged } from './invariants/changed.ts';
+import { checkChangeCompleted } from './invariants/changed.ts';
 import type { World } from './world.ts';
 
-/** Milliseconds of virtual time that a healed cluster has to answer open requests, to count, and to agree. */
-const SETTLES_IN = 8_000;
-const SERVES_IN = 1_000;
-const READS_IN = 4_000;
-const SHOWS_IN = 1_000;
-/** Milliseconds in which two proposers must end a duel that began before the faults stopped. */
-const CALMS_IN = 3_000;
+/** Virtual milliseconds in which a healed cluster must complete open requests, commit writes and converge. */
+const SETTLE_TIMEOUT_MS = 8_000;
+const WRITE_TIMEOUT_MS = 1_000;
+const READ_TIMEOUT_MS = 4_000;
+const LOCAL_READ_TIMEOUT_MS = 1_000;
+/** Milliseconds in which dueling proposers must settle after the faults stop. */
+const QUIESCE_MS = 3_000;
 /**
- * Milliseconds that a 202 may take to be counted. A leader that has no majority yet may drop a batch. The origin sends
- * it again after twice the longest adaptive timeout, by its own slow clock.
+ * Milliseconds in which a 202 must be committed. A leader without a majority may drop a batch, and the origin
+ * resends it after twice the longest adaptive timeout, measured on a clock that may be slow.
  */
-const COUNTS_IN = 15_000;
-/** Milliseconds until the last change is carried over and the removed nodes have ended, after all the above. */
-const CHANGES_IN = 5_000;
-const LOOKS_EVERY = 50;
+const COMMIT_TIMEOUT_MS = 15_000;
+/** Further milliseconds in which the last state transfer must finish and the removed nodes must exit. */
+const TRANSFER_TIMEOUT_MS = 5_000;
+const POLL_INTERVAL_MS = 50;
 
-/** Lets time pass until `isTrue`, for at most `within`; returns whether it is. */
-function passes({ agenda }: World, within: number, isTrue: () => boolean): boolean {
+/** Advances time until `isTrue` holds or `within` milliseconds have passed. Returns whether it holds. */
+function waitUntil({ agenda }: World, within: number, isTrue: () => boolean): boolean {
   const end = agenda.now + within;
-  while (!isTrue() && agenda.now < end) agenda.runUntil(Math.min(end, agenda.now + LOOKS_EVERY));
+  while (!isTrue() && agenda.now < end) agenda.runUntil(Math.min(end, agenda.now + POLL_INTERVAL_MS));
   return isTrue();
 }
 
-/** Waits until every request is answered, and all links are up that can be. */
+/** Waits until every request has completed and all possible links are up. */
 export function converge(world: World, cluster: Cluster): void {
   const { operations } = world.history;
   const pending = () => operations.find(({ outcome }) => outcome === 'pending');
-  passes(world, SETTLES_IN, () => pending() === undefined && cluster.network.isSettled);
+  waitUntil(world, SETTLE_TIMEOUT_MS, () => pending() === undefined && cluster.network.isSettled);
   const unanswered = pending();
-  if (unanswered !== undefined) throw new InvariantViolation(`${describe(unanswered)}: never answered`);
+  if (unanswered !== undefined) throw new InvariantViolation(`${describe(unanswered)}: never completed`);
   if (!cluster.network.isSettled) throw new InvariantViolation('some links never come up');
-  passes(world, COUNTS_IN, () => uncounted(world) === undefined);
-  world.agenda.runUntil(world.agenda.now + CALMS_IN);
+  waitUntil(world, COMMIT_TIMEOUT_MS, () => uncounted(world) === undefined);
+  world.agenda.runUntil(world.agenda.now + QUIESCE_MS);
   const lost = uncounted(world);
-  if (lost !== undefined) throw new InvariantViolation(`${describe(lost)}, and not counted after heal`);
+  if (lost !== undefined)
+    throw new InvariantViolation(`${describe(lost)}, but not committed after the faults stopped`);
 }
 
-/** An increment that was answered 202 must be counted once a majority can be reached, without any further request. */
+/**
+ * Finds a 202 increment that is not committed yet. Each must commit by itself once a majority is reachable.
+ */
 function uncounted(world: World): Operation | undefined {
   return world.history.recorded.find((one) => one.outcome === 'recorded' && !isCounted(world, one));
 }
@@ -51,20 +54,22 @@ function isCounted({ history }: World, { counter, amount }: Operation): boolean 
   return isWithin(amount, history.chosen.get(counter)?.at(-1)?.state.total ?? 0n);
 }
 
-/** A node that was just added starts a moment later. */
+/** Waits for all members to run, since a node that was just added starts a moment later. */
 function awaitMembers(world: World, cluster: Cluster): void {
   const isRunning = (node: NodeId) => cluster.host(node).life !== null;
-  passes(world, SETTLES_IN, () => cluster.members.every(isRunning) && cluster.network.isSettled);
+  waitUntil(world, SETTLE_TIMEOUT_MS, () => cluster.members.every(isRunning) && cluster.network.isSettled);
 }
 
-/** Every node counts again, in time. An abandoned change of the nodes may be finished just now: then clients try again. */
+/**
+ * Checks that every node accepts writes again. Retries if an abandoned membership change completes meanwhile.
+ */
 export function serveEverywhere(world: World, cluster: Cluster, counters: readonly string[]): void {
   awaitMembers(world, cluster);
   const { operations, latest } = world.history;
   const before = operations.length;
   for (const counter of counters) for (const node of cluster.members) cluster.increment(node, counter, null);
   const isServed = () => operations.slice(before).every(({ outcome }) => outcome === 'counted');
-  if (passes(world, SERVES_IN, isServed)) return;
+  if (waitUntil(world, WRITE_TIMEOUT_MS, isServed)) return;
   if (world.history.latest !== latest) {
     serveEverywhere(world, cluster, counters);
     return;
@@ -73,7 +78,7 @@ export function serveEverywhere(world: World, cluster: Cluster, counters: readon
   if (unserved !== undefined) throw new InvariantViolation(`after heal, ${describe(unserved)}`);
 }
 
-/** Reads at every node. Each counter must have one total, in consistent and in local reads. */
+/** Reads from every node. All linearizable and local reads of a counter must return the same total. */
 export function readEverywhere(
   world: World,
   cluster: Cluster,
@@ -82,18 +87,18 @@ export function readEverywhere(
   awaitMembers(world, cluster);
   const { operations } = world.history;
   const before = operations.length;
-  const told = () => operations.slice(before);
+  const reads = () => operations.slice(before);
   const open = operations.filter((one) => one.outcome === 'unknown' && !isCounted(world, one));
   for (const counter of counters) for (const node of cluster.members) cluster.read(node, counter, false);
-  passes(world, READS_IN, () => told().every(({ outcome }) => outcome !== 'pending'));
-  // Within a second of a healed partition all agree, and the last increment was counted just now.
-  world.agenda.runUntil(world.agenda.now + SHOWS_IN);
+  waitUntil(world, READ_TIMEOUT_MS, () => reads().every(({ outcome }) => outcome !== 'pending'));
+  // The last increment was only just committed, and local reads may lag by up to a second.
+  world.agenda.runUntil(world.agenda.now + LOCAL_READ_TIMEOUT_MS);
   for (const counter of counters) for (const node of cluster.members) cluster.value(node, counter);
-  passes(world, SHOWS_IN, () => told().every(({ outcome }) => outcome !== 'pending'));
-  // An increment with an unknown outcome may be counted at any time, also between two of these reads.
+  waitUntil(world, LOCAL_READ_TIMEOUT_MS, () => reads().every(({ outcome }) => outcome !== 'pending'));
+  // An increment with an unknown outcome may commit at any time, even between two of these reads.
   if (open.some((one) => isCounted(world, one))) return readEverywhere(world, cluster, counters);
   const finals = new Map<string, bigint>();
-  for (const operation of told()) {
+  for (const operation of reads()) {
     const { counter, outcome, value } = operation;
     const total = finals.get(counter) ?? value;
     if (outcome !== 'read' || total !== value)
@@ -104,7 +109,7 @@ export function readEverywhere(
 }
 
 export function finishChanges(world: World, cluster: Cluster): void {
-  passes(world, CHANGES_IN, () => unchanged(cluster) === null);
-  const left = unchanged(cluster);
+  waitUntil(world, TRANSFER_TIMEOUT_MS, () => checkChangeCompleted(cluster) === null);
+  const left = checkChangeCompleted(cluster);
   if (left !== null) throw new InvariantViolation(left);
 }

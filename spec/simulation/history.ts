@@ -6,19 +6,19 @@ import type { CounterRegister } from '../../src/store/store.ts';
 import { begin, InvariantViolation, type Operation } from '../history/operation.ts';
 import { Violation } from './violation.ts';
 
-/** The view from outside the nodes: the clients' operations, the durable writes, and every message that left. */
+/** An outside observer's view: client operations, durable writes and every message sent. */
 export class History {
   readonly operations: Operation[] = [];
-  /** Increments that were answered 202. */
+  /** Increments that were acknowledged with 202. */
   readonly recorded: Operation[] = [];
-  /** Nodes that operators asked to give up. */
+  /** Nodes that an operator asked the cluster to forget. */
   readonly forgotten = new Set<NodeId>();
-  /** How often each fault struck, for faults that depend on the nodes' actions. */
-  readonly struck = new Map<string, number>();
+  /** How often each event occurred, for faults and outcomes that depend on what the nodes do. */
+  readonly eventCounts = new Map<string, number>();
   /** Chosen votes per counter. */
   readonly chosen = new Map<string, Vote<CounterState>[]>();
   readonly #majority: number;
-  /** By epoch, from the second on. */
+  /** Keyed by epoch, starting with epoch 2. */
   readonly #configurations = new Map<number, Configuration>();
   readonly #chosen = new Map<string, Vote<CounterState>>();
   readonly #proposed = new Map<string, Vote<CounterState>>();
@@ -28,23 +28,23 @@ export class History {
   readonly #increments = new Map<string, number>();
 
   constructor(nodes: number) {
-    // Not computed by the protocol's `majority`: that function is under test.
+    // Deliberately does not use the protocol's `majority`, which is under test.
     this.#majority = (nodes >> 1) + 1;
   }
 
-  /** The latest configuration that a node is in; null while the nodes are the first ones. */
+  /** The latest configuration that any node has entered, or null during the first epoch. */
   get latest(): Configuration | null {
     return [...this.#configurations.values()].at(-1) ?? null;
   }
 
-  /** Null: the nodes of that epoch are the first ones. */
+  /** Null for the first epoch. */
   configuration(epoch: number): Configuration | null {
     return this.#configurations.get(epoch) ?? null;
   }
 
   /**
-   * Notes that a node has entered that epoch, which must have one configuration. Returns whether it is the first node
-   * there.
+   * Records that a node entered an epoch, and checks that the epoch has only one configuration. Returns
+   * whether the node is the first to enter it.
    */
   enter(configuration: Configuration): boolean {
     const { epoch } = configuration;
@@ -56,26 +56,29 @@ export class History {
     return known === undefined;
   }
 
-  /** Whether an operator gave `node` up, and that was decided. */
+  /** Whether an operator's request to forget `node` has been decided. */
   isGivenUp(node: NodeId): boolean {
     return this.forgotten.has(node) && this.latest?.gone.includes(node) === true;
   }
 
-  /** From now on, the increments that `node` has answered 202 may be lost. */
+  /** From now on, the increments that `node` acknowledged with 202 are allowed to be lost. */
   release(node: NodeId): void {
     for (const operation of this.recorded)
       if (operation.node === node && operation.outcome === 'recorded') operation.outcome = 'unknown';
   }
 
-  /** Digits in base 8: each increment of a counter has its own, so that a total tells what is in it, and how often. */
+  /**
+   * Each increment gets its own octal digit, so a total shows which increments it includes and how many
+   * times.
+   */
   nextAmount(counter: string): bigint {
     const before = this.#increments.get(counter) ?? 0;
     this.#increments.set(counter, before + 1);
     return 8n ** BigInt(before);
   }
 
-  strike(fault: string): void {
-    this.struck.set(fault, (this.struck.get(fault) ?? 0) + 1);
+  count(fault: string): void {
+    this.eventCounts.set(fault, (this.eventCounts.get(fault) ?? 0) + 1);
   }
 
   begin(kind: Operation['kind'], node: NodeId, counter: string, amount: bigint, start: number): Operation {
@@ -84,18 +87,18 @@ export class History {
     return operation;
   }
 
-  /** A message that leaves `from`: a vote that is accepted is durable there. */
+  /** Records a message sent by `from`. An `accepted` implies that the vote is durable there. */
   sent(from: NodeId, counter: string, message: CounterMessage): void {
     if (message.type === 'accept') this.#propose(counter, message.vote);
     else if (message.type === 'accepted') this.accepted(from, counter, message);
   }
 
-  /** Notes that `node` has this register on its disk. */
+  /** Records that `node` has written this register to disk. */
   stored(node: NodeId, counter: string, { promise, vote, chosen }: CounterRegister): void {
-    // A vote of an earlier epoch was carried over: the node has not accepted it.
+    // A vote from an earlier epoch was transferred, which does not count as accepting it.
     if (vote !== null && promise !== null && epochOf(promise) === epochOf(vote.ballot)) {
       this.#stored.set(`${node} ${counter}`, vote);
-      // A cluster of one node proposes without a message.
+      // A single-node cluster proposes without sending a message.
       if (vote.ballot.node === node) this.#propose(counter, vote);
       this.accepted(node, counter, vote);
     }
@@ -103,24 +106,25 @@ export class History {
       throw new Violation('learned', `${node} has learned ${nameOf(counter, chosen)}, which was not chosen`);
   }
 
-  /** The vote of that name, if it was chosen. */
+  /** The vote with this ID, if it was chosen. */
   chosenVote(counter: string, id: VoteId): Vote<CounterState> | null {
     return this.#chosen.get(nameOf(counter, id)) ?? null;
   }
 
-  /** `node` says 0: nothing may have been chosen before its epoch, since it has carried that over. */
+  /** Checks that `node` may report 0. Anything chosen before its epoch should have been transferred to it. */
   isNew(node: NodeId, counter: string, epoch: number): void {
     const former = this.chosen.get(counter)?.find(({ ballot }) => epochOf(ballot) < epoch);
     if (former !== undefined)
       throw new Violation(
         'shown',
-        `${node} says 0 in epoch ${epoch}, but ${nameOf(counter, former)} was chosen`,
+        `${node} returned 0 in epoch ${epoch}, but ${nameOf(counter, former)} was chosen`,
       );
   }
 
   /**
-   * Whether a vote that a node reports as chosen really is. A proposer hears of its own acceptor without a message. Two
-   * votes that this acceptor took in a row may become durable in one flush, and then the disk has only the second.
+   * Whether a vote that a node reports as chosen really is. A proposer's own acceptor replies without a
+   * visible message. If it accepts two votes in a row, they may share a flush, and then only the second
+   * reaches the disk.
    */
   isChosen(counter: string, id: VoteId): boolean {
     if (this.chosenVote(counter, id) !== null) return true;
@@ -136,13 +140,13 @@ export class History {
     const other = this.#proposed.get(key);
     const gone = this.#configurations.get(epochOf(vote.ballot))?.gone ?? [];
     if (gone.some((node) => vote.state.origins.get(node) !== undefined))
-      throw new Violation('gone', `${key} keeps what a node that is gone has sent`);
+      throw new Violation('gone', `${key} still has records from a node that is gone`);
     if (other === undefined) this.#proposed.set(key, vote);
     else if (!isSame(other.state, vote.state))
       throw new InvariantViolation(`${key} carries two different states`);
   }
 
-  /** `from` holds that vote, durably. */
+  /** Records that `from` durably holds this vote. */
   accepted(from: NodeId, counter: string, id: VoteId): void {
     const key = nameOf(counter, id);
     const acceptors = this.#accepted.get(key) ?? new Set();

@@ -13,72 +13,72 @@ import { membershipOf } from '../membership.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 import type { World } from './world.ts';
 
-/** One run of the process: from a start to a crash. */
+/** One run of the process, from start to crash. */
 export interface Life {
   readonly core: Core;
   readonly store: MemoryStore;
   /** Null unless the world has wall clocks. */
   readonly clock: ClusterClock | null;
   readonly operations: Set<Operation>;
-  /** A write that failed, but may be on the disk all the same: the next start finds out. */
+  /** A write that reported failure but may have reached the disk anyway. The next start reveals which. */
   doubtful: (() => void) | null;
   hasFailed: boolean;
 }
 
 export type DiskFault = 'write error' | 'full' | 'unreadable';
 
-/** An action of a node at which a fault can be made to strike. */
+/** A point in a node's execution at which a fault can be triggered. */
 export type Moment = `sends ${string}` | 'begins a flush' | 'ends a flush';
 
 export interface HostOptions extends Pick<CoreOptions, 'minority' | 'hotCounters' | 'pageSize'> {
   readonly send: (host: Host, life: Life, ...message: Parameters<CoreOptions['transport']['send']>) => void;
   readonly sendClock: (host: Host, to: NodeId, message: ClockMessage) => void;
-  /** The process ended, with these operations of clients under way. */
+  /** Called when the process exits, with the client operations that were in flight. */
   readonly ended: (operations: Iterable<Operation>) => void;
-  /** The node has stored how far it has caught up with its peers. */
+  /** Called when the node has persisted its catch-up positions. */
   readonly remembered: (host: Host) => void;
   readonly inEpoch: (host: Host, configuration: Configuration) => void;
-  /** Others may be able to reach it now, or no longer; `atOnce`: its links are closed. */
+  /** Called when the node's reachability may have changed. `atOnce` means that its links were closed. */
   readonly changed: (host: Host, atOnce: boolean) => void;
 }
 
-/** Ticks that stand for the commit timeout and the read timeout of production. */
+/** The production commit and read timeouts, in ticks. */
 const COMMIT_TIMEOUT = ticks(1_000);
 const READ_TIMEOUT = ticks(3_000);
 
-/** The true time at which a run begins, in milliseconds since 1970. */
+/** The true time at which a run starts, as Unix time in milliseconds. */
 export const EPOCH = 1_700_000_000_000;
 
-/** Where a node is reached, if the nodes are told apart by more than their addresses. */
+/** A node's address in runs where addresses differ from node IDs. */
 const addressOf = (node: NodeId): Address => `host of ${node}`;
 
-/** The machine of one node: its process, its clock and its disk, with their faults. */
+/** One node's machine: its process, clock and disk, and the faults that affect them. */
 export class Host {
   readonly node: NodeId;
-  /** A machine that replaces a lost disk takes the address of the former one. */
+  /** A replacement machine takes over the address of the one that lost its disk. */
   address: Address;
   disk: MemoryDisk;
   life: Life | null = null;
-  /** The epoch of its process. The configuration on its disk may be a later one that it is about to enter. */
+  /** The epoch of the running process. The disk may hold a later one that it is about to enter. */
   epoch = 1;
   isPaused = false;
   isWiped = false;
-  /** Milliseconds that each thing it does may take at the most. */
+  /** The maximum milliseconds that each action takes. */
   slowness = 0;
-  /** Milliseconds of its clock per millisecond. */
+  /** The speed of the node's clock relative to true time. */
   clockRate = 1;
   /** Milliseconds by which its wall clock is ahead of the true time. */
   wallError: () => number = () => 0;
   diskFault: DiskFault | null = null;
-  /** A factor for the climate's time of a flush. */
+  /** A multiplier for the flush latency. */
   diskSlowness = 1;
   readonly #flushGroup: number;
   readonly #inputsPerTurn: number;
-  #ambush: { readonly moment: Moment; readonly spring: () => void } | null = null;
+  #ambush: { readonly moment: Moment; readonly onTrigger: () => void } | null = null;
   readonly #world: World;
   readonly #options: HostOptions;
-  readonly #dice: { readonly disk: SeededRandom; readonly core: SeededRandom };
-  /** The actions that wait, in order, while the node is paused or slow. */
+  readonly #rngs: { readonly disk: SeededRandom; readonly core: SeededRandom };
+  /** Actions queued while the node is paused or slow. */
   #mailbox: (() => void)[] = [];
   #isWorking = false;
   /** Milliseconds that its monotonic clock has missed while the machine was suspended. */
@@ -87,19 +87,19 @@ export class Host {
 
   constructor(node: NodeId, world: World, options: HostOptions) {
     this.node = node;
-    this.address = world.areStrangers ? addressOf(node) : node;
+    this.address = world.knowsOnlyAddresses ? addressOf(node) : node;
     this.#world = world;
     this.#options = options;
-    this.#dice = { disk: world.die(`disk of ${node}`), core: world.die(`loop of ${node}`) };
-    // Runs have few counters: some never wait for others, some for a second one.
-    this.#flushGroup = world.die(`flushes of ${node}`).pick([2, Infinity]);
+    this.#rngs = { disk: world.rng(`disk of ${node}`), core: world.rng(`loop of ${node}`) };
+    // Runs have few counters, so the group commit size is tiny or unlimited.
+    this.#flushGroup = world.rng(`flushes of ${node}`).pick([2, Infinity]);
     // Runs have short inboxes, so only a tiny limit spreads one over several turns.
-    this.#inputsPerTurn = world.die(`turns of ${node}`).chance(0.2) ? 1 : INPUTS_PER_TURN;
+    this.#inputsPerTurn = world.rng(`turns of ${node}`).chance(0.2) ? 1 : INPUTS_PER_TURN;
     this.disk = this.#newDisk('first');
-    this.#clock(this.#dice.disk.next() * TICK_MS);
+    this.#clock(this.#rngs.disk.next() * TICK_MS);
   }
 
-  /** It was removed from the cluster, and nothing of it is left to count. */
+  /** Whether the node was removed from the cluster and has drained its pending increments. */
   get hasLeft(): boolean {
     return this.disk.membership?.hasLeft === true;
   }
@@ -111,7 +111,7 @@ export class Host {
   start(): void {
     if (this.life !== null || this.#suspendedAt !== null) return;
     const { membership } = this.disk;
-    // No node has told it of a cluster, or it was removed from one.
+    // The node has not joined a cluster, or has left it.
     if (membership === null || this.hasLeft) return;
     this.#options.inEpoch(this, membership.configuration);
     const current = () => (this.life?.store === store ? this.life : null);
@@ -138,7 +138,7 @@ export class Host {
       store: tracing?.store(store) ?? store,
       transport: tracing?.transport(transport) ?? transport,
       tracing,
-      random: this.#dice.core.next,
+      random: this.#rngs.core.next,
       clock: clock ?? synchronizedClock(() => Math.floor(this.#world.agenda.now * this.clockRate)),
       schedule: (run) => this.#world.agenda.after(0, () => this.run(current(), run)),
       delay: (run) => this.#world.agenda.after(GROUP_COMMIT_DELAY_MS, () => this.run(current(), run)),
@@ -162,7 +162,7 @@ export class Host {
     this.#options.changed(this, false);
   }
 
-  /** Loses all unflushed writes. A flush under way has happened, or not. */
+  /** Loses all unflushed writes. A flush in progress may or may not complete. */
   crash(): void {
     const { life } = this;
     if (life === null) return;
@@ -172,15 +172,15 @@ export class Host {
     this.#mailbox = [];
     this.#isWorking = false;
     life.store.kill();
-    if (life.doubtful !== null && this.#dice.disk.chance(0.5)) life.doubtful();
+    if (life.doubtful !== null && this.#rngs.disk.chance(0.5)) life.doubtful();
     this.#options.ended(life.operations);
     this.#options.changed(this, true);
   }
 
-  /** Another node tells this machine of the cluster that it belongs to now. */
+  /** Accepts another node's invitation to join the cluster. */
   join(news: ClusterState): void {
     if (this.disk.membership !== null || this.isWiped) return;
-    this.#world.journal?.note(`${this.node} is told of epoch ${news.configuration.epoch}`);
+    this.#world.journal?.note(`${this.node} is invited to epoch ${news.configuration.epoch}`);
     this.disk.membership = invited(this.node, this.address, news);
     this.start();
   }
@@ -188,19 +188,19 @@ export class Host {
   leave(life: Life | null): void {
     if (life === null) return;
     this.#world.journal?.note(`${this.node} has left`);
-    this.#world.history.strike('left');
+    this.#world.history.count('left');
     this.crash();
   }
 
   pause(isPaused: boolean): void {
     if (this.isPaused === isPaused || (!isPaused && this.#suspendedAt !== null)) return;
-    this.#world.journal?.note(`${this.node} ${isPaused ? 'pauses' : 'goes on'}`);
+    this.#world.journal?.note(`${this.node} ${isPaused ? 'pauses' : 'resumes'}`);
     this.isPaused = isPaused;
     this.#work();
     this.#options.changed(this, false);
   }
 
-  /** Pauses the process and stops the monotonic clock, while the wall clock goes on. */
+  /** Pauses the process and stops the monotonic clock, while the wall clock keeps running. */
   suspend(isSuspended: boolean): void {
     const { now } = this.#world.agenda;
     this.#suspendedFor += now - (this.#suspendedAt ?? now);
@@ -223,35 +223,35 @@ export class Host {
     });
   }
 
-  /** Replaces the disk by an empty one. Nodes that knew the former store will not admit the new one. */
+  /** Replaces the disk with an empty one. Nodes that knew the old store will not admit the new one. */
   wipe(): void {
     this.crash();
     this.#world.journal?.note(`${this.node} loses its disk`);
-    this.#world.history.strike('disk lost');
+    this.#world.history.count('disk lost');
     this.isWiped = true;
     this.disk = this.#newDisk('second');
   }
 
-  /** The clock jumps. */
+  /** Delivers `count` ticks at once. */
   jump(count: number): void {
     for (let i = 0; i < count && this.isAwake; i += 1) this.life?.core.tick();
   }
 
-  /** When the node comes to `moment` next, `spring` happens right there, once. */
-  ambush(moment: Moment, spring: () => void): void {
-    this.#ambush = { moment, spring };
+  /** Runs `onTrigger` once, the next time the node reaches `moment`. */
+  ambush(moment: Moment, onTrigger: () => void): void {
+    this.#ambush = { moment, onTrigger };
   }
 
-  comesTo(moment: Moment): void {
+  reach(moment: Moment): void {
     const ambush = this.#ambush;
     if (ambush === null || ambush.moment !== moment) return;
     this.#ambush = null;
-    this.#world.history.strike('ambushed');
-    this.#world.journal?.note(`${this.node} ${moment}, and just then:`);
-    ambush.spring();
+    this.#world.history.count('ambushed');
+    this.#world.journal?.note(`${this.node} ${moment}, which triggers a fault:`);
+    ambush.onTrigger();
   }
 
-  /** All faults stop. */
+  /** Stops all faults. */
   heal(): void {
     this.#ambush = null;
     this.diskFault = null;
@@ -264,7 +264,7 @@ export class Host {
     this.start();
   }
 
-  /** Runs `act` in `life`: now, after the actions that wait already, or never if that life is over. */
+  /** Runs `act` now or after the queued actions. It is dropped if that run of the process has ended. */
   run(life: Life | null, act: (life: Life) => void): void {
     if (life === null || this.life !== life) return;
     if (!this.isPaused && this.slowness === 0 && this.#mailbox.length === 0) {
@@ -279,7 +279,7 @@ export class Host {
     const { life } = this;
     if (this.#isWorking || this.isPaused || this.#mailbox.length === 0) return;
     this.#isWorking = true;
-    this.#world.agenda.after(this.#dice.disk.next() * this.slowness, () => {
+    this.#world.agenda.after(this.#rngs.disk.next() * this.slowness, () => {
       if (this.life !== life) return;
       this.#isWorking = false;
       if (!this.isPaused) this.#mailbox.shift()?.();
@@ -293,32 +293,32 @@ export class Host {
 
   #failed(life: Life | null): void {
     if (life === null) return;
-    this.#world.journal?.note(`the store of ${this.node} has failed`);
-    this.#world.history.strike('store failed');
+    this.#world.journal?.note(`${this.node}'s store failed`);
+    this.#world.history.count('store failed');
     life.hasFailed = true;
     this.#options.changed(this, true);
   }
 
   #flush(current: () => Life | null, finish: () => void, fail: (error: Error) => void): void {
-    const { disk: dice } = this.#dice;
-    const takes = dice.next() * this.#world.climate.flush * this.diskSlowness;
-    if (this.#ambush !== null) this.#world.agenda.after(0, () => this.comesTo('begins a flush'));
+    const { disk: rng } = this.#rngs;
+    const takes = rng.next() * this.#world.faultRates.flush * this.diskSlowness;
+    if (this.#ambush !== null) this.#world.agenda.after(0, () => this.reach('begins a flush'));
     this.#world.agenda.after(takes, () => {
       const life = current();
-      // After a crash, no node knows whether the flush under way happened.
+      // After a crash, the flush in progress may or may not have completed.
       if (life === null) {
-        if (dice.chance(0.5)) finish();
+        if (rng.chance(0.5)) finish();
         return;
       }
       this.run(life, () => {
         if (this.diskFault === 'write error') life.doubtful = finish;
         if (this.diskFault === 'write error' || this.diskFault === 'full') {
-          // Nothing leaves it any more, whatever the loop still does with the failure.
+          // The node sends nothing more, however the engine handles the failure.
           life.hasFailed = true;
           fail(new Error(this.diskFault));
           return;
         }
-        this.comesTo('ends a flush');
+        this.reach('ends a flush');
         finish();
       });
     });
@@ -327,9 +327,9 @@ export class Host {
   #finishing(store: MemoryStore, write: StoreWrite | null, finish: () => void): () => void {
     const { disk } = this;
     return () => {
-      // A later life has begun without it.
+      // The node has already restarted without this write.
       if (disk.incarnation !== store.incarnation) return;
-      // The history sees the write before the loop does: the next messages may depend on it.
+      // Record the write before the engine sees it complete, since the next messages may depend on it.
       for (const { counter, register } of write?.counters ?? [])
         this.#world.history.stored(this.node, counter, register);
       finish();
@@ -337,7 +337,7 @@ export class Host {
     };
   }
 
-  /** Ticks come when its clock says so. Those that it was too busy for are lost, as an interval timer's are. */
+  /** Ticks at the node's clock rate. As with an interval timer, ticks are lost while the node is busy. */
   #clock(first: number): void {
     this.#world.agenda.after(first, () => {
       if (this.life !== null && !this.isPaused && this.#mailbox.length === 0) {
@@ -350,11 +350,11 @@ export class Host {
 
   #newDisk(which: string): MemoryDisk {
     const disk = new MemoryDisk(`${which} disk of ${this.node}`);
-    // Where nodes can be changed, an emptied machine is a new one, and it is not told of the cluster again.
+    // In runs with membership changes, a wiped machine is a new one and is not invited again.
     const isNew = this.#world.spares.length > 0 && this.isWiped;
-    const { nodes, areStrangers } = this.#world;
+    const { nodes, knowsOnlyAddresses } = this.#world;
     if (nodes.includes(this.node) && !isNew) {
-      disk.membership = areStrangers
+      disk.membership = knowsOnlyAddresses
         ? firstMembership(this.node, this.address, nodes.map(addressOf))
         : membershipOf(this.node, nodes);
     }

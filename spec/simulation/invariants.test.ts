@@ -8,7 +8,7 @@ import { chain } from './invariants/chain.ts';
 import { once } from './invariants/once.ts';
 import { shown } from './invariants/shown.ts';
 
-/** Totals in base 8: the first increment is 0o1, the second 0o10, the third 0o100. */
+/** Totals are in octal: the first increment is 0o1, the second 0o10, the third 0o100. */
 const NODES = 3;
 
 function propose(history: History, name: string, slot: number, total: bigint): void {
@@ -40,27 +40,27 @@ test('a vote is chosen when a majority has accepted it, and not before', (t) => 
   );
 });
 
-test('a (ballot, slot) with two different states is caught', (t) => {
+test('detects two different states with the same ballot and slot', (t) => {
   const history = new History(NODES);
   propose(history, '1.a', 1, 0o1n);
   propose(history, '1.a', 1, 0o1n);
   t.throws(() => propose(history, '1.a', 1, 0o10n), violation(/carries two different states/));
 });
 
-test('a vote that is accepted and was never proposed is caught', (t) => {
+test('detects a vote that was accepted but never proposed', (t) => {
   t.throws(() => accepted(new History(NODES), '1.a', 1, 'a', 'b'), violation(/no node proposed it/));
 });
 
-test('chain: chosen states that do not carry each other on are caught, in whatever order they were chosen', (t) => {
+test('chain: detects a chosen state that does not extend a lower one, in either order', (t) => {
   const history = new History(NODES);
   choose(history, '2.b', 1, 0o11n);
   choose(history, '1.a', 1, 0o1n);
   t.notThrows(() => chain(history));
   choose(history, '1.a', 2, 0o101n);
-  t.throws(() => chain(history), violation(/slot 1 does not carry on slot 2/));
+  t.throws(() => chain(history), violation(/slot 1 does not extend slot 2/));
 });
 
-test('once: an increment that a chosen state counts twice is caught', (t) => {
+test('once: detects an increment that is applied twice', (t) => {
   const history = new History(NODES);
   choose(history, '1.a', 1, 0o111n);
   t.notThrows(() => once(history));
@@ -68,7 +68,7 @@ test('once: an increment that a chosen state counts twice is caught', (t) => {
   t.throws(() => once(history), violation(/slot 2 counts an increment twice/));
 });
 
-test('shown: a value that was never chosen is caught', (t) => {
+test('shown: detects a value that was never chosen', (t) => {
   const history = new History(NODES);
   history.operations.push(observed('value', [0, 10], 'read', 0n), observed('value', [20, 30], 'read', 0o1n));
   t.throws(() => shown(history), violation(/was never chosen/));

@@ -2,15 +2,15 @@ import type { CounterMessage, PeerMessage } from '../../src/cluster/messages.ts'
 import type { CounterState } from '../../src/counter/state.ts';
 import type { Ballot, NodeId, VoteId } from '../../src/paxos/ballot.ts';
 import { counting } from '../counter/words.ts';
-import type { Agenda } from './agenda.ts';
+import type { EventQueue } from './agenda.ts';
 
-/** The events of a run, for people. It is kept only for the run that is printed. */
+/** A human-readable log of a run. It is kept only for runs that are printed. */
 export class Journal {
   readonly lines: string[] = [];
   readonly #withMessages: boolean;
-  readonly #agenda: Agenda;
+  readonly #agenda: EventQueue;
 
-  constructor(agenda: Agenda, withMessages: boolean) {
+  constructor(agenda: EventQueue, withMessages: boolean) {
     this.#agenda = agenda;
     this.#withMessages = withMessages;
   }
@@ -40,13 +40,13 @@ function describeBallot({ round, node }: Ballot): string {
 }
 
 function describeMessage(message: CounterMessage): string {
-  const said: string[] = [message.type];
+  const parts: string[] = [message.type];
   if ('ballot' in message)
-    said.push('slot' in message ? describeVote(message) : describeBallot(message.ballot));
-  if ('vote' in message) said.push(`vote ${message.vote === null ? 'none' : describeVote(message.vote)}`);
+    parts.push('slot' in message ? describeVote(message) : describeBallot(message.ballot));
+  if ('vote' in message) parts.push(`vote ${message.vote === null ? 'none' : describeVote(message.vote)}`);
   if ('chosen' in message)
-    said.push(`chosen ${message.chosen === null ? 'none' : describeVote(message.chosen)}`);
-  if ('command' in message) said.push(counting.command(message.command));
-  if ('outcome' in message) said.push(counting.outcome(message.outcome));
-  return said.join(' ');
+    parts.push(`chosen ${message.chosen === null ? 'none' : describeVote(message.chosen)}`);
+  if ('command' in message) parts.push(counting.command(message.command));
+  if ('outcome' in message) parts.push(counting.outcome(message.outcome));
+  return parts.join(' ');
 }

@@ -16,19 +16,21 @@ interface Options {
   readonly time: boolean;
 }
 
-const MOST_SEEDS = 999_999_999;
+const MAX_SEED = 999_999_999;
 
 const { seed: only, ...options } = new Command('sim')
-  .description(
-    'Runs of simulated clusters, up to the first violation: that one is shrunk, and told step by step.',
+  .description('Simulate clusters until an invariant is violated, then shrink and print the failing run.')
+  .option('run only this seed', 'this run only', integer(0, MAX_SEED))
+  .option('number of seeds to run', 'so many runs', integer(1, MAX_SEED), 1_000)
+  .option(
+    'run for this many seconds instead of a fixed number of seeds',
+    'runs for so long',
+    integer(1, 1_000_000),
   )
-  .option('--seed <number>', 'this run only', integer(0, MOST_SEEDS))
-  .option('--seeds <count>', 'so many runs', integer(1, MOST_SEEDS), 1_000)
-  .option('--seconds <count>', 'runs for so long', integer(1, 1_000_000))
-  .option('--from <number>', 'the first seed', integer(0, MOST_SEEDS), 1)
-  .option('--changes', 'runs in which nodes are added, removed and replaced', false)
-  .option('--time', 'runs with wrong clocks, windows and TTLs; a failure is not shrunk', false)
-  .option('--messages', 'with --seed: tells the run step by step, with its messages', false)
+  .option('first seed', 'the first seed', integer(0, MAX_SEED), 1)
+  .option('--changes', 'add, remove and replace nodes', false)
+  .option('--time', 'test windows and TTLs with faulty clocks (failures are not shrunk)', false)
+  .option('--messages', 'print every event and message of the run (with --seed)', false)
   .parse()
   .opts<Options>();
 
@@ -41,13 +43,13 @@ const started = performance.now();
 let [runs, events, virtualMs, slowest] = [0, 0, 0, 0];
 
 function fail(seed: number, violation: Violation): never {
-  console.error(`seed ${seed} fails:`, violation);
+  console.error(`seed ${seed} failed:`, violation);
   if (options.time) process.exit(1);
   const { plan, tries } = shrink(draw(seed), violation.invariant);
-  console.error(`\nThe shortest run found that breaks ${violation.invariant} too, after ${tries} others:\n`);
+  console.error(`\nShortest run that also violates "${violation.invariant}" (${tries} tried):\n`);
   console.error(transcribe(plan, options.messages));
   console.error(
-    `\nnpm run sim -- ${options.changes ? '--changes ' : ''}--seed ${seed} --messages    replays it`,
+    `\nReplay it with: npm run sim -- ${options.changes ? '--changes ' : ''}--seed ${seed} --messages`,
   );
   process.exit(1);
 }
@@ -72,4 +74,4 @@ console.log(
   `${runs} runs, ${events} events, ${hours.toFixed(2)} virtual hours in ${seconds.toFixed(1)} s:`,
   `${Math.round(events / seconds)} events/s, ${(hours / seconds).toFixed(4)} virtual hours/s, no violation`,
 );
-console.log(`After the faults, all was answered, counted and agreed upon in at most ${slowest} virtual ms.`);
+console.log(`Slowest recovery after the faults stopped: ${slowest} virtual ms.`);

@@ -6,34 +6,36 @@ import type { SeededRandom } from '../history/random.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
 
-/** One direction between two nodes. */
-interface Way {
+/** One direction of the link between two nodes. */
+interface Direction {
   readonly from: Host;
   readonly to: Host;
   isCut: boolean;
-  /** Milliseconds that every message takes on top. */
+  /** Extra latency for every message, in milliseconds. */
   slowness: number;
-  /** The link of the two is up, as `from` sees it. */
+  /** Whether `from` considers the link up. */
   isUp: boolean;
   readonly random: SeededRandom;
 }
 
-/** Milliseconds until a link comes up, and until silence is noticed, at the most. */
-const DIALS_IN = 200;
-const NOTICES_IN = 600;
+/** The maximum milliseconds to establish a link, and to detect that it has gone silent. */
+const MAX_CONNECT_MS = 200;
+const MAX_DETECTION_MS = 600;
 
-/** The links between all nodes. Messages are lost, doubled, delayed and overtaken, each direction by itself. */
+/**
+ * The links between all nodes. Each direction independently loses, duplicates, delays and reorders messages.
+ */
 export class Network {
   readonly #world: World;
-  readonly #ways = new Map<NodeId, Map<NodeId, Way>>();
+  readonly #ways = new Map<NodeId, Map<NodeId, Direction>>();
 
   constructor(world: World, hosts: ReadonlyMap<NodeId, Host>) {
     this.#world = world;
     for (const from of hosts.values()) {
-      const ways = new Map<NodeId, Way>();
+      const ways = new Map<NodeId, Direction>();
       this.#ways.set(from.node, ways);
       for (const to of hosts.values()) {
-        const random = world.die(`${from.node} > ${to.node}`);
+        const random = world.rng(`${from.node} > ${to.node}`);
         if (to !== from) ways.set(to.node, { from, to, isCut: false, slowness: 0, isUp: false, random });
       }
     }
@@ -41,7 +43,7 @@ export class Network {
 
   cut(from: NodeId, to: NodeId, isCut: boolean): void {
     const way = this.#way(from, to);
-    if (way.isCut !== isCut) this.#world.journal?.note(`${from} > ${to} is ${isCut ? 'cut' : 'mended'}`);
+    if (way.isCut !== isCut) this.#world.journal?.note(`${from} > ${to} is ${isCut ? 'cut' : 'restored'}`);
     way.isCut = isCut;
     this.#review(way);
   }
@@ -58,12 +60,12 @@ export class Network {
     for (const way of this.#all()) this.#review(way);
   }
 
-  /** Whether all links are up that can be. */
+  /** Whether all links that can be up are up. */
   get isSettled(): boolean {
     return this.#all().every((way) => way.isUp === this.#canTalk(way) || !this.#admit(way));
   }
 
-  /** `host` started or paused: its links will come up, or go down. `atOnce`: they are closed. */
+  /** Reevaluates `host`'s links after it started, paused or crashed. `atOnce` closes them immediately. */
   hostChanged(host: Host, atOnce: boolean): void {
     for (const way of this.#ways.get(host.node)?.values() ?? []) {
       if (atOnce) this.#down(way);
@@ -71,12 +73,12 @@ export class Network {
     }
   }
 
-  /** Whether a machine can be asked something, without a link. */
+  /** Whether a direct request, which needs no link, would get through. */
   reaches(from: NodeId, to: NodeId): boolean {
     return from !== to && this.#both(this.#way(from, to)).every(({ isCut }) => !isCut);
   }
 
-  /** Whether `from` has a link to send this message on. To an address at which it knows no node there is none. */
+  /** Whether `from` has a link to `to`. There is none to an address with no known node. */
   isUp(from: NodeId, to: NodeId): boolean {
     return this.#ways.get(from)?.get(to)?.isUp === true;
   }
@@ -85,7 +87,7 @@ export class Network {
     const way = this.#way(from, to);
     const { disk } = way.to;
     this.#transmit(way, () => {
-      // The message reaches any later life of the receiver, but only on the same store.
+      // The message survives a restart of the receiver, but not the loss of its store.
       if (way.to.disk !== disk) return;
       this.#world.journal?.arrived(from, to, message);
       way.to.run(way.to.life, ({ core }) => core.receive(from, [message]));
@@ -102,9 +104,9 @@ export class Network {
     });
   }
 
-  #transmit(way: Way, arrive: () => void): void {
+  #transmit(way: Direction, arrive: () => void): void {
     const { random } = way;
-    const { loss, duplication, delay } = this.#world.climate;
+    const { loss, duplication, delay } = this.#world.faultRates;
     const copies = duplication > 0 && random.chance(duplication) ? 2 : 1;
     for (let i = 0; i < copies; i += 1) {
       if (loss > 0 && random.chance(loss)) continue;
@@ -112,10 +114,10 @@ export class Network {
     }
   }
 
-  #review(way: Way): void {
+  #review(way: Direction): void {
     if (way.isUp === this.#canTalk(way)) return;
     const { isUp, random } = way;
-    this.#world.agenda.after(random.between(1, isUp ? NOTICES_IN : DIALS_IN), () => {
+    this.#world.agenda.after(random.between(1, isUp ? MAX_DETECTION_MS : MAX_CONNECT_MS), () => {
       if (way.isUp !== isUp || this.#canTalk(way) === isUp) return;
       if (isUp) this.#down(way);
       else this.#up(way);
@@ -123,14 +125,14 @@ export class Network {
   }
 
   /** Brings the link up at both ends, if each admits the other's store (see src/membership/admission.ts). */
-  #up(way: Way): void {
+  #up(way: Direction): void {
     if (!this.#admit(way)) {
-      this.#world.history.strike('link refused');
+      this.#world.history.count('link refused');
       return;
     }
     for (const one of this.#both(way)) {
       one.isUp = true;
-      // The instance of the store that was admitted: a slow node hears of it late, when there may be another.
+      // Capture the admitted instance now: by the time a slow node handles this, it may have changed.
       const instance = instanceOf(one.to);
       one.from.run(one.from.life, ({ core, clock }) => {
         core.linkUp(one.to.node, instance, one.to.address);
@@ -139,7 +141,7 @@ export class Network {
     }
   }
 
-  #down(way: Way): void {
+  #down(way: Direction): void {
     if (!way.isUp) return;
     for (const one of this.#both(way)) {
       one.isUp = false;
@@ -150,28 +152,28 @@ export class Network {
     }
   }
 
-  #admit(way: Way): boolean {
+  #admit(way: Direction): boolean {
     return this.#both(way).every(({ from, to }) => {
       const known = from.life?.core.instanceOf(to.node) ?? null;
       return objection(known, instanceOf(to)) === null;
     });
   }
 
-  #canTalk(way: Way): boolean {
+  #canTalk(way: Direction): boolean {
     return this.#both(way).every(({ from, isCut }) => from.isAwake && !isCut);
   }
 
-  #both(way: Way): readonly [Way, Way] {
+  #both(way: Direction): readonly [Direction, Direction] {
     return [way, this.#way(way.to.node, way.from.node)];
   }
 
-  #all(): Way[] {
+  #all(): Direction[] {
     return [...this.#ways.values()].flatMap((ways) => [...ways.values()]);
   }
 
-  #way(from: NodeId, to: NodeId): Way {
+  #way(from: NodeId, to: NodeId): Direction {
     const way = this.#ways.get(from)?.get(to);
-    if (way === undefined) throw new RangeError(`there is no way from ${from} to ${to}`);
+    if (way === undefined) throw new RangeError(`no link from ${from} to ${to}`);
     return way;
   }
 }

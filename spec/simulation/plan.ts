@@ -1,63 +1,70 @@
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
 import { drawChanges } from './changes.ts';
-import { drawRemovedOrigins, drawRivals, drawUninformed } from './changing-moods.ts';
 import type { ClusterOptions } from './cluster.ts';
-import { drawAmbushes, drawLostDisks, drawRecoveries, drawSlowPromises } from './moods.ts';
+import { drawLaggingVoters, drawRemovedOrigins, drawRivals } from './membership-profiles.ts';
+import { drawAmbushes, drawLostDisks, drawRecoveries, drawSlowPromises } from './profiles.ts';
 import {
-  drawComebacks,
-  drawLeftBehind,
+  drawAbandonedVotes,
+  drawReconnects,
   drawRestartedLearners,
   drawRestartedReaders,
-} from './reading-moods.ts';
+} from './read-profiles.ts';
 import type { Step } from './steps.ts';
 import { drawSwarm } from './swarm.ts';
-import { type Climate, die } from './world.ts';
+import { type FaultRates, rng } from './world.ts';
 
-/** Describes one run. `seed` decides the random numbers of the network, the disks and the loops. */
+/** Describes one run. `seed` determines all randomness in the network, the disks and the nodes. */
 export interface Plan extends Omit<ClusterOptions, 'late'> {
   readonly seed: number;
   readonly nodes: readonly NodeId[];
-  /** Machines that can become nodes of the cluster. */
+  /** Machines that can be added to the cluster. */
   readonly spares?: readonly NodeId[];
-  /** The nodes have only the addresses of each other at first, as after POST /config. */
-  readonly areStrangers?: boolean;
+  /** Whether nodes initially know each other only by address, as after POST /config. */
+  readonly knowsOnlyAddresses?: boolean;
   readonly counters: readonly string[];
-  /** Some of the increments have a bound. */
+  /** Whether some increments have a bound. */
   readonly areBounded?: boolean;
-  readonly climate: Climate;
+  readonly faultRates: FaultRates;
   readonly steps: readonly Step[];
 }
 
-/** Milliseconds of virtual time that a run has for its faults. */
-export const FAULTS_FOR = 6_000;
+/** How long faults are injected, in virtual milliseconds. */
+export const FAULT_PHASE_MS = 6_000;
 
-/** The part of a plan that a mood draws: the world, and its steps. */
+/** The part of a plan that a profile generates: the cluster and its steps. */
 export type Drawn = Pick<
   Plan,
-  'nodes' | 'spares' | 'areStrangers' | 'counters' | 'climate' | 'steps' | 'minority'
+  'nodes' | 'spares' | 'knowsOnlyAddresses' | 'counters' | 'faultRates' | 'steps' | 'minority'
 >;
 
-/** Many runs are a swarm of random faults. The others aim at known weak spots. */
-const MOODS = [
+/** The swarm profile injects random faults. The others target known weak spots. */
+const PROFILES = [
   ...[drawSwarm, drawSwarm, drawSwarm, drawSwarm, drawRestartedLearners, drawAmbushes, drawAmbushes],
-  ...[drawSlowPromises, drawRecoveries, drawComebacks, drawLeftBehind, drawRestartedReaders, drawLostDisks],
+  ...[
+    drawSlowPromises,
+    drawRecoveries,
+    drawReconnects,
+    drawAbandonedVotes,
+    drawRestartedReaders,
+    drawLostDisks,
+  ],
 ];
 
-const CHANGING_MOODS = [
+const MEMBERSHIP_PROFILES = [
   ...[drawChanges, drawChanges, drawChanges, drawChanges],
-  ...[drawUninformed, drawRivals, drawRemovedOrigins],
+  ...[drawLaggingVoters, drawRivals, drawRemovedOrigins],
 ];
 
 export function drawPlan(seed: number): Plan {
-  const random = die(seed, 'plan');
-  return planOf(seed, random, random.pick(MOODS)(random));
+  const random = rng(seed, 'plan');
+  return planOf(seed, random, random.pick(PROFILES)(random));
 }
 
 /** A run in which nodes are added, removed and replaced. */
 export function drawChangingPlan(seed: number): Plan {
-  const random = die(seed, 'changes');
-  return planOf(seed, random, random.pick(CHANGING_MOODS)(random));
+  const random = rng(seed, 'changes');
+  return planOf(seed, random, random.pick(MEMBERSHIP_PROFILES)(random));
 }
 
 function planOf(seed: number, random: SeededRandom, drawn: Drawn): Plan {
@@ -67,6 +74,6 @@ function planOf(seed: number, random: SeededRandom, drawn: Drawn): Plan {
     ...drawn,
     areBounded: random.chance(0.5),
     pageSize: random.pick([1, 2, 1_000]),
-    steps: drawn.steps.filter(({ at }) => at < FAULTS_FOR).sort((a, b) => a.at - b.at),
+    steps: drawn.steps.filter(({ at }) => at < FAULT_PHASE_MS).sort((a, b) => a.at - b.at),
   };
 }

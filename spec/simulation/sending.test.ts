@@ -21,7 +21,7 @@ function sending(message: CounterMessage, disk: Partial<CounterRegister> = {}): 
   return { from: 'a', counter: 'hits', message, durable: register, history: chosenLow(), now: 100 };
 }
 
-/** In which `low` was chosen, and `high` was not. */
+/** A history in which `low` was chosen and `high` was not. */
 function chosenLow(): History {
   const history = new History(3);
   history.sent('a', 'hits', { type: 'accept', vote: low });
@@ -32,7 +32,7 @@ function chosenLow(): History {
 
 const violation = (message: RegExp) => ({ instanceOf: InvariantViolation, message });
 
-test('durable: a promise, a vote or an answer that is told before it is durable is caught', (t) => {
+test('durable: detects a promise, vote or read reply that is sent before it is durable', (t) => {
   const { ballot: promise, slot } = high;
   for (const message of [
     { type: 'promise', ballot: promise, vote: null, chosen: null },
@@ -44,7 +44,7 @@ test('durable: a promise, a vote or an answer that is told before it is durable 
   }
 });
 
-test('promised: a ballot that its proposer has not promised durably, or of another one, is caught', (t) => {
+test('promised: detects a proposal in a ballot that is not durable or belongs to another node', (t) => {
   const prepare = { type: 'prepare', ballot: high.ballot } as const;
   t.throws(() => promised(sending(prepare)), violation(/not promised durably/));
   t.notThrows(() => promised(sending(prepare, { promise: high.ballot })));
@@ -54,7 +54,7 @@ test('promised: a ballot that its proposer has not promised durably, or of anoth
   );
 });
 
-test('learned: a chosen vote that was not chosen is caught, in messages and on disks', (t) => {
+test('learned: detects a vote falsely reported as chosen, in a message or on disk', (t) => {
   const { ballot: promise, slot } = high;
   t.notThrows(() => learned(sending({ type: 'learn', chosen: low })));
   for (const message of [
@@ -68,14 +68,14 @@ test('learned: a chosen vote that was not chosen is caught, in messages and on d
   });
 });
 
-test('covered: a 202 that is neither below the watermark nor in the chosen vote is caught', (t) => {
+test('covered: detects a 202 that neither the watermark nor the chosen vote covers', (t) => {
   const answer = { type: 'readReply', round, promised: null, vote: null, watermark: null } as const;
   const hidden = sending({ ...answer, chosen: null });
   hidden.history.recorded.push(observed('increment', [0, 10], 'recorded', 0n, { amount: 0o1n }));
-  t.throws(() => covered(hidden), violation(/conceals/));
+  t.throws(() => covered(hidden), violation(/hides/));
   t.notThrows(() => covered({ ...hidden, message: { ...answer, chosen: low } }));
   t.notThrows(() =>
     covered({ ...hidden, message: { ...answer, chosen: null, watermark: { incarnation: 1, sequence: 1 } } }),
   );
-  t.notThrows(() => covered({ ...hidden, now: 10 }), 'in the same moment');
+  t.notThrows(() => covered({ ...hidden, now: 10 }), 'at the same instant');
 });

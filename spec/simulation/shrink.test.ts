@@ -2,7 +2,7 @@ import test from 'ava';
 import { drawPlan, type Plan } from './plan.ts';
 import { shrink, transcribe } from './shrink.ts';
 
-/** Breaks if node-1 crashes, and later there is a read of what is left of the counters. */
+/** A fake invariant that is violated by any read after a crash. */
 function broken({ steps }: Plan): string | null {
   const crash = steps.find((step) => step.kind === 'crash');
   const isRead = crash !== undefined && steps.some(({ kind, at }) => kind === 'read' && at > crash.at);
@@ -16,22 +16,22 @@ function failing(): Plan {
   }
 }
 
-test('a failing run is shrunk to what makes it fail', (t) => {
+test('shrinking reduces a failing run to the steps that cause the failure', (t) => {
   const { plan, tries } = shrink(failing(), 'fragile', broken);
   t.deepEqual(
     plan.steps.map(({ kind }) => kind),
     ['crash', 'read'],
   );
-  t.deepEqual(Object.values(plan.climate).slice(0, 2), [0, 0]);
+  t.deepEqual(Object.values(plan.faultRates).slice(0, 2), [0, 0]);
   t.true(tries < 1_000);
 });
 
-test('a run that breaks something else is no shorter run', (t) => {
+test('shrinking ignores runs that violate a different invariant', (t) => {
   const plan = failing();
   t.is(shrink(plan, 'another', broken).plan, plan);
 });
 
-test('a transcript tells what was done and what came of it, with the messages if asked for', (t) => {
+test('a transcript lists steps and results, and optionally messages', (t) => {
   const plan = {
     ...failing(),
     steps: [{ kind: 'read', at: 5_000, node: 'node-1', counter: 'counter-1', all: false }],

@@ -4,13 +4,13 @@ import { run } from './run.ts';
 import { describeStep } from './steps.ts';
 import { Violation } from './violation.ts';
 
-/** Runs that shrinking may take, and dice that each shorter run is tried with: other delays may be needed to fail. */
-const MOST_TRIES = 4_000;
-const DICE = 8;
+/** The run budget for shrinking, and the seeds to try per candidate, since a failure may depend on timing. */
+const MAX_TRIES = 4_000;
+const SEEDS_PER_CANDIDATE = 8;
 
 /**
- * The shortest run found that breaks the same invariant. It leaves out ever smaller parts of the steps, and the faults
- * of the network (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input).
+ * Finds a shorter run that violates the same invariant, by removing ever smaller groups of steps and then the
+ * network faults (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input).
  */
 export function shrink(
   plan: Plan,
@@ -19,10 +19,10 @@ export function shrink(
 ): { readonly plan: Plan; readonly tries: number } {
   let tries = 0;
   let shortest = plan;
-  function fails(preferredLeader: Plan): boolean {
-    for (let dice = 0; dice < DICE && tries < MOST_TRIES; dice += 1) {
+  function fails(candidate: Plan): boolean {
+    for (let attempt = 0; attempt < SEEDS_PER_CANDIDATE && tries < MAX_TRIES; attempt += 1) {
       tries += 1;
-      const seeded = { ...preferredLeader, seed: preferredLeader.seed + dice * 1_000_003 };
+      const seeded = { ...candidate, seed: candidate.seed + attempt * 1_000_003 };
       if (breaks(seeded) !== invariant) continue;
       shortest = seeded;
       return true;
@@ -34,7 +34,7 @@ export function shrink(
     const steps = shortest.steps.filter((step) => !('counter' in step && step.counter === counter));
     if (counters.length > 0) fails({ ...shortest, counters, steps });
   }
-  for (let size = Math.ceil(shortest.steps.length / 2); tries < MOST_TRIES; size = Math.ceil(size / 2)) {
+  for (let size = Math.ceil(shortest.steps.length / 2); tries < MAX_TRIES; size = Math.ceil(size / 2)) {
     const before = shortest.steps.length;
     for (let from = 0; from < shortest.steps.length; ) {
       const steps = shortest.steps.toSpliced(from, size);
@@ -43,7 +43,7 @@ export function shrink(
     if (size === 1 && before === shortest.steps.length) break;
   }
   for (const calmer of [{ loss: 0 }, { duplication: 0 }, { delay: 2 }, { flush: 1 }])
-    fails({ ...shortest, climate: { ...shortest.climate, ...calmer } });
+    fails({ ...shortest, faultRates: { ...shortest.faultRates, ...calmer } });
   return { plan: shortest, tries };
 }
 
@@ -57,9 +57,9 @@ function brokenBy(plan: Plan): string | null {
   }
 }
 
-/** The run as text for a person: the world, the steps, and their effects. */
+/** Formats a run for people: its configuration, its steps and their effects. */
 export function transcribe(plan: Plan, withMessages: boolean): string {
-  const { nodes, climate, minority, steps } = plan;
+  const { nodes, faultRates, minority, steps } = plan;
   const lines: string[] = [];
   let journal: Journal | null = null;
   try {
@@ -70,8 +70,8 @@ export function transcribe(plan: Plan, withMessages: boolean): string {
   }
   const happened = (journal as Journal | null)?.lines ?? [];
   return [
-    `# ${nodes.length} nodes, ${minority} without a majority; loss ${climate.loss}, duplication ${climate.duplication},`,
-    `# a message takes up to ${climate.delay} ms, a flush up to ${climate.flush} ms; dice ${plan.seed}`,
+    `# ${nodes.length} nodes, ${minority} without a majority; loss ${faultRates.loss}, duplication ${faultRates.duplication},`,
+    `# a message takes up to ${faultRates.delay} ms, a flush up to ${faultRates.flush} ms; seed ${plan.seed}`,
     ...steps.map((step) => `# ${Math.round(step.at)} ms: ${describeStep(step)}`),
     ...happened,
     ...lines,

@@ -3,11 +3,11 @@ import { isFull } from '../extent.ts';
 import { runSeed } from './run.ts';
 
 const SEEDS = isFull ? 2_000 : 300;
-/** So many in one test, so that it shows how far it is. */
-const A_TEST = 100;
+/** Seeds are split across tests to show progress. */
+const SEEDS_PER_TEST = 100;
 
-/** What has to have happened in sum: else the runs are hollow. */
-const HAPPENED = [
+/** Events that must occur across all runs. Without them, the runs would not be exercising much. */
+const EXPECTED_EVENTS = [
   'increment counted',
   'increment recorded',
   'increment unknown',
@@ -31,7 +31,7 @@ const HAPPENED = [
   'link refused',
   'cut',
   'slow link',
-  'weather',
+  'fault rates',
   'ambushed',
   'configure',
 ];
@@ -39,10 +39,10 @@ const HAPPENED = [
 const happened = new Map<string, number>();
 const sizes = new Set<number>();
 
-for (let first = 1; first <= SEEDS; first += A_TEST) {
-  const last = first + A_TEST - 1;
+for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
+  const last = first + SEEDS_PER_TEST - 1;
   test.serial(
-    `seeds ${first} to ${last}: safe under faults; when they stop, all is counted and all agree`,
+    `seeds ${first} to ${last}: the cluster is safe under faults and converges when they stop`,
     (t) => {
       for (let seed = first; seed <= last; seed += 1) {
         try {
@@ -51,7 +51,7 @@ for (let first = 1; first <= SEEDS; first += A_TEST) {
           for (const [kind, count] of Object.entries(report.tally))
             happened.set(kind, (happened.get(kind) ?? 0) + count);
         } catch (cause) {
-          throw new Error(`seed ${seed} fails; npm run sim -- --seed ${seed}    replays it`, { cause });
+          throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --seed ${seed}`, { cause });
         }
       }
       t.pass();
@@ -59,12 +59,12 @@ for (let first = 1; first <= SEEDS; first += A_TEST) {
   );
 }
 
-test.serial('the runs are not hollow: every kind of outcome and fault, in clusters of every size', (t) => {
+test.serial('the runs cover every outcome, fault and cluster size', (t) => {
   t.log(Object.fromEntries(happened));
-  for (const kind of HAPPENED) t.true((happened.get(kind) ?? 0) >= SEEDS / 10, kind);
+  for (const kind of EXPECTED_EVENTS) t.true((happened.get(kind) ?? 0) >= SEEDS / 10, kind);
   t.deepEqual([...sizes].sort(), [3, 4, 5, 6, 7]);
 });
 
-test.serial('a seed replays: the same run, event by event', (t) => {
+test.serial('the same seed produces the same run', (t) => {
   for (const seed of [4, 5, 6, 7]) t.deepEqual(runSeed(seed), runSeed(seed));
 });

@@ -1,10 +1,13 @@
 import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { Agenda } from './agenda.ts';
+import type { EventQueue } from './agenda.ts';
 import type { Cluster } from './cluster.ts';
 import type { DiskFault, Moment } from './host.ts';
-import type { Climate, World } from './world.ts';
+import type { FaultRates, World } from './world.ts';
 
-/** An operation or a fault, and its time in milliseconds. A run is a list of these, and a shorter list is a shorter run. */
+/**
+ * A client operation or a fault, at a time in milliseconds. A run is a list of steps, any of which can be
+ * removed.
+ */
 export type Step = { readonly at: number } & (Operate | Fault);
 
 type Operate =
@@ -16,11 +19,11 @@ type Operate =
     }
   | { readonly kind: 'read'; readonly node: NodeId; readonly counter: string; readonly all: boolean }
   | { readonly kind: 'value'; readonly node: NodeId; readonly counter: string }
-  /** The node was started without a config; here it comes. A machine that is no node yet can be told of the cluster now. */
+  /** Configures a node that started without a configuration, or allows a spare machine to be invited. */
   | { readonly kind: 'configure'; readonly node: NodeId }
   | { readonly kind: 'jump'; readonly node: NodeId; readonly ticks: number }
   | { readonly kind: 'wipe'; readonly node: NodeId }
-  /** An operator asks `node` for other nodes. `forgets`: and gives up the removed ones that do not run. */
+  /** An operator asks `node` to change the membership. `forgets` also forgets removed nodes that are down. */
   | {
       readonly kind: 'change';
       readonly node: NodeId;
@@ -34,17 +37,19 @@ type Fault = { readonly for: number } & (
   | { readonly kind: 'pause'; readonly node: NodeId }
   | { readonly kind: 'slow process'; readonly node: NodeId; readonly takes: number }
   | { readonly kind: 'clock'; readonly node: NodeId; readonly rate: number }
-  /** The wall clock steps by `by` milliseconds, and back at the end. */
+  /** The wall clock jumps by `by` milliseconds, and jumps back at the end. */
   | { readonly kind: 'wall clock'; readonly node: NodeId; readonly by: number }
   /** The wall clock gains `rate` milliseconds per millisecond, and is stepped back at the end. */
   | { readonly kind: 'drift'; readonly node: NodeId; readonly rate: number }
   | { readonly kind: 'suspend'; readonly node: NodeId }
   | { readonly kind: 'disk'; readonly node: NodeId; readonly fault: DiskFault }
   | { readonly kind: 'slow disk'; readonly node: NodeId; readonly times: number }
-  | { readonly kind: 'cut'; readonly ways: readonly Way[] }
-  | { readonly kind: 'slow link'; readonly ways: readonly Way[]; readonly takes: number }
-  | { readonly kind: 'weather'; readonly climate: Climate }
-  /** At its next `moment`, the node crashes or pauses, or nothing is heard any more of it, or by it. */
+  | { readonly kind: 'cut'; readonly ways: readonly Direction[] }
+  | { readonly kind: 'slow link'; readonly ways: readonly Direction[]; readonly takes: number }
+  | { readonly kind: 'fault rates'; readonly faultRates: FaultRates }
+  /**
+   * At its next `moment`, the node crashes, pauses, or loses all outgoing (`silence`) or incoming messages.
+   */
   | {
       readonly kind: 'ambush';
       readonly node: NodeId;
@@ -53,7 +58,7 @@ type Fault = { readonly for: number } & (
     }
 );
 
-type Way = readonly [from: NodeId, to: NodeId];
+type Direction = readonly [from: NodeId, to: NodeId];
 
 export function perform(step: Step, cluster: Cluster, world: World): void {
   if (step.kind !== 'increment' && step.kind !== 'read' && step.kind !== 'value')
@@ -92,7 +97,7 @@ export function perform(step: Step, cluster: Cluster, world: World): void {
   }
 }
 
-function until(time: number, end: () => void, cluster: Cluster, agenda: Agenda): void {
+function until(time: number, end: () => void, cluster: Cluster, agenda: EventQueue): void {
   agenda.after(time, () => !cluster.isHealed && end());
 }
 
@@ -139,11 +144,11 @@ function begin(step: Step & Exclude<Fault, { kind: 'ambush' }>, cluster: Cluster
       return () => {
         for (const [from, to] of step.ways) network.slow(from, to, 0);
       };
-    case 'weather': {
-      const before = world.climate;
-      world.climate = step.climate;
+    case 'fault rates': {
+      const before = world.faultRates;
+      world.faultRates = step.faultRates;
       return () => {
-        world.climate = before;
+        world.faultRates = before;
       };
     }
     case 'wall clock':
@@ -155,11 +160,11 @@ function begin(step: Step & Exclude<Fault, { kind: 'ambush' }>, cluster: Cluster
       };
     }
     default:
-      return befall(step, cluster);
+      return beginHostFault(step, cluster);
   }
 }
 
-function befall(
+function beginHostFault(
   step: Step & { kind: 'pause' | 'suspend' | 'slow process' | 'clock' | 'disk' | 'slow disk' },
   cluster: Cluster,
 ): () => void {
@@ -194,21 +199,21 @@ function befall(
       host.diskFault = step.fault;
       return () => {
         host.diskFault = null;
-        // Its store has failed for good, and a supervisor starts it anew.
+        // A store failure is fatal, so a supervisor restarts the node.
         host.crash();
         host.start();
       };
   }
 }
 
-/** One line for a person. */
+/** Formats a step as one line. */
 export function describeStep(step: Step): string {
   const { at: _, kind, ...rest } = step;
-  const said = Object.entries(rest).map(([key, value]) => {
+  const parts = Object.entries(rest).map(([key, value]) => {
     if (key === 'for') return `for ${Math.round(Number(value))} ms`;
-    if (key === 'ways') return (value as unknown as Way[]).map((way) => way.join('>')).join(' ');
+    if (key === 'ways') return (value as unknown as Direction[]).map((way) => way.join('>')).join(' ');
     if (key === 'node' || key === 'counter') return String(value);
     return `${key} ${typeof value === 'object' ? JSON.stringify(value)?.replaceAll('"', '') : value}`;
   });
-  return `${kind} ${said.join(', ')}`;
+  return `${kind} ${parts.join(', ')}`;
 }

@@ -1,14 +1,14 @@
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
-import { type Drawn, FAULTS_FOR } from './plan.ts';
+import { type Drawn, FAULT_PHASE_MS } from './plan.ts';
 import type { Step } from './steps.ts';
-import type { Climate } from './world.ts';
+import type { FaultRates } from './world.ts';
 
 export function named(count: number, what: string): string[] {
   return Array.from({ length: count }, (_, i) => `${what}-${i + 1}`);
 }
 
-export function drawWeather(random: SeededRandom): Climate {
+export function drawFaultRates(random: SeededRandom): FaultRates {
   return {
     loss: random.pick([0, 0, 0.02, 0.2]),
     duplication: random.pick([0, 0.05, 0.3]),
@@ -17,7 +17,10 @@ export function drawWeather(random: SeededRandom): Climate {
   };
 }
 
-/** Any faults at any time. Each run leaves some kinds out, so that the others have room (Groce et al., Swarm Testing). */
+/**
+ * Random faults at random times. Each run omits some kinds so that others dominate (Groce et al., Swarm
+ * Testing).
+ */
 export function drawSwarm(random: SeededRandom): Drawn {
   const nodes = named(3 + random.below(5), 'node');
   const counters = named(1 + random.below(5), 'counter');
@@ -28,17 +31,17 @@ export function drawSwarm(random: SeededRandom): Drawn {
     [20, 600],
   ] as const);
   if (kinds.length > 0) {
-    for (let at = random.between(100, 1_500); at < FAULTS_FOR; at += random.between(rare, often))
+    for (let at = random.between(100, 1_500); at < FAULT_PHASE_MS; at += random.between(rare, often))
       steps.push(...random.pick(kinds)(random, nodes, at));
   }
-  for (const node of nodes) steps.push(...disposition(random, node));
+  for (const node of nodes) steps.push(...nodeTraits(random, node));
   const minority = random.chance(0.8) ? 'accept' : 'refuse';
-  return { nodes, counters, climate: drawWeather(random), steps, minority };
+  return { nodes, counters, faultRates: drawFaultRates(random), steps, minority };
 }
 
-/** The traits of a node for the whole run: its clock, its disk, and when it gets its config. */
-function* disposition(random: SeededRandom, node: NodeId): Generator<Step> {
-  const of = { at: 0, node, for: FAULTS_FOR };
+/** Traits that last for the whole run: a node's clock rate, its disk speed, and when it is configured. */
+function* nodeTraits(random: SeededRandom, node: NodeId): Generator<Step> {
+  const of = { at: 0, node, for: FAULT_PHASE_MS };
   if (random.chance(0.2)) yield { ...of, kind: 'clock', rate: random.pick([0.3, 0.9, 1.1, 3]) };
   if (random.chance(0.1)) yield { ...of, kind: 'slow disk', times: random.pick([0.1, 5, 20]) };
   if (random.chance(0.1)) yield { kind: 'configure', at: random.between(10, 3_000), node };
@@ -53,12 +56,12 @@ function* operations(
   const increments = random.pick([0.3, 0.6, 0.9]);
   const values = random.pick([0.05, 0.15]);
   const all = random.pick([0, 0.1]);
-  for (let at = random.next() * 300; at < FAULTS_FOR; at += random.next() * 2 * pace) {
-    const [node, counter, dice] = [random.pick(nodes), random.pick(counters), random.next()];
-    if (dice < increments) {
+  for (let at = random.next() * 300; at < FAULT_PHASE_MS; at += random.next() * 2 * pace) {
+    const [node, counter, roll] = [random.pick(nodes), random.pick(counters), random.next()];
+    if (roll < increments) {
       const again = random.chance(0.5) ? random.pick(nodes) : null;
       yield { kind: 'increment', at, node, counter, again };
-    } else if (dice < 1 - values) yield { kind: 'read', at, node, counter, all: random.chance(all) };
+    } else if (roll < 1 - values) yield { kind: 'read', at, node, counter, all: random.chance(all) };
     else yield { kind: 'value', at, node, counter };
   }
 }
@@ -91,22 +94,22 @@ export const FAULTS: readonly DrawFault[] = [
     },
   ],
   (random, nodes, at) => [{ kind: 'wipe', at, node: random.pick(nodes) }],
-  (random, _, at) => [{ kind: 'weather', at, for: lasting(random), climate: drawWeather(random) }],
-  (random, nodes, at) => [{ kind: 'cut', at, for: lasting(random), ways: drawWays(random, nodes) }],
+  (random, _, at) => [{ kind: 'fault rates', at, for: lasting(random), faultRates: drawFaultRates(random) }],
+  (random, nodes, at) => [{ kind: 'cut', at, for: lasting(random), ways: drawDirections(random, nodes) }],
   (random, nodes, at) => [
     {
       kind: 'slow link',
       at,
       for: lasting(random),
-      ways: drawWays(random, nodes),
+      ways: drawDirections(random, nodes),
       takes: random.pick([20, 100, 400]),
     },
   ],
   (random, nodes, at) => [drawAmbush(random, nodes, at)],
 ];
 
-/** Between one and the others, between two halves, or between two; both ways, or one of them. */
-function drawWays(random: SeededRandom, nodes: readonly NodeId[]): (readonly [NodeId, NodeId])[] {
+/** Picks the links between one node and the rest, two halves, or two nodes, in one or both directions. */
+function drawDirections(random: SeededRandom, nodes: readonly NodeId[]): (readonly [NodeId, NodeId])[] {
   const one = random.pick(nodes);
   const some = random.pick([[one], nodes.filter(() => random.chance(0.5))]);
   const others = random.chance(0.3)
@@ -119,7 +122,7 @@ function drawWays(random: SeededRandom, nodes: readonly NodeId[]): (readonly [No
   return direction === 'one way' ? pairs : backwards;
 }
 
-/** A fault at a moment in which a node's memory, its messages and its disk differ. */
+/** A fault triggered at a moment when a node's memory, messages and disk disagree. */
 export function drawAmbush(
   random: SeededRandom,
   nodes: readonly NodeId[],

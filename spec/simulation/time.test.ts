@@ -11,7 +11,7 @@ test(`seeds 1 to ${SEEDS}: a minority of wrong clocks never ends a window early`
       for (const [kind, count] of Object.entries(runTimeSeed(seed).tally))
         happened.set(kind, (happened.get(kind) ?? 0) + count);
     } catch (cause) {
-      throw new Error(`seed ${seed} fails; npm run sim -- --time --seed ${seed}    replays it`, { cause });
+      throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --time --seed ${seed}`, { cause });
     }
   }
   t.log(Object.fromEntries(happened));

@@ -7,7 +7,7 @@ import { CLOCK_PROBE_INTERVAL_MS, MAX_CLOCK_SKEW_MS } from '../../src/limits.ts'
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { PLAIN } from '../counter/operations.ts';
 import type { SeededRandom } from '../history/random.ts';
-import { Agenda } from './agenda.ts';
+import { EventQueue } from './agenda.ts';
 import { Cluster } from './cluster.ts';
 import { History } from './history.ts';
 import { EPOCH, type Host } from './host.ts';
@@ -15,11 +15,11 @@ import { type RunReport, tally } from './run.ts';
 import { perform, type Step } from './steps.ts';
 import { FAULTS, named } from './swarm.ts';
 import { must, Violation } from './violation.ts';
-import { die, type World } from './world.ts';
+import { rng, type World } from './world.ts';
 
 /** Milliseconds. */
 const WINDOW = 2_000;
-const FAULTS_FOR = 12_000;
+const FAULT_PHASE_MS = 12_000;
 const HOUR = 3_600_000;
 
 interface TimePlan {
@@ -44,7 +44,7 @@ function drawTimePlan(random: SeededRandom): TimePlan {
     steps.push({ kind: 'slow link', at: random.between(1_000, 6_000), for: 4_000, ways, takes: 300 });
     return { nodes, delay: 2, tolerance: 15, steps };
   }
-  for (let at = random.between(0, 1_500); at < FAULTS_FOR; at += random.between(300, 2_500)) {
+  for (let at = random.between(0, 1_500); at < FAULT_PHASE_MS; at += random.between(300, 2_500)) {
     const faults = random.pick(FAULTS)(random, nodes, at);
     steps.push(...faults.filter(({ kind }) => kind !== 'wipe'));
   }
@@ -59,7 +59,7 @@ function* clockFaults(random: SeededRandom, nodes: readonly NodeId[], isSubtle: 
   const errors = suspends ? [60_000, HOUR] : [1_500, 7_000, HOUR];
   for (let lane = 0; lane < minority; lane += 1) {
     const own = nodes.filter((_, at) => at % minority === lane);
-    for (let at = isSubtle ? 1_000 : random.pick([0, 1_000]); at < FAULTS_FOR; ) {
+    for (let at = isSubtle ? 1_000 : random.pick([0, 1_000]); at < FAULT_PHASE_MS; ) {
       const fault = { at, node: random.pick(own), for: random.between(1_000, 5_000) };
       const sign = random.pick([-1, 1]);
       if (isSubtle && random.chance(0.5)) yield { ...fault, kind: 'drift', rate: sign * 0.08 };
@@ -67,7 +67,7 @@ function* clockFaults(random: SeededRandom, nodes: readonly NodeId[], isSubtle: 
       else if (suspends && random.chance(0.5)) yield { ...fault, kind: 'suspend' };
       else {
         yield { ...fault, kind: 'wall clock', by: sign * random.pick(errors) };
-        // A node that starts has nothing but its wrong clock to go by.
+        // A restarted node has only its faulty clock to go by.
         if (random.chance(0.5))
           yield { kind: 'crash', at: at + random.between(0, 500), for: 100, nodes: [fault.node] };
       }
@@ -95,10 +95,10 @@ const RENEW: Operation = { ...PLAIN, amount: 0n, expiry: TTL, only: ['existing']
 
 class Clients {
   readonly observed: Observed[] = [];
-  readonly #agenda: Agenda;
+  readonly #agenda: EventQueue;
   #holders = 0n;
 
-  constructor(agenda: Agenda) {
+  constructor(agenda: EventQueue) {
     this.#agenda = agenda;
   }
 
@@ -169,7 +169,9 @@ class Clients {
   }
 }
 
-/** No request finds a window over, or starts the next one, before the window has lasted its length in true time. */
+/**
+ * No request may see a window expire, or start the next one, before its full length has passed in true time.
+ */
 function neverEarly(observed: readonly Observed[], tolerance: number): void {
   for (const first of observed.filter(({ kind }) => kind === 'began' || kind === 'renewed')) {
     const early = observed.find(
@@ -204,25 +206,25 @@ function checkTime({ node, life }: Host, now: number, tolerance: number): void {
 
 /** Runs one seed. Throws a Violation. */
 export function runTimeSeed(seed: number): Omit<RunReport, 'chosen'> {
-  const random = die(seed, 'time');
+  const random = rng(seed, 'time');
   const { nodes, delay, tolerance, steps } = drawTimePlan(random);
-  const agenda = new Agenda();
+  const agenda = new EventQueue();
   const world: World = {
     nodes,
     spares: [],
-    areStrangers: false,
+    knowsOnlyAddresses: false,
     areBounded: true,
     hasWallClocks: true,
     agenda,
     history: new History(nodes.length),
     journal: null,
-    climate: { loss: 0, duplication: 0, delay, flush: random.pick([1, 10, 60]) },
-    die: (purpose) => die(seed, purpose),
+    faultRates: { loss: 0, duplication: 0, delay, flush: random.pick([1, 10, 60]) },
+    rng: (purpose) => rng(seed, purpose),
   };
   const cluster = new Cluster(world, { minority: 'accept', late: new Set() });
   const clients = new Clients(agenda);
   for (const step of steps) agenda.after(step.at, () => cluster.isHealed || perform(step, cluster, world));
-  for (let at = 0; at < FAULTS_FOR; at += random.between(5, 60)) {
+  for (let at = 0; at < FAULT_PHASE_MS; at += random.between(5, 60)) {
     const host = cluster.host(random.pick(nodes));
     const request = random.pick(['limit', 'window', 'lock', 'read', 'read', 'list'] as const);
     agenda.after(at, () => {
@@ -231,11 +233,11 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen'> {
     });
   }
   // Renewals race with the expiry of the lock.
-  for (let at = WINDOW; at < FAULTS_FOR; at += random.between(WINDOW - 100, WINDOW + 100)) {
+  for (let at = WINDOW; at < FAULT_PHASE_MS; at += random.between(WINDOW - 100, WINDOW + 100)) {
     const host = cluster.host(random.pick(nodes));
     agenda.after(at, () => clients.renew(host));
   }
-  must('no node stops', () => agenda.runUntil(FAULTS_FOR));
+  must('no exceptions', () => agenda.runUntil(FAULT_PHASE_MS));
   must('never early', () => neverEarly(clients.observed, tolerance));
   must('expiry is final', () => expiryIsFinal(clients.observed));
   must('recovers', () => recover(cluster, agenda));
@@ -244,13 +246,13 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen'> {
     nodes: nodes.length,
     events: agenda.events,
     tally: tally([...steps, ...clients.observed].map(({ kind }) => kind)),
-    convergedIn: agenda.now - FAULTS_FOR,
+    convergedIn: agenda.now - FAULT_PHASE_MS,
     virtualMs: agenda.now,
   };
 }
 
-/** Once the faults have stopped, every node has the true time and serves a limit. */
-function recover(cluster: Cluster, agenda: Agenda): void {
+/** Checks that after the faults stop, every node has the true time and serves rate-limited requests. */
+function recover(cluster: Cluster, agenda: EventQueue): void {
   cluster.heal();
   agenda.runUntil(agenda.now + 4_000);
   const clients = new Clients(agenda);
@@ -260,6 +262,6 @@ function recover(cluster: Cluster, agenda: Agenda): void {
     clients.limit(host);
   }
   agenda.runUntil(agenda.now + 1_000);
-  if (clients.observed.length < hosts.length) throw new Error('a node does not serve');
+  if (clients.observed.length < hosts.length) throw new Error('a node did not respond');
   if (!clients.observed.some(({ kind }) => kind === 'began')) throw new Error('the window has not ended');
 }

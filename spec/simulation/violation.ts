@@ -1,4 +1,6 @@
-/** An invariant that did not hold: named, so that a shorter run can be asked whether it breaks the same one. */
+/**
+ * A violated invariant. It is named so that shrinking can check whether a shorter run violates the same one.
+ */
 export class Violation extends Error {
   override readonly name = 'Violation';
   readonly invariant: string;
@@ -9,7 +11,7 @@ export class Violation extends Error {
   }
 }
 
-/** Turns an error of `check` into a violation of `invariant`, unless it is a violation already. */
+/** Runs `check` and reports any error as a violation of `invariant`, unless it already is a Violation. */
 export function must<T>(invariant: string, check: () => T): T {
   try {
     return check();

@@ -2,43 +2,45 @@ import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Store } from '../../src/store/store.ts';
 import type { TraceRecorder } from '../../src/trace/recorder.ts';
 import { SeededRandom } from '../history/random.ts';
-import type { Agenda } from './agenda.ts';
+import type { EventQueue } from './agenda.ts';
 import type { History } from './history.ts';
 import type { Journal } from './journal.ts';
 
-/** How hostile the network and the disks are. Probabilities, and milliseconds; it may change within a run. */
-export interface Climate {
+/**
+ * How unreliable the network and disks are, as probabilities and milliseconds. It may change during a run.
+ */
+export interface FaultRates {
   readonly loss: number;
   readonly duplication: number;
-  /** The longest delay of a message. Each draws its own, so that they overtake each other. */
+  /** The maximum message delay. Each message gets its own random delay, which reorders them. */
   readonly delay: number;
-  /** The longest time of a flush. */
+  /** The maximum flush latency. */
   readonly flush: number;
 }
 
-/** The state that the parts of one simulated cluster share. */
+/** State shared by all parts of a simulated cluster. */
 export interface World {
   readonly nodes: readonly NodeId[];
   /** Machines that belong to no cluster yet. */
   readonly spares: readonly NodeId[];
-  /** The nodes have only the addresses of each other at first. */
-  readonly areStrangers: boolean;
-  /** Some of the increments have a bound. */
+  /** Whether nodes initially know each other only by address. */
+  readonly knowsOnlyAddresses: boolean;
+  /** Whether some increments have a bound. */
   readonly areBounded: boolean;
   /** The nodes derive cluster time from wall clocks that can be wrong. Otherwise each just trusts its own. */
   readonly hasWallClocks?: boolean;
-  readonly agenda: Agenda;
+  readonly agenda: EventQueue;
   readonly history: History;
   readonly journal: Journal | null;
-  /** Makes the tracing of each life, if the nodes are traced. */
+  /** Creates a trace recorder for each run of a node, if tracing is on. */
   readonly tracing?: ((node: NodeId, store: Store) => TraceRecorder) | undefined;
-  climate: Climate;
-  /** A die for one purpose, so that a run that leaves out a fault throws the others as before. */
-  die(purpose: string): SeededRandom;
+  faultRates: FaultRates;
+  /** One RNG per purpose, so that removing a fault doesn't change the others. */
+  rng(purpose: string): SeededRandom;
 }
 
-/** FNV-1a over the purpose, from the seed on. */
-export function die(seed: number, purpose: string): SeededRandom {
+/** Seeds an RNG with the FNV-1a hash of `purpose`, combined with `seed`. */
+export function rng(seed: number, purpose: string): SeededRandom {
   let hash = 0x811c9dc5 ^ seed;
   for (let i = 0; i < purpose.length; i += 1) hash = Math.imul(hash ^ purpose.charCodeAt(i), 0x01000193);
   return new SeededRandom(hash ^ Math.imul(seed, 0x9e3779b1));

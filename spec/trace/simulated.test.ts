@@ -56,10 +56,10 @@ function comesBackBusy(origin: string): readonly Step[] {
 
 test('what is on record is sealed again, however many batches were counted since', (t) => {
   const nodes = ['a', 'b', 'c'];
-  const climate = { loss: 0, duplication: 0, delay: 1, flush: 1 };
+  const faultRates = { loss: 0, duplication: 0, delay: 1, flush: 1 };
   const steps = comesBackBusy('c');
   const recorded = recordSeed(4, (plan) => ({
-    ...{ ...plan, nodes, climate, steps },
+    ...{ ...plan, nodes, faultRates, steps },
     counters: ['hits'],
     minority: 'accept',
     areBounded: false,

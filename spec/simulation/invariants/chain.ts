@@ -7,7 +7,7 @@ export function chain({ chosen }: History): void {
   for (const [counter, votes] of chosen) {
     votes.reduce((lower, higher) => {
       if (!isWithin(lower.state.total, higher.state.total)) {
-        throw new InvariantViolation(`${counter}: slot ${higher.slot} does not carry on slot ${lower.slot}`);
+        throw new InvariantViolation(`${counter}: slot ${higher.slot} does not extend slot ${lower.slot}`);
       }
       return higher;
     });

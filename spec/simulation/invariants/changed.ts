@@ -3,35 +3,35 @@ import { compareVotes } from '../../../src/paxos/ballot.ts';
 import type { Cluster } from '../cluster.ts';
 
 /**
- * After a change, all voters are in the latest epoch and have carried all counters over, and no other change is half
- * decided. The removed nodes have ended, and a majority knows that they have drained. Returns the first violation, or
- * null.
+ * After a membership change, all voters must be in the latest epoch and have transferred all counters, and no
+ * other change may be half decided. The removed nodes must have exited, and a majority must know that they
+ * have drained. Returns the first violation, or null.
  */
-export function unchanged(cluster: Cluster): string | null {
+export function checkChangeCompleted(cluster: Cluster): string | null {
   const { voters, epoch } = cluster;
   for (const { node, life, isWiped, hasLeft } of cluster.hosts) {
     if (isWiped) continue;
     const members = life?.core.members;
     if (!voters.includes(node)) {
       if (members !== undefined && !isOutOfReach(cluster, members.membership))
-        return `${node} was removed, but still runs`;
+        return `${node} was removed but is still running`;
       const aware = voters.filter((voter) => isAware(cluster, voter, node));
       if (hasLeft && 2 * aware.length <= voters.length) return `no majority knows that ${node} has drained`;
       continue;
     }
-    if (members === undefined) return `${node} is a voter of epoch ${epoch}, but does not run`;
+    if (members === undefined) return `${node} is a voter in epoch ${epoch} but is not running`;
     const { configuration, next } = members.membership;
     if (configuration.epoch !== epoch)
       return `${node} is in epoch ${configuration.epoch}, the others are in ${epoch}`;
-    if (!members.isCaughtUp) return `${node} has not carried all counters over`;
-    // A later ballot may have decided that nothing changes: it did not hear of that vote.
+    if (!members.isCaughtUp) return `${node} has not transferred all counters`;
+    // A later ballot that missed this vote may have decided on no change.
     if (next.vote !== null && next.vote.state !== null && compareVotes(next.vote, next.chosen) > 0)
       return `${node} has voted for a change that is not decided`;
   }
   return null;
 }
 
-/** Whether `voter` knows that nothing of `node` is left to count. One that has lost its disk is as good as any other here. */
+/** Whether `voter` knows that `node` has drained. A voter that lost its disk counts as knowing. */
 function isAware(cluster: Cluster, voter: string, node: string): boolean {
   const { life, isWiped } = cluster.host(voter);
   const membership = life?.core.members.membership;
@@ -40,8 +40,8 @@ function isAware(cluster: Cluster, voter: string, node: string): boolean {
 }
 
 /**
- * The cluster needs nothing more of the node and has dropped its address, and all nodes that it knows were removed while it
- * was down. No message can tell it to end: the operator stops it (docs/operations.md, "Remove a node").
+ * Whether the cluster has dropped the node's address, and every peer it knows was removed while it was down.
+ * No message can make it exit, so the operator has to stop it (docs/operations.md).
  */
 function isOutOfReach({ hosts, voters }: Cluster, membership: Membership): boolean {
   const known = Object.values(membersOf(membership)).flat();

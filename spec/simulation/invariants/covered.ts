@@ -3,8 +3,8 @@ import { describe, InvariantViolation } from '../../history/operation.ts';
 import type { Sending } from '../sending.ts';
 
 /**
- * Each increment that a node has answered 202 is covered by the watermark or by the chosen vote that it tells a read
- * round (protocol.md, "Where the code is more precise", "consistent_value, 4").
+ * A node's read reply must cover every increment that it acknowledged with 202, through either its watermark
+ * or its chosen vote (docs/protocol.md).
  */
 export function covered({ from, counter, message, history, now }: Sending): void {
   if (message.type !== 'readReply' || message.watermark !== null) return;
@@ -13,8 +13,8 @@ export function covered({ from, counter, message, history, now }: Sending): void
   for (const operation of history.recorded) {
     const { node, outcome, end, amount } = operation;
     if (outcome !== 'recorded' || node !== from || operation.counter !== counter) continue;
-    // If both happened at the same moment, the read's answer was written first.
+    // If both happened at the same instant, the read reply came first.
     if (end < now && !isWithin(amount, total))
-      throw new InvariantViolation(`${from} conceals from a read: ${describe(operation)}`);
+      throw new InvariantViolation(`${from} hides an increment from a read: ${describe(operation)}`);
   }
 }

@@ -2,7 +2,7 @@ import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';
 import { InvariantViolation } from '../../history/operation.ts';
 import type { Sending } from '../sending.ts';
 
-/** Promise and vote become durable before any node hears of them (protocol.md, "Phase 1" 2 and "Phase 2" 5). */
+/** Promises and votes must be durable before they are reported to any node (docs/protocol.md). */
 export function durable({ from, counter, message, durable: disk }: Sending): void {
   const promise = message.type === 'promise' ? message.ballot : null;
   const vote =
@@ -12,5 +12,5 @@ export function durable({ from, counter, message, durable: disk }: Sending): voi
         ? message.vote
         : null;
   if (compareBallots(disk?.promise ?? null, promise) < 0 || compareVotes(disk?.vote ?? null, vote) < 0)
-    throw new InvariantViolation(`${from} tells of a ${message.type} of ${counter} before it is durable`);
+    throw new InvariantViolation(`${from} sends a ${message.type} for ${counter} before it is durable`);
 }

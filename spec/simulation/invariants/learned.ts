@@ -4,14 +4,14 @@ import { InvariantViolation } from '../../history/operation.ts';
 import { nameOf } from '../history.ts';
 import type { Sending } from '../sending.ts';
 
-/** A vote that a node reports as chosen is chosen (protocol.md, "Words"). The history checks the same for its disk. */
+/** A vote that a message reports as chosen must be chosen. `History` checks the same for disks. */
 export function learned({ from, counter, message, history }: Sending): void {
-  const id = told(message);
+  const id = reportedChosen(message);
   if (id !== null && !history.isChosen(counter, id))
-    throw new InvariantViolation(`${from} says in ${message.type} that ${nameOf(counter, id)} is chosen`);
+    throw new InvariantViolation(`${from} claims in ${message.type} that ${nameOf(counter, id)} is chosen`);
 }
 
-function told(message: CounterMessage): VoteId | null {
+function reportedChosen(message: CounterMessage): VoteId | null {
   switch (message.type) {
     case 'chosen':
       return message;

@@ -3,8 +3,8 @@ import { InvariantViolation } from '../../history/operation.ts';
 import type { Sending } from '../sending.ts';
 
 /**
- * A proposer's own acceptor promises the ballot durably before another node hears of it (protocol.md, "Phase 1" 1). So
- * no ballot is used twice. No node proposes in the ballot of another node.
+ * A proposer must durably promise its ballot before sending it to another node, so that no ballot is reused.
+ * It must never propose in another node's ballot.
  */
 export function promised({ from, counter, message, durable }: Sending): void {
   if (message.type !== 'prepare' && message.type !== 'accept') return;

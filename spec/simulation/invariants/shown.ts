@@ -1,7 +1,7 @@
 import { InvariantViolation } from '../../history/operation.ts';
 import type { History } from '../history.ts';
 
-/** `value` is the total of a vote that was chosen (protocol.md, "value"). */
+/** A local read must return the total of a chosen vote. */
 export function shown({ operations, chosen }: History): void {
   for (const { kind, outcome, node, counter, value, end } of operations) {
     if (kind !== 'value' || outcome !== 'read' || value === 0n) continue;

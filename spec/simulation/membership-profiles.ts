@@ -1,11 +1,11 @@
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
-import { COUNTER } from './moods.ts';
-import { type Drawn, FAULTS_FOR } from './plan.ts';
+import { type Drawn, FAULT_PHASE_MS } from './plan.ts';
+import { COUNTER } from './profiles.ts';
 import type { Step } from './steps.ts';
 import { named } from './swarm.ts';
 
-/** Clients ask `nodes` all the time, so that something is under way whatever happens. */
+/** Sends a steady stream of requests to `nodes`, so that every fault hits something in flight. */
 function* busy(
   random: SeededRandom,
   nodes: readonly NodeId[],
@@ -21,10 +21,10 @@ function* busy(
 }
 
 /**
- * The node that drives a change is far from the other ones. They go on in the epoch before while new nodes count already, or while
- * the driver does by itself. Some crash just when they hear of it.
+ * The driver of a change has slow links to the other nodes. They stay in the previous epoch while the new
+ * nodes, or the driver alone, already accept writes. Some crash just as they learn of the change.
  */
-export function drawUninformed(random: SeededRandom): Drawn {
+export function drawLaggingVoters(random: SeededRandom): Drawn {
   const nodes = named(random.pick([3, 3, 5]), 'node');
   const spares = named(2, 'spare');
   const driver = random.pick(nodes);
@@ -32,7 +32,7 @@ export function drawUninformed(random: SeededRandom): Drawn {
   const at = random.between(700, 1_500);
   const voters = random.pick([[driver], spares, spares.slice(1), [driver, ...spares]]);
   const steps: Step[] = [
-    // Nodes that have counted far from their leader wait longer for the answers to a read.
+    // Writes through a distant leader raise a node's timeout, so it waits longer for read replies.
     ...busy(random, random.pick([nodes, [driver]]), [100, at], 30, 0.8),
     ...busy(random, others, [at, at + 2_500], 10, random.pick([0, 0.5])),
     ...busy(random, voters, [at, at + 2_500], 10, 0.8),
@@ -40,18 +40,18 @@ export function drawUninformed(random: SeededRandom): Drawn {
   ];
   const far = random.pick([[], others.slice(1), others]);
   const ways = far.map((node) => [driver, node] as const);
-  steps.push({ kind: 'slow link', at: 0, for: FAULTS_FOR, ways, takes: random.pick([100, 400]) });
+  steps.push({ kind: 'slow link', at: 0, for: FAULT_PHASE_MS, ways, takes: random.pick([100, 400]) });
   if (random.chance(0.5)) steps.push(...others.flatMap((node) => [...crashes(random, node, at)]));
-  const climate = {
+  const faultRates = {
     loss: random.pick([0, 0.2, 0.5]),
     duplication: 0,
     delay: random.pick([5, 30]),
     flush: random.pick([2, 60]),
   };
-  return { nodes, spares, counters: [COUNTER], climate, steps, minority: 'accept' };
+  return { nodes, spares, counters: [COUNTER], faultRates, steps, minority: 'accept' };
 }
 
-/** Soon after `at`, maybe just when the next configuration is flushed. */
+/** Crashes `node` soon after `at`, possibly just as it flushes the next configuration. */
 function* crashes(random: SeededRandom, node: NodeId, at: number): Generator<Step> {
   const moment = random.pick(['begins a flush', 'ends a flush', null] as const);
   const stops = { at: at + random.between(5, 900), for: random.pick([5, 50, 500]) };
@@ -59,7 +59,7 @@ function* crashes(random: SeededRandom, node: NodeId, at: number): Generator<Ste
   else yield { ...stops, kind: 'ambush', node, moment, with: 'crash' };
 }
 
-/** Two drivers want different nodes, and one of them stops when its proposal is at some voters only. */
+/** Two drivers propose different changes, and one crashes when only some voters have its proposal. */
 export function drawRivals(random: SeededRandom): Drawn {
   const nodes = named(random.pick([2, 3, 3, 5]), 'node');
   const spares = named(8, 'spare');
@@ -79,7 +79,7 @@ export function drawRivals(random: SeededRandom): Drawn {
         forgets: false,
       });
     }
-    // The driver may stop at the flush of the configuration that it has just decided.
+    // The driver may crash while flushing the configuration that it just decided.
     const moment = random.pick(['begins a flush', 'ends a flush'] as const);
     const stops = {
       kind: 'ambush',
@@ -91,11 +91,11 @@ export function drawRivals(random: SeededRandom): Drawn {
     steps.push({ ...stops, moment });
     wanted = lists[0] ?? wanted;
   }
-  const climate = { loss: random.pick([0.2, 0.6]), duplication: 0, delay: random.pick([5, 30]), flush: 2 };
-  return { nodes, spares, counters: [COUNTER], climate, steps, minority: 'accept' };
+  const faultRates = { loss: random.pick([0.2, 0.6]), duplication: 0, delay: random.pick([5, 30]), flush: 2 };
+  return { nodes, spares, counters: [COUNTER], faultRates, steps, minority: 'accept' };
 }
 
-/** A node is cut off, answers 202, and is removed meanwhile. It comes back while the others read. */
+/** A node is partitioned, responds with 202 and is removed. It reconnects while the others serve reads. */
 export function drawRemovedOrigins(random: SeededRandom): Drawn {
   const nodes = named(random.pick([3, 4]), 'node');
   const spares = named(4, 'spare');
@@ -118,6 +118,6 @@ export function drawRemovedOrigins(random: SeededRandom): Drawn {
     steps.push({ kind: 'change', at: at + 50, node: random.pick(stay), voters, forgets: false });
     steps.push(...busy(random, stay, [at + lasts, at + lasts + 700], 6, 0.1));
   }
-  const climate = { loss: random.pick([0, 0.2]), duplication: 0, delay: random.pick([20, 60]), flush: 2 };
-  return { nodes, spares, counters: [COUNTER], climate, steps, minority: 'accept' };
+  const faultRates = { loss: random.pick([0, 0.2]), duplication: 0, delay: random.pick([20, 60]), flush: 2 };
+  return { nodes, spares, counters: [COUNTER], faultRates, steps, minority: 'accept' };
 }

@@ -1,18 +1,18 @@
 import type { SeededRandom } from '../history/random.ts';
-import { type Drawn, FAULTS_FOR } from './plan.ts';
+import { type Drawn, FAULT_PHASE_MS } from './plan.ts';
 import type { Step } from './steps.ts';
 import { drawAmbush, named } from './swarm.ts';
 
 export const COUNTER = 'counter-1';
 
 /**
- * A node is cut off, answers 202, and comes back while the others read: its batch becomes chosen in the midst of read
- * rounds, of which one answer is from before and the other from after.
+ * A node is partitioned, responds with 202, and reconnects while the others serve reads. Its batch is chosen
+ * in the middle of read rounds, so some replies are from before that and some from after.
  */
 export function drawRecoveries(random: SeededRandom): Drawn {
   const nodes = named(3, 'node');
   const steps: Step[] = [];
-  for (let at = random.between(300, 600); at < FAULTS_FOR; at += random.between(1_000, 1_600)) {
+  for (let at = random.between(300, 600); at < FAULT_PHASE_MS; at += random.between(1_000, 1_600)) {
     const origin = random.pick(nodes);
     const others = nodes.filter((node) => node !== origin);
     const lasts = random.between(300, 700);
@@ -44,13 +44,13 @@ export function drawRecoveries(random: SeededRandom): Drawn {
       steps.push({ kind: 'increment', at: time, node: random.pick(others), counter: COUNTER, again: null });
     }
   }
-  const climate = {
+  const faultRates = {
     loss: random.pick([0, 0.1, 0.3]),
     duplication: 0,
     delay: random.pick([20, 60, 150]),
     flush: random.pick([1, 10]),
   };
-  return { nodes, counters: [COUNTER], climate, steps, minority: 'accept' };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: 'accept' };
 }
 
 /** Slow disks, a fast network, and crashes between a node's message and its flush. */
@@ -59,9 +59,9 @@ export function drawSlowPromises(random: SeededRandom): Drawn {
   const steps: Step[] = [];
   for (const node of nodes) {
     if (random.chance(0.5))
-      steps.push({ kind: 'slow disk', at: 0, for: FAULTS_FOR, node, times: random.pick([5, 20]) });
+      steps.push({ kind: 'slow disk', at: 0, for: FAULT_PHASE_MS, node, times: random.pick([5, 20]) });
   }
-  for (let at = random.between(100, 400); at < FAULTS_FOR; at += random.between(100, 500)) {
+  for (let at = random.between(100, 400); at < FAULT_PHASE_MS; at += random.between(100, 500)) {
     const node = random.pick(nodes);
     const moment = random.pick(['sends accept', 'sends prepare', 'sends promise', 'begins a flush'] as const);
     steps.push({ kind: 'ambush', at, for: random.pick([5, 30, 200]), node, moment, with: 'crash' });
@@ -71,17 +71,22 @@ export function drawSlowPromises(random: SeededRandom): Drawn {
     }
     steps.push({ kind: 'read', at: at + 50, node: random.pick(nodes), counter: COUNTER, all: false });
   }
-  const climate = { loss: random.pick([0, 0.1]), duplication: 0, delay: random.pick([2, 5, 40]), flush: 20 };
-  return { nodes, counters: [COUNTER], climate, steps, minority: random.pick(['accept', 'refuse']) };
+  const faultRates = {
+    loss: random.pick([0, 0.1]),
+    duplication: 0,
+    delay: random.pick([2, 5, 40]),
+    flush: 20,
+  };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: random.pick(['accept', 'refuse']) };
 }
 
-/** Leaders vanish while their vote is at some acceptors only, and all nodes read. */
+/** Leaders fail when only some acceptors have their vote, while all nodes serve reads. */
 export function drawAmbushes(random: SeededRandom): Drawn {
   const nodes = named(random.pick([3, 3, 5]), 'node');
   const steps: Step[] = [];
-  for (let at = random.between(50, 200); at < FAULTS_FOR; at += random.between(20, 400)) {
+  for (let at = random.between(50, 200); at < FAULT_PHASE_MS; at += random.between(20, 400)) {
     const ambush = drawAmbush(random, nodes, at);
-    // Votes that are at few acceptors: the root of most trouble.
+    // Most bugs involve votes that reached only a few acceptors.
     steps.push(random.chance(0.5) ? { ...ambush, moment: 'sends accept' } : ambush);
     for (let i = 0; i < 3; i += 1) {
       const time = at + random.between(0, 200);
@@ -93,18 +98,18 @@ export function drawAmbushes(random: SeededRandom): Drawn {
       steps.push({ kind, at: time, node: random.pick(nodes), counter: COUNTER, all: false });
     }
   }
-  const climate = {
+  const faultRates = {
     loss: random.pick([0, 0.2]),
     duplication: random.pick([0, 0.2]),
     delay: random.pick([5, 40, 150]),
     flush: random.pick([1, 10, 60]),
   };
-  return { nodes, counters: [COUNTER], climate, steps, minority: random.pick(['accept', 'refuse']) };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: random.pick(['accept', 'refuse']) };
 }
 
 /**
- * Two of three nodes have chosen a vote. One loses its disk, the other is away: the third must not go on with the
- * emptied one.
+ * Two of three nodes choose a vote. Then one loses its disk and the other goes down. The third must not form
+ * a majority with the wiped node.
  */
 export function drawLostDisks(random: SeededRandom): Drawn {
   const nodes = named(3, 'node');
@@ -125,6 +130,6 @@ export function drawLostDisks(random: SeededRandom): Drawn {
     const kind = random.chance(0.8) ? 'read' : 'value';
     steps.push({ kind, at: time, node: random.pick(nodes), counter: COUNTER, all: false });
   }
-  const climate = { loss: 0, duplication: 0, delay: random.pick([2, 20]), flush: random.pick([1, 10]) };
-  return { nodes, counters: [COUNTER], climate, steps, minority: random.pick(['accept', 'refuse']) };
+  const faultRates = { loss: 0, duplication: 0, delay: random.pick([2, 20]), flush: random.pick([1, 10]) };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: random.pick(['accept', 'refuse']) };
 }

@@ -1,28 +1,29 @@
 import type { SeededRandom } from '../history/random.ts';
-import { COUNTER } from './moods.ts';
-import { type Drawn, FAULTS_FOR } from './plan.ts';
+import { type Drawn, FAULT_PHASE_MS } from './plan.ts';
+import { COUNTER } from './profiles.ts';
 import type { Step } from './steps.ts';
 import { named } from './swarm.ts';
 
 /**
- * A vote is left behind at a node that was cut off; others choose without it, and it learns of that by catching up: it
- * tells a reader a chosen vote far above its vote. The reader has heard the others from before, and is far from the leader.
+ * A partitioned node is left with an abandoned vote. The others choose without it, and it learns their vote
+ * by catching up, so it reports a chosen vote far above its own. The reader has older replies from the other
+ * nodes and a slow link from the leader.
  */
-export function drawLeftBehind(random: SeededRandom): Drawn {
+export function drawAbandonedVotes(random: SeededRandom): Drawn {
   const nodes = named(5, 'node');
   const [reader = '', next = '', near = '', ...others] = nodes;
   const steps: Step[] = [];
-  const far = { kind: 'slow link', at: 0, for: FAULTS_FOR } as const;
+  const far = { kind: 'slow link', at: 0, for: FAULT_PHASE_MS } as const;
   const [left = '', other = ''] = others;
   const slow = random.pick([600, 1_500]);
   steps.push({ ...far, ways: [next, other].map((node) => [node, reader] as const), takes: slow });
   steps.push({ ...far, ways: [[left, reader]], takes: random.pick([20, 200]) });
-  for (let at = random.between(100, 300); at < FAULTS_FOR; at += random.between(2_000, 2_800)) {
+  for (let at = random.between(100, 300); at < FAULT_PHASE_MS; at += random.between(2_000, 2_800)) {
     const ways = nodes.flatMap((node) =>
       node === left ? [] : [[left, node] as const, [node, left] as const],
     );
     const [cutAt, cutFor] = [at + 300, random.between(700, 1_000)];
-    // The leader is away for a moment, so that the other node leads the counter.
+    // Crash the leader briefly, so that the other node takes over the counter.
     steps.push({ kind: 'crash', at, for: 50, nodes: [next] });
     steps.push({ kind: 'cut', at: cutAt, for: cutFor, ways });
     for (const time of [at + 1, cutAt - 1])
@@ -35,24 +36,25 @@ export function drawLeftBehind(random: SeededRandom): Drawn {
       steps.push({ kind: 'read', at: time, node, counter: COUNTER, all: false });
     }
   }
-  const climate = { loss: random.pick([0, 0.05]), duplication: 0, delay: random.pick([3, 10]), flush: 2 };
-  return { nodes, counters: [COUNTER], climate, steps, minority: 'refuse' };
+  const faultRates = { loss: random.pick([0, 0.05]), duplication: 0, delay: random.pick([3, 10]), flush: 2 };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: 'refuse' };
 }
 
 /**
- * A node comes back with a pending increment. The leader counts it and says so, but its chosen notice is late. A reader
- * far from the leader has earlier answers of the others, and now hears that node.
+ * A node reconnects with a pending increment. The leader commits it and replies, but the chosen notice is
+ * delayed. A reader with a slow link from the leader has older replies from the others, and now gets that
+ * node's.
  */
-export function drawComebacks(random: SeededRandom): Drawn {
+export function drawReconnects(random: SeededRandom): Drawn {
   const nodes = named(5, 'node');
   const [reader = '', leader = '', near = '', other = '', origin = ''] = nodes;
-  const far = { kind: 'slow link', at: 0, for: FAULTS_FOR } as const;
+  const far = { kind: 'slow link', at: 0, for: FAULT_PHASE_MS } as const;
   const slow = random.pick([600, 1_500]);
   const steps: Step[] = [
     { ...far, ways: [leader, other].map((node) => [node, reader] as const), takes: slow },
     { ...far, ways: [[leader, origin]], takes: random.pick([1, 100]) },
   ];
-  for (let at = random.between(100, 300); at < FAULTS_FOR; at += random.between(2_000, 2_800)) {
+  for (let at = random.between(100, 300); at < FAULT_PHASE_MS; at += random.between(2_000, 2_800)) {
     const ways = nodes.flatMap((node) =>
       node === origin ? [] : [[origin, node] as const, [node, origin] as const],
     );
@@ -66,55 +68,61 @@ export function drawComebacks(random: SeededRandom): Drawn {
       steps.push({ kind: 'read', at: time, node, counter: COUNTER, all: false });
     }
   }
-  const climate = { loss: random.pick([0.2, 0.4]), duplication: 0, delay: random.pick([3, 10]), flush: 2 };
-  return { nodes, counters: [COUNTER], climate, steps, minority: 'accept' };
+  const faultRates = { loss: random.pick([0.2, 0.4]), duplication: 0, delay: random.pick([3, 10]), flush: 2 };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: 'accept' };
 }
 
-/** Readers that restart again and again, far away from nodes that are near to each other: answers are late by a life. */
+/** A reader with slow links restarts repeatedly, so replies arrive for its previous incarnation. */
 export function drawRestartedReaders(random: SeededRandom): Drawn {
   const nodes = named(3, 'node');
   const reader = random.pick(nodes);
   const others = nodes.filter((node) => node !== reader);
-  const far = { at: 0, for: FAULTS_FOR, takes: random.pick([150, 300]) };
+  const far = { at: 0, for: FAULT_PHASE_MS, takes: random.pick([150, 300]) };
   const steps: Step[] = [
     { kind: 'slow link', ...far, ways: others.map((other) => [other, reader] as const) },
   ];
-  for (let at = random.between(400, 800); at < FAULTS_FOR; at += random.between(150, 700)) {
+  for (let at = random.between(400, 800); at < FAULT_PHASE_MS; at += random.between(150, 700)) {
     steps.push({ kind: 'crash', at, for: random.between(1, 30), nodes: [reader] });
     for (let i = 0; i < 4; i += 1) {
       const time = at + random.between(0, 300);
       steps.push({ kind: 'read', at: time, node: reader, counter: COUNTER, all: false });
     }
   }
-  for (let at = random.next() * 100; at < FAULTS_FOR; at += random.next() * 100)
+  for (let at = random.next() * 100; at < FAULT_PHASE_MS; at += random.next() * 100)
     steps.push({ kind: 'increment', at, node: random.pick(others), counter: COUNTER, again: null });
-  const climate = { loss: 0, duplication: 0, delay: 5, flush: 2 };
-  return { nodes, counters: [COUNTER], climate, steps, minority: 'accept' };
+  const faultRates = { loss: 0, duplication: 0, delay: 5, flush: 2 };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: 'accept' };
 }
 
 /**
- * A node catches up over slow links, and restarts between a question and its answer. The answer reaches a life that has
- * forgotten what the former one had learned. Some node is always away, so that nodes ask for changes every second.
+ * A node catches up over slow links and restarts between a request and its reply, so the reply reaches an
+ * incarnation that has forgotten what the previous one learned. One node is always down, which makes the
+ * others poll for changes every second.
  */
 export function drawRestartedLearners(random: SeededRandom): Drawn {
   const nodes = named(5, 'node');
   const [learner = '', gone = '', ...others] = nodes;
   const counters = named(8, 'counter');
-  const far = { at: 0, for: FAULTS_FOR, takes: random.pick([100, 200, 400]) };
+  const far = { at: 0, for: FAULT_PHASE_MS, takes: random.pick([100, 200, 400]) };
   const steps: Step[] = [
     { kind: 'slow link', ...far, ways: others.map((other) => [other, learner] as const) },
-    { kind: 'crash', at: 0, for: FAULTS_FOR, nodes: [gone] },
+    { kind: 'crash', at: 0, for: FAULT_PHASE_MS, nodes: [gone] },
   ];
-  for (let at = random.between(1_000, 2_500); at < FAULTS_FOR; at += random.between(1_000, 2_500)) {
+  for (let at = random.between(1_000, 2_500); at < FAULT_PHASE_MS; at += random.between(1_000, 2_500)) {
     steps.push({ kind: 'crash', at, for: random.between(1, 30), nodes: [learner] });
-    // A node with a new link asks, too, and its peer first makes its chosen votes durable.
+    // A new link also triggers catch-up, and the peer flushes its chosen votes before it replies.
     const asksAt = at + random.between(0, 2 * far.takes);
     steps.push({ kind: 'crash', at: asksAt, for: 1, nodes: [random.pick(others)] });
   }
-  for (let at = random.between(0, 200); at < FAULTS_FOR; at += random.between(20, 400)) {
+  for (let at = random.between(0, 200); at < FAULT_PHASE_MS; at += random.between(20, 400)) {
     const [node, counter] = [random.pick(others), random.pick(counters)];
     steps.push({ kind: 'increment', at, node, counter, again: null });
   }
-  const climate = { loss: random.pick([0, 0.2, 0.4]), duplication: 0, delay: 5, flush: random.pick([2, 30]) };
-  return { nodes, counters, climate, steps, minority: 'accept' };
+  const faultRates = {
+    loss: random.pick([0, 0.2, 0.4]),
+    duplication: 0,
+    delay: 5,
+    flush: random.pick([2, 30]),
+  };
+  return { nodes, counters, faultRates, steps, minority: 'accept' };
 }
