@@ -255,7 +255,7 @@ export const NO_ACTION = [
     events: ['entered', 'told'],
   },
   {
-    action: 'Quorate.tla only adds: spec/counter/operation.test.ts tests steps',
+    action: 'Quorate.tla models only sums: spec/counter/operation.test.ts tests operations',
     steps: ['Counter step', 'Counter transaction'],
     takes: [],
     gives: [
