@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Alarms } from '../../src/engine/alarms.ts';
+import { Alarms } from '../../src/engine/engine.ts';
 
 const sleeper = (name: string) => ({ name, alarmAt: null as number | null });
 const names = (sleepers: readonly { name: string }[]) => sleepers.map(({ name }) => name);

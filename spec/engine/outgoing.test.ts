@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Outgoing } from '../../src/engine/outgoing.ts';
+import { Outgoing } from '../../src/engine/engine.ts';
 import { chosen, prepare } from './messages.ts';
 import { peerWords } from './test-node.ts';
 

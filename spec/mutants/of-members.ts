@@ -59,9 +59,9 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'the first page is taken for the last',
     breaks: 'Changing the nodes: carrying over',
-    file: 'sync/state-transfer.ts',
-    from: 'if (earliest === null || name === null) return earliest ?? name;',
-    to: 'if (earliest === null || name === null) return null;',
+    file: 'store/stored-page.ts',
+    from: 'if (first === null || name === null) return first ?? name;',
+    to: 'if (first === null || name === null) return null;',
     seed: 5,
     caughtBy: 'serves',
   },
@@ -108,7 +108,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     name: 'a configuration is in force before it is durable',
     breaks: 'Changing the nodes: closing',
     file: 'membership/members.ts',
-    from: `this.#options.whenDurable(() => {
+    from: `this.#engine.whenDurable(() => {
       if (this.#membership.configuration !== configuration) return;`,
     to: `((run: () => void) => run())(() => {
       if (this.#membership.configuration !== configuration) return;`,
@@ -173,7 +173,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     name: 'a removed node ends with pending increments',
     breaks: 'Changing the nodes: leavers',
     file: 'membership/members.ts',
-    from: 'if (isLeaver ? hasPending() : !gone.includes(self)) return;',
+    from: 'if (isLeaver ? this.#hasPending() : !gone.includes(self)) return;',
     to: 'if (!isLeaver && !gone.includes(self)) return;',
     seed: 4,
     caughtBy: 'recorded',

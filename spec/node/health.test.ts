@@ -1,7 +1,6 @@
 import test from 'ava';
 import { ticks } from '../../src/limits.ts';
-import { diskMonitor } from '../../src/node/disk-monitor.ts';
-import { HealthLog } from '../../src/node/health.ts';
+import { diskMonitor, HealthLog } from '../../src/node/health.ts';
 
 test('a node says that it does not serve when that lasts, each reason once, and that it serves again', (t) => {
   const lines: string[] = [];

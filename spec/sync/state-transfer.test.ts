@@ -9,7 +9,7 @@ import {
   TICK_MS,
   TRANSFER_RETRY_TICKS,
 } from '../../src/limits.ts';
-import { TransferPace } from '../../src/sync/transfer-pace.ts';
+import { TransferPace } from '../../src/sync/state-transfer.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
 /** Three nodes with so many counters. */
@@ -138,12 +138,12 @@ test('a new node does not go on asking a node for states that lacks them', (t) =
 });
 
 test('while clients count, a new node keeps its rate, and makes up for a short delay', (t) => {
-  let [isInUse, time] = [true, 0];
-  const pace = new TransferPace({ isInUse: () => isInUse, isNewNodeBehind: () => true }, time);
+  let time = 0;
+  const pace = new TransferPace(time);
   /** Each page takes 25 ms. */
   const expectPages = (end: number, ofMilliseconds: number) => {
     let pages = 0;
-    for (; time < end; pages += 1) time += pace.ofNewNode(time) * TICK_MS + 25;
+    for (; time < end; pages += 1) time += pace.ofNewNode(time, true) * TICK_MS + 25;
     t.true(Math.abs(pages - ofMilliseconds / JOIN_PAGE_INTERVAL_MS) <= 2, `${pages} pages`);
   };
   expectPages(10_000, 10_000);
@@ -152,8 +152,7 @@ test('while clients count, a new node keeps its rate, and makes up for a short d
   // The clock is set back.
   time = 0;
   expectPages(10_000, 10_000);
-  isInUse = false;
-  t.is(pace.ofNewNode(time), 0);
+  t.is(pace.ofNewNode(time, false), 0);
 });
 
 test('the first pages after a change are small, and grow up to their limits', (t) => {
@@ -169,7 +168,7 @@ test('the first pages after a change are small, and grow up to their limits', (t
   );
   t.deepEqual(sizes, [1, 2, 3, 3]);
 
-  const pace = new TransferPace({ isInUse: () => true, isNewNodeBehind: () => true }, 0);
+  const pace = new TransferPace(0);
   for (let page = 0; page < COUNTERS_PER_JOIN_PAGE / PAGE_SIZE_INCREMENT; page += 1) pace.nextPageSize(true);
   t.deepEqual(
     [pace.nextPageSize(true), pace.nextPageSize(false)],

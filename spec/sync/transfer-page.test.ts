@@ -4,7 +4,7 @@ import type { KeptAnswer } from '../../src/counter/keys.ts';
 import { NOTHING } from '../../src/counter/operation.ts';
 import { type CounterState, zero } from '../../src/counter/state.ts';
 import { BYTES_PER_PAGE, COUNTERS_PER_PAGE } from '../../src/limits.ts';
-import { merged, pageOfStates } from '../../src/sync/transfer-page.ts';
+import { merged, pageOfStates } from '../../src/sync/state-transfer.ts';
 import { keysOf } from '../counter/kept.ts';
 
 const ballot = { round: 1, node: 'a' };

@@ -6,10 +6,12 @@ import {
   firstConfiguration,
   idOf,
   type Member,
+  type Moves,
   nameOf,
+  type Stores,
+  withStore,
 } from './configuration.ts';
 import type { ConfigurationTypes } from './configuration-register.ts';
-import { type GossipState, NO_GOSSIP } from './gossip-state.ts';
 import type { Instance } from './instance.ts';
 
 /** What this node remembers of a peer. */
@@ -149,4 +151,70 @@ export function isOwnCluster({ self, initialAddress, cluster }: Membership, stat
 export function isUnmet({ configuration, stores }: Membership): boolean {
   const heard = Object.values(stores).filter((ids) => ids.length > 0).length;
   return configuration.epoch === 1 && 2 * heard <= configuration.voters.length;
+}
+
+/** Facts that nodes exchange beside the configuration. Facts are only ever added, and hold in every epoch. */
+export interface GossipState {
+  readonly stores: Stores;
+  readonly moves: Moves;
+  /** Removed nodes that have said that all their increments are counted. */
+  readonly drained: readonly NodeId[];
+}
+
+export const NO_GOSSIP: GossipState = { stores: {}, moves: {}, drained: [] };
+
+/** Merges `told` into `known`. Returns null if `told` has nothing new. */
+export function mergeGossip(known: GossipState, received: GossipState): GossipState | null {
+  let { stores, moves } = known;
+  for (const [address, ids] of Object.entries(received.stores))
+    for (const id of ids) stores = withStore(stores, address, id) ?? stores;
+  for (const [node, move] of Object.entries(received.moves)) {
+    const former = moves[node];
+    if (former === undefined || move.incarnation > former.incarnation) moves = { ...moves, [node]: move };
+  }
+  const drained = received.drained.filter((node) => !known.drained.includes(node));
+  if (stores === known.stores && moves === known.moves && drained.length === 0) return null;
+  return { stores, moves, drained: [...known.drained, ...drained] };
+}
+
+/** Why the nodes of the cluster ask a removed machine to stay away. */
+export const REMOVED =
+  'was removed from the cluster; to use this machine again, start it with an empty data directory';
+
+/** A node as it introduces itself. */
+interface Speaker {
+  readonly id: NodeId;
+  /** Where it is reached. */
+  readonly from: Address;
+  /** Where it was listed first. */
+  readonly initialAddress: Address;
+}
+
+/**
+ * Why a node does not belong to the cluster although it says so. Null if it may belong. The reason continues a
+ * sentence that begins with its address. In the first epoch nodes are compared by the address at which they took the
+ * list, wherever they are now (spec/tla/membership, Moved.tla). Later the configuration has their ids.
+ */
+export function checkMembership(
+  membership: Membership,
+  { id, from, initialAddress }: Speaker,
+): string | null {
+  const { configuration, stores } = membership;
+  if (configuration.epoch === 1) {
+    const others = (stores[initialAddress] ?? []).filter((store) => store !== id);
+    return others.length === 0 ? null : lost(others.join(' and '), id);
+  }
+  const { voters, leavers, before } = membersOf(membership);
+  if ([...voters, ...leavers, ...before].some(({ name }) => name === id)) return null;
+  // Checked only after the lists of members: the voters may need the votes of a former voter, even a forgotten one.
+  if (configuration.gone.includes(id)) return REMOVED;
+  const known = voters.find(({ address, listed }) => address === from || listed === from);
+  return known === undefined ? null : lost(known.name, id);
+}
+
+function lost(had: string, has: NodeId): string {
+  return (
+    'has lost its store: its data directory was emptied or replaced ' +
+    `(it had store ${had}, now it has ${has})`
+  );
 }

@@ -6,7 +6,7 @@ import type { NodeId, VoteId } from '../paxos/ballot.ts';
 import type { Message, RoundId } from '../paxos/message.ts';
 import type { Configuration } from './configuration.ts';
 import type { ConfigurationTypes } from './configuration-register.ts';
-import type { GossipState } from './gossip-state.ts';
+import type { GossipState } from './membership.ts';
 
 export type CounterMessage = Message<CounterShape>;
 

@@ -1,21 +1,19 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { PeerMessage, Transport } from '../cluster/messages.ts';
 import type { CounterInput } from '../counter/counter.ts';
-import { INPUTS_PER_TURN, MIN_INPUTS_PER_TURN, SLOW_TURN_MS } from '../limits.ts';
+import { INPUTS_PER_TURN, MIN_INPUTS_PER_TURN, NOTIFY_INTERVAL_TICKS, SLOW_TURN_MS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import { type Chosen, StoreReadError } from '../store/store.ts';
-import { Alarms } from './alarms.ts';
+import { type Chosen, type Store, StoreReadError } from '../store/store.ts';
 import type { Cache } from './cache.ts';
 import type { Entry } from './entry.ts';
 import { GroupCommit, type GroupCommitOptions, type OutputEffect } from './group-commit.ts';
-import { Outgoing } from './outgoing.ts';
 import type { Requests } from './requests.ts';
 
 /** Calls `run` once, after all input that can be read now has been handed over. */
 export type Schedule = (run: () => void) => void;
 
 /** The hooks through which the engine reports to the trace recorder (src/trace). */
-export interface EngineTracer {
+interface EngineTracer {
   /** A counter has handled an input. None of the resulting effects has been executed yet. */
   stepped(entry: Entry): void;
   /** A message or a reply is about to be sent. */
@@ -48,9 +46,11 @@ interface Queued {
  * per peer and one write. A long inbox is spread over several turns.
  */
 export class Engine {
+  readonly environment: NodeEnvironment;
+  readonly store: Store;
+  readonly cache: Cache;
   readonly groupCommit: GroupCommit;
-  /** The last tick in which a counter took a step. */
-  steppedAt = -Infinity;
+  readonly tracing: EngineTracer | undefined;
   readonly #options: EngineOptions;
   readonly #outgoing: Outgoing;
   readonly #alarms = new Alarms<Entry>();
@@ -59,11 +59,17 @@ export class Engine {
   #touched: Entry[] = [];
   /** How many inputs the next turn takes. */
   #budget: number;
+  /** The last tick in which a counter handled an input. */
+  #steppedAt = -Infinity;
   #isScheduled = false;
   #failure: Error | null = null;
 
   constructor(options: EngineOptions) {
     this.#options = options;
+    this.environment = options.environment;
+    this.store = options.store;
+    this.cache = options.cache;
+    this.tracing = options.tracing;
     this.#budget = options.inputsPerTurn ?? INPUTS_PER_TURN;
     this.#outgoing = new Outgoing(options.transport);
     this.groupCommit = new GroupCommit({
@@ -90,6 +96,22 @@ export class Engine {
     return this.#inbox.length;
   }
 
+  /** Whether any counter has been active lately, for a client of this node or of another one. */
+  get isInUse(): boolean {
+    return this.environment.now - this.#steppedAt <= NOTIFY_INTERVAL_TICKS;
+  }
+
+  /** Calls `run` once all changes made so far are durable. This may cost a flush. */
+  whenDurable(run: () => void): void {
+    this.groupCommit.after(() => this.attempt(run));
+  }
+
+  /** Calls `run` after the next turn has sent its messages. */
+  afterTurn(run: () => void): void {
+    this.schedule();
+    this.#options.schedule(() => this.attempt(run));
+  }
+
   put(entry: Entry, input: CounterInput): void {
     if (input.type === 'liveness') {
       // A counter looks at the liveness of the moment, so flapping links need not multiply the inputs.
@@ -97,13 +119,13 @@ export class Engine {
       entry.isLivenessQueued = true;
     }
     entry.queued += 1;
-    this.#options.cache.setInFlight(entry, true);
+    this.cache.setInFlight(entry, true);
     this.#inbox.push({ entry, input });
   }
 
   /** Another epoch has begun. Its counters hear that before all messages that wait, which are of the former voters. */
   enterEpoch(): void {
-    const { cache } = this.#options;
+    const { cache } = this;
     const waiting = this.#inbox;
     this.#inbox = [];
     for (const entry of cache.all()) this.put(entry, { type: 'epoch' });
@@ -116,7 +138,7 @@ export class Engine {
 
   /** The counter, from the store if it is not in memory. */
   load(counter: string): Entry {
-    const { cache } = this.#options;
+    const { cache } = this;
     const hot = cache.hot(counter);
     if (hot !== null) return hot;
     const isAdopting = cache.isAdopting(counter);
@@ -139,7 +161,7 @@ export class Engine {
 
   /** Handles the alarms of a tick. They are often stale: then they are set again if something later is due. */
   wake(): void {
-    const { now } = this.#options.environment;
+    const { now } = this.environment;
     for (const entry of this.#alarms.due(now)) {
       const { alarm } = entry.counter;
       if (alarm === null) continue;
@@ -194,7 +216,7 @@ export class Engine {
   #drain(): void {
     const { environment, cache } = this.#options;
     while (this.#inbox.length > 0 || this.#touched.length > 0) {
-      this.steppedAt = environment.now;
+      this.#steppedAt = environment.now;
       const inbox = this.#inbox;
       this.#inbox = [];
       for (const { entry, input } of inbox) {
@@ -271,5 +293,78 @@ export class Engine {
     this.#outgoing.clear();
     this.#options.requests.interrupt(error);
     this.groupCommit.abandon();
+  }
+}
+
+/** Wakes counters at a tick. A stale alarm does no harm: the counter finds nothing to do. */
+export class Alarms<T extends { alarmAt: number | null }> {
+  readonly #sleepers = new Map<number, Set<T>>();
+
+  /** Wakes `sleeper` at `tick`, or earlier if it was set to earlier before. */
+  set(sleeper: T, tick: number): void {
+    if (sleeper.alarmAt !== null && sleeper.alarmAt <= tick) return;
+    if (sleeper.alarmAt !== null) this.#sleepers.get(sleeper.alarmAt)?.delete(sleeper);
+    sleeper.alarmAt = tick;
+    const sleepers = this.#sleepers.get(tick);
+    if (sleepers === undefined) this.#sleepers.set(tick, new Set([sleeper]));
+    else sleepers.add(sleeper);
+  }
+
+  forget(sleeper: T): void {
+    if (sleeper.alarmAt !== null) this.#sleepers.get(sleeper.alarmAt)?.delete(sleeper);
+    sleeper.alarmAt = null;
+  }
+
+  /** Removes and returns the sleepers of `tick`. Call it once per tick. */
+  due(tick: number): T[] {
+    const sleepers = [...(this.#sleepers.get(tick) ?? [])];
+    this.#sleepers.delete(tick);
+    for (const sleeper of sleepers) sleeper.alarmAt = null;
+    return sleepers;
+  }
+}
+
+/** The messages of the next frame to one peer. */
+interface Frame {
+  messages: PeerMessage[];
+  canWait: boolean;
+}
+
+/** The messages to other nodes, in order. Each peer gets one frame per turn. */
+export class Outgoing {
+  readonly #transport: Transport;
+  readonly #frames = new Map<NodeId, Frame>();
+
+  constructor(transport: Transport) {
+    this.#transport = transport;
+  }
+
+  /** Queues a message. One that `canWait` leaves with the next urgent one, or with the next `send('all')`. */
+  put(to: NodeId, message: PeerMessage, canWait: boolean): void {
+    const frame = this.#frameTo(to);
+    frame.messages.push(message);
+    frame.canWait &&= canWait;
+  }
+
+  send(which: 'urgent' | 'all'): void {
+    for (const [to, frame] of this.#frames) {
+      const { messages, canWait } = frame;
+      if (messages.length === 0 || (which === 'urgent' && canWait)) continue;
+      frame.messages = [];
+      frame.canWait = true;
+      this.#transport.send(to, messages);
+    }
+  }
+
+  clear(): void {
+    this.#frames.clear();
+  }
+
+  #frameTo(to: NodeId): Frame {
+    const known = this.#frames.get(to);
+    if (known !== undefined) return known;
+    const frame = { messages: [], canWait: true };
+    this.#frames.set(to, frame);
+    return frame;
   }
 }

@@ -41,7 +41,7 @@ const emptyFlush = (): Flush => ({
 });
 
 /** Calls `run` once, after GROUP_COMMIT_DELAY_MS. */
-export type Delay = (run: () => void) => void;
+type Delay = (run: () => void) => void;
 
 export interface GroupCommitOptions {
   readonly store: Store;

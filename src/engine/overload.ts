@@ -1,7 +1,6 @@
 import type { CounterMessage } from '../cluster/messages.ts';
 import { MAX_IN_FLIGHT, MAX_IN_FLIGHT_SLOW_DISK, MAX_INBOX, MAX_UNFLUSHED } from '../limits.ts';
-import { type Environment, majorityAlive } from '../paxos/environment.ts';
-import type { Cache } from './cache.ts';
+import { majorityAlive } from '../paxos/environment.ts';
 import type { Engine } from './engine.ts';
 
 /**
@@ -9,13 +8,9 @@ import type { Engine } from './engine.ts';
  * memory and retries until its work is done. More work for a counter that is already in flight joins its batch.
  */
 export class Overload {
-  readonly #environment: Environment;
-  readonly #cache: Cache;
   readonly #engine: Engine;
 
-  constructor(environment: Environment, cache: Cache, engine: Engine) {
-    this.#environment = environment;
-    this.#cache = cache;
+  constructor(engine: Engine) {
     this.#engine = engine;
   }
 
@@ -24,10 +19,10 @@ export class Overload {
    * a recorded increment doesn't retry then, and its counter can leave memory.
    */
   rejects(counter: string): boolean {
-    const { groupCommit } = this.#engine;
+    const { cache, environment, groupCommit } = this.#engine;
     const limit = groupCommit.isSlow ? MAX_IN_FLIGHT_SLOW_DISK : MAX_IN_FLIGHT;
-    if (this.#cache.inFlight < limit && groupCommit.backlog < MAX_UNFLUSHED) return false;
-    return this.#cache.peek(counter)?.isInFlight !== true && majorityAlive(this.#environment);
+    if (cache.inFlight < limit && groupCommit.backlog < MAX_UNFLUSHED) return false;
+    return cache.peek(counter)?.isInFlight !== true && majorityAlive(environment);
   }
 
   /** Whether the inbox is so long that all counter messages of a frame are dropped. */
@@ -43,6 +38,6 @@ export class Overload {
     if (type === 'submit') return this.rejects(counter);
     if (this.#engine.groupCommit.backlog < MAX_UNFLUSHED) return false;
     const writes = type === 'prepare' || type === 'accept' || type === 'chosen' || type === 'learn';
-    return writes && this.#cache.peek(counter) === null;
+    return writes && this.#engine.cache.peek(counter) === null;
   }
 }

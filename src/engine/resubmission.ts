@@ -1,6 +1,6 @@
 import { MAX_CONCURRENT_RESUBMISSIONS } from '../limits.ts';
-import { type Environment, majorityAlive } from '../paxos/environment.ts';
-import type { Store } from '../store/store.ts';
+import { majorityAlive } from '../paxos/environment.ts';
+import type { Engine } from './engine.ts';
 import type { Entry } from './entry.ts';
 
 /**
@@ -8,23 +8,19 @@ import type { Entry } from './entry.ts';
  * time, since a long partition can leave pending increments in all of them.
  */
 export class Resubmission {
-  readonly #store: Store;
-  readonly #environment: Environment;
-  readonly #load: (counter: string) => Entry;
+  readonly #engine: Engine;
   #hasMajority = false;
   /** The last counter of the current pass; null at its start, undefined if there is no pass. */
   #after: string | null | undefined;
   #inFlight: Entry[] = [];
 
-  constructor(store: Store, environment: Environment, load: (counter: string) => Entry) {
-    this.#store = store;
-    this.#environment = environment;
-    this.#load = load;
+  constructor(engine: Engine) {
+    this.#engine = engine;
   }
 
   livenessChanged(): void {
     const had = this.#hasMajority;
-    this.#hasMajority = majorityAlive(this.#environment);
+    this.#hasMajority = majorityAlive(this.#engine.environment);
     if (!this.#hasMajority || had) return;
     // Counters that were under way when the majority was lost may have been evicted since.
     this.#inFlight = [];
@@ -32,13 +28,13 @@ export class Resubmission {
   }
 
   tick(): void {
-    if (this.#environment.now === 1) this.livenessChanged();
+    if (this.#engine.environment.now === 1) this.livenessChanged();
     if (this.#after === undefined || !this.#hasMajority) return;
     this.#inFlight = this.#inFlight.filter(({ counter }) => counter.pending !== null);
     const capacity = MAX_CONCURRENT_RESUBMISSIONS - this.#inFlight.length;
     if (capacity <= 0) return;
-    const counters = this.#store.allPending(this.#after, capacity);
+    const counters = this.#engine.store.allPending(this.#after, capacity);
     this.#after = counters.at(-1);
-    for (const counter of counters) this.#inFlight.push(this.#load(counter));
+    for (const counter of counters) this.#inFlight.push(this.#engine.load(counter));
   }
 }

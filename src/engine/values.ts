@@ -1,30 +1,22 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
 import { type CounterState, hasTtl } from '../counter/state.ts';
+import { MAX_CONCURRENT_REPAIRS } from '../limits.ts';
 import type { Vote } from '../paxos/ballot.ts';
-import type { Environment } from '../paxos/environment.ts';
-import type { Cache } from './cache.ts';
-import type { Engine, EngineTracer } from './engine.ts';
-import { Repairs } from './repairs.ts';
+import type { Engine } from './engine.ts';
 import type { Done } from './requests.ts';
-
-interface ValuesOptions {
-  readonly environment: Pick<Environment, 'epoch'> & { readonly isVoter: boolean };
-  readonly clock: ClusterTime;
-  readonly cache: Cache;
-  readonly engine: Engine;
-  readonly tracing: EngineTracer | undefined;
-  /** Reads the counter consistently. */
-  readonly read: (counter: string, done: Done) => void;
-}
 
 /** Answers `value` from this node alone. */
 export class Values {
-  readonly #options: ValuesOptions;
-  readonly #repairs: Repairs;
+  readonly #engine: Engine;
+  readonly #clock: ClusterTime;
+  readonly #read: (counter: string, done: Done) => void;
+  #repairsInFlight = 0;
 
-  constructor(options: ValuesOptions) {
-    this.#options = options;
-    this.#repairs = new Repairs(options.cache, options.read);
+  /** `read` performs a linearizable read. */
+  constructor(engine: Engine, clock: ClusterTime, read: (counter: string, done: Done) => void) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#read = read;
   }
 
   /**
@@ -33,24 +25,26 @@ export class Values {
    * round refreshes it for later clients.
    */
   show(counter: string, done: Done): void {
-    const { environment, engine, read } = this.#options;
+    const engine = this.#engine;
+    const { environment } = engine;
     // A removed node hears of no increments any more. The read refuses, and names the voters.
     if (
       environment.epoch > 1 &&
       (!environment.isVoter || engine.attempt(() => this.#isUnknown(counter)) === true)
     ) {
       // The vote that the read has found is flushed first, too.
-      read(counter, (reply) => (reply.type === 'read' ? this.#showKnown(counter, done) : done(reply)));
+      this.#read(counter, (reply) => (reply.type === 'read' ? this.#showKnown(counter, done) : done(reply)));
     } else this.#showKnown(counter, done);
   }
 
   #showKnown(counter: string, done: Done): void {
-    const { clock, cache, engine, tracing, read } = this.#options;
+    const engine = this.#engine;
+    const { cache, tracing } = engine;
     // Taken before any wait for a flush, during which the TTL may be renewed.
-    const { now: time, isSet } = clock;
+    const { now: time, isSet } = this.#clock;
     const respond = (vote: Vote<CounterState> | null) => {
       // Right after a start there is only the local wall clock, which may be wrong.
-      if (!isSet && hasTtl(vote?.state)) return read(counter, done);
+      if (!isSet && hasTtl(vote?.state)) return this.#read(counter, done);
       tracing?.shown(counter, vote);
       done({ type: 'read', vote, time, isSynchronized: isSet, unheard: [], began: null });
     };
@@ -61,11 +55,11 @@ export class Values {
       const stored = isAdopting ? null : engine.attempt(() => cache.load(counter));
       if (stored !== null) {
         respond(stored.register.chosen);
-        this.#repairs.shown(counter);
+        this.#repair(counter);
       } else if (engine.failure !== null) done({ type: 'failed', error: engine.failure });
       return;
     }
-    this.#repairs.shown(counter);
+    this.#repair(counter);
     const show = () => {
       const { chosen } = entry.durable.register;
       const isLost = engine.failure !== null && chosen === null && entry.counter.chosen !== null;
@@ -79,12 +73,23 @@ export class Values {
     else engine.schedule();
   }
 
+  /** Starts a read round in the background if the value may be stale ("read repair": DeCandia et al., Dynamo, 2007). */
+  #repair(counter: string): void {
+    const { cache } = this.#engine;
+    if (this.#repairsInFlight >= MAX_CONCURRENT_REPAIRS || !cache.isInDoubt(counter)) return;
+    this.#repairsInFlight += 1;
+    this.#read(counter, ({ type }) => {
+      this.#repairsInFlight -= 1;
+      if (type === 'read') cache.confirm(cache.peek(counter));
+    });
+  }
+
   /** Whether a vote of an earlier epoch may be chosen, though this node knows no chosen one: then it has to ask. */
   #isUnknown(counter: string): boolean {
-    const { cache, engine } = this.#options;
+    const { cache, failure } = this.#engine;
     // A store that has failed will not get the chosen vote that `value` would wait for.
     const isWritten = cache.peek(counter)?.durable.register.chosen !== null && !cache.isAdopting(counter);
-    if (engine.failure !== null && !isWritten) return true;
+    if (failure !== null && !isWritten) return true;
     if (cache.chosen(counter) !== null) return false;
     return !cache.isTransferred(counter) || cache.register(counter).vote !== null;
   }

@@ -11,8 +11,8 @@ import {
   isUnmet,
   type Membership,
   membersOf,
+  REMOVED,
 } from '../cluster/membership.ts';
-import { REMOVED } from '../cluster/membership-check.ts';
 import { DECISION_TIMEOUT_MS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
@@ -21,13 +21,10 @@ import type { Invitation } from '../transport/gossip.ts';
 import { FOREIGN, type Rejection } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import type { JoinStatus } from '../transport/queries.ts';
-import type { Admission } from './admission.ts';
+import { type Admission, holdsVotes } from './admission.ts';
 import type { LocalNode } from './members.ts';
-import { isSame } from './probe.ts';
-import { Reconfiguration } from './reconfiguration.ts';
-import { relay } from './relay.ts';
+import { isSame, Reconfiguration, relay } from './reconfiguration.ts';
 import { identify } from './self-discovery.ts';
-import { holdsVotes } from './store-contents.ts';
 
 const HAS_CONFIG: Rejection = { status: 200, reason: 'this node has a config' };
 

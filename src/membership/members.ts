@@ -8,31 +8,23 @@ import {
   type View,
   viewOf,
 } from '../cluster/configuration.ts';
-import type { NodeEnvironment } from '../cluster/environment.ts';
-import { type GossipState, mergeGossip, NO_GOSSIP } from '../cluster/gossip-state.ts';
-import type { Membership } from '../cluster/membership.ts';
+import { type GossipState, type Membership, mergeGossip, NO_GOSSIP } from '../cluster/membership.ts';
 import type { MemberMessage } from '../cluster/messages.ts';
+import type { Engine } from '../engine/engine.ts';
 import { STATUS_INTERVAL_TICKS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
 import type { Freshness } from '../sync/catch-up.ts';
-import { StateTransfer, type StateTransferOptions, type TransferMessage } from '../sync/state-transfer.ts';
+import { StateTransfer } from '../sync/state-transfer.ts';
 import { NextConfiguration } from './next-configuration.ts';
 
-interface MembersOptions
-  extends Omit<StateTransferOptions, 'environment' | 'cursor' | 'send' | 'advanced' | 'isNewNodeBehind'> {
+interface MembersOptions {
+  readonly engine: Engine;
   readonly membership: Membership;
-  readonly environment: NodeEnvironment;
-  readonly send: (to: NodeId, message: MemberMessage) => void;
-  /** Makes `membership` durable, not before the chosen votes that were learned earlier. */
-  readonly remember: (membership: Membership, when: 'now' | 'later') => void;
-  /** Calls `run` when every membership that was remembered with `now` is durable. */
-  readonly whenDurable: (run: () => void) => void;
+  readonly pageSize?: number | undefined;
   /** This node is in a new epoch, or knows more names. */
   readonly entered: (isNewEpoch: boolean) => void;
-  /** Whether this node has increments that are not known to be counted. */
-  readonly hasPending: () => boolean;
   /** This node was removed, and nothing of it is left to count. */
   readonly left: () => void;
 }
@@ -60,6 +52,7 @@ interface Status {
  */
 export class Members {
   readonly #options: MembersOptions;
+  readonly #engine: Engine;
   #membership: Membership;
   #next: NextConfiguration;
   #transfer: StateTransfer;
@@ -74,6 +67,7 @@ export class Members {
 
   constructor(options: MembersOptions) {
     this.#options = options;
+    this.#engine = options.engine;
     this.#membership = options.membership;
     this.#drained = options.membership.drained;
     this.#isCaughtUp = options.membership.cursor === null;
@@ -103,7 +97,7 @@ export class Members {
   /** How far each node is known to have come in this epoch. */
   carriedOver(node: NodeId): number {
     if (this.#isClosing) return 0;
-    const { self, epoch } = this.#options.environment;
+    const { self, epoch } = this.#engine.environment;
     if (epoch === 1) return 1;
     if (node === self) return this.#isCaughtUp ? 1 : this.#transfer.progress;
     const status = this.#statuses.get(node);
@@ -131,7 +125,7 @@ export class Members {
     const { configuration, stores } = this.#membership;
     if (isAwaited(configuration, stores, initialAddress))
       this.#know({ ...NO_GOSSIP, stores: { [initialAddress]: [node] } });
-    this.#options.send(node, this.#gossip);
+    this.#engine.send(node, this.#gossip);
     this.#statusDueAt = 0;
     this.#transfer.linkUp();
     this.#next.livenessChanged();
@@ -151,18 +145,18 @@ export class Members {
       case 'configuration':
         this.#hear(message);
         if (message.drained.includes(this.#membership.self)) this.#confirmed.add(from);
-        if (message.configuration.epoch < this.#options.environment.epoch)
-          this.#options.send(from, this.#gossip);
-        else if (message.drained.includes(from) && this.#options.environment.isVoter)
-          this.#options.whenDurable(() => this.#options.send(from, this.#gossip));
+        if (message.configuration.epoch < this.#engine.environment.epoch)
+          this.#engine.send(from, this.#gossip);
+        else if (message.drained.includes(from) && this.#engine.environment.isVoter)
+          this.#engine.whenDurable(() => this.#engine.send(from, this.#gossip));
         break;
       case 'status':
         this.#statuses.set(from, message);
         // A node of a later epoch answers with its configuration.
-        if (message.epoch !== this.#options.environment.epoch) this.#options.send(from, this.#gossip);
+        if (message.epoch !== this.#engine.environment.epoch) this.#engine.send(from, this.#gossip);
         break;
       case 'nextConfiguration':
-        if (message.epoch === this.#options.environment.epoch) this.#next.receive(from, message.message);
+        if (message.epoch === this.#engine.environment.epoch) this.#next.receive(from, message.message);
         break;
       default:
         this.#transfer.receive(from, message);
@@ -170,7 +164,7 @@ export class Members {
   }
 
   tick(): void {
-    const { environment } = this.#options;
+    const { environment } = this.#engine;
     if (this.#isClosing) return;
     this.#next.tick();
     this.#transfer.tick();
@@ -191,22 +185,28 @@ export class Members {
    * carried all counters over: until then they may need it, even if the operator has given it up.
    */
   #drain(): void {
-    const { environment, hasPending } = this.#options;
+    const { environment } = this.#engine;
     const { self, nodes, leavers, gone, before } = environment;
     const isLeaver = leavers.includes(self);
-    if (isLeaver ? hasPending() : !gone.includes(self)) return;
+    if (isLeaver ? this.#hasPending() : !gone.includes(self)) return;
     if (isLeaver && !this.#membership.drained.includes(self)) this.#know({ ...NO_GOSSIP, drained: [self] });
     const unaware = isLeaver ? nodes.filter((node) => !this.#confirmed.has(node)) : [];
-    for (const node of unaware) this.#options.send(node, this.#gossip);
+    for (const node of unaware) this.#engine.send(node, this.#gossip);
     const isNeeded = isLeaver || before.includes(self);
     const caughtUp = nodes.filter((node) => this.carriedOver(node) === 1 && !unaware.includes(node));
     if (!isNeeded || caughtUp.length >= majority(nodes.length)) this.#end();
   }
 
+  /** Whether this node has increments that are not known to be committed. */
+  #hasPending(): boolean {
+    const { store, cache } = this.#engine;
+    return store.allPending(null, 1).length > 0 || cache.all().some(({ counter }) => counter.isCounting);
+  }
+
   #end(): void {
     if (this.#membership.hasLeft) return;
     this.#update({ hasLeft: true }, 'now');
-    this.#options.whenDurable(() => this.#options.left());
+    this.#engine.whenDurable(() => this.#options.left());
   }
 
   #hear({ configuration, ...gossip }: MemberMessage & { readonly type: 'configuration' }): void {
@@ -220,10 +220,10 @@ export class Members {
     if (merged === null) return;
     this.#update(merged, 'now');
     if (!this.#isClosing) {
-      this.#options.environment.enter(this.#view);
+      this.#engine.environment.enter(this.#view);
       this.#options.entered(false);
     }
-    this.#options.whenDurable(() => {
+    this.#engine.whenDurable(() => {
       this.#drained = merged.drained;
       this.#toAll(this.#gossip);
     });
@@ -234,7 +234,7 @@ export class Members {
     this.#isClosing = true;
     this.#know(gossip);
     this.#update({ configuration, next: EMPTY_REGISTER, cursor: '' }, 'now');
-    this.#options.whenDurable(() => {
+    this.#engine.whenDurable(() => {
       if (this.#membership.configuration !== configuration) return;
       this.#isClosing = false;
       // The other nodes may have been faster.
@@ -242,7 +242,7 @@ export class Members {
         if (epoch < configuration.epoch) this.#statuses.delete(node);
       this.#statusDueAt = 0;
       this.#isCaughtUp = false;
-      this.#options.environment.enter(this.#view);
+      this.#engine.environment.enter(this.#view);
       this.#next = this.#newNextConfiguration();
       this.#transfer = this.#newTransfer();
       this.#toAll(this.#gossip);
@@ -256,29 +256,29 @@ export class Members {
   }
 
   #toAll(message: MemberMessage): void {
-    const { self, nodes, leavers, before } = this.#options.environment;
+    const { self, nodes, leavers, before } = this.#engine.environment;
     for (const node of new Set([...nodes, ...leavers, ...before]))
-      if (node !== self) this.#options.send(node, message);
+      if (node !== self) this.#engine.send(node, message);
   }
 
   #update(changed: Partial<Membership>, when: 'now' | 'later'): void {
     this.#membership = { ...this.#membership, ...changed };
-    this.#options.remember(this.#membership, when);
+    this.#engine.groupCommit.persistMembership(this.#membership, when);
   }
 
   #newNextConfiguration(): NextConfiguration {
-    const { environment, send, whenDurable } = this.#options;
+    const { environment } = this.#engine;
     const { epoch } = environment;
     return new NextConfiguration(
       {
         environment,
         isCaughtUp: () => this.isCaughtUp,
-        send: (to, message) => send(to, { type: 'nextConfiguration', epoch, message }),
+        send: (to, message) => this.#engine.send(to, { type: 'nextConfiguration', epoch, message }),
         persist: (next, run) => {
           // Its epoch is over.
           if (this.#isClosing) return;
           this.#update({ next }, 'now');
-          whenDurable(() => {
+          this.#engine.whenDurable(() => {
             if (environment.epoch === epoch) run();
           });
         },
@@ -293,22 +293,22 @@ export class Members {
   }
 
   #newTransfer(): StateTransfer {
-    const { environment, ...options } = this.#options;
+    const { engine, pageSize } = this.#options;
+    const { environment } = engine;
     const { cursor } = this.#membership;
     const { epoch } = environment;
     const advanced = (to: string | null) => {
       if (this.#isClosing || environment.epoch !== epoch) return;
       this.#update({ cursor: to }, to === null ? 'now' : 'later');
       if (to !== null) return;
-      this.#options.whenDurable(() => {
+      this.#engine.whenDurable(() => {
         if (environment.epoch !== epoch) return;
         this.#isCaughtUp = true;
         this.#statusDueAt = 0;
       });
     };
-    const send = (to: NodeId, message: TransferMessage) => options.send(to, message);
     const isBehind = (node: NodeId) => !environment.before.includes(node) && this.carriedOver(node) < 1;
     const isNewNodeBehind = () => [...environment.alive].some(isBehind);
-    return new StateTransfer({ ...options, environment, cursor, send, advanced, isNewNodeBehind });
+    return new StateTransfer({ engine, pageSize, cursor, advanced, isNewNodeBehind });
   }
 }

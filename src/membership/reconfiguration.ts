@@ -1,30 +1,34 @@
 /** Changes the nodes of the cluster for an operator (docs/protocol.md, "Changing the nodes"). */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import * as z from 'zod';
 import { SEE_RECOVERY, unavailable } from '../api/reasons.ts';
 import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import type { Address, Member, NodeChange } from '../cluster/configuration.ts';
-import { type KnownNode, membersOf } from '../cluster/membership.ts';
+import { type KnownNode, type Membership, membersOf } from '../cluster/membership.ts';
+import { isErrorCode } from '../error-codes.ts';
 import {
+  CLONE_CHECK_TIMEOUT_MS,
   DECISION_TIMEOUT_MS,
+  FORWARDED_CHANGE_TIMEOUT_MS,
   GOSSIP_INTERVAL_MS,
+  MAX_CLONE_CHECK_PEERS,
   RECONFIGURATION_POLL_INTERVAL_MS,
   TRANSFER_TIMEOUT_MS,
 } from '../limits.ts';
+import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
+import { FORBIDDEN } from '../transport/hello.ts';
+import type { HelloResult } from '../transport/hello-exchange.ts';
+import type { Links } from '../transport/links.ts';
+import type { RequestPeer } from '../transport/peer-client.ts';
+import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/queries.ts';
 import type { LocalNode } from './members.ts';
-import {
-  conflict,
-  isSame,
-  latestEpoch,
-  type ProbeOptions,
-  type ProbeResult,
-  probe,
-  reserve,
-} from './probe.ts';
-import { handOn } from './relay.ts';
 
-interface ReconfigurationOptions extends ProbeOptions {
+interface ReconfigurationOptions {
+  readonly links: Pick<Links, 'identify' | 'helloResults' | 'requestPeer'>;
+  /** Says hello to `addresses`. The answers are in `links.helloResults`. */
+  readonly greet: (addresses: readonly Address[]) => Promise<unknown>;
   /** Null if this node has left the cluster meanwhile. */
   readonly core: () => LocalNode | null;
 }
@@ -192,4 +196,227 @@ async function until(isTrue: () => boolean, within: number): Promise<boolean> {
     await pause(RECONFIGURATION_POLL_INTERVAL_MS);
   }
   return true;
+}
+
+/** Which nodes are at the listed addresses. */
+interface ProbeResult {
+  readonly members: readonly Member[];
+  /** How many of the nodes answered. */
+  readonly heard: number;
+  /** The listed addresses where a node answered that had no link yet. */
+  readonly awaited: readonly Address[];
+  /** The addresses of the nodes that are not in the cluster yet. */
+  readonly newcomers: readonly Address[];
+  /** Whether these are the present voters. */
+  readonly isPresent: boolean;
+  /** Whether some of the present voters are listed at new addresses. */
+  readonly hasMoved: boolean;
+}
+
+/** Finds the node at each address. Nodes with a link are not asked. */
+async function probe(
+  { links, greet }: ReconfigurationOptions,
+  core: LocalNode,
+  addresses: readonly Address[],
+): Promise<ProbeResult | ConfigResult> {
+  const { membership } = core.members;
+  const { self, address: own } = membership;
+  const { voters } = membersOf(membership);
+  const present = new Map(voters.map((voter) => [voter.address, voter]));
+  const isKnown = (address: Address) => address === own || core.alive.has(present.get(address)?.name ?? '');
+  const others = addresses.filter((address) => !isKnown(address));
+  const [ids] = await Promise.all([links.identify(others), greet(others)]);
+  const isSameList = isSame([...present.keys()], addresses);
+  const members: Member[] = [];
+  const newcomers: Address[] = [];
+  for (const address of addresses) {
+    const voter = present.get(address);
+    const id = address === own ? self : (ids.get(address) ?? voter?.id ?? null);
+    const said = links.helloResults.get(address);
+    if (id === null && !isSameList) return unavailable(`${silence(address, said)}; nothing was changed`);
+    const same = members.find((member) => id !== null && member.id === id);
+    if (same !== undefined) {
+      const reason = `${same.address} and ${address} are the same node; list only one of them`;
+      return { type: 'unidentified', reason };
+    }
+    members.push({ address, id });
+    if (id === null || !ids.has(address)) continue;
+    if (isRemoved(membership, id)) return unfit(address, 'was removed from this cluster before');
+    const isVoter = voters.some(({ name }) => name === id);
+    // In the first epoch nodes may be listed that were never heard of.
+    if (said === 'admitted' && (isVoter || voter?.id === null)) continue;
+    if (!isVoter) newcomers.push(address);
+    if (said === 'unconfigured' || (isSameList && voter?.id === null)) continue;
+    const status = await queryPeer(
+      links.requestPeer,
+      address,
+      { type: 'joinStatus', reservedBy: null },
+      joinStatusSchema,
+    );
+    const refusal = isVoter ? againstVoter(address, status) : againstNewcomer(address, status);
+    if (refusal !== null) return refusal;
+  }
+  const awaited = others.filter((address) => ids.has(address));
+  const heard = addresses.length - others.length + awaited.length;
+  const isPresent =
+    members.length === voters.length &&
+    voters.every(({ id, address }) =>
+      members.some((member) => (id === null ? member.address === address : member.id === id)),
+    );
+  return { members, heard, awaited, newcomers, isPresent, hasMoved: !isSameList };
+}
+
+/** The latest epoch among this node and some of the listed ones. A node that was away hears of a change only on a link. */
+async function latestEpoch(
+  { links }: ReconfigurationOptions,
+  { members, alive }: LocalNode,
+  { awaited }: ProbeResult,
+): Promise<number> {
+  const { self } = members.membership;
+  const linked = membersOf(members.membership).voters.filter(({ name }) => name !== self && alive.has(name));
+  const asked = [...new Set([...linked.map(({ address }) => address), ...awaited])].slice(
+    0,
+    MAX_CLONE_CHECK_PEERS,
+  );
+  const question = { type: 'joinStatus', reservedBy: null } as const;
+  const statuses = await Promise.all(
+    asked.map((address) =>
+      queryPeer(links.requestPeer, address, question, joinStatusSchema, CLONE_CHECK_TIMEOUT_MS),
+    ),
+  );
+  return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
+}
+
+/** Keeps the newcomers from voting under another list (spec/tla/membership, Newcomer.tla). Null if all can join. */
+async function reserve(
+  { links }: ReconfigurationOptions,
+  newcomers: readonly Address[],
+  reservedBy: Address,
+): Promise<ConfigResult | null> {
+  const refusals = await Promise.all(
+    newcomers.map(async (address) => {
+      const status = await queryPeer(
+        links.requestPeer,
+        address,
+        { type: 'joinStatus', reservedBy },
+        joinStatusSchema,
+      );
+      return againstNewcomer(address, status);
+    }),
+  );
+  return refusals.find((refusal) => refusal !== null) ?? null;
+}
+
+function isRemoved(membership: Membership, id: NodeId): boolean {
+  return (
+    membership.configuration.gone.includes(id) || membersOf(membership).leavers.some((one) => one.id === id)
+  );
+}
+
+function silence(address: Address, said: HelloResult | undefined): string {
+  if (typeof said === 'object' && said.status === FORBIDDEN) return said.reason;
+  return `${address} does not answer: start a node there first`;
+}
+
+function againstVoter(address: Address, status: JoinStatus | null): ConfigResult | null {
+  if (status?.isOldCopy) return unfit(address, 'runs on an old copy of its data');
+  const own = status?.address ?? address;
+  if (own === address) return null;
+  const advice = `list it so, or restart it with --advertise ${address}`;
+  return conflict(`${address} is the node that goes by ${own}: ${advice}; nothing was changed`);
+}
+
+function againstNewcomer(address: Address, status: JoinStatus | null): ConfigResult | null {
+  if (status !== null) return status.obstacle === null ? null : unfit(address, status.obstacle);
+  return unavailable(`${address} did not respond; nothing was changed`);
+}
+
+function unfit(address: Address, reason: string): ConfigResult {
+  return conflict(`${address} ${reason}: start it with an empty data directory; nothing was changed`);
+}
+
+function conflict(reason: string): ConfigResult {
+  return { type: 'conflict', reason };
+}
+
+export function isSame(some: readonly string[], others: readonly string[]): boolean {
+  return some.length === others.length && some.every((one) => others.includes(one));
+}
+
+const report = z.object({ actors: z.array(z.string()), epoch: z.int().min(1) });
+
+/** The JSON response to POST /config: `changed` and `note` with 200, `reason` with 202, and otherwise a problem. */
+const result = z
+  .object({
+    changed: z.boolean(),
+    note: z.string(),
+    reason: z.string(),
+    code: z.string().refine(isErrorCode),
+    detail: z.string(),
+  })
+  .partial();
+
+/**
+ * Asks `to` to take this refused node in again, if `request` is the list that is in force there. Another list may come
+ * from an old start script, and must undo no change: then the answer is `refusal`.
+ */
+export async function relay(
+  requestPeer: RequestPeer,
+  to: Address,
+  request: ConfigRequest,
+  refusal: ConfigResult,
+): Promise<ConfigResult> {
+  const { addresses, authorization } = request;
+  // The token goes only to a node that the operator has named.
+  if (!addresses.includes(to)) return refusal;
+  const present = parse(report, (await requestPeer(to, '/config', { authorization }))?.body);
+  const isInForce =
+    present?.actors.length === addresses.length && present.actors.every((one) => addresses.includes(one));
+  if (present === null || !isInForce) return refusal;
+  return handOn(requestPeer, to, { ...request, epoch: request.epoch ?? present.epoch });
+}
+
+/** Posts the request to `to`, and converts its response back into an outcome. */
+async function handOn(requestPeer: RequestPeer, to: Address, request: ConfigRequest): Promise<ConfigResult> {
+  const { addresses: actors, forget, epoch, authorization } = request;
+  const json = { actors, forget, epoch };
+  const answer = await requestPeer(to, '/config', {
+    json,
+    authorization,
+    accept: 'application/json',
+    timeoutMs: FORWARDED_CHANGE_TIMEOUT_MS,
+  });
+  if (answer === null)
+    return { type: 'undecided', reason: `${to} did not respond; outcome unknown, check GET /config` };
+  const {
+    changed = true,
+    note,
+    code,
+    detail,
+    reason = detail ?? answer.body.trim(),
+  } = parse(result, answer.body) ?? {};
+  if (answer.status === 200) return { type: 'configured', self: to, changed, note };
+  if (answer.status === 202) return { type: 'changing', reason };
+  switch (code) {
+    case 'bad-request':
+    case 'address-mismatch':
+      return { type: 'unidentified', reason };
+    case 'config-conflict':
+    case 'change-in-progress':
+      return { type: 'conflict', reason, isPassing: code === 'change-in-progress' };
+    case 'epoch-required':
+      return { type: 'unconfirmed', reason };
+    case 'outcome-unknown':
+      return { type: 'undecided', reason };
+    default:
+      return unavailable(reason);
+  }
+}
+
+function parse<T>(schema: z.ZodType<T>, body = ''): T | null {
+  try {
+    return schema.safeParse(JSON.parse(body)).data ?? null;
+  } catch {
+    return null;
+  }
 }

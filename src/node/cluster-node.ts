@@ -14,12 +14,11 @@ import {
   relocated,
 } from '../cluster/membership.ts';
 import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE, ticks } from '../limits.ts';
-import { Admission, doubts } from '../membership/admission.ts';
+import { Admission, doubts, logGivenUp } from '../membership/admission.ts';
 import { Bootstrap } from '../membership/bootstrap.ts';
 import { CloneDetector } from '../membership/clone-detection.ts';
 import { Reachability, readinessOf } from '../membership/report.ts';
 import { isHere, linkSettingsOf, locate } from '../membership/self-discovery.ts';
-import { logGivenUp } from '../membership/store-contents.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import type { NodeId } from '../paxos/ballot.ts';

@@ -15,11 +15,11 @@ import { Overload } from '../engine/overload.ts';
 import { type CoreReply, type Done, Requests } from '../engine/requests.ts';
 import { Resubmission } from '../engine/resubmission.ts';
 import { Values } from '../engine/values.ts';
-import { MAX_CACHED_COUNTERS, NOTIFY_INTERVAL_TICKS, OPERATIONS_PER_BATCH } from '../limits.ts';
+import { MAX_CACHED_COUNTERS, OPERATIONS_PER_BATCH } from '../limits.ts';
 import { type LocalNode, Members } from '../membership/members.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
-import { type NamedRegister, type Store, withReadErrors } from '../store/store.ts';
+import { type NamedRegister, withReadErrors } from '../store/store.ts';
 import { CatchUp, type Freshness } from '../sync/catch-up.ts';
 import { PageReader, type PageReply } from '../sync/page-reader.ts';
 import type { TraceRecorder } from '../trace/recorder.ts';
@@ -53,7 +53,6 @@ const NO_TIME: CoreReply = { type: 'no time' };
 export class Core implements LocalNode {
   readonly #options: CoreOptions;
   readonly #environment: NodeEnvironment;
-  readonly #store: Store;
   readonly #cache: Cache;
   readonly #engine: Engine;
   readonly #overload: Overload;
@@ -70,7 +69,6 @@ export class Core implements LocalNode {
     const { membership } = options;
     const store = withReadErrors(options.store);
     this.#options = options;
-    this.#store = store;
     this.#environment = new NodeEnvironment({
       ...options,
       view: viewOf(membership.self, membership.configuration, membership.stores, membership.drained),
@@ -96,66 +94,33 @@ export class Core implements LocalNode {
         options.failed(error);
       },
     });
-    this.#overload = new Overload(this.#environment, this.#cache, this.#engine);
-    const { groupCommit } = this.#engine;
-    const shared = {
-      store,
-      environment: this.#environment,
-      engine: this.#engine,
-      send: (to: NodeId, message: PeerMessage) => this.#engine.send(to, message),
-      whenDurable: (run: () => void) => groupCommit.after(() => this.#engine.attempt(run)),
-      isCaughtUp: () => this.#members.isCaughtUp,
-      isInUse: () => this.#environment.now - this.#engine.steppedAt <= NOTIFY_INTERVAL_TICKS,
-      read: (counter: string, done: Done) => this.read(counter, false, done),
-    };
+    const engine = this.#engine;
+    const isCaughtUp = () => this.#members.isCaughtUp;
+    const read = (counter: string, done: Done) => this.read(counter, false, done);
+    this.#overload = new Overload(engine);
     this.#members = new Members({
-      ...shared,
-      membership,
-      remember: (changed, when) => groupCommit.persistMembership(changed, when),
+      ...options,
+      engine,
       entered: (isNewEpoch) => this.#entered(isNewEpoch),
-      hasPending: () =>
-        store.allPending(null, 1).length > 0 || this.#cache.all().some(({ counter }) => counter.isCounting),
       left: () => options.left?.(),
-      pageSize: options.pageSize,
-      load: (counter) => this.#cache.load(counter),
-      unknownBetween: (after, until, limit) => this.#cache.unknownBetween(after, until, limit),
-      isTransferred: (counter) => this.#cache.isTransferred(counter),
-      inMemory: (counter) => this.#cache.peek(counter)?.counter.register ?? null,
-      transfer: (counter) => this.#engine.put(this.#engine.load(counter), { type: 'transfer' }),
-      afterFlush: (run) => groupCommit.afterNext(() => this.#engine.attempt(run)),
-      adopt: (registers, done) => this.#cache.adopt(registers, groupCommit, () => this.#engine.attempt(done)),
     });
     this.#catchUp = new CatchUp({
-      ...shared,
+      engine,
+      isCaughtUp,
       peers: membership.peers,
       isNew: membership.cursor !== null && Object.keys(membership.peers).length === 0,
       remember: (peers, when) => this.#members.rememberPeers(peers, when),
-      flushAllNow: () => groupCommit.flushAllNow(),
-      doubt: () => this.#cache.doubtAll(),
-      notice: (from, counter, { ballot, slot }) => {
-        const message = { type: 'chosen', ballot, slot } as const;
-        this.#engine.put(this.#cache.get(counter), { type: 'message', from, message });
-      },
-      chosen: (counter) => this.#cache.chosen(counter),
     });
-    this.#values = new Values({
-      ...shared,
-      clock: options.clock,
-      cache: this.#cache,
-      tracing: options.tracing,
-    });
+    this.#values = new Values(engine, options.clock, read);
     this.#pages = new PageReader({
       ...options,
-      ...shared,
+      engine,
+      isCaughtUp,
+      read,
       readState: (counter, done) =>
         this.#readRound(counter, false, this.#environment.now + options.readTimeout, done),
-      load: (counter) => this.#cache.peek(counter)?.durable ?? store.load(counter),
-      later: (run) => {
-        this.#engine.schedule();
-        options.schedule(() => this.#engine.attempt(run));
-      },
     });
-    this.#resubmission = new Resubmission(store, this.#environment, (counter) => this.#engine.load(counter));
+    this.#resubmission = new Resubmission(engine);
     options.tracing?.entered(this.#environment);
   }
 

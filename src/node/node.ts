@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Metrics, metered } from '../api/metrics.ts';
-import { NO_TOKENS } from '../auth/access.ts';
+import { type Access, NO_TOKENS } from '../auth/access.ts';
 import { TokenReloader } from '../auth/tokens.ts';
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
 import { Authenticator } from '../http/authenticator.ts';
@@ -20,6 +20,7 @@ import {
 } from '../limits.ts';
 import { ConnectionLimits } from '../net/connection-limits.ts';
 import { CredentialReloader, type Peers } from '../net/credential-reload.ts';
+import type { Security } from '../net/security.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
@@ -33,7 +34,7 @@ import { TraceFile } from '../trace/file.ts';
 import { createLinks } from '../transport/links.ts';
 import { createPeerClient } from '../transport/peer-client.ts';
 import { ID_PATH } from '../transport/peer-routes.ts';
-import { diskMonitor } from './disk-monitor.ts';
+import { diskMonitor } from './health.ts';
 import { Service } from './service.ts';
 
 const BUG_ADVICE = 'The node goes on. This is a bug: please report this line.';
@@ -61,13 +62,8 @@ export interface RunningNode {
 export async function startNode(settings: Settings, log: Log): Promise<RunningNode> {
   checkPeerAuthentication(settings);
   const directory = join(settings.data, settings.id);
-  const renewal = await CredentialReloader.start({
-    files: settings,
-    acceptsUnsecured: settings.unsecured === 'accept',
-    requiresPeerAuth: settings.tokens !== undefined,
-    log,
-  });
-  const { security } = renewal;
+  const credentials = await loadCredentials(settings, log);
+  const { security } = credentials;
   const metrics = new Metrics();
   const tokenFile = settings.tokens === undefined ? null : await TokenReloader.start(settings.tokens, log);
   const access = tokenFile?.tokens ?? NO_TOKENS;
@@ -103,12 +99,82 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
         security,
       }),
   });
-  renewal.peers = peersOf(service);
+  credentials.peers = peersOf(service);
+  const { server, redis } = createServers({ settings, service, access, security, metrics, throttledLog });
+  try {
+    await service.resume();
+    const bound = await server.listen(listen.port, hostOf(listen));
+    listen = { host: bound.address, port: bound.port };
+    await service.listens();
+    if (settings.redis !== undefined) await redis?.listen(settings.redis.port, hostOf(settings.redis));
+  } catch (error) {
+    await service.stop();
+    await store.close();
+    throw error;
+  }
+  const timers = startTimers(
+    service,
+    redis,
+    diskMonitor(log, directory, () => freeBytes(directory)),
+  );
+  const { identity, incarnation } = store;
+  return {
+    started: { listen: hostAndPort(listen), directory, incarnation, store: identity },
+    port: listen.port,
+    failed: failed.promise,
+    left: left.promise,
+    async stop() {
+      log('info', 'stopping');
+      tokenFile?.close();
+      service.announceStop();
+      const [{ cut: requests }, connections = 0] = await Promise.all([
+        server.stop(SHUTDOWN_TIMEOUT_MS),
+        redis?.stop(SHUTDOWN_TIMEOUT_MS),
+      ]);
+      await service.stop();
+      for (const timer of timers) clearInterval(timer);
+      await store.close();
+      if (hasLeft && settings.removedData === 'archive') await archiveDirectory(directory);
+      trace?.close();
+      log('info', 'stopped', { cut: requests + connections });
+    },
+  };
+}
+
+function loadCredentials(settings: Settings, log: Log): Promise<CredentialReloader> {
+  return CredentialReloader.start({
+    files: settings,
+    acceptsUnsecured: settings.unsecured === 'accept',
+    requiresPeerAuth: settings.tokens !== undefined,
+    log,
+  });
+}
+
+function startTimers(service: Service, redis: { dismiss(): void } | null, checkDisk: () => Promise<void>) {
+  void checkDisk();
+  return [
+    setInterval(() => service.tick(), TICK_MS),
+    setInterval(() => redis?.dismiss(), ISOLATION_DISCONNECT_INTERVAL_MS),
+    setInterval(checkDisk, DISK_CHECK_INTERVAL_MS),
+  ];
+}
+
+interface ServerParts {
+  readonly settings: Settings;
+  readonly service: Service;
+  readonly access: Access;
+  readonly security: Security;
+  readonly metrics: Metrics;
+  readonly throttledLog: Log;
+}
+
+/** Creates the HTTP server and, if it is enabled, the Redis server. They share one connection limit. */
+function createServers({ settings, service, access, security, metrics, throttledLog }: ServerParts) {
   const onError = (error: unknown) => {
     const stack = error instanceof Error ? error.stack : undefined;
     throttledLog('error', 'unexpected error', { reason: explain(error), stack, advice: BUG_ADVICE });
   };
-  const { addRoutes, isLinkRequest: isCall, accept } = service.links;
+  const { addRoutes, isLinkRequest, accept } = service.links;
   const handler = createHandler({
     service,
     execute: metered(service.execute, metrics.http),
@@ -147,50 +213,11 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     onError,
     evicted: ({ remoteAddress: from }) =>
       throttledLog('warn', 'client evicted', { from, advice: EVICTED_ADVICE }),
-    upgrades: { wants: isCall, accept },
+    upgrades: { wants: isLinkRequest, accept },
     clients,
     security,
   });
-  try {
-    await service.resume();
-    const bound = await server.listen(listen.port, hostOf(listen));
-    listen = { host: bound.address, port: bound.port };
-    await service.listens();
-    if (settings.redis !== undefined) await redis?.listen(settings.redis.port, hostOf(settings.redis));
-  } catch (error) {
-    await service.stop();
-    await store.close();
-    throw error;
-  }
-  const clock = setInterval(() => service.tick(), TICK_MS);
-  const dismissals = setInterval(() => redis?.dismiss(), ISOLATION_DISCONNECT_INTERVAL_MS);
-  const room = diskMonitor(log, directory, () => freeBytes(directory));
-  void room();
-  const looks = setInterval(room, DISK_CHECK_INTERVAL_MS);
-  const { identity, incarnation } = store;
-  return {
-    started: { listen: hostAndPort(listen), directory, incarnation, store: identity },
-    port: listen.port,
-    failed: failed.promise,
-    left: left.promise,
-    async stop() {
-      log('info', 'stopping');
-      tokenFile?.close();
-      service.announceStop();
-      const [{ cut: requests }, connections = 0] = await Promise.all([
-        server.stop(SHUTDOWN_TIMEOUT_MS),
-        redis?.stop(SHUTDOWN_TIMEOUT_MS),
-      ]);
-      await service.stop();
-      clearInterval(clock);
-      clearInterval(looks);
-      clearInterval(dismissals);
-      await store.close();
-      if (hasLeft && settings.removedData === 'archive') await archiveDirectory(directory);
-      trace?.close();
-      log('info', 'stopped', { cut: requests + connections });
-    },
-  };
+  return { server, redis };
 }
 
 /** The other members, for testing reloaded TLS files against them. */

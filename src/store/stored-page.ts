@@ -71,3 +71,11 @@ export function valuesAlone(
     },
   );
 }
+
+/** The earliest of several pages' ends (`until`), up to which all of them are complete. Null if none is bounded. */
+export function earliest(names: readonly (string | null)[]): string | null {
+  return names.reduce((first, name) => {
+    if (first === null || name === null) return first ?? name;
+    return compareNames(name, first) < 0 ? name : first;
+  }, null);
+}

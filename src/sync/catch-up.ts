@@ -1,6 +1,7 @@
 import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { PeerMessage } from '../cluster/messages.ts';
+import type { Engine } from '../engine/engine.ts';
 import {
   CATCH_UP_BACKLOG_INTERVAL_TICKS,
   CATCH_UP_IDLE_INTERVAL_TICKS,
@@ -11,34 +12,20 @@ import {
   KNOWN_CHANGES_INTERVAL_TICKS,
 } from '../limits.ts';
 import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
-import { type Environment, majority } from '../paxos/environment.ts';
-import type { Store } from '../store/store.ts';
+import { majority } from '../paxos/environment.ts';
 
 type Changed = PeerMessage & { readonly type: 'changed' };
 export type CatchUpMessage = PeerMessage & { readonly type: 'changes' | 'changed' };
 
 interface CatchUpOptions {
+  readonly engine: Engine;
   readonly peers: Membership['peers'];
   /** Whether this is a new node, which gets its counters from a state transfer. */
   readonly isNew: boolean;
-  readonly store: Store;
-  readonly environment: Pick<Environment, 'self' | 'nodes' | 'alive'>;
-  /** Whether this node has carried over all counters. */
+  /** Whether this node has finished the state transfer of the current epoch. */
   isCaughtUp(): boolean;
-  /** Whether clients of any node use counters now. */
-  isInUse(): boolean;
-  /** Makes the next `value` of each counter start a read round. */
-  doubt(): void;
-  send(to: NodeId, message: PeerMessage): void;
-  /** Makes `peers` durable, not before the chosen votes that were learned earlier. */
+  /** Persists `peers`, but only after the chosen votes that were learned before. */
   remember(peers: Membership['peers'], when: 'now' | 'later'): void;
-  /** Starts to write all known chosen votes, so that they are among the changes. */
-  flushAllNow(): void;
-  /** Calls `run` when all known chosen votes are durable, and so among the changes. This can cost a flush. */
-  whenDurable(run: () => void): void;
-  /** Handles the news of the peer `from` that a vote is chosen. */
-  notice(from: NodeId, counter: string, chosen: VoteId): void;
-  chosen(counter: string): VoteId | null;
 }
 
 /**
@@ -77,6 +64,7 @@ interface Page {
  */
 export class CatchUp {
   readonly #options: CatchUpOptions;
+  readonly #engine: Engine;
   readonly #peers: Map<NodeId, PeerMemory>;
   readonly #pages = new Map<NodeId, Page>();
   /** The peers that have not asked since their link came up. */
@@ -99,6 +87,7 @@ export class CatchUp {
 
   constructor(options: CatchUpOptions) {
     this.#options = options;
+    this.#engine = options.engine;
     this.#peers = new Map(Object.entries(options.peers));
     this.#gap = options.isNew ? null : { missed: 0, peersBehind: new Set() };
     this.#closeGap();
@@ -113,13 +102,13 @@ export class CatchUp {
   }
 
   get #majority(): number {
-    return majority(this.#options.environment.nodes.length);
+    return majority(this.#engine.environment.nodes.length);
   }
 
   /** Every chosen vote was accepted by a majority, so the changes of any majority include it. */
   #closeGap(): void {
     if (this.#gap === null) return;
-    const reported = [...this.#options.environment.alive].filter((node) => !this.#unreported.has(node));
+    const reported = [...this.#engine.environment.alive].filter((node) => !this.#unreported.has(node));
     if (reported.length >= this.#majority) this.#gap = null;
   }
 
@@ -146,7 +135,7 @@ export class CatchUp {
 
   /** `hadMajority`: whether this node had a majority until now. */
   linkDown(node: NodeId, hadMajority: boolean): void {
-    if (hadMajority && this.#options.environment.alive.size < this.#majority)
+    if (hadMajority && this.#engine.environment.alive.size < this.#majority)
       this.#gap = { missed: this.#gap?.missed ?? 0, peersBehind: new Set() };
     this.#giveUp(node);
     this.#unfinished.delete(node);
@@ -161,14 +150,14 @@ export class CatchUp {
       this.#changed(from, message);
       return;
     }
-    const since = message.identity === this.#options.store.identity ? message.since : 0;
+    const since = message.identity === this.#engine.store.identity ? message.since : 0;
     // The first question on a new link gets all changes. Later ones get those that are durable.
     if (!this.#returned.delete(from)) {
       this.#answer(from, since);
       return;
     }
-    this.#options.whenDurable(() => {
-      this.#horizons.set(from, this.#options.store.lastChange());
+    this.#engine.whenDurable(() => {
+      this.#horizons.set(from, this.#engine.store.lastChange());
       this.#answer(from, since);
     });
   }
@@ -184,7 +173,7 @@ export class CatchUp {
         this.#ask(node);
       }
     }
-    if (this.#flushIn > 0 && --this.#flushIn === 0) this.#options.flushAllNow();
+    if (this.#flushIn > 0 && --this.#flushIn === 0) this.#engine.groupCommit.flushAllNow();
     this.#ticksSinceAsked += 1;
     if (this.#ticksSinceAsked < this.#pause) return;
     this.#ticksSinceAsked = 0;
@@ -194,7 +183,7 @@ export class CatchUp {
 
   /** Whether all nodes can be reached. Then each has got the chosen votes, unless messages were lost. */
   get #allPeersUp(): boolean {
-    const { alive, nodes } = this.#options.environment;
+    const { alive, nodes } = this.#engine.environment;
     return alive.size === nodes.length;
   }
 
@@ -207,7 +196,7 @@ export class CatchUp {
 
   /** The next peer to ask: one with more pages, then one with untold changes, then each live one in turn. */
   #next(): NodeId | undefined {
-    const { self, nodes, alive } = this.#options.environment;
+    const { self, nodes, alive } = this.#engine.environment;
     const [unfinished] = this.#unfinished;
     if (unfinished !== undefined) {
       this.#unfinished.delete(unfinished);
@@ -226,11 +215,11 @@ export class CatchUp {
     const { identity, since } = memory;
     // A new node gets most of it in larger pages while it carries the counters over.
     if (since > 0 || this.#options.isCaughtUp() || this.#gap !== null)
-      this.#options.send(node, { type: 'changes', identity, since });
+      this.#engine.send(node, { type: 'changes', identity, since });
   }
 
   #answer(to: NodeId, since: number): void {
-    const { store } = this.#options;
+    const { store } = this.#engine;
     const page = store.changes(since, CHANGES_PER_PAGE);
     const until = page.at(-1)?.number ?? since;
     // Later changes reach the peer over its link. Without this limit it could chase a busy node forever.
@@ -238,11 +227,11 @@ export class CatchUp {
     const more = until < (since < horizon ? horizon : store.lastChange());
     // The chosen votes may be newer than the changes, and not durable. They are chosen all the same.
     const changes = page.flatMap(({ counter }) => {
-      const chosen = this.#options.chosen(counter);
+      const chosen = this.#engine.cache.chosen(counter);
       return chosen === null ? [] : [{ counter, chosen: { ballot: chosen.ballot, slot: chosen.slot } }];
     });
     const answer = { identity: store.identity, since, until, more, changes };
-    this.#options.send(to, { type: 'changed', ...answer, ...(this.#gap !== null && { isBehind: true }) });
+    this.#engine.send(to, { type: 'changed', ...answer, ...(this.#gap !== null && { isBehind: true }) });
   }
 
   #changed(from: NodeId, { identity, since, until, more, changes, isBehind }: Changed): void {
@@ -256,11 +245,11 @@ export class CatchUp {
     for (const { counter, chosen } of changes) {
       if (this.#knows(counter, chosen)) continue;
       missing.set(counter, chosen);
-      if (!this.#isFetched(counter, chosen)) this.#options.notice(from, counter, chosen);
+      if (!this.#isFetched(counter, chosen)) this.#notice(from, counter, chosen);
     }
     if (this.#gap !== null) {
       this.#gap.missed += missing.size;
-      if (isBehind && this.#options.environment.alive.has(from)) this.#gap.peersBehind.add(from);
+      if (isBehind && this.#engine.environment.alive.has(from)) this.#gap.peersBehind.add(from);
     }
     const pause = more && missing.size === 0 ? this.#putOff() : 0;
     const page = { identity, until, more, missing, pause, ticksLeft: CATCH_UP_TIMEOUT_TICKS };
@@ -273,13 +262,12 @@ export class CatchUp {
    * missed. To read them at full speed would take most of the time from clients.
    */
   #putOff(): number {
-    const { isInUse, isCaughtUp, doubt } = this.#options;
-    if (!isInUse()) return 0;
-    if (this.#mayHaveMissed) doubt();
+    if (!this.#engine.isInUse) return 0;
+    if (this.#mayHaveMissed) this.#engine.cache.doubtAll();
     this.#mayHaveMissed = false;
     // The node is out of service until it is done, and a rolling update waits for it.
     if (this.freshness === 'behind') return 0;
-    return isCaughtUp() ? KNOWN_CHANGES_INTERVAL_TICKS : CATCH_UP_BACKLOG_INTERVAL_TICKS;
+    return this.#options.isCaughtUp() ? KNOWN_CHANGES_INTERVAL_TICKS : CATCH_UP_BACKLOG_INTERVAL_TICKS;
   }
 
   /** Whether another peer was asked for this state. After a cut, several peers tell of the same votes. */
@@ -295,7 +283,7 @@ export class CatchUp {
     this.#pages.delete(node);
     for (const [peer, { missing }] of this.#pages) {
       for (const [counter, chosen] of missing) {
-        if (lost.missing.has(counter)) this.#options.notice(peer, counter, chosen);
+        if (lost.missing.has(counter)) this.#notice(peer, counter, chosen);
       }
     }
   }
@@ -317,8 +305,14 @@ export class CatchUp {
     this.#closeGap();
   }
 
+  /** Gives the counter a `chosen` message from `from`, which makes it fetch the state from that peer. */
+  #notice(from: NodeId, counter: string, { ballot, slot }: VoteId): void {
+    const message = { type: 'chosen', ballot, slot } as const;
+    this.#engine.put(this.#engine.cache.get(counter), { type: 'message', from, message });
+  }
+
   #knows(counter: string, chosen: VoteId): boolean {
-    return compareVotes(this.#options.chosen(counter), chosen) >= 0;
+    return compareVotes(this.#engine.cache.chosen(counter), chosen) >= 0;
   }
 
   #remember(node: NodeId, memory: PeerMemory, when: 'now' | 'later'): void {

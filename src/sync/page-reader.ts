@@ -1,17 +1,15 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
-import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { CounterAnswer, PageAnswers, PageMessage } from '../cluster/messages.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { type CounterState, counts, dependsOnTime, valueIn } from '../counter/state.ts';
-import type { Schedule } from '../engine/engine.ts';
+import type { Engine } from '../engine/engine.ts';
 import type { CoreReply, Done } from '../engine/requests.ts';
 import { COUNTERS_PER_READ, MAX_CONCURRENT_PAGE_READS, RECENT_EXPIRY_MS } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import { judge } from '../paxos/reader.ts';
-import type { Store } from '../store/store.ts';
-import { type Page, type Stored, storedPage } from '../store/stored-page.ts';
+import { earliest, type Page, type Stored, storedPage } from '../store/stored-page.ts';
 
 export type PageReply =
   | {
@@ -24,16 +22,10 @@ export type PageReply =
   | Exclude<CoreReply, { readonly type: 'read' }>;
 
 interface PageReaderOptions {
-  readonly store: Store;
-  readonly environment: NodeEnvironment;
+  readonly engine: Engine;
   readonly clock: Pick<ClusterTime, 'hasFailed'>;
   /** Whether this node has carried over all counters. Before that it does not answer as a voter. */
   readonly isCaughtUp: () => boolean;
-  /** Reads the durable part of a counter with pending increments. */
-  readonly load: (counter: string) => Stored | null;
-  readonly send: (to: NodeId, message: PageMessage) => void;
-  /** Calls `run` after the messages have left. */
-  readonly later: Schedule;
   /** Reads one counter by itself. */
   readonly read: (counter: string, done: Done) => void;
   /** Like `read`, but leaves the expiry to the caller, so it needs no cluster time. */
@@ -70,25 +62,27 @@ interface Round {
  */
 export class PageReader {
   readonly #options: PageReaderOptions;
+  readonly #engine: Engine;
   readonly #rounds = new Map<number, Round>();
   #last = 0;
 
   constructor(options: PageReaderOptions) {
     this.#options = options;
+    this.#engine = options.engine;
   }
 
   read(after: string | null, limit: number, done: (reply: PageReply) => void): void {
-    const { environment, readTimeout } = this.#options;
+    const deadline = this.#engine.environment.now + this.#options.readTimeout;
     if (this.#rounds.size >= MAX_CONCURRENT_PAGE_READS) done({ type: 'overloaded' });
-    else this.#begin({ after: after ?? '', limit, done, deadline: environment.now + readTimeout });
+    else this.#begin({ after: after ?? '', limit, done, deadline });
   }
 
   receive(from: NodeId, message: PageMessage): void {
-    const { environment, send } = this.#options;
+    const { environment } = this.#engine;
     if (message.type === 'readPage') {
       const { epoch, after, limit, round } = message;
       const page = epoch === environment.epoch ? this.#page(after, limit) : null;
-      if (page !== null) send(from, { type: 'readPageReply', round, ...answersOf(page) });
+      if (page !== null) this.#engine.send(from, { type: 'readPageReply', round, ...answersOf(page) });
       return;
     }
     const { incarnation, sequence } = message.round;
@@ -99,7 +93,7 @@ export class PageReader {
   }
 
   tick(): void {
-    const { now, epoch, adaptiveTimeout } = this.#options.environment;
+    const { now, epoch, adaptiveTimeout } = this.#engine.environment;
     for (const [sequence, round] of this.#rounds) {
       if (now >= round.deadline) {
         this.#rounds.delete(sequence);
@@ -124,7 +118,7 @@ export class PageReader {
   }
 
   #begin({ after, limit, done, deadline }: Pick<Round, 'after' | 'limit' | 'done' | 'deadline'>): void {
-    const { epoch, drained, now, time, isSynchronized, adaptiveTimeout } = this.#options.environment;
+    const { epoch, drained, now, time, isSynchronized, adaptiveTimeout } = this.#engine.environment;
     const wakeAt = now + adaptiveTimeout;
     const round: Round = {
       after,
@@ -145,19 +139,19 @@ export class PageReader {
   }
 
   #ask(sequence: number, round: Round): void {
-    const { environment, send, later } = this.#options;
+    const { environment } = this.#engine;
     const { incarnation, self, epoch } = environment;
     const { after, limit } = round;
     for (const node of this.#unheard(round)) {
       if (node !== self)
-        send(node, { type: 'readPage', epoch, round: { incarnation, sequence }, after, limit });
+        this.#engine.send(node, { type: 'readPage', epoch, round: { incarnation, sequence }, after, limit });
     }
     // This node reads its page while the others read theirs.
-    later(() => this.#readOwn(sequence, round));
+    this.#engine.afterTurn(() => this.#readOwn(sequence, round));
   }
 
   #readOwn(sequence: number, round: Round): void {
-    const { self, epoch } = this.#options.environment;
+    const { self, epoch } = this.#engine.environment;
     if (this.#rounds.get(sequence) !== round || round.own !== null || round.epoch !== epoch) return;
     round.own = this.#page(round.after, round.limit);
     if (round.own === null) return;
@@ -167,13 +161,14 @@ export class PageReader {
 
   /** Null if this node must not answer, because it has not carried all counters over yet. */
   #page(after: string, limit: number): Page<Stored> | null {
-    const { store, environment, isCaughtUp, load } = this.#options;
-    if (environment.isVoter && !isCaughtUp()) return null;
+    const { store, environment, cache } = this.#engine;
+    if (environment.isVoter && !this.#options.isCaughtUp()) return null;
+    const load = (counter: string) => cache.peek(counter)?.durable ?? store.load(counter);
     return storedPage(store, after === '' ? null : after, Math.min(limit, COUNTERS_PER_READ), load);
   }
 
   #evaluate(sequence: number, round: Round): void {
-    const { environment } = this.#options;
+    const { environment } = this.#engine;
     const { nodes, now, epoch } = environment;
     const { own, answers } = round;
     const isAwaited = now < round.wakeAt && this.#unheard(round).some((node) => environment.isLinked(node));
@@ -185,7 +180,7 @@ export class PageReader {
 
   /** The nodes that did not answer: voters, and removed nodes that may have pending increments. */
   #unheard({ answers, drained }: Round): NodeId[] {
-    const { nodes, leavers } = this.#options.environment;
+    const { nodes, leavers } = this.#engine.environment;
     return [...nodes, ...leavers].filter((node) => !answers.has(node) && !drained.includes(node));
   }
 
@@ -223,7 +218,7 @@ export class PageReader {
 
   /** The state that a read of this counter alone would answer. Null if only such a read can tell. */
   #stateOf(heard: readonly Heard[], own: Stored | undefined): CounterState | null {
-    const { nodes, epoch } = this.#options.environment;
+    const { nodes, epoch } = this.#engine.environment;
     const votes = heard.filter(({ node }) => nodes.includes(node)).map(({ answer }) => answer);
     const verdict = judge(votes, nodes.length, epoch);
     if (verdict.type === 'open' || verdict.vote === null || own === undefined) return null;
@@ -284,11 +279,4 @@ function answersOf({ until, counters }: Page<Stored>): PageAnswers {
     }),
   );
   return { until, counters: answers };
-}
-
-function earliest(names: readonly (string | null)[]): string | null {
-  return names.reduce((first, name) => {
-    if (first === null || name === null) return first ?? name;
-    return compareNames(name, first) < 0 ? name : first;
-  }, null);
 }

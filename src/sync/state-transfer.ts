@@ -1,48 +1,43 @@
 import type { MemberMessage, TransferredCounter } from '../cluster/messages.ts';
 import { compareNames } from '../counter/name-order.ts';
-import type { Cache } from '../engine/cache.ts';
-import { TRANSFER_RETRY_TICKS } from '../limits.ts';
-import { compareBallots, compareVotes, type NodeId, startOf } from '../paxos/ballot.ts';
+import type { CounterState } from '../counter/state.ts';
+import type { Engine } from '../engine/engine.ts';
+import {
+  BYTES_PER_PAGE,
+  COUNTERS_PER_JOIN_PAGE,
+  COUNTERS_PER_PAGE,
+  JOIN_MAX_BURST_MS,
+  JOIN_PAGE_INTERVAL_MS,
+  PAGE_SIZE_INCREMENT,
+  TICK_MS,
+  TRANSFER_PAUSE_FACTOR,
+  TRANSFER_RETRY_TICKS,
+  TRANSFER_YIELD_TICKS,
+} from '../limits.ts';
+import { compareBallots, compareVotes, epochOf, type NodeId, startOf } from '../paxos/ballot.ts';
 import { isMajority, majority } from '../paxos/environment.ts';
-import { type Adopted, type CounterRegister, EMPTY, type Store, type StoredCounter } from '../store/store.ts';
-import { type PaceOptions, TransferPace } from './transfer-pace.ts';
-import { merged, pageOfStates, pageOfVotes } from './transfer-page.ts';
+import {
+  type Adopted,
+  EMPTY,
+  type NamedRegister,
+  type NamedVote,
+  type StoredCounter,
+} from '../store/store.ts';
+import { earliest } from '../store/stored-page.ts';
 
-export type TransferMessage = Extract<MemberMessage, { readonly type: 'transferRequest' | 'transferPage' }>;
+type TransferMessage = Extract<MemberMessage, { readonly type: 'transferRequest' | 'transferPage' }>;
 
 type Page = Extract<MemberMessage, { readonly type: 'transferPage' }>;
 
-export interface StateTransferOptions extends PaceOptions {
-  readonly environment: {
-    readonly self: NodeId;
-    readonly epoch: number;
-    readonly now: number;
-    readonly time: number;
-    readonly nodes: readonly NodeId[];
-    readonly before: readonly NodeId[];
-    readonly isVoter: boolean;
-    isLinked(node: NodeId): boolean;
-  };
-  /** The last counter that was carried over when the node started, or when the epoch began. */
+interface StateTransferOptions {
+  readonly engine: Engine;
+  /** The last counter that had been transferred when the node started or the epoch began. */
   readonly cursor: string | null;
-  readonly send: (to: NodeId, message: TransferMessage) => void;
-  /** Calls `run` when all present changes are durable. */
-  readonly whenDurable: (run: () => void) => void;
-  readonly store: Pick<Store, 'registers' | 'votes' | 'size'>;
-  /** Counters in a page, at most. */
+  /** The maximum number of counters per page. */
   readonly pageSize?: number | undefined;
-  /** Reads a counter that is not in memory. */
-  readonly load: (counter: string) => StoredCounter;
-  readonly unknownBetween: Cache['unknownBetween'];
-  readonly isTransferred: (counter: string) => boolean;
-  readonly inMemory: (counter: string) => CounterRegister | null;
-  /** Has the counter carried over by itself. */
-  readonly transfer: (counter: string) => void;
-  /** Makes registers durable of counters that are not in memory, then calls `done`. */
-  readonly adopt: (adopted: readonly Adopted[], done: () => void) => void;
-  /** Calls `run` after the next flush. */
-  readonly afterFlush: (run: () => void) => void;
-  /** All counters up to `cursor` are carried over. Null: all there are. */
+  /** Whether a reachable joining node still lacks counters. */
+  readonly isNewNodeBehind: () => boolean;
+  /** Called when all counters up to `cursor` have been transferred. Null means that the transfer is complete. */
   readonly advanced: (cursor: string | null) => void;
 }
 
@@ -52,6 +47,7 @@ export interface StateTransferOptions extends PaceOptions {
  */
 export class StateTransfer {
   readonly #options: StateTransferOptions;
+  readonly #engine: Engine;
   readonly #pace: TransferPace;
   #cursor: string | null;
   /** The pages after the cursor, by the node that sent them. */
@@ -82,8 +78,9 @@ export class StateTransfer {
 
   constructor(options: StateTransferOptions) {
     this.#options = options;
+    this.#engine = options.engine;
     this.#cursor = options.cursor;
-    this.#pace = new TransferPace(options, options.environment.time);
+    this.#pace = new TransferPace(options.engine.environment.time);
   }
 
   /** The share of the counters that are carried over, below 1. */
@@ -101,7 +98,7 @@ export class StateTransfer {
   }
 
   receive(from: NodeId, message: TransferMessage): void {
-    if (message.epoch !== this.#options.environment.epoch) return;
+    if (message.epoch !== this.#engine.environment.epoch) return;
     if (message.type === 'transferRequest') this.#answer(from, message);
     else if (message.after === this.#cursor && this.#until === undefined) {
       this.#pages.set(from, message);
@@ -119,14 +116,14 @@ export class StateTransfer {
   }
 
   tick(): void {
-    const { isVoter, now } = this.#options.environment;
+    const { isVoter, now } = this.#engine.environment;
     if (this.isDone || !isVoter) return;
     if (this.#until !== undefined) this.#review();
     else if (now >= this.#askAgainAt) this.#ask();
   }
 
   #ask(): void {
-    const { environment, send } = this.#options;
+    const { environment } = this.#engine;
     const { self, before, nodes, now, epoch } = environment;
     this.#askAgainAt = now + TRANSFER_RETRY_TICKS;
     this.#askedAt = now;
@@ -149,7 +146,7 @@ export class StateTransfer {
       // A node that has told its page may have carried it over since. Then this page is enough alone.
       if (!environment.isLinked(node) || (this.#pages.has(node) && !this.#isAskedAgain)) continue;
       if (missing-- <= 0) break;
-      send(node, { type: 'transferRequest', epoch, after, withStates });
+      this.#engine.send(node, { type: 'transferRequest', epoch, after, withStates });
       if (withStates) this.#askedForStates = node;
       // One copy of the states is enough.
       withStates &&= this.#isAskedAgain;
@@ -160,20 +157,21 @@ export class StateTransfer {
   #answer(to: NodeId, question: TransferMessage & { readonly type: 'transferRequest' }): void {
     if (!this.#isClosed) {
       // Pages are read from the store. This node may have voted for its own proposal while it closed the last epoch.
-      this.#options.whenDurable(() => {
+      this.#engine.whenDurable(() => {
         this.#isClosed = true;
         this.receive(to, question);
       });
       return;
     }
-    const { self, before, isVoter } = this.#options.environment;
+    const { self, before, isVoter } = this.#engine.environment;
     const page = this.#page(to, question.after, question.withStates);
-    if (before.includes(self) || (isVoter && page.isTransferred)) this.#options.send(to, page);
+    if (before.includes(self) || (isVoter && page.isTransferred)) this.#engine.send(to, page);
   }
 
   #page(to: NodeId, after: string, withStates: boolean): Page {
-    const { environment, store, pageSize: most = Infinity } = this.#options;
-    const pageSize = Math.min(most, this.#pace.nextPageSize(!environment.before.includes(to)));
+    const { environment, store } = this.#engine;
+    const { pageSize: max = Infinity } = this.#options;
+    const pageSize = Math.min(max, this.#pace.nextPageSize(!environment.before.includes(to)));
     const { counters, until } = withStates
       ? pageOfStates(store.registers(after || null, pageSize), pageSize, environment.epoch)
       : pageOfVotes(store.votes(after || null, pageSize), pageSize);
@@ -191,14 +189,14 @@ export class StateTransfer {
 
   /** Takes the highest vote of each counter, if a majority of the former voters or one that is done has told it. */
   #merge(): void {
-    const { self, before } = this.#options.environment;
+    const { self, before } = this.#engine.environment;
     const [ahead = null, done] = [...this.#pages].find(([, page]) => page.isTransferred) ?? [];
     if (done === undefined && !isMajority(before, [...this.#pages.keys()])) return;
     const pages = [...this.#pages.values()];
     // To ask for each state alone takes longer than to wait for the page that has them.
     if (this.#lacksStates && !this.#isAskedAgain && !this.#hasStates) return;
     const needed = done === undefined ? pages : [done];
-    const until = this.#earliest(needed.map((page) => page.until));
+    const until = earliest(needed.map((page) => page.until));
     const highest = pages.map(({ counters }) => counters).reduce(merged);
     const end =
       highest.findLastIndex(({ counter }) => until === null || compareNames(counter, until) <= 0) + 1;
@@ -220,9 +218,10 @@ export class StateTransfer {
     held: readonly TransferredCounter[],
     until: string | null,
   ): void {
-    const { environment, load, unknownBetween, inMemory, transfer } = this.#options;
+    const engine = this.#engine;
+    const { environment, cache } = engine;
     const isUnknown =
-      held.length > 0 ? () => false : unknownBetween(this.#cursor || null, until, highest.length + 1);
+      held.length > 0 ? () => false : cache.unknownBetween(this.#cursor || null, until, highest.length + 1);
     const start = startOf(environment.epoch);
     const adopted: Adopted[] = [];
     this.#lacksStates = false;
@@ -230,9 +229,9 @@ export class StateTransfer {
     for (const { counter, vote, state: sent, isChosen } of highest) {
       if (held[at]?.counter === counter && compareVotes(held[at++]?.vote ?? null, vote) >= 0) continue;
       const hasNothing = isUnknown(counter);
-      const hot = hasNothing ? null : inMemory(counter);
+      const hot = hasNothing ? null : (cache.peek(counter)?.counter.register ?? null);
       this.#isUnwritten ||= hot !== null;
-      const former = hasNothing ? EMPTY : hot === null ? load(counter) : null;
+      const former = hasNothing ? EMPTY : hot === null ? cache.load(counter) : null;
       const own = hot ?? (former as StoredCounter).register;
       if (compareBallots(own.promise, start) >= 0 || compareVotes(own.vote, vote) >= 0) continue;
       // A node that was not asked to vote has usually learned the state.
@@ -242,7 +241,7 @@ export class StateTransfer {
       if (state === null || former === null) {
         this.#isUnwritten = true;
         this.#missing.push(counter);
-        transfer(counter);
+        engine.put(engine.load(counter), { type: 'transfer' });
         continue;
       }
       const taken = { ballot: vote.ballot, slot: vote.slot, state };
@@ -250,7 +249,7 @@ export class StateTransfer {
       const promise = compareBallots(vote.ballot, start) > 0 ? vote.ballot : start;
       adopted.push({ counter, former, register: { promise, vote: taken, chosen } });
     }
-    if (adopted.length > 0) this.#options.adopt(adopted, this.#storing());
+    if (adopted.length > 0) cache.adopt(adopted, engine.groupCommit, this.#storing());
   }
 
   /** Stops this sweep until the result is called. */
@@ -258,46 +257,152 @@ export class StateTransfer {
     this.#isStoring = true;
     return () => {
       this.#isStoring = false;
-      this.#review();
+      this.#engine.attempt(() => this.#review());
     };
   }
 
   /** Goes on to the next page once all of this one is carried over, durably. */
   #review(): void {
     if (this.#isStoring) return;
-    const { isTransferred, advanced } = this.#options;
-    this.#missing = this.#missing.filter((counter) => !isTransferred(counter));
+    const { cache, groupCommit, environment } = this.#engine;
+    this.#missing = this.#missing.filter((counter) => !cache.isTransferred(counter));
     if (this.#missing.length > 0 || this.#until === undefined) return;
     if (this.#isUnwritten) {
       // The store may not have what was carried over in memory. The pages that this node answers are read from there.
       this.#isUnwritten = false;
-      this.#options.afterFlush(this.#storing());
+      groupCommit.afterNext(this.#storing());
       return;
     }
     this.#cursor = this.#until;
     this.#until = undefined;
     this.#isAsked = false;
     this.#isAskedAgain = false;
-    advanced(this.#cursor);
-    const { before, self, now, time } = this.#options.environment;
+    this.#options.advanced(this.#cursor);
+    const { before, self, now, time } = environment;
     const isNew = !before.includes(self);
-    this.#askAgainAt = now + (isNew ? this.#pace.ofNewNode(time) : this.#pace.ofOldNode(now - this.#askedAt));
+    this.#askAgainAt =
+      now +
+      (isNew ? this.#pace.ofNewNode(time, this.#engine.isInUse) : this.#pauseAfter(now - this.#askedAt));
     // A new node that needs no pause asks at once, not at the next tick.
     if (isNew) this.tick();
   }
 
+  /** Ticks that an existing node pauses after a page. The pause grows with the ticks that the page `took`, and so with the load. */
+  #pauseAfter(took: number): number {
+    if (!this.#engine.isInUse) return 0;
+    if (this.#options.isNewNodeBehind()) return TRANSFER_YIELD_TICKS;
+    return Math.min(TRANSFER_RETRY_TICKS, TRANSFER_PAUSE_FACTOR * Math.max(1, took));
+  }
+
   /** Whether another node has sent states, or none is needed to. */
   get #hasStates(): boolean {
-    const { self, before } = this.#options.environment;
+    const { self, before } = this.#engine.environment;
     const has = ([node, { counters }]: [NodeId, Page]) =>
       node === self ? before.length === 1 : counters.every(({ state }) => state !== null);
     return [...this.#pages].some(has);
   }
+}
 
-  #earliest(names: readonly (string | null)[]): string | null {
-    return names.reduce((earliest, name) => {
-      if (earliest === null || name === null) return earliest ?? name;
-      return compareNames(name, earliest) < 0 ? name : earliest;
-    }, null);
+/** The sizes of a sweep's pages, and the pauses that it leaves to clients after each page, in ticks. */
+export class TransferPace {
+  /** When the present page of a new node was due. */
+  #due: number;
+  #pagesRead = 0;
+
+  /** All times are milliseconds by the clock: a busy node misses ticks. */
+  constructor(time: number) {
+    this.#due = time;
   }
+
+  /** The counters in the next page that this node reads, for itself or for another node. */
+  nextPageSize(isForNewNode: boolean): number {
+    this.#pagesRead += 1;
+    return Math.min(
+      this.#pagesRead * PAGE_SIZE_INCREMENT,
+      isForNewNode ? COUNTERS_PER_JOIN_PAGE : COUNTERS_PER_PAGE,
+    );
+  }
+
+  /** The cluster lacks a copy until a new node is whole, so its rate does not depend on the load. */
+  ofNewNode(time: number, isInUse: boolean): number {
+    // The clock may have been set back.
+    const due = Math.max(Math.min(this.#due, time) + JOIN_PAGE_INTERVAL_MS, time - JOIN_MAX_BURST_MS);
+    this.#due = isInUse ? due : time;
+    return Math.max(0, Math.ceil((this.#due - time) / TICK_MS));
+  }
+}
+
+const SMALL_TOTAL = 2n ** 64n;
+/** Of all windows that a value can have. */
+const WINDOWS_BYTES = 160;
+
+/** The votes in `found`, up to the name `until`. That is null if no counter follows. */
+function pageOfVotes(found: readonly NamedVote[], pageSize: number) {
+  const counters: TransferredCounter[] = [];
+  for (const { counter, vote } of found)
+    if (vote !== null) counters.push({ counter, vote, state: null, isChosen: false });
+  return { counters, until: endOf(found, pageSize) };
+}
+
+/** The same with states. The page ends earlier if they are large. */
+export function pageOfStates(found: readonly NamedRegister[], pageSize: number, epoch: number) {
+  const counters: TransferredCounter[] = [];
+  let bytesLeft = BYTES_PER_PAGE;
+  for (const { counter, register } of found) {
+    const { chosen } = register;
+    // A node that was not asked to vote has the latest state only as a chosen vote. The receiver needs that state.
+    const isLearned =
+      chosen !== null && epochOf(chosen.ballot) < epoch && compareVotes(chosen, register.vote) > 0;
+    const vote = isLearned ? chosen : register.vote;
+    if (vote === null) continue;
+    const { state } = vote;
+    counters.push({ counter, vote, state, isChosen: compareVotes(vote, chosen) === 0 });
+    bytesLeft -= weightOf(state);
+    if (bytesLeft <= 0) return { counters, until: counter };
+  }
+  return { counters, until: endOf(found, pageSize) };
+}
+
+function endOf(found: readonly { readonly counter: string }[], pageSize: number): string | null {
+  return found.length < pageSize ? null : (found.at(-1)?.counter ?? null);
+}
+
+/** Merges two pages in the order of names. */
+export function merged(
+  some: readonly TransferredCounter[],
+  others: readonly TransferredCounter[],
+): TransferredCounter[] {
+  const all: TransferredCounter[] = [];
+  let at = 0;
+  for (const one of some) {
+    let other = others[at];
+    while (
+      other !== undefined &&
+      other.counter !== one.counter &&
+      compareNames(other.counter, one.counter) < 0
+    ) {
+      all.push(other);
+      other = others[++at];
+    }
+    if (other?.counter === one.counter) {
+      all.push(higher(one, other));
+      at += 1;
+    } else all.push(one);
+  }
+  return all.concat(others.slice(at));
+}
+
+/** The higher vote, with all that either page tells of it. */
+function higher(a: TransferredCounter, b: TransferredCounter): TransferredCounter {
+  const order = compareVotes(a.vote, b.vote);
+  if (order !== 0) return order > 0 ? a : b;
+  return { counter: a.counter, vote: a.vote, state: a.state ?? b.state, isChosen: a.isChosen || b.isChosen };
+}
+
+/** About the bytes of an encoded state. Most totals take a few, but one may have thousands of digits. */
+function weightOf({ total, origins, steps }: CounterState): number {
+  const digits = total < SMALL_TOTAL && total > -SMALL_TOTAL ? 8 : total.toString(16).length / 2;
+  const ofSteps =
+    steps === undefined ? 0 : steps.keys.packed.length + steps.batches.length * (digits + WINDOWS_BYTES);
+  return (origins.size + 1) * (digits + 8) + ofSteps;
 }
