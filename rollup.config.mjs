@@ -101,7 +101,7 @@ export default {
     manualChunks(id) {
       if (id.endsWith('/src/quorate.mjs')) return null;
       const isOfCertificates =
-        /\/(?:src\/cli\/cert|node_modules\/(?:pkijs|asn1js|bytestreamjs|@noble|@peculiar)\/)/;
+        /\/(?:src\/cli\/cert|node_modules\/(?:@peculiar|asn1js|reflect-metadata|tslib|tsyringe)\/)/;
       return isOfCertificates.test(id) ? 'certificates' : 'program';
     },
   },

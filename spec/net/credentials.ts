@@ -1,6 +1,7 @@
 /** Credentials for tests, and the Security objects that are made of them. */
-import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { BasicConstraints, Certificate, Extension, ExtKeyUsage } from 'pkijs';
+import 'reflect-metadata';
+import { createPrivateKey } from 'node:crypto';
+import * as x509 from '@peculiar/x509';
 import { certify, type Identity, newAuthority, newKey } from '../../src/cli/certificates.ts';
 import { type Contents, checkCredentials } from '../../src/net/credentials.ts';
 import { Security, type SecurityOptions } from '../../src/net/security.ts';
@@ -23,8 +24,6 @@ export async function identity(by = authority, hosts = HOSTS, days = 10): Promis
 
 export const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
 export const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
-const EXTENDED_KEY_USAGE = '2.5.29.37';
-const BASIC_CONSTRAINTS = '2.5.29.19';
 const AUTHORITY_KEY_ID = '2.5.29.35';
 
 interface Changes {
@@ -38,23 +37,25 @@ interface Changes {
 
 /** The same subject and key with other properties, signed by `by`. */
 export async function reissued(own: Identity, by: Identity, changes: Changes): Promise<Identity> {
-  const parse = (pem: string) => Certificate.fromBER(new Uint8Array(new X509Certificate(pem).raw));
-  const certificate = parse(own.certificate);
-  const replace = (extnID: string, value?: BasicConstraints | ExtKeyUsage) => {
-    certificate.extensions = certificate.extensions?.filter((one) => one.extnID !== extnID) ?? [];
-    if (value) certificate.extensions.push(new Extension({ extnID, extnValue: value.toSchema().toBER() }));
-  };
   const { validFrom = -2, validUntil = 10, purposes, isCa } = changes;
-  certificate.notBefore.value = new Date(Date.now() + validFrom * 86_400_000);
-  certificate.notAfter.value = new Date(Date.now() + validUntil * 86_400_000);
-  certificate.issuer = parse(by.certificate).subject;
-  replace(AUTHORITY_KEY_ID);
-  if (purposes) replace(EXTENDED_KEY_USAGE, new ExtKeyUsage({ keyPurposes: [...purposes] }));
-  if (isCa) replace(BASIC_CONSTRAINTS, new BasicConstraints({ cA: true }));
-  const key = createPrivateKey(by.key).toCryptoKey({ name: 'ECDSA', namedCurve: 'P-256' }, false, ['sign']);
-  await certificate.sign(key, 'SHA-256');
-  const der = Buffer.from(certificate.toSchema(true).toBER());
-  return { key: own.key, certificate: new X509Certificate(der).toString() };
+  const { subjectName, publicKey, extensions } = new x509.X509Certificate(own.certificate);
+  const replacements = [
+    ...(purposes ? [new x509.ExtendedKeyUsageExtension([...purposes])] : []),
+    ...(isCa ? [new x509.BasicConstraintsExtension(true)] : []),
+  ];
+  const dropped = [AUTHORITY_KEY_ID, ...replacements.map(({ type }) => type)];
+  const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
+  const certificate = await x509.X509CertificateGenerator.create({
+    subject: subjectName,
+    issuer: new x509.X509Certificate(by.certificate).subjectName,
+    notBefore: new Date(Date.now() + validFrom * 86_400_000),
+    notAfter: new Date(Date.now() + validUntil * 86_400_000),
+    publicKey,
+    signingKey: createPrivateKey(by.key).toCryptoKey(algorithm, false, ['sign']),
+    signingAlgorithm: algorithm,
+    extensions: [...extensions.filter(({ type }) => !dropped.includes(type)), ...replacements],
+  });
+  return { key: own.key, certificate: `${certificate.toString('pem')}\n` };
 }
 
 /** A CA that may issue other CAs: an intermediate one below `by`, or a root. */
