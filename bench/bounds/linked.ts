@@ -10,7 +10,7 @@ import { normalizeNode } from '../../src/cluster/addresses.ts';
 import { firstConfiguration } from '../../src/cluster/configuration.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { TICK_MS } from '../../src/limits.ts';
-import { createLinks } from '../../src/transport/links.ts';
+import { Links } from '../../src/transport/links.ts';
 
 const HOST = '127.0.0.1';
 
@@ -27,7 +27,7 @@ export interface Linked {
 }
 
 export async function linked({ up, receive }: LinkedOptions): Promise<Linked> {
-  const links = createLinks({
+  const links = new Links({
     log: () => {},
     random: Math.random,
     nonce: randomUUID(),

@@ -12,7 +12,7 @@ import { NO_CREDENTIALS } from '../../src/net/credentials.ts';
 import { type Opening, Security } from '../../src/net/security.ts';
 import { Service } from '../../src/node/service.ts';
 import type { Settings } from '../../src/settings.ts';
-import { createLinks } from '../../src/transport/links.ts';
+import { Links } from '../../src/transport/links.ts';
 import { eventually } from '../cluster/processes.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 
@@ -92,7 +92,7 @@ export class Machine {
       },
       listening: () => ({ host: '127.0.0.1', port }),
       createLinks: (listener) =>
-        createLinks({ log, random: Math.random, nonce: boot, id: store.identity, listener, security }),
+        new Links({ log, random: Math.random, nonce: boot, id: store.identity, listener, security }),
     });
     const { addRoutes: peerRoutes, accept } = service.links;
     const { serve } = createHandler({

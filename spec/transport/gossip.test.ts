@@ -85,8 +85,9 @@ test('a peer whose link stays down is told the config, whichever of the two dial
 });
 
 test('a peer that has lost its link hears a hello within a second, unless the cluster is large', (t) => {
-  t.true(linkTimings(5).gossipAgainPause <= ticks(1_000));
-  const hellosASecond = (nodes: number) => ((nodes - 1) * ticks(1_000)) / linkTimings(nodes).gossipAgainPause;
+  t.true(linkTimings(5).gossipIntervalAfterLink <= ticks(1_000));
+  const hellosASecond = (nodes: number) =>
+    ((nodes - 1) * ticks(1_000)) / linkTimings(nodes).gossipIntervalAfterLink;
   for (const nodes of [2, 5, 21, MAX_NODES]) t.true(hellosASecond(nodes) <= 5, `${nodes} nodes`);
 });
 

@@ -33,7 +33,7 @@ function slow() {
   const link = new Link({
     peer: 'b',
     channel,
-    pace: () => linkTimings(3),
+    timings: () => linkTimings(3),
     log: (...line) => logged.push(line),
     receiveClock: () => {},
     receive: () => {},

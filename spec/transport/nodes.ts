@@ -13,9 +13,9 @@ import { ConnectionLimits, UNLIMITED } from '../../src/net/connection-limits.ts'
 import { Listener } from '../../src/net/listener.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
-import type { Invitation } from '../../src/transport/gossip.ts';
 import { GONE, type Hello, type LinkSettings } from '../../src/transport/hello.ts';
-import { createLinks, type Links } from '../../src/transport/links.ts';
+import { Links } from '../../src/transport/links.ts';
+import type { Invitation } from '../../src/transport/peer-routes.ts';
 
 export type Happening =
   | { readonly kind: 'up'; readonly peer: NodeId; readonly hello: Hello }
@@ -62,8 +62,8 @@ export async function startNode(
   const failures: { readonly path: string | undefined; readonly error: unknown }[] = [];
   const app = new Koa();
   app.on('error', (error, ctx?: Koa.Context) => void failures.push({ path: ctx?.path, error }));
-  const links = createLinks({
-    log: (level, event, fields) => void logged.push({ level, event, fields }),
+  const links = new Links({
+    log: (level, event, fields = {}) => void logged.push({ level, event, fields }),
     random: () => 0.5,
     nonce,
     id: `id at ${host}`,

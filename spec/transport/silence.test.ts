@@ -188,8 +188,11 @@ test('a caller without its word that it admits is cut off', async (t) => {
 });
 
 test('the times of a large cluster grow with it', (t) => {
-  t.deepEqual({ ...linkTimings(10), gossipAgainPause: 0 }, { ...linkTimings(3), gossipAgainPause: 0 });
-  t.is(linkTimings(20).suspect, 2 * linkTimings(10).suspect);
-  t.is(linkTimings(25).beat, ticks(2.5 * HEARTBEAT_INTERVAL_MS));
-  t.is(linkTimings(20).handshake, ticks(2 * HANDSHAKE_TIMEOUT_MS));
+  t.deepEqual(
+    { ...linkTimings(10), gossipIntervalAfterLink: 0 },
+    { ...linkTimings(3), gossipIntervalAfterLink: 0 },
+  );
+  t.is(linkTimings(20).heartbeatTimeout, 2 * linkTimings(10).heartbeatTimeout);
+  t.is(linkTimings(25).heartbeatInterval, ticks(2.5 * HEARTBEAT_INTERVAL_MS));
+  t.is(linkTimings(20).handshakeTimeout, ticks(2 * HANDSHAKE_TIMEOUT_MS));
 });

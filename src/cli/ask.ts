@@ -9,7 +9,7 @@ import { ERROR_HEADER, type ErrorCode, isErrorCode } from '../error-codes.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
 import { checkCredentials, readCredentials } from '../net/credentials.ts';
 import { OPEN, Security } from '../net/security.ts';
-import { peerUrl } from '../transport/hosts.ts';
+import { peerUrl } from '../transport/peer-client.ts';
 
 /** Milliseconds. A change of the nodes may be answered after 15 seconds. */
 const TIMEOUT = { connect: 5_000, request: 60_000 };

@@ -17,8 +17,8 @@ import type { Log } from '../observe/log.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Settings } from '../settings.ts';
 import type { NodeStore, Store, StoreRefusal } from '../store/store.ts';
+import type { HelloResult } from '../transport/hello.ts';
 import { clusterOf, FOREIGN, GONE, type Hello, type Rejection, TOO_EARLY } from '../transport/hello.ts';
-import type { HelloResult } from '../transport/hello-exchange.ts';
 import { Claims } from './claims.ts';
 import type { CloneDetector } from './clone-detection.ts';
 

@@ -9,8 +9,13 @@ import { CLONE_CHECK_TIMEOUT_MS, MAX_CLONE_CHECK_PEERS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Hello } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
-import { NONCE_PATH } from '../transport/peer-routes.ts';
-import { type CloneReport, cloneReportSchema, type PeerQuery, queryPeer } from '../transport/queries.ts';
+import {
+  type CloneReport,
+  cloneReportSchema,
+  NONCE_PATH,
+  type PeerQuery,
+  queryPeer,
+} from '../transport/peer-routes.ts';
 
 interface CloneDetectorOptions {
   readonly links: () => Pick<Links, 'alive' | 'requestPeer' | 'drop'>;

@@ -18,11 +18,11 @@ import {
 } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
+import type { HelloResult } from '../transport/hello.ts';
 import { FORBIDDEN } from '../transport/hello.ts';
-import type { HelloResult } from '../transport/hello-exchange.ts';
 import type { Links } from '../transport/links.ts';
 import type { RequestPeer } from '../transport/peer-client.ts';
-import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/queries.ts';
+import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/peer-routes.ts';
 import type { LocalNode } from './members.ts';
 
 interface ReconfigurationOptions {

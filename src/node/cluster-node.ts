@@ -26,9 +26,9 @@ import type { ListenAddress, Settings } from '../settings.ts';
 import type { NodeStore } from '../store/store.ts';
 import type { TraceFile } from '../trace/file.ts';
 import { TraceRecorder } from '../trace/recorder.ts';
-import { INVITATION_PATH } from '../transport/gossip.ts';
 import type { Hello, LinkSettings } from '../transport/hello.ts';
 import type { Links, LinksListener } from '../transport/links.ts';
+import { INVITATION_PATH } from '../transport/peer-routes.ts';
 import { Core } from './core.ts';
 
 const WRONG_CLOCK =

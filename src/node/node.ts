@@ -31,7 +31,7 @@ import { archiveDirectory, freeBytes } from '../store/directory.ts';
 import { StoreInUseError } from '../store/errors.ts';
 import { openLmdbStore } from '../store/lmdb-store.ts';
 import { TraceFile } from '../trace/file.ts';
-import { createLinks } from '../transport/links.ts';
+import { Links } from '../transport/links.ts';
 import { createPeerClient } from '../transport/peer-client.ts';
 import { ID_PATH } from '../transport/peer-routes.ts';
 import { diskMonitor } from './health.ts';
@@ -88,7 +88,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
       left.resolve();
     },
     createLinks: (listener) =>
-      createLinks({
+      new Links({
         log,
         throttledLog,
         clock: trace ?? undefined,

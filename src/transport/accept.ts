@@ -2,14 +2,10 @@
 
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
-import type { Address } from '../cluster/configuration.ts';
-import type { RememberedInstance } from '../cluster/instance.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import type { Security } from '../net/security.ts';
-import type { NodeId } from '../paxos/ballot.ts';
 import { Channel } from './channel.ts';
 import {
-  type Admit,
   checkHello,
   decodeHello,
   dials,
@@ -20,6 +16,7 @@ import {
   hello,
   LINK_PROTOCOL,
   type LinkSettings,
+  type PeerRegistry,
   type Rejection,
   UNCONFIGURED,
 } from './hello.ts';
@@ -28,129 +25,117 @@ import {
 export interface LinkHost {
   readonly settings: LinkSettings;
   /** Ticks that the peer has to confirm the link after this node's hello. */
-  readonly handshake: number;
+  readonly handshakeTimeout: number;
   established(channel: Channel, hello: Hello): void;
 }
 
-/** This node's memory of its peers, with or without a config. */
-export interface PeerRegistry {
-  /** Called for each hello, and again before a link opens. */
-  readonly admit: Admit;
-  /**
-   * The latest instance at that address that had a link to this node; null if there was none. `id`: which node is
-   * there now, if it has said so.
-   */
-  readonly known: (peer: Address, id: NodeId | null) => RememberedInstance | null;
-}
-
 /** The verdict on a hello. `answer` is this node's own hello, null if it has no config. */
-export type Verdict = { readonly answer: string | null } & (
-  | { readonly refusal: Rejection }
-  | { readonly refusal: null; readonly host: LinkHost; readonly hello: Hello }
+export type Verdict = { readonly ours: string | null } & (
+  | { readonly rejection: Rejection }
+  | { readonly rejection: null; readonly host: LinkHost; readonly hello: Hello }
 );
 
-interface Caller {
+interface PendingLink {
   readonly channel: Channel;
   ticks: number;
 }
 
 export class LinkAcceptor {
-  readonly #callers = new Set<Caller>();
+  readonly #pending = new Set<PendingLink>();
   readonly #host: () => LinkHost | null;
-  readonly #acquaintance: PeerRegistry;
+  readonly #registry: PeerRegistry;
   readonly #security: Security;
 
   /** `host` returns null while this node has no config. */
-  constructor(host: () => LinkHost | null, acquaintance: PeerRegistry, security: Security) {
+  constructor(host: () => LinkHost | null, registry: PeerRegistry, security: Security) {
     this.#host = host;
-    this.#acquaintance = acquaintance;
+    this.#registry = registry;
     this.#security = security;
   }
 
-  judge({ headers }: IncomingMessage): Verdict {
+  check({ headers }: IncomingMessage): Verdict {
     const host = this.#host();
-    const said = decodeHello(headers[HELLO_HEADER]);
-    if ('reason' in said) return { answer: null, refusal: host === null ? NO_CONFIG : said };
-    const { admit, known } = this.#acquaintance;
-    if (host === null) return { answer: null, refusal: admit(said) ?? NO_CONFIG };
+    const theirs = decodeHello(headers[HELLO_HEADER]);
+    if ('reason' in theirs) return { ours: null, rejection: host === null ? NO_CONFIG : theirs };
+    const { admit, known } = this.#registry;
+    if (host === null) return { ours: null, rejection: admit(theirs) ?? NO_CONFIG };
     const { settings } = host;
-    const answer = encodeHello(hello(settings, said.from, known(said.from, said.id)));
-    const refusal = checkHello(settings, said, admit);
-    if (refusal !== null) return { answer, refusal };
-    if (settings.nodes.includes(said.from)) return { answer, refusal, host, hello: said };
-    const reason = `${said.from} is not in the config of ${settings.self}`;
-    return { answer, refusal: { status: 403, reason } };
+    const ours = encodeHello(hello(settings, theirs.from, known(theirs.from, theirs.id)));
+    const rejection = checkHello(settings, theirs, admit);
+    if (rejection !== null) return { ours, rejection };
+    if (settings.nodes.includes(theirs.from)) return { ours, rejection, host, hello: theirs };
+    const reason = `${theirs.from} is not in the config of ${settings.self}`;
+    return { ours, rejection: { status: 403, reason } };
   }
 
   /** Turns the request's connection into a link, or refuses it. `early`: bytes after the request's head. */
-  accept(request: IncomingMessage, socket: Duplex, early: Buffer): void {
+  accept(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     // The channel handles the `close` that follows.
     socket.on('error', () => {});
-    const stranger = this.#security.rejectionReason(request.socket);
-    if (stranger !== null) {
-      refuse(socket, { status: FORBIDDEN, reason: stranger }, {});
+    const authFailure = this.#security.rejectionReason(request.socket);
+    if (authFailure !== null) {
+      reject(socket, { status: FORBIDDEN, reason: authFailure }, {});
       return;
     }
-    const judgement = this.judge(request);
-    const answer: Record<string, string> = {};
-    if (judgement.answer !== null) answer[HELLO_HEADER] = judgement.answer;
-    if (judgement.refusal !== null) {
-      refuse(socket, judgement.refusal, answer);
+    const verdict = this.check(request);
+    const headers = verdict.ours === null ? {} : { [HELLO_HEADER]: verdict.ours };
+    if (verdict.rejection !== null) {
+      reject(socket, verdict.rejection, headers);
       return;
     }
-    const { host, hello: said } = judgement;
+    const { host, hello: theirs } = verdict;
     const { self } = host.settings;
-    if (!dials(said.from, self)) {
-      refuse(
+    if (!dials(theirs.from, self)) {
+      reject(
         socket,
-        { status: 409, reason: `${self} opens the link to ${said.from}, not the reverse` },
-        answer,
+        { status: 409, reason: `${self} opens the link to ${theirs.from}, not the reverse` },
+        headers,
       );
       return;
     }
-    socket.write(headOf(101, { Connection: 'Upgrade', Upgrade: LINK_PROTOCOL, ...answer }));
-    if (early.length > 0) socket.unshift(early);
+    socket.write(responseHead(101, { Connection: 'Upgrade', Upgrade: LINK_PROTOCOL, ...headers }));
+    if (head.length > 0) socket.unshift(head);
     const channel = new Channel(socket, {
       // The first frame confirms that the peer admits this node.
       frame: (payload) => {
-        this.#callers.delete(caller);
+        this.#pending.delete(pending);
         // Check again: since the hello, this node may have met another store of that peer.
-        const refusal = this.#acquaintance.admit(said);
+        const rejection = this.#registry.admit(theirs);
         if (payload.length > 0) channel.close('garbled: the first frame after the hello is not empty');
-        else if (refusal !== null) channel.close(refusal.reason);
-        else host.established(channel, said);
+        else if (rejection !== null) channel.close(rejection.reason);
+        else host.established(channel, theirs);
       },
       drained: () => {},
-      closed: () => this.#callers.delete(caller),
+      closed: () => this.#pending.delete(pending),
     });
-    const caller: Caller = { channel, ticks: 0 };
-    this.#callers.add(caller);
+    const pending: PendingLink = { channel, ticks: 0 };
+    this.#pending.add(pending);
   }
 
   tick(): void {
-    const timeout = this.#host()?.handshake ?? 0;
-    for (const caller of this.#callers) {
-      caller.ticks += 1;
-      if (caller.ticks >= timeout) caller.channel.close('the peer did not confirm the link in time');
+    const timeout = this.#host()?.handshakeTimeout ?? 0;
+    for (const pending of this.#pending) {
+      pending.ticks += 1;
+      if (pending.ticks >= timeout) pending.channel.close('the peer did not confirm the link in time');
     }
   }
 
   close(reason: string): void {
-    for (const { channel } of this.#callers) channel.close(reason);
+    for (const { channel } of this.#pending) channel.close(reason);
   }
 }
 
 const NO_CONFIG: Rejection = { status: UNCONFIGURED, reason: 'not configured' };
 
-function headOf(status: number, fields: Readonly<Record<string, string>>): string {
+function responseHead(status: number, fields: Readonly<Record<string, string>>): string {
   const lines = Object.entries(fields).map(([name, value]) => `${name}: ${value}\r\n`);
   return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}\r\n`;
 }
 
-function refuse(
+function reject(
   socket: Duplex,
   { status, reason }: Rejection,
-  answer: Readonly<Record<string, string>>,
+  headers: Readonly<Record<string, string>>,
 ): void {
   const text = `${reason}\n`;
   const fields = {
@@ -158,8 +143,8 @@ function refuse(
     [ERROR_HEADER]: PEER_REJECTED,
     'Content-Type': 'text/plain; charset=utf-8',
     'Content-Length': `${Buffer.byteLength(text)}`,
-    ...answer,
+    ...headers,
   };
-  socket.end(headOf(status, fields) + text);
+  socket.end(responseHead(status, fields) + text);
   socket.on('finish', () => socket.destroy());
 }

@@ -1,98 +1,238 @@
-/** Keeps a link to one peer open: dials, and dials again after a loss or a failure. */
-
-import type { PeerRegistry } from './accept.ts';
-import { type Attempt, type DialOptions, dial } from './dial.ts';
+/** The dialing side of a link. A link starts as an HTTP upgrade whose request and response each carry a hello. */
+import type { ClientRequest, IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import got, { type Request, type Response } from 'got';
+import { nodeEndpoint } from '../cluster/addresses.ts';
+import type { Address } from '../cluster/configuration.ts';
+import { beat } from '../codec/frame.ts';
+import { PeerAuthError } from '../net/challenge-response.ts';
+import type { Security } from '../net/security.ts';
+import { Channel } from './channel.ts';
+import {
+  checkHello,
+  decodeHello,
+  encodeHello,
+  FORBIDDEN,
+  HELLO_HEADER,
+  type Hello,
+  hello,
+  LINK_PATH,
+  LINK_PROTOCOL,
+  type LinkSettings,
+  MAX_REASON_LENGTH,
+  type PeerRegistry,
+  type Rejection,
+} from './hello.ts';
+import { peerUrl } from './peer-client.ts';
 import type { LinkTimings } from './timings.ts';
 
-export interface DialerOptions extends Omit<DialOptions, 'known' | 'connected'> {
-  /** A function, because the pace changes with the number of nodes. */
-  readonly pace: () => LinkTimings;
-  readonly random: () => number;
-  readonly known: PeerRegistry['known'];
+export interface LinkFailure {
+  /** The HTTP status of a rejection, or null if the connection failed or timed out. */
+  readonly status: number | null;
+  readonly reason: string;
 }
 
-type State =
-  | { readonly kind: 'pausing'; ticks: number }
-  | { readonly kind: 'trying'; ticks: number; readonly attempt: Attempt }
-  | { readonly kind: 'connected'; ticks: number }
-  | { readonly kind: 'stopped' };
+export interface DialerOptions {
+  readonly settings: LinkSettings;
+  readonly peer: Address;
+  readonly registry: PeerRegistry;
+  readonly security: Security;
+  /** A function, because the timings change with the size of the cluster. */
+  readonly timings: () => LinkTimings;
+  readonly random: () => number;
+  /** Called once both sides have admitted each other. */
+  readonly established: (channel: Channel, hello: Hello) => void;
+  readonly failed: (failure: LinkFailure) => void;
+}
 
+/** `ticks` counts down while backing off or dialing, and up while connected. */
+type State =
+  | { readonly kind: 'backoff' | 'connected' | 'stopped'; ticks: number }
+  | { readonly kind: 'dialing'; ticks: number; readonly attempt: Attempt };
+
+/** Keeps the link to one peer open, and reconnects with exponential backoff. */
 export class Dialer {
   readonly #options: DialerOptions;
-  #state: State = { kind: 'pausing', ticks: 0 };
-  #pause: number;
+  #state: State = { kind: 'backoff', ticks: 0 };
+  #backoff: number;
 
   constructor(options: DialerOptions) {
     this.#options = options;
-    this.#pause = options.pace().firstPause;
+    this.#backoff = options.timings().minBackoff;
   }
 
   tick(): void {
     const state = this.#state;
-    switch (state.kind) {
-      case 'pausing':
-        state.ticks -= 1;
-        if (state.ticks <= 0) this.#try();
-        return;
-      case 'trying':
-        state.ticks -= 1;
-        if (state.ticks <= 0) state.attempt.abandon('no answer in time');
-        return;
-      case 'connected':
-        state.ticks += 1;
-        // A peer that closes each link at once is not dialed without pauses.
-        if (state.ticks === this.#options.pace().longestPause) this.#pause = this.#options.pace().firstPause;
-        return;
-      case 'stopped':
-        return;
-      default: {
-        const missing: never = state;
-        throw new Error(`unknown state: ${String(missing)}`);
-      }
+    if (state.kind === 'stopped') return;
+    if (state.kind === 'connected') {
+      state.ticks += 1;
+      // Reset the backoff only for a link that lasts, or a peer that closes every link would be redialed in a tight loop.
+      const { minBackoff, maxBackoff } = this.#options.timings();
+      if (state.ticks === maxBackoff) this.#backoff = minBackoff;
+      return;
     }
+    state.ticks -= 1;
+    if (state.ticks > 0) return;
+    if (state.kind === 'dialing') state.attempt.abort('no answer in time');
+    else this.#dial();
   }
 
-  /** To be called when the established link goes down. */
+  /** Call this when the established link goes down. */
   lost(): void {
-    if (this.#state.kind === 'connected') this.#rest();
+    if (this.#state.kind === 'connected') this.#backOff();
   }
 
   stop(): void {
     const state = this.#state;
-    this.#state = { kind: 'stopped' };
-    if (state.kind === 'trying') state.attempt.abandon('stopped');
+    this.#state = { kind: 'stopped', ticks: 0 };
+    if (state.kind === 'dialing') state.attempt.abort('stopped');
   }
 
-  #try(): void {
-    const { settings, peer, admit, security, known } = this.#options;
-    const pace = this.#options.pace();
-    const attempt = dial({
-      settings,
-      peer,
-      admit,
-      security,
-      known: known(peer, null),
-      connected: () => {
-        if (this.#state.kind === 'trying') this.#state.ticks = pace.handshake;
+  #dial(): void {
+    const timings = this.#options.timings();
+    const attempt = new Attempt({
+      ...this.#options,
+      progressed: () => {
+        if (this.#state.kind === 'dialing') this.#state.ticks = timings.handshakeTimeout;
       },
-      established: (channel, hello) => {
+      established: (channel, theirs) => {
         this.#state = { kind: 'connected', ticks: 0 };
-        this.#options.established(channel, hello);
+        this.#options.established(channel, theirs);
       },
       failed: (failure) => {
-        if (this.#state.kind !== 'trying') return;
+        if (this.#state.kind !== 'dialing') return;
         this.#options.failed(failure);
-        this.#rest();
+        this.#backOff();
       },
     });
-    this.#state = { kind: 'trying', ticks: pace.connect, attempt };
+    this.#state = { kind: 'dialing', ticks: timings.connectTimeout, attempt };
   }
 
-  #rest(): void {
-    const { random } = this.#options;
-    const pace = this.#options.pace();
-    // Randomise half of the pause, so that nodes which lost each other together do not all dial at once.
-    this.#state = { kind: 'pausing', ticks: Math.ceil(this.#pause * (0.5 + random() / 2)) };
-    this.#pause = Math.min(this.#pause * 2, pace.longestPause);
+  #backOff(): void {
+    const { random, timings } = this.#options;
+    // Jitter keeps nodes that lost their links together from all dialing at the same moment.
+    this.#state = { kind: 'backoff', ticks: Math.ceil(this.#backoff * (0.5 + random() / 2)) };
+    this.#backoff = Math.min(this.#backoff * 2, timings().maxBackoff);
   }
+}
+
+interface AttemptOptions extends DialerOptions {
+  /** Called when TCP connects, and again after the TLS handshake and after the challenge-response. */
+  readonly progressed: () => void;
+}
+
+/** One attempt to open a link. It calls either `established` or `failed`, once, and never from the constructor. */
+class Attempt {
+  readonly #options: AttemptOptions;
+  readonly #hello: Hello;
+  readonly #connecting = new AbortController();
+  #isSettled = false;
+  #socket: Socket | null = null;
+  #request: Request | null = null;
+
+  constructor(options: AttemptOptions) {
+    this.#options = options;
+    const { settings, peer, registry, security, progressed } = options;
+    this.#hello = hello(settings, peer, registry.known(peer, null));
+    const { host, port } = nodeEndpoint(peer);
+    const localAddress = bindAddress(settings.self);
+    // Nagle's algorithm could hold a frame back until the peer's delayed ACK, about 40 ms later.
+    const to = { host, port, noDelay: true, ...(localAddress === null ? {} : { localAddress }) };
+    // Connect first: most attempts go to a peer that is down, and a failed connect is far cheaper than a failed request.
+    security.open(to, { connected: progressed, signal: this.#connecting.signal }).then(
+      (socket) => {
+        this.#socket = socket;
+        if (this.#isSettled) socket.destroy();
+        else this.#request = this.#requestUpgrade(socket);
+      },
+      (error: Error) =>
+        this.#fail({ status: error instanceof PeerAuthError ? FORBIDDEN : null, reason: error.message }),
+    );
+  }
+
+  abort(reason: string): void {
+    this.#fail({ status: null, reason });
+  }
+
+  #fail(failure: LinkFailure): void {
+    if (this.#isSettled) return;
+    this.#isSettled = true;
+    this.#connecting.abort();
+    this.#request?.destroy();
+    // Otherwise the HTTP agent would keep the connection for another request.
+    this.#socket?.destroy();
+    this.#options.failed(failure);
+  }
+
+  #requestUpgrade(socket: Socket): Request {
+    const request = got.stream(peerUrl(this.#options.peer, LINK_PATH), {
+      retry: { limit: 0 },
+      decompress: false,
+      followRedirect: false,
+      throwHttpErrors: false,
+      createConnection: () => socket,
+      headers: { connection: 'Upgrade', upgrade: LINK_PROTOCOL, [HELLO_HEADER]: encodeHello(this.#hello) },
+    });
+    request.on('request', (sent: ClientRequest) => {
+      // A broken connection can emit two errors, and got listens only for the first.
+      sent.on('error', (error: Error) => this.abort(error.message));
+      sent.once('upgrade', (response: IncomingMessage, _, head: Buffer) => {
+        if (!this.#isSettled) this.#upgraded(socket, response, head);
+      });
+    });
+    request.on('error', (error: Error) => this.abort(error.message));
+    request.on('close', () => this.abort('connection lost'));
+    request.once('response', ({ statusCode: status, headers }: Pick<Response, 'statusCode' | 'headers'>) => {
+      // A rejection can carry a hello too, which may reveal that the peer remembers a different store at this address.
+      const theirs = decodeHello(headers[HELLO_HEADER]);
+      if (!this.#isSettled && !('reason' in theirs)) this.#check(theirs);
+      if (!this.#isSettled) readReason(request, (reason) => this.#fail({ status, reason }));
+    });
+    return request;
+  }
+
+  #upgraded(socket: Socket, { headers }: IncomingMessage, head: Buffer): void {
+    const theirs = decodeHello(headers[HELLO_HEADER]);
+    const result = 'reason' in theirs ? theirs : (this.#check(theirs) ?? theirs);
+    if ('reason' in result) {
+      this.#fail(result);
+      return;
+    }
+    this.#isSettled = true;
+    if (head.length > 0) socket.unshift(head);
+    const channel = new Channel(socket, { frame: () => {}, drained: () => {}, closed: () => {} });
+    // The peer waits for this first frame, which confirms that this node admits it.
+    channel.write(beat);
+    this.#options.established(channel, result);
+  }
+
+  #check(theirs: Hello): Rejection | null {
+    const { settings, peer, registry } = this.#options;
+    if (theirs.from !== peer) return { status: 409, reason: `expected ${peer}, but ${theirs.from} answered` };
+    return checkHello(settings, theirs, registry.admit);
+  }
+}
+
+function readReason(response: Request, done: (reason: string) => void): void {
+  let text = '';
+  response.on('data', (chunk: Buffer) => {
+    text += chunk.toString();
+    if (text.length >= MAX_REASON_LENGTH) done(text.slice(0, MAX_REASON_LENGTH));
+  });
+  response.on('end', () => done(text.trim()));
+  response.on('close', () => done(text.trim()));
+}
+
+/**
+ * The source address for outgoing links, so that peers recognize a node on a multihomed machine. Null if the node's
+ * address doesn't belong to a local interface, for example behind NAT.
+ */
+function bindAddress(self: Address): string | null {
+  const { host } = nodeEndpoint(self);
+  if (host.startsWith('127.')) return host;
+  const isLocal = Object.values(networkInterfaces()).some((list) =>
+    list?.some(({ address }) => address === host),
+  );
+  return isLocal ? host : null;
 }

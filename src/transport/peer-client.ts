@@ -1,11 +1,15 @@
 /** Short HTTP requests to peers, outside the links. */
 import got, { RequestError } from 'got';
+import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { MAX_PEER_RESPONSE_BYTES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
 import { OPEN, type Security } from '../net/security.ts';
 import { FORBIDDEN, HELLO_HEADER } from './hello.ts';
-import { peerUrl } from './hosts.ts';
+
+export function peerUrl(node: Address, path: string): string {
+  return `http://${hostAndPort(nodeEndpoint(node))}${path}`;
+}
 
 export interface PeerResponse {
   readonly status: number;

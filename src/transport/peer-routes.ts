@@ -5,19 +5,40 @@ import { text } from 'node:stream/consumers';
 import type Router from '@koa/router';
 import * as z from 'zod';
 import { MalformedError } from '../bytes.ts';
-import { addressSchema, configurationSchema, factsSchema, parseJson } from '../codec/configuration.ts';
+import type { Address } from '../cluster/configuration.ts';
+import type { ClusterState } from '../cluster/membership.ts';
+import {
+  addressSchema,
+  configurationSchema,
+  factsSchema,
+  idSchema,
+  parseJson,
+} from '../codec/configuration.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import type { Security } from '../net/security.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { LinkAcceptor } from './accept.ts';
-import { INVITATION_PATH, type Invitation } from './gossip.ts';
-import { FORBIDDEN, HELLO_HEADER, LINK_PROTOCOL, type Rejection } from './hello.ts';
-import { HELLO_PATH } from './hello-exchange.ts';
-import { QUERY_PATH, type QueryHandler, querySchema } from './queries.ts';
+import {
+  FORBIDDEN,
+  HELLO_HEADER,
+  instanceSchema,
+  LINK_PATH,
+  LINK_PROTOCOL,
+  type Rejection,
+} from './hello.ts';
+import type { RequestPeer } from './peer-client.ts';
 
-/** Takes an invitation to a cluster, or refuses it. `status` and `reason` are the answer. */
-export type Invited = (invitation: Invitation) => Promise<Rejection>;
+export const HELLO_PATH = '/peer/hello';
+export const NONCE_PATH = '/peer/nonce';
+export const ID_PATH = '/peer/id';
+export const INVITATION_PATH = '/peer/configuration';
+const QUERY_PATH = '/peer/query';
+
+/** The cluster's state, offered to a node that lacks it. `address` is where the sender reached that node. */
+export interface Invitation extends ClusterState {
+  readonly address: Address;
+}
 
 const invitationSchema = z.object({
   address: addressSchema,
@@ -26,36 +47,82 @@ const invitationSchema = z.object({
   cluster: z.array(addressSchema).min(1).max(MAX_NODES),
 });
 
-interface PeerRoutesOptions {
-  readonly nonce: string;
-  readonly id: () => NodeId;
-  readonly reception: LinkAcceptor;
-  readonly security: Security;
-  readonly invited: Invited;
-  readonly onQuery: QueryHandler | undefined;
+const querySchema = z.discriminatedUnion('type', [
+  /** Can the receiver join a cluster? With `reservedBy`, it must stay able to: that node is about to propose it. */
+  z.object({ type: z.literal('joinStatus'), reservedBy: addressSchema.nullable() }),
+  /** Does the receiver hear another process of the node `id`? With `isLinked`, it must hear no earlier one any more. */
+  z.object({ type: z.literal('cloneCheck'), id: idSchema, instance: instanceSchema, isLinked: z.boolean() }),
+]);
+export type PeerQuery = z.infer<typeof querySchema>;
+
+export const joinStatusSchema = z.object({
+  /** The address that the node goes by. Null if it takes no part in a cluster. */
+  address: addressSchema.nullable(),
+  /** Why the store cannot be a newcomer. It continues a sentence that begins with the node. */
+  obstacle: z.string().nullable(),
+  isOldCopy: z.boolean(),
+  /** 0 if the node takes no part in a cluster. */
+  epoch: z.int().min(0),
+});
+export type JoinStatus = z.infer<typeof joinStatusSchema>;
+
+export const cloneReportSchema = z.object({
+  known: instanceSchema.extend({ since: z.int().min(0) }).nullable(),
+  /** Another process of that node: it has just answered, or it has a link that may be dead, or there is none. */
+  other: z.enum(['running', 'linked', 'none']),
+});
+export type CloneReport = z.infer<typeof cloneReportSchema>;
+
+/** Null if the node does not answer in time. */
+export async function queryPeer<T>(
+  requestPeer: RequestPeer,
+  node: Address,
+  query: PeerQuery,
+  schema: z.ZodType<T>,
+  timeoutMs = PEER_REQUEST_TIMEOUT_MS,
+): Promise<T | null> {
+  const response = await requestPeer(node, QUERY_PATH, { json: query, timeoutMs });
+  try {
+    return response?.status === 200 ? parseJson(schema, 'response', response.body) : null;
+  } catch (error) {
+    if (error instanceof MalformedError) return null;
+    throw error;
+  }
 }
 
-export const NONCE_PATH = '/peer/nonce';
-export const ID_PATH = '/peer/id';
+export interface PeerHandlers {
+  /** Accepts or rejects an invitation. The result becomes the HTTP response either way. */
+  readonly invited: (invitation: Invitation) => Promise<Rejection>;
+  readonly onQuery?: (query: PeerQuery) => Promise<JoinStatus | CloneReport>;
+}
+
+interface PeerRoutesOptions {
+  readonly nonce: string;
+  readonly id: NodeId;
+  readonly acceptor: LinkAcceptor;
+  readonly security: Security;
+  readonly handlers: PeerHandlers;
+}
 
 export function addPeerRoutes(
   router: Router,
-  { nonce, id, reception, security, invited, onQuery: asked }: PeerRoutesOptions,
+  { nonce, id, acceptor, security, handlers }: PeerRoutesOptions,
 ): void {
+  const { invited, onQuery } = handlers;
   router.use('/peer', async (ctx, next) => {
-    const refusal = security.rejectionReason(ctx.req.socket);
-    if (refusal === null) await next();
+    const rejection = security.rejectionReason(ctx.req.socket);
+    if (rejection === null) await next();
     else {
       ctx.status = FORBIDDEN;
-      ctx.body = `${refusal}\n`;
+      ctx.body = `${rejection}\n`;
     }
     if (ctx.status >= 400) ctx.set(ERROR_HEADER, PEER_REJECTED);
   });
   router.get(HELLO_PATH, (ctx) => {
-    const { answer, refusal } = reception.judge(ctx.req);
-    if (answer !== null) ctx.set(HELLO_HEADER, answer);
-    ctx.status = refusal?.status ?? 200;
-    ctx.body = `${refusal?.reason ?? 'hello'}\n`;
+    const { ours, rejection } = acceptor.check(ctx.req);
+    if (ours !== null) ctx.set(HELLO_HEADER, ours);
+    ctx.status = rejection?.status ?? 200;
+    ctx.body = `${rejection?.reason ?? 'hello'}\n`;
   });
   router.get(NONCE_PATH, (ctx) => {
     ctx.type = 'text/plain';
@@ -63,9 +130,9 @@ export function addPeerRoutes(
   });
   router.get(ID_PATH, (ctx) => {
     ctx.type = 'text/plain';
-    ctx.body = id();
+    ctx.body = id;
   });
-  router.get('/peer/link', (ctx) => {
+  router.get(LINK_PATH, (ctx) => {
     ctx.set('Upgrade', LINK_PROTOCOL);
     ctx.status = 426;
     ctx.body = `expected the header Upgrade: ${LINK_PROTOCOL}, on a connection without unanswered requests\n`;
@@ -76,11 +143,11 @@ export function addPeerRoutes(
     ctx.status = status;
     ctx.body = `${reason}\n`;
   });
-  if (asked === undefined) return;
+  if (onQuery === undefined) return;
   router.post(QUERY_PATH, async (ctx) => {
-    const question = await bodyOf(ctx.req, querySchema, 'question');
-    ctx.status = 'status' in question ? question.status : 200;
-    ctx.body = 'status' in question ? `${question.reason}\n` : await asked(question);
+    const query = await bodyOf(ctx.req, querySchema, 'question');
+    ctx.status = 'status' in query ? query.status : 200;
+    ctx.body = 'status' in query ? `${query.reason}\n` : await onQuery(query);
   });
 }
 

@@ -1,4 +1,3 @@
-/** The timeouts of a cluster's links, in ticks. limits.ts has the reasons. */
 import {
   CONNECT_TIMEOUT_MS,
   GOSSIP_DELAY_MS,
@@ -15,20 +14,19 @@ import {
 
 export type LinkTimings = Readonly<ReturnType<typeof linkTimings>>;
 
+/** The timeouts and intervals of links in a cluster of this size, in ticks. limits.ts explains each one. */
 export function linkTimings(nodes: number) {
   const factor = Math.max(1, nodes / UNSCALED_NODES);
   return {
-    /** Silence after which this node sends a beat. */
-    beat: ticks(HEARTBEAT_INTERVAL_MS * factor),
-    /** Silence after which the link is closed. */
-    suspect: ticks(HEARTBEAT_TIMEOUT_MS * factor),
-    /** Not scaled: the peer's kernel answers, even if its process is busy. */
-    connect: ticks(CONNECT_TIMEOUT_MS),
-    handshake: ticks(HANDSHAKE_TIMEOUT_MS * factor),
-    firstPause: ticks(MIN_DIAL_BACKOFF_MS * factor),
-    longestPause: ticks(MAX_DIAL_BACKOFF_MS * factor),
-    gossipAfter: ticks(GOSSIP_DELAY_MS * factor),
-    gossipPause: ticks(GOSSIP_INTERVAL_MS * factor),
-    gossipAgainPause: ticks(GOSSIP_INTERVAL_PER_NODE_MS * nodes),
+    heartbeatInterval: ticks(HEARTBEAT_INTERVAL_MS * factor),
+    heartbeatTimeout: ticks(HEARTBEAT_TIMEOUT_MS * factor),
+    /** Not scaled, because the peer's kernel accepts connections even when its process is busy. */
+    connectTimeout: ticks(CONNECT_TIMEOUT_MS),
+    handshakeTimeout: ticks(HANDSHAKE_TIMEOUT_MS * factor),
+    minBackoff: ticks(MIN_DIAL_BACKOFF_MS * factor),
+    maxBackoff: ticks(MAX_DIAL_BACKOFF_MS * factor),
+    gossipDelay: ticks(GOSSIP_DELAY_MS * factor),
+    gossipInterval: ticks(GOSSIP_INTERVAL_MS * factor),
+    gossipIntervalAfterLink: ticks(GOSSIP_INTERVAL_PER_NODE_MS * nodes),
   };
 }

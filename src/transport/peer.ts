@@ -1,0 +1,140 @@
+/**
+ * One other node, as the transport sees it. While there is no link, this node keeps dialing (if it is the side that
+ * dials) and gossips: it sends a hello over plain HTTP, followed by the configuration if the peer lacks it or may have
+ * an older one.
+ */
+import type { Address } from '../cluster/configuration.ts';
+import { type ClusterState, membersOf } from '../cluster/membership.ts';
+import type { Log } from '../observe/log.ts';
+import { throttled } from '../observe/throttle.ts';
+import { Dialer, type DialerOptions, type LinkFailure } from './dialer.ts';
+import { dials, FORBIDDEN, GONE, type HelloResult, TOO_EARLY, UNCONFIGURED } from './hello.ts';
+import type { Link } from './link.ts';
+import type { RequestPeer } from './peer-client.ts';
+import { INVITATION_PATH, type Invitation } from './peer-routes.ts';
+
+export interface PeerOptions extends Omit<DialerOptions, 'failed'> {
+  readonly log: Log;
+  readonly clusterState: () => ClusterState;
+  /** Resolves with null if no Quorate node responds in time. */
+  readonly sendHello: () => Promise<HelloResult | null>;
+  readonly requestPeer: RequestPeer;
+}
+
+/** The peer chooses the text of a rejection, so the number of distinct reasons must be bounded. */
+const MAX_LOGGED_FAILURES = 16;
+
+/** How a peer with different security settings responds. A TLS port answers a plaintext request with 400. */
+const AUTH_FAILURES = [400, FORBIDDEN];
+const AUTH_ADVICE =
+  "Compare --tls-cert, --tls-ca, --secret and the clocks on both nodes. The peer's log may have more details.";
+
+export class Peer {
+  readonly address: Address;
+  readonly #options: PeerOptions;
+  /** Null if the peer is the side that dials. */
+  readonly #dialer: Dialer | null;
+  #link: Link | null = null;
+  /** Logs each reason for a failure once per outage. */
+  #throttledLog: Log;
+  /** A peer that once had a link has the configuration, and needs it again only if it loses its disk. */
+  #wasLinked = false;
+  #ticksDown = 0;
+  #ticksSinceGossip = Infinity;
+  #isGossiping = false;
+
+  constructor(options: PeerOptions) {
+    this.address = options.peer;
+    this.#options = options;
+    this.#throttledLog = failureLog(options.log);
+    const failed = (failure: LinkFailure) => {
+      this.#logFailure(failure);
+      if (failure.status === UNCONFIGURED) this.invite();
+    };
+    this.#dialer = dials(options.settings.self, options.peer) ? new Dialer({ ...options, failed }) : null;
+  }
+
+  get link(): Link | null {
+    return this.#link;
+  }
+
+  linkUp(link: Link): void {
+    this.#link = link;
+    this.#throttledLog = failureLog(this.#options.log);
+  }
+
+  linkDown(): void {
+    this.#link = null;
+    this.#dialer?.lost();
+  }
+
+  /** Gossips on the next tick instead of waiting for the interval, unless there is a link by then. */
+  invite(): void {
+    this.#ticksDown = Infinity;
+    this.#ticksSinceGossip = Infinity;
+  }
+
+  stopDialing(): void {
+    this.#dialer?.stop();
+  }
+
+  tick(): void {
+    const isLinked = this.#link !== null;
+    this.#link?.tick();
+    this.#dialer?.tick();
+    if (isLinked) {
+      this.#wasLinked = true;
+      this.#ticksDown = 0;
+      this.#ticksSinceGossip = 0;
+      return;
+    }
+    const { gossipDelay, gossipInterval, gossipIntervalAfterLink } = this.#options.timings();
+    this.#ticksDown += 1;
+    this.#ticksSinceGossip += 1;
+    const interval = this.#wasLinked ? gossipIntervalAfterLink : gossipInterval;
+    if (this.#ticksDown <= gossipDelay || this.#ticksSinceGossip <= interval || this.#isGossiping) return;
+    this.#ticksSinceGossip = 0;
+    void this.#gossip();
+  }
+
+  /** The hello goes first, so that a peer that lost its store finds out and doesn't join as if it were new. */
+  async #gossip(): Promise<void> {
+    const { sendHello, clusterState } = this.#options;
+    this.#isGossiping = true;
+    const result = await sendHello();
+    if (result === 'unconfigured') {
+      // An empty node at the address of a removed one is not a member.
+      const isVoter = membersOf(clusterState()).voters.some(({ address }) => address === this.address);
+      if (isVoter) await this.#sendConfiguration();
+    } else if (result !== null && result !== 'admitted') {
+      // The peer may be a new store waiting for a configuration with its ID, or may have missed the addition of this node.
+      const mayBeBehind = result.status !== TOO_EARLY && clusterState().configuration.epoch > 1;
+      if (!mayBeBehind || result.status !== GONE) this.#logFailure(result);
+      if (mayBeBehind) await this.#sendConfiguration();
+    }
+    this.#isGossiping = false;
+  }
+
+  async #sendConfiguration(): Promise<void> {
+    const { peer, clusterState, requestPeer, log } = this.#options;
+    const invitation: Invitation = { address: peer, ...clusterState() };
+    const response = await requestPeer(peer, INVITATION_PATH, { json: invitation });
+    log('debug', 'config told', { peer, status: response?.status ?? null });
+  }
+
+  #logFailure({ status, reason }: LinkFailure): void {
+    const { peer } = this.#options;
+    if (status === null) {
+      this.#throttledLog('debug', 'peer not reached', { peer, reason });
+      return;
+    }
+    // These are normal while a cluster bootstraps and right after a restart.
+    const isExpected = status === UNCONFIGURED || status === TOO_EARLY;
+    const advice = AUTH_FAILURES.includes(status) ? { advice: AUTH_ADVICE } : {};
+    this.#throttledLog(isExpected ? 'info' : 'warn', 'link refused', { peer, status, reason, ...advice });
+  }
+}
+
+function failureLog(log: Log): Log {
+  return throttled(log, { intervalMs: Infinity, by: ['status', 'reason'], maxKinds: MAX_LOGGED_FAILURES });
+}
