@@ -68,7 +68,7 @@ const refusals: readonly [
     { QUORATE_DURABILITY: 'none' },
     /from env 'QUORATE_DURABILITY'.*Allowed choices are disk, process/,
   ],
-  [['start', '1', '--minority', 'maybe'], {}, /Allowed choices are accept, refuse/],
+  [['start', '1', '--minority', 'maybe'], {}, /Allowed choices are accept, reject/],
   [['start', '1', '--commit-timeout', '1'], {}, /Expected a duration from 10ms to 10m, like 500ms/],
   [['start', '1'], { QUORATE_READ_TIMEOUT: '1h' }, /QUORATE_READ_TIMEOUT.*Expected a duration/],
   [['start', '1', '--data', ''], {}, /Expected the path of a directory/],

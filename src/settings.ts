@@ -22,7 +22,7 @@ export interface Settings {
   /** What happens to the data directory once the node has left its cluster. */
   readonly removedData: 'keep' | 'archive';
   readonly durability: 'disk' | 'process';
-  readonly minority: 'accept' | 'refuse';
+  readonly minority: 'accept' | 'reject';
   /** Milliseconds. */
   readonly commitTimeout: number;
   /** Milliseconds. */
@@ -140,7 +140,7 @@ export const settingOptions = (data?: string): readonly Option[] => [
     'without a majority: accept increments and count them later, or refuse them',
   )
     .env('QUORATE_MINORITY')
-    .choices(['accept', 'refuse'])
+    .choices(['accept', 'reject'])
     .default('accept'),
   new Option('--commit-timeout <duration>', 'how long an increment waits for a majority')
     .env('QUORATE_COMMIT_TIMEOUT')

@@ -107,7 +107,7 @@ test.serial(
 test.serial('a minority returns 202, or 503 if it is configured to reject writes', async (t) => {
   for (const [minority, status] of [
     ['accept', 202],
-    ['refuse', 503],
+    ['reject', 503],
   ] as const) {
     const cluster = await ProcessCluster.start(3, ['--minority', minority, '--read-timeout', '300ms'], true);
     t.teardown(() => cluster.dispose());

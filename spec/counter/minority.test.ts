@@ -4,7 +4,7 @@ import { number, Originating, recorded } from './originating.ts';
 const ACCEPT = 'the cluster accepts increments without a majority';
 const REFUSE = 'the cluster refuses increments without a majority';
 
-function alone(minority: 'accept' | 'refuse' = 'accept'): Originating {
+function alone(minority: 'accept' | 'reject' = 'accept'): Originating {
   const originating = new Originating({ minority });
   originating.world.alive = new Set(['a']);
   return originating;
@@ -133,13 +133,13 @@ test('after a restart: an open batch that nothing was under way before is sealed
 });
 
 test(`${REFUSE}: none is reachable: certainly not counted, and nothing is recorded`, (t) => {
-  const originating = alone('refuse');
+  const originating = alone('reject');
   t.deepEqual(originating.increments(5), ['reply 1: refused']);
   t.false(originating.origin.busy);
 });
 
 test(`${REFUSE}: what was sent to others when its time is over is unknown, and nothing is recorded`, (t) => {
-  const originating = new Originating({ minority: 'refuse' });
+  const originating = new Originating({ minority: 'reject' });
   originating.increments(5, 7);
   originating.world.alive = new Set(['a']);
   t.deepEqual(originating.turn(), [], 'its time is not over');
@@ -149,7 +149,7 @@ test(`${REFUSE}: what was sent to others when its time is over is unknown, and n
 });
 
 test(`${REFUSE}: what has not left is taken back when the majority is gone`, (t) => {
-  const originating = new Originating({ minority: 'refuse' });
+  const originating = new Originating({ minority: 'reject' });
   originating.increments(5);
   originating.increments(7, 1);
   originating.world.alive = new Set(['a']);
@@ -159,7 +159,7 @@ test(`${REFUSE}: what has not left is taken back when the majority is gone`, (t)
 });
 
 test(`${REFUSE}: what is taken back at its time is not in the batch of those that came after it`, (t) => {
-  const originating = new Originating({ minority: 'refuse' });
+  const originating = new Originating({ minority: 'reject' });
   originating.increments(5);
   originating.increments(7);
   originating.world.now = 30;
@@ -171,7 +171,7 @@ test(`${REFUSE}: what is taken back at its time is not in the batch of those tha
 
 test(`${REFUSE}: what was recorded under another setting is kept, and what joins it can be taken back`, (t) => {
   const pending = { sealed: recorded('1.5 +5'), open: recorded('1.6 +6') };
-  const originating = new Originating({ minority: 'refuse', pending, incarnation: 2 });
+  const originating = new Originating({ minority: 'reject', pending, incarnation: 2 });
   originating.increments(4);
   originating.world.alive = new Set(['a']);
   t.deepEqual(originating.turn(), ['persist records now', 'reply 1, after flush: refused']);
@@ -188,7 +188,7 @@ test('without a majority here, a pushed batch goes to the reader, who may have o
 });
 
 test('increments behind one that was taken back are told their own totals', (t) => {
-  const originating = new Originating({ minority: 'refuse' });
+  const originating = new Originating({ minority: 'reject' });
   const { origin, world } = originating;
   originating.increments(1);
   origin.increment(2, 20n);

@@ -25,7 +25,7 @@ export function recorded(text: string): RecordedBatch {
 }
 
 export class Originating {
-  readonly world: World & { readonly minority: 'accept' | 'refuse'; readonly commitTimeout: number };
+  readonly world: World & { readonly minority: 'accept' | 'reject'; readonly commitTimeout: number };
   readonly settled: number[] = [];
   /** Preferred leaders. */
   readonly unanswered: string[] = [];
@@ -33,7 +33,7 @@ export class Originating {
   readonly replica: { highest: Ballot | null; isProposing: boolean } = { highest: null, isProposing: false };
   #requests = 0;
 
-  constructor(options: { minority?: 'accept' | 'refuse'; pending?: Pending; incarnation?: number } = {}) {
+  constructor(options: { minority?: 'accept' | 'reject'; pending?: Pending; incarnation?: number } = {}) {
     const { minority = 'accept', pending = null, incarnation = 1 } = options;
     this.world = Object.assign(worldOf('a', 'a', 'b', 'c'), {
       minority,

@@ -26,7 +26,7 @@ function holding(...names: string[]) {
     clock: synchronizedClock(),
     isTraced: false,
     hasConcurrentRequests: () => false,
-    minority: 'refuse',
+    minority: 'reject',
     commitTimeout: 100,
   });
   const flushes = new GroupCommit({

@@ -24,7 +24,7 @@ export interface TestNodeOptions {
   readonly membership?: Membership;
   /** The disk of an earlier start. */
   readonly disk?: MemoryDisk;
-  readonly minority?: 'accept' | 'refuse';
+  readonly minority?: 'accept' | 'reject';
   readonly hotCounters?: number;
   readonly pageSize?: number;
   readonly flushGroup?: number;

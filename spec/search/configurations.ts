@@ -153,7 +153,7 @@ export const SEARCHED: readonly Searched[] = [
     configuration: configuration('an origin without a majority rejects writes', {
       operations: [increment('a'), increment('b'), increment('b')],
       before: 1,
-      setting: { minority: 'refuse' },
+      setting: { minority: 'reject' },
       suspicions: { at: ['b'], max: 3 },
       lost: ['chosen', 'fetch'],
       depth: 11,

@@ -18,7 +18,7 @@ export interface Setting {
   readonly preferredLeader: NodeId | null;
   /** Whether accepts go to a majority first and to the other nodes only after a timeout. */
   readonly isThrifty: boolean;
-  readonly minority: 'accept' | 'refuse';
+  readonly minority: 'accept' | 'reject';
   /** In ticks. */
   readonly commitTimeout: number;
   readonly readTimeout: number;

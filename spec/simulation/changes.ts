@@ -32,7 +32,7 @@ export function drawChanges(random: SeededRandom): Drawn {
   if (knowsOnlyAddresses && random.chance(0.3)) steps.push(unmet(random, nodes));
   for (const node of spares)
     if (random.chance(0.15)) steps.push({ kind: 'configure', at: random.between(500, FAULT_PHASE_MS), node });
-  const minority = random.chance(0.8) ? 'accept' : 'refuse';
+  const minority = random.chance(0.8) ? 'accept' : 'reject';
   return { nodes, spares, knowsOnlyAddresses, counters, faultRates: drawFaultRates(random), steps, minority };
 }
 

@@ -77,7 +77,7 @@ export function drawSlowPromises(random: SeededRandom): Drawn {
     delay: random.pick([2, 5, 40]),
     flush: 20,
   };
-  return { nodes, counters: [COUNTER], faultRates, steps, minority: random.pick(['accept', 'refuse']) };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: random.pick(['accept', 'reject']) };
 }
 
 /** Leaders fail when only some acceptors have their vote, while all nodes serve reads. */
@@ -104,7 +104,7 @@ export function drawAmbushes(random: SeededRandom): Drawn {
     delay: random.pick([5, 40, 150]),
     flush: random.pick([1, 10, 60]),
   };
-  return { nodes, counters: [COUNTER], faultRates, steps, minority: random.pick(['accept', 'refuse']) };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: random.pick(['accept', 'reject']) };
 }
 
 /**
@@ -131,5 +131,5 @@ export function drawLostDisks(random: SeededRandom): Drawn {
     steps.push({ kind, at: time, node: random.pick(nodes), counter: COUNTER, all: false });
   }
   const faultRates = { loss: 0, duplication: 0, delay: random.pick([2, 20]), flush: random.pick([1, 10]) };
-  return { nodes, counters: [COUNTER], faultRates, steps, minority: random.pick(['accept', 'refuse']) };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: random.pick(['accept', 'reject']) };
 }

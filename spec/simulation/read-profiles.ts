@@ -37,7 +37,7 @@ export function drawAbandonedVotes(random: SeededRandom): Drawn {
     }
   }
   const faultRates = { loss: random.pick([0, 0.05]), duplication: 0, delay: random.pick([3, 10]), flush: 2 };
-  return { nodes, counters: [COUNTER], faultRates, steps, minority: 'refuse' };
+  return { nodes, counters: [COUNTER], faultRates, steps, minority: 'reject' };
 }
 
 /**

@@ -35,7 +35,7 @@ export function drawSwarm(random: SeededRandom): Drawn {
       steps.push(...random.pick(kinds)(random, nodes, at));
   }
   for (const node of nodes) steps.push(...nodeTraits(random, node));
-  const minority = random.chance(0.8) ? 'accept' : 'refuse';
+  const minority = random.chance(0.8) ? 'accept' : 'reject';
   return { nodes, counters, faultRates: drawFaultRates(random), steps, minority };
 }
 

@@ -32,7 +32,7 @@ interface Host {
 }
 
 export interface BenchOptions {
-  readonly minority: 'accept' | 'refuse';
+  readonly minority: 'accept' | 'reject';
   readonly note: (line: string) => void;
   /** Called for every message and reply that a node sends. */
   readonly onSend?: (from: NodeId, effect: Outgoing) => void;

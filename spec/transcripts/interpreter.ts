@@ -2,7 +2,7 @@
  * Runs a transcript. Lines that start with `> ` are commands, lines that start with `#` are comments, and all
  * others are the output of the preceding command. Modeled on etcd raft's rafttest/interaction_env.go.
  *
- *   cluster a b c [refuse]      start nodes with one counter; `refuse` rejects increments without a majority
+ *   cluster a b c [reject]      start nodes with one counter; `reject` rejects increments without a majority
  *   increment a 5 7             submit increments to a in a single turn
  *   read a [all]                start a linearizable read on a
  *   show a b                    print each node's register and its view of the leader
@@ -45,8 +45,8 @@ class Run {
     const [first = '', second = ''] = words;
     switch (name) {
       case 'cluster': {
-        const minority = words.includes('refuse') ? 'refuse' : 'accept';
-        const nodes = words.filter((word) => word !== 'refuse');
+        const minority = words.includes('reject') ? 'reject' : 'accept';
+        const nodes = words.filter((word) => word !== 'reject');
         this.#bench = new Bench(nodes, { minority, note: (line) => this.#lines.push(line) });
         break;
       }

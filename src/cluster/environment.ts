@@ -23,7 +23,7 @@ export interface NodeEnvironmentOptions extends Minority {
   readonly random: Random;
   readonly clock: ClusterTime;
   readonly isTraced: boolean;
-  /** False if the cluster may never count what this node records. Then `minority` is `refuse`. */
+  /** False if the cluster may never count what this node records. Then `minority` is `reject`. */
   readonly isAdmitted?: () => boolean;
   /** Whether several requests wait at this node. */
   readonly hasConcurrentRequests: () => boolean;
@@ -129,7 +129,7 @@ export class NodeEnvironment implements Environment, Minority {
   }
 
   get minority(): Minority['minority'] {
-    return this.#options.isAdmitted?.() === false ? 'refuse' : this.#options.minority;
+    return this.#options.isAdmitted?.() === false ? 'reject' : this.#options.minority;
   }
 
   get lastSequence(): number {

@@ -32,7 +32,7 @@ export interface Pending {
 
 /** The settings for increments that no majority counts in time. */
 export interface Minority {
-  readonly minority: 'accept' | 'refuse';
+  readonly minority: 'accept' | 'reject';
   /** Ticks after which an increment is answered even if it is not counted. */
   readonly commitTimeout: number;
 }
@@ -136,7 +136,7 @@ export class SumBatcher {
 
   increment(request: number, amount: bigint): SumEffect[] {
     const { now, commitTimeout, incarnation } = this.#environment;
-    if (!majorityAlive(this.#environment) && this.#environment.minority === 'refuse')
+    if (!majorityAlive(this.#environment) && this.#environment.minority === 'reject')
       return [reply(request, { type: 'refused' })];
     this.#open ??= {
       number: { incarnation, sequence: this.#environment.nextSequence() },
@@ -251,7 +251,7 @@ export class SumBatcher {
       .filter((batch) => batch !== null)
       .filter(({ increments }) => increments.some(isOver));
     if (batches.length === 0) return [];
-    const refuses = this.#environment.minority === 'refuse';
+    const refuses = this.#environment.minority === 'reject';
     return batches.flatMap((batch) => (refuses ? this.#refuse(batch, now) : this.#record(batch, now)));
   }
 
