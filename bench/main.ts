@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { Command, CommanderError, Option } from 'commander';
+import { NodeProcess } from '../spec/cluster/processes.ts';
 import { integer, named, number } from '../spec/command-line.ts';
 import { explain } from '../src/observe/explain.ts';
 import type { Bench, Settings } from './benches/bench.ts';
@@ -88,6 +89,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   });
 }
 
+// The scheduling policy that deploy/quorate.service sets.
+NodeProcess.wrapper = ['chrt', '--batch', '0'];
 process.exitCode = await main();
 
 async function main(): Promise<number> {

@@ -1,4 +1,4 @@
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -43,7 +43,6 @@ test.serial('--version and --help', async (t) => {
     'minority',
     'commit-timeout',
     'read-timeout',
-    'scheduling',
     'log-level',
   ]) {
     t.true(output.includes(`--${flag}`), flag);
@@ -72,7 +71,6 @@ const refusals: readonly [
   [['start', '1', '--commit-timeout', '1'], {}, /Expected a duration from 10ms to 10m, like 500ms/],
   [['start', '1'], { QUORATE_READ_TIMEOUT: '1h' }, /QUORATE_READ_TIMEOUT.*Expected a duration/],
   [['start', '1', '--data', ''], {}, /Expected the path of a directory/],
-  [['start', '1', '--scheduling', 'idle'], {}, /Allowed choices are batch, normal/],
   [['start', '1', '--log-level', 'all'], {}, /Allowed choices are error, warn, info, debug/],
   [['start', '1', '--fast'], {}, /unknown option '--fast'/],
   [['cluster', '--nodes', '0'], {}, /Expected a number from 1 to 128/],
@@ -125,54 +123,6 @@ test.serial('a process that is started before its predecessor has ended waits fo
   await started;
   await second.ready();
   t.is((await second.request('GET', '/counter/a/consistent_value')).body, '3');
-});
-
-/** Of all threads; sched(7) names them: 0 is SCHED_OTHER, 3 is SCHED_BATCH. */
-async function policies(pid: number): Promise<number[]> {
-  const tasks = `/proc/${pid}/task`;
-  const stats = (await readdir(tasks)).map((task) => readFile(join(tasks, task, 'stat'), 'utf8'));
-  // The name of a thread, in parentheses, may have anything in it; the policy is the 39th field after it.
-  return (await Promise.all(stats)).map((stat) =>
-    Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[38]),
-  );
-}
-
-const hasChrt = spawnSync('chrt', ['--version']).status === 0 && process.platform === 'linux';
-
-for (const [scheduling, policy] of [
-  ['batch', 3],
-  ['normal', null],
-] as const) {
-  (hasChrt ? test.serial : test.serial.skip)(
-    `all threads of a node are scheduled as ${scheduling}`,
-    async (t) => {
-      const [port = 0] = await freePorts(1);
-      const node = new NodeProcess('1', port, await temporary(t), ['--scheduling', scheduling]);
-      t.teardown(() => node.stop('SIGKILL'));
-      await node.start();
-      await node.request('POST', '/config', JSON.stringify({ actors: [node.node] }));
-      await node.request('POST', '/counter/a', '1');
-      const found = await policies(node.pid);
-      t.true(found.length > 1);
-      // Normal is as it was started: by somebody who may be scheduled in another way.
-      const expected = policy === null ? await policies(process.pid) : [policy];
-      t.deepEqual(new Set(found), new Set(expected));
-    },
-  );
-}
-
-test.serial('a node that cannot be scheduled as a batch serves all the same, and says why', async (t) => {
-  const [port = 0] = await freePorts(1);
-  const node = new NodeProcess('1', port, await temporary(t), ['--log-level', 'debug']);
-  t.teardown(() => node.stop('SIGKILL'));
-  const { PATH } = process.env;
-  process.env.PATH = '';
-  try {
-    await node.start();
-  } finally {
-    process.env.PATH = PATH;
-  }
-  t.regex(node.log, /not scheduled as a batch.*chrt ENOENT/);
 });
 
 test.serial('two ids with the same --data do not share anything', async (t) => {

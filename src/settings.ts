@@ -27,7 +27,6 @@ export interface Settings {
   readonly commitTimeout: number;
   /** Milliseconds. */
   readonly readTimeout: number;
-  readonly scheduling: 'batch' | 'normal';
   /** These are paths. */
   readonly tlsCert?: string;
   readonly tlsKey?: string;
@@ -150,13 +149,6 @@ export const settingOptions = (data?: string): readonly Option[] => [
     .env('QUORATE_READ_TIMEOUT')
     .default(5_000, '5s')
     .argParser(parseDuration),
-  new Option(
-    '--scheduling <kind>',
-    'batch: more throughput; normal: lower latency beside other busy programs',
-  )
-    .env('QUORATE_SCHEDULING')
-    .choices(['batch', 'normal'])
-    .default('batch'),
   new Option('--tls-cert <file>', 'certificate of this node: with it, clients and nodes have to speak TLS')
     .env('QUORATE_TLS_CERT')
     .argParser(parsePath('file')),

@@ -74,6 +74,8 @@ export interface Response {
 
 /** One node in its own process. */
 export class NodeProcess {
+  /** A command that execs every node, such as `chrt --batch 0`. */
+  static wrapper: readonly string[] = [];
   readonly id: string;
   readonly node: string;
   /** `https:` if the node accepts only TLS. */
@@ -117,7 +119,15 @@ export class NodeProcess {
   /** Starts the node and waits until it responds. `before` is a shell command to run first, such as a ulimit. */
   async start(before = 'true'): Promise<void> {
     const command = [process.execPath, ...NODE_FLAGS, this.#program, 'start', this.id, '--data', this.#data];
-    const shell = ['-c', `${before} && exec "$@"`, 'sh', ...command, ...this.#flags, ...this.extraFlags];
+    const shell = [
+      '-c',
+      `${before} && exec "$@"`,
+      'sh',
+      ...NodeProcess.wrapper,
+      ...command,
+      ...this.#flags,
+      ...this.extraFlags,
+    ];
     const child = spawn('/bin/sh', shell, { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
     this.#child = child;
     this.#closed = once(child, 'close');

@@ -8,7 +8,6 @@ import type { Log } from '../observe/log.ts';
 import type { Settings } from '../settings.ts';
 import { FullDiskError, StoreError, StoreInUseError } from '../store/errors.ts';
 import { EXIT_CODES, Failure } from './failure.ts';
-import { scheduleAsBatch } from './scheduling.ts';
 import { onStop } from './signals.ts';
 import { tellSupervisor } from './supervisor.ts';
 
@@ -49,15 +48,13 @@ export function endUnheard(error: NodeJS.ErrnoException): never {
 export async function runNode(settings: Settings): Promise<Log> {
   for (const flag of V8_FLAGS) setFlagsFromString(flag);
   // Imported late, which makes `--help` and `quorate cluster` three times as fast.
-  const [{ createLog }, { startNode }, notBatch] = await Promise.all([
+  const [{ createLog }, { startNode }] = await Promise.all([
     import('../observe/log.ts'),
     import('../node/node.ts'),
-    settings.scheduling === 'batch' ? scheduleAsBatch() : null,
   ]);
   // By itself Node.js writes its compile cache only at exit, so never for a node that is killed.
   flushCompileCache();
   const log = createLog(settings.logLevel, { id: settings.id });
-  if (notBatch !== null) log('debug', 'not scheduled as a batch', { reason: notBatch });
   // A broken invariant ends the process, because anything it did next could be wrong.
   process.on('uncaughtException', (error) => {
     log('error', 'broken', { reason: explain(error), stack: error.stack, advice: BUG_ADVICE });
