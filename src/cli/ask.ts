@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
-import got, { RequestError } from 'got';
 import type { Address } from '../cluster/configuration.ts';
 import { ERROR_HEADER, type ErrorCode, isErrorCode } from '../error-codes.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
 import { checkCredentials, readCredentials } from '../net/credentials.ts';
+import { type HttpResponse, httpRequest } from '../net/http-client.ts';
 import { OPEN, Security } from '../net/security.ts';
 import { peerUrl } from '../transport/peer-client.ts';
 
@@ -16,15 +16,14 @@ const TIMEOUT = { connect: 5_000, request: 60_000 };
 /** A node answers these from its memory. If it takes longer, it hangs. */
 const AT_ONCE = { paths: ['/config', '/readyz', '/dashboard/nodes'], timeout: { request: 5_000 } };
 
-/** An agent of our own: the global agent of Node.js may go through a company's proxy. */
-let agent = { http: OPEN.agent({ keepAlive: true }) };
+let agent = OPEN.agent({ keepAlive: true });
 
 let isByTls = false;
 
 /** From now on, a node is asked by TLS, and has to have a certificate by the authority in that file. */
 export async function useTls(tlsCa: string): Promise<void> {
   const security = new Security(checkCredentials(await readCredentials({ tlsCa })));
-  agent = { http: security.agent({ keepAlive: true }) };
+  agent = security.agent({ keepAlive: true });
   isByTls = true;
 }
 
@@ -42,7 +41,7 @@ export const fetchNode: typeof fetch = async (url, init = {}) => {
   if (!isByTls) return fetch(url, init);
   const { method, signal } = init;
   const headers = Object.fromEntries(new Headers(init.headers));
-  const options = { method, headers, signal: signal ?? undefined, agent: agent.http };
+  const options = { method, headers, signal: signal ?? undefined, agent };
   const sent = request(String(url).replace('https:', 'http:'), options).end(init.body ?? undefined);
   // The body reports errors that come after the head.
   sent.on('error', () => {});
@@ -53,12 +52,9 @@ export const fetchNode: typeof fetch = async (url, init = {}) => {
   });
 };
 
-export interface NodeResponse {
-  readonly status: number;
+export interface NodeResponse extends HttpResponse {
   /** Undefined on success, and for errors that come from a proxy. */
   readonly code: ErrorCode | undefined;
-  readonly body: string;
-  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 
 /** The node did not answer. A change that it was asked for may have happened. */
@@ -85,23 +81,18 @@ export async function ask(
   accept?: string,
 ): Promise<NodeResponse> {
   try {
-    const { statusCode, body, headers } = await got(peerUrl(node, path), {
-      ...(json === undefined ? {} : { method: 'POST', json }),
-      headers: { ...AUTHORIZED, accept },
-      retry: { limit: 0 },
-      timeout: json === undefined && AT_ONCE.paths.includes(path) ? AT_ONCE.timeout : TIMEOUT,
-      throwHttpErrors: false,
-      followRedirect: false,
+    const response = await httpRequest(peerUrl(node, path), {
       agent,
+      json,
+      headers: { ...AUTHORIZED, accept },
+      timeout: json === undefined && AT_ONCE.paths.includes(path) ? AT_ONCE.timeout : TIMEOUT,
     });
-    const code = headers[ERROR_HEADER.toLowerCase()];
-    return { status: statusCode, code: isErrorCode(code) ? code : undefined, body, headers };
+    const code = response.headers[ERROR_HEADER.toLowerCase()];
+    return { ...response, code: isErrorCode(code) ? code : undefined };
   } catch (error) {
-    const cause = error instanceof RequestError ? error.cause : null;
-    if (cause instanceof PeerAuthError)
-      throw new Error(`${node} cannot prove to be a node: ${cause.message}`);
-    const why = error instanceof RequestError ? error.code : String(error);
-    throw new NoAnswer(node, why);
+    if (error instanceof PeerAuthError)
+      throw new Error(`${node} cannot prove to be a node: ${error.message}`);
+    throw new NoAnswer(node, (error as NodeJS.ErrnoException).code ?? String(error));
   }
 }
 

@@ -6,13 +6,18 @@ import type { Agent } from 'node:http';
 import type { Middleware } from 'koa';
 import type { Metrics } from '../api/metrics.ts';
 import type { NodeService } from '../api/service.ts';
-import { MAX_CONCURRENT_DASHBOARD_QUERIES } from '../limits.ts';
+import {
+  DASHBOARD_PEER_TIMEOUT_MS,
+  MAX_CONCURRENT_DASHBOARD_QUERIES,
+  MAX_DASHBOARD_RESPONSE_BYTES,
+} from '../limits.ts';
+import { httpRequest } from '../net/http-client.ts';
+import { peerUrl } from '../transport/hosts.ts';
 import { type Answer, type Headers, sendAnswer } from './answer.ts';
 import type { Authenticator } from './authenticator.ts';
 import { dashboardFile } from './dashboard-files.ts';
 import { HttpProblem } from './errors.ts';
 import type { Lister } from './list-routes.ts';
-import { askPeer } from './peers.ts';
 import { statusOf } from './status-routes.ts';
 import { targetOf } from './target.ts';
 
@@ -86,7 +91,7 @@ export function dashboard({
     const answers = await Promise.all(
       others.map(async ({ address, reachableSince }) => [
         address,
-        reachableSince === undefined ? null : await askPeer(agent, address, path, authorization),
+        reachableSince === undefined ? null : await fetchJson(agent, peerUrl(address, path), authorization),
       ]),
     ).finally(() => {
       inFlight -= 1;
@@ -97,4 +102,19 @@ export function dashboard({
 
 function told(own: Answer['json'], others: object): Answer {
   return { status: 200, headers: {}, text: '', json: { own, others } };
+}
+
+/** Null unless the peer returns JSON with status 200 in time. */
+async function fetchJson(agent: Agent, url: string, authorization: string | undefined): Promise<unknown> {
+  try {
+    const { status, body } = await httpRequest(url, {
+      agent,
+      headers: { accept: 'application/json', authorization },
+      timeout: { request: DASHBOARD_PEER_TIMEOUT_MS },
+      maxBytes: MAX_DASHBOARD_RESPONSE_BYTES,
+    });
+    return status === 200 ? JSON.parse(body) : null;
+  } catch {
+    return null;
+  }
 }

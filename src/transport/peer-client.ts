@@ -1,9 +1,9 @@
 /** Short HTTP requests to peers, outside the links. */
-import got, { RequestError } from 'got';
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { MAX_PEER_RESPONSE_BYTES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
+import { httpRequest } from '../net/http-client.ts';
 import { OPEN, type Security } from '../net/security.ts';
 import { FORBIDDEN, HELLO_HEADER } from './hello.ts';
 
@@ -44,32 +44,23 @@ export interface PeerClient {
 }
 
 export function createPeerClient(security: Security = OPEN): PeerClient {
-  const agent = { http: security.agent({ keepAlive: false }) };
+  const agent = security.agent({ keepAlive: false });
   const closing = new AbortController();
   const underWay = new Set<Promise<unknown>>();
 
   async function ask(node: Address, path: string, inquiry: PeerRequest): Promise<PeerResponse | null> {
     const { json, hello, authorization, accept, timeoutMs = PEER_REQUEST_TIMEOUT_MS } = inquiry;
-    const tooLong = new AbortController();
     try {
-      const request = got(peerUrl(node, path), {
-        ...(json === undefined ? {} : { method: 'POST', json }),
-        headers: { [HELLO_HEADER]: hello, authorization, accept },
-        retry: { limit: 0 },
-        timeout: { request: timeoutMs },
-        decompress: false,
-        followRedirect: false,
-        throwHttpErrors: false,
+      const { status, body, headers } = await httpRequest(peerUrl(node, path), {
         agent,
-        signal: AbortSignal.any([closing.signal, tooLong.signal]),
+        json,
+        headers: { [HELLO_HEADER]: hello, authorization, accept },
+        timeout: { request: timeoutMs },
+        maxBytes: MAX_PEER_RESPONSE_BYTES,
+        signal: closing.signal,
       });
-      request.on('downloadProgress', ({ transferred }) => {
-        if (transferred > MAX_PEER_RESPONSE_BYTES) tooLong.abort();
-      });
-      const { statusCode, body, headers } = await request;
-      return { status: statusCode, body, hello: headers[HELLO_HEADER] };
-    } catch (error) {
-      const cause = error instanceof RequestError ? error.cause : null;
+      return { status, body, hello: headers[HELLO_HEADER] };
+    } catch (cause) {
       if (!(cause instanceof PeerAuthError)) return null;
       const body = `${node} cannot prove to be a node of this cluster: ${cause.message}`;
       return { status: FORBIDDEN, body, hello: undefined };
