@@ -95,6 +95,15 @@ test('imports only point down the list of layers', (t) => {
   );
 });
 
+test('src imports nothing from bench, spec or scripts', (t) => {
+  const offenders = sources.flatMap(({ path, imports }) =>
+    imports
+      .filter((name) => /^\.\.\/(bench|spec|scripts)\//.test(join(dirname(path), name)))
+      .map((name) => `${path} imports ${name}`),
+  );
+  t.deepEqual(offenders, []);
+});
+
 test('pure code imports only pure code', (t) => {
   for (const source of sources.filter(({ layer }) => PURE.includes(layer))) {
     for (const name of source.imports) {

@@ -1,8 +1,8 @@
 import { uuidBorn } from '../../spec/counter/born.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
+import { Client } from '../../src/cli/load-client.ts';
 import { alternate, type Load } from '../load/alternate.ts';
 import { burnIn } from '../load/burn-in.ts';
-import { Client } from '../load/client.ts';
 import { type Compared, perSecond, ratioOf } from '../load/measured.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
 import { type Bench, reportAll, Violated, withQuorate } from './bench.ts';

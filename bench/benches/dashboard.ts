@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { Client } from '../../src/cli/load-client.ts';
 import { alternate, type Load } from '../load/alternate.ts';
 import { burnIn } from '../load/burn-in.ts';
-import { Client } from '../load/client.ts';
 import { Increments } from '../load/increments.ts';
 import { perSecond, ratioOf, type Worker } from '../load/measured.ts';
 import { type Bench, reportAll, verify, withQuorate } from './bench.ts';

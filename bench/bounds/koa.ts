@@ -1,4 +1,4 @@
-import { Client } from '../load/client.ts';
+import { Client } from '../../src/cli/load-client.ts';
 import type { Peer, PeerClient } from '../peers/peer.ts';
 import { endChild, startChild } from './child.ts';
 

@@ -1,8 +1,8 @@
 import { type NodeProcess, ProcessCluster } from '../../spec/cluster/processes.ts';
 import { begin, type Operation } from '../../spec/history/operation.ts';
+import { Client } from '../../src/cli/load-client.ts';
 import type { Peer, PeerClient, RunningPeer } from '../peers/peer.ts';
 import { type Address, openCounting, type RunningResp } from '../peers/resp.ts';
-import { Client } from './client.ts';
 import type { Tokens } from './tokens.ts';
 
 export type Durability = 'disk' | 'process';

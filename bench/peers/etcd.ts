@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { freePorts } from '../../spec/cluster/processes.ts';
-import { Client } from '../load/client.ts';
+import { Client } from '../../src/cli/load-client.ts';
 import { backOff } from './backoff.ts';
 import type { Peer, PeerClient, RunningPeer } from './peer.ts';
 import { findProgram, Servers, startOrStop, versionOf } from './servers.ts';

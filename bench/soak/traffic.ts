@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
-import { type Answer, Client } from '../load/client.ts';
+import { type Answer, Client } from '../../src/cli/load-client.ts';
 import { Durations } from '../load/histogram.ts';
 import { Sums } from '../load/sums.ts';
 import type { PeerClient } from '../peers/peer.ts';

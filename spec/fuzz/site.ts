@@ -1,10 +1,10 @@
 /** Three nodes on loopback. The fuzzer targets the last one while a client writes to it. */
 import { readdirSync } from 'node:fs';
-import { Client } from '../../bench/load/client.ts';
 import type { Tokens } from '../../bench/load/tokens.ts';
 import { rssOf } from '../../bench/load/usage.ts';
 import { withResource } from '../../bench/resources.ts';
 import { type Point, trendOf } from '../../bench/soak/trend.ts';
+import { Client } from '../../src/cli/load-client.ts';
 import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.ts';
 import type { Target } from './calls.ts';
 import { Tap } from './tap.ts';

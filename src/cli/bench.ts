@@ -1,12 +1,12 @@
 /** `quorate bench`: measures a running cluster. Clients add 1 to one counter after the other, on all nodes. */
+import { createHistogram } from 'node:perf_hooks';
 import * as z from 'zod';
-import { Client } from '../../bench/load/client.ts';
-import { closedLoop } from '../../bench/load/closed-loop.ts';
 import { count, time } from '../../dashboard/format.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { explain } from '../observe/explain.ts';
 import { expect, token, urlOf } from './ask.ts';
 import { Failure } from './failure.ts';
+import { Client } from './load-client.ts';
 import { Progress } from './progress.ts';
 
 export interface BenchOptions {
@@ -42,24 +42,9 @@ export async function bench(options: BenchOptions): Promise<void> {
   try {
     const before = await sumOf(connected, names);
     hasBegun = true;
-    let counted = 0;
-    const workers = connected.map((client, index) => {
-      let next = index;
-      return async () => {
-        const name = names[next++ % counters] ?? '';
-        await ask(client.post(pathOf(name), '1', FIELDS));
-        counted += 1;
-      };
-    });
-    const cpu = () => ({ servers: 0, generator: 0 });
-    const {
-      operations,
-      durations,
-      seconds: took,
-    } = await closedLoop(workers, { seconds, warmUp: WARM_UP, cpu });
+    const { counted, operations, took, median, p99 } = await generateLoad(connected, names, seconds);
     const added = (await sumOf(connected, names)) - before;
     progress.end();
-    const [median, p99] = [durations.at(50) / 1_000, durations.at(99) / 1_000];
     if (json) console.log(JSON.stringify({ increments: operations, seconds: took, median, p99 }));
     else
       console.log(
@@ -80,6 +65,35 @@ export async function bench(options: BenchOptions): Promise<void> {
     progress.end();
     for (const client of connected) client.close();
   }
+}
+
+/** Each client sends one increment at a time. `counted` includes the warm-up; `took`, `median` and `p99` are in seconds. */
+async function generateLoad(clients: readonly Client[], names: readonly string[], seconds: number) {
+  const nanoseconds = createHistogram();
+  const start = performance.now() + WARM_UP * 1_000;
+  let end = start + seconds * 1_000;
+  let counted = 0;
+  const loops = clients.map(async (client, first) => {
+    for (let next = first, now = performance.now(); now < end; next += 1) {
+      const sentAt = now;
+      await ask(client.post(pathOf(names[next % names.length] ?? ''), '1', FIELDS));
+      now = performance.now();
+      counted += 1;
+      if (now >= start) nanoseconds.record(Math.ceil((now - sentAt) * 1e6) || 1);
+    }
+  });
+  // If one client fails, the others would otherwise reconnect and keep sending.
+  await Promise.all(loops).catch((error: unknown) => {
+    end = 0;
+    throw error;
+  });
+  return {
+    counted,
+    operations: nanoseconds.count,
+    took: (performance.now() - start) / 1_000,
+    median: nanoseconds.percentile(50) / 1e9,
+    p99: nanoseconds.percentile(99) / 1e9,
+  };
 }
 
 async function sumOf(clients: readonly Client[], names: readonly string[]): Promise<bigint> {
