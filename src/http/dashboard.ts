@@ -12,7 +12,7 @@ import {
   MAX_DASHBOARD_RESPONSE_BYTES,
 } from '../limits.ts';
 import { httpRequest } from '../net/http-client.ts';
-import { peerUrl } from '../transport/hosts.ts';
+import { peerUrl } from '../transport/peer-client.ts';
 import { type Answer, type Headers, sendAnswer } from './answer.ts';
 import type { Authenticator } from './authenticator.ts';
 import { dashboardFile } from './dashboard-files.ts';
@@ -110,7 +110,7 @@ async function fetchJson(agent: Agent, url: string, authorization: string | unde
     const { status, body } = await httpRequest(url, {
       agent,
       headers: { accept: 'application/json', authorization },
-      timeout: { request: DASHBOARD_PEER_TIMEOUT_MS },
+      signal: AbortSignal.timeout(DASHBOARD_PEER_TIMEOUT_MS),
       maxBytes: MAX_DASHBOARD_RESPONSE_BYTES,
     });
     return status === 200 ? JSON.parse(body) : null;

@@ -10,7 +10,7 @@ export interface HttpRequest {
   readonly json?: unknown;
   readonly headers: Readonly<Record<string, string | undefined>>;
   /** Milliseconds to establish the connection, and for the whole request. */
-  readonly timeout: { readonly connect?: number; readonly request: number };
+  readonly timeout?: { readonly connect?: number; readonly request: number };
   /** The request is aborted if the response body is longer. */
   readonly maxBytes?: number;
   readonly signal?: AbortSignal;
@@ -27,7 +27,7 @@ export interface HttpResponse {
  * that has a `code`, such as ECONNREFUSED or ETIMEDOUT.
  */
 export async function httpRequest(url: string, options: HttpRequest): Promise<HttpResponse> {
-  const { agent, json, headers, timeout, maxBytes = Infinity, signal } = options;
+  const { agent, json, headers, timeout = {}, maxBytes = Infinity, signal } = options;
   const tooLong = new AbortController();
   try {
     const response = await got(url, {
