@@ -69,7 +69,7 @@ export const ACTIONS = [
     events: ['writing', 'flushed', 'answered'],
   },
   {
-    action: 'OriginCounted',
+    action: 'OriginApplied',
     steps: ['Origin counted'],
     takes: ['counted'],
     gives: ['reply counted'],
@@ -104,7 +104,7 @@ export const ACTIONS = [
     events: ['chosen', 'counted', 'piggybackedReply', 'learned'],
   },
   {
-    action: 'ProposerRefused',
+    action: 'ProposerRejected',
     steps: ['Proposer nack', 'Proposer tick', 'Proposer liveness'],
     takes: ['nack'],
     gives: ['send submit', 'send piggybackedRead'],
@@ -140,28 +140,28 @@ export const ACTIONS = [
   },
   { action: 'Flush', steps: [], takes: [], gives: [], events: ['writing', 'flushed', 'shown'] },
   {
-    action: 'ReaderAsk',
+    action: 'ReaderStart',
     steps: ['Counter read', 'Counter turn', 'Reader read', 'Reader turn'],
     takes: [],
     gives: ['send read'],
     events: ['read begun'],
   },
   {
-    action: 'ReplicaAsked',
+    action: 'ReplicaReply',
     steps: ['Reader readReply'],
     takes: ['read', 'readReply'],
     gives: ['send readReply'],
     events: ['read answered'],
   },
   {
-    action: 'ReaderFinds',
+    action: 'ReaderLearn',
     steps: ['Reader readReply', 'Learner learn', 'Origin learn'],
     takes: ['readReply'],
     gives: ['send learn', 'persist register'],
     events: ['learned'],
   },
   {
-    action: 'ReaderSettles',
+    action: 'ReaderReturn',
     steps: [
       'Reader readReply',
       'Reader piggybackedReply',
@@ -192,7 +192,7 @@ export const NO_ACTION = [
     events: [],
   },
   {
-    action: 'nacks are not modeled: ProposerRefused looks at the promise',
+    action: 'nacks are not modeled: ProposerRejected looks at the promise',
     steps: ['Acceptor prepare', 'Acceptor accept'],
     takes: ['prepare', 'accept'],
     gives: ['send nack'],

@@ -1,74 +1,71 @@
 --------------------------------------- MODULE Quorate ---------------------------------------
-(*********************************************************************************************)
-(* The protocol of docs/protocol.md for one counter, in its words.                           *)
-(*                                                                                           *)
-(* Each action is one step of a role, named after the role and its input, as in src/paxos    *)
-(* and src/counter: AcceptorAccept is an acceptor's step on an `accept`. A step and the      *)
-(* flush that its answer waits for are one action: no other node sees the step before the    *)
-(* flush.                                                                                    *)
-(*                                                                                           *)
-(* Messages are never taken away. A node may receive its messages at any time, in any order, *)
-(* again and again: that is delay, reordering and duplication. Never to receive one is loss. *)
-(* A submitted batch may reach any proposer: that covers forwarding, handing over and        *)
-(* sending again.                                                                            *)
-(*********************************************************************************************)
-EXTENDS Words
+(* The protocol of docs/protocol.md for a single counter, using the same terminology.                   *)
+(*                                                                                                      *)
+(* Each action is one step of a role, and is named after the role and its input. For example,           *)
+(* AcceptorAccept is an acceptor handling an `accept`. A step and the flush that its reply waits for    *)
+(* form one action, because no other node can observe the step before the flush.                        *)
+(*                                                                                                      *)
+(* Messages are never removed from the network. A node may receive them at any time, in any order and   *)
+(* any number of times, which models delay, reordering and duplication; never receiving one models      *)
+(* loss. A submitted batch may reach any proposer, which covers forwarding, leader handoff and          *)
+(* retransmission.                                                                                      *)
+EXTENDS Types
 
 CONSTANTS
   Proposers,      \* the nodes that run phase 1
-  Readers,        \* the nodes at which a client reads, once at each
-  Answering,      \* the nodes whose answers reach a reader
-  Learners,       \* the nodes that chosen notices reach
+  Readers,        \* the nodes at which a client reads, once each
+  Answering,      \* the nodes whose replies reach a reader
+  Learners,       \* the nodes that receive `chosen` notifications
   Crashing,       \* the nodes that may crash
-  Connected,      \* the nodes that stay connected: only their steps have to happen
+  Connected,      \* the nodes that stay connected; fairness applies only to their steps
   MaxRound,       \* the highest round
   MaxSlot,        \* the highest slot
-  MaxIncrements,  \* how many increments there are
-  MaxCrashes,     \* how many crashes there are, of all nodes together
-  ReadsAfter,     \* how many accepts were sent before a client reads
-  MayRecord,      \* whether increments may be answered 202
-  IsLazy          \* whether chosen votes are written later than they are known
+  MaxIncrements,  \* the number of increments
+  MaxCrashes,     \* the total number of crashes
+  ReadsAfter,     \* the number of accepts that are sent before a client reads
+  MayRecord,      \* whether increments may be acknowledged with 202
+  IsLazy          \* whether chosen votes are persisted lazily
 
 VARIABLES
-  disk,           \* per node, the state that survives a crash
-  memory,         \* per node, the state that a crash loses
-  sent,           \* all messages that were ever sent, by type
-  increments,     \* what clients know of their increments
-  reads,          \* the read rounds, and what clients know of their reads
-  shown           \* per node, the highest vote that `value` has shown a client
+  disk,        \* per node, the state that survives a crash
+  memory,      \* per node, the state that a crash loses
+  sent,        \* all messages that were ever sent, by type
+  increments,  \* each increment, as its client sees it
+  reads,       \* each read round, and its result
+  shown        \* per node, the highest vote that a local read has returned
 
 vars == <<disk, memory, sent, increments, reads, shown>>
 
 ----------------------------------------------------------------------------------------------
-(* Words: besides those of Words.tla *)
+(* Helpers, in addition to those in Types.tla *)
 
-\* The nodes that have accepted `v`, whatever they have accepted since.
-Accepters(v) == {m.from : m \in {answer \in sent.accepted : SameVote(answer, v)}}
+\* The nodes that have ever accepted `v`, even if they have accepted a higher vote since.
+AcceptedBy(v) == {m.from : m \in {answer \in sent.accepted : SameVote(answer, v)}}
 
-Chosen == {v \in sent.accept : Majority(Accepters(v))}
+Chosen == {v \in sent.accept : Majority(AcceptedBy(v))}
 
-\* The read rounds, by their readers: under way, and answered by a majority.
-Asking == {r \in Readers : reads[r].stage = "asking"}
+\* The readers with a round in flight. QuorateReads are those that have replies from a majority.
+ActiveReads == {r \in Readers : reads[r].stage = "asking"}
 
-Heard(r) == {x.from : x \in reads[r].answers}
+Responders(r) == {x.from : x \in reads[r].answers}
 
-Answered == {r \in Asking : Majority(Heard(r))}
+QuorateReads == {r \in ActiveReads : Majority(Responders(r))}
 
 Elements(s) == {s[k] : k \in 1..Len(s)}
 
 IsPrefix(t1, t2) == Len(t1) <= Len(t2) /\ SubSeq(t2, 1, Len(t1)) = t1
 
 ----------------------------------------------------------------------------------------------
-(* What an increment is answered *)
+(* Responses to increments *)
 
 Waiting(batch) == {i \in Elements(batch.amount) : increments[i].answer = "none"}
 
-\* total - amount + running sum, in sequences.
+\* The result of increment i: total - amount + running sum, expressed with sequences.
 Result(total, amount, i) ==
-  LET place == CHOOSE k \in 1..Len(amount) : amount[k] = i
-  IN SubSeq(total, 1, Len(total) - Len(amount) + place)
+  LET position == CHOOSE k \in 1..Len(amount) : amount[k] = i
+  IN SubSeq(total, 1, Len(total) - Len(amount) + position)
 
-Answered200(batch, state) ==
+Respond200(batch, state) ==
   [i \in 1..Len(increments) |->
     IF i \in Waiting(batch)
     THEN [increments[i] EXCEPT
@@ -76,7 +73,7 @@ Answered200(batch, state) ==
            !.total = Result(state.origins[batch.origin].total, batch.amount, i)]
     ELSE increments[i]]
 
-Answered202(batch) ==
+Respond202(batch) ==
   [i \in 1..Len(increments) |->
     IF i \in Waiting(batch) THEN [increments[i] EXCEPT !.answer = "202"] ELSE increments[i]]
 
@@ -84,14 +81,15 @@ IsRecorded(a, batch) ==
   batch # NoBatch /\ batch.number \in {disk[a].sealed.number, disk[a].open.number}
 
 ----------------------------------------------------------------------------------------------
-(* Durability: src/engine/group-commit.ts      *)
+(* Durability: src/engine/group-commit.ts *)
 
-\* A flush also writes the lazy changes: the chosen vote, and the records that it has settled.
+\* Every flush also persists the lazy changes: the chosen vote, and the removal of the pending batch that it
+\* includes.
 Flushed(a) ==
   [disk[a] EXCEPT !.chosen = memory[a].chosen,
                   !.sealed = IF memory[a].sealed.number = @.number THEN @ ELSE NoBatch]
 
-\* Clients ask for `value` all the time, and are shown the chosen vote that is durable.
+\* Clients are assumed to read `value` continuously, so they observe every durable chosen vote.
 Write(a, register) ==
   /\ disk' = [disk EXCEPT ![a] = register]
   /\ shown' = [shown EXCEPT ![a] = Higher(@, register.chosen)]
@@ -106,49 +104,50 @@ Flush(a) ==
 
 PromiseOf(a, ballot) == [ballot |-> ballot, from |-> a, vote |-> disk[a].vote, chosen |-> memory[a].chosen]
 
-\* A read that its round has not settled has the base carried on (consistent_value, 3).
-Carries == Answered # {}
+\* A read that its round can't resolve makes the proposer re-propose the base (linearizable reads, rule 3).
+ReadNeedsWrite == QuorateReads # {}
 
-\* The protocol has no highest round. Here the connected have one more than the others, to get past them.
+\* Rounds are unbounded in the protocol. Here, connected nodes get one more round than the others so that they
+\* can outbid them.
 LastRound(a) == IF a \in Connected THEN MaxRound ELSE MaxRound - 1
 
-\* Phase 1, 1. The own acceptor's promise is durable before the `prepare` leaves.
+\* Phase 1, rule 1. The proposer's own promise is durable before it sends `prepare`.
 ProposerPrepare(a) ==
   LET rounds == {disk[a].promise.round, memory[a].chosen.ballot.round, memory[a].ballot.round}
       highest == CHOOSE r \in rounds : \A s \in rounds : s <= r
       ballot == [round |-> highest + 1, node |-> a]
   IN /\ memory[a].phase = "idle"
-     /\ sent.submit # {} \/ Carries
+     /\ sent.submit # {} \/ ReadNeedsWrite
      /\ ballot.round <= LastRound(a)
      /\ Write(a, [Flushed(a) EXCEPT !.promise = ballot])
      /\ memory' = [memory EXCEPT ![a].phase = "preparing", ![a].ballot = ballot]
      /\ sent' = [sent EXCEPT !.prepare = @ \cup {ballot}, !.promise = @ \cup {PromiseOf(a, ballot)}]
      /\ UNCHANGED <<increments, reads>>
 
-\* `batches` wait at the proposer, one per origin. An earlier state may have counted some.
+\* `batches` are queued at the proposer, one per origin. An earlier state may already include some of them.
 IsOnePerOrigin(batches) == \A b, c \in batches : b.origin = c.origin => b = c
 
 VoteAfter(latest, ballot, batches) ==
   [ballot |-> ballot, slot |-> latest.slot + 1, state |-> ApplyAll(latest.state, batches)]
 
-\* Phase 1, 3, and the first accept of the ballot. There is none if the base is chosen and nothing is new.
-\* The proposer's own promise is the first one, so it is in `quorum`, the first majority.
+\* Phase 1, rule 3, followed by the ballot's first accept, which is skipped if the base is chosen and there is
+\* nothing to add. `quorum` is the first majority to promise, so it always includes the proposer.
 ProposerPromised(a, quorum, batches) ==
   LET promises == {m \in sent.promise : m.ballot = memory[a].ballot /\ m.from \in quorum}
   IN /\ memory[a].phase = "preparing"
      /\ IsOnePerOrigin(batches)
-     /\ batches # {} \/ Carries
+     /\ batches # {} \/ ReadNeedsWrite
      /\ LET base == HighestVote({m.vote : m \in promises})
             chosen == HighestVote({m.chosen : m \in promises})
             vote == VoteAfter(base, memory[a].ballot, batches)
-            isNews == vote.state # base.state \/ ~SameVote(chosen, base) \/ Carries
-        IN /\ isNews => vote.slot <= MaxSlot
-           /\ memory' = [memory EXCEPT ![a].phase = IF isNews THEN "accepting" ELSE "leading",
-                                       ![a].latest = IF isNews THEN vote ELSE base]
-           /\ sent' = IF isNews THEN [sent EXCEPT !.accept = @ \cup {vote}] ELSE sent
+            needsAccept == vote.state # base.state \/ ~SameVote(chosen, base) \/ ReadNeedsWrite
+        IN /\ needsAccept => vote.slot <= MaxSlot
+           /\ memory' = [memory EXCEPT ![a].phase = IF needsAccept THEN "accepting" ELSE "leading",
+                                       ![a].latest = IF needsAccept THEN vote ELSE base]
+           /\ sent' = IF needsAccept THEN [sent EXCEPT !.accept = @ \cup {vote}] ELSE sent
      /\ UNCHANGED <<disk, increments, reads, shown>>
 
-\* Phase 2, 4: the batches that arrived while no accept was under way, or during the last one.
+\* Phase 2, rule 4: the leader proposes the batches that have arrived since its last accept.
 ProposerSubmitted(a, batches) ==
   LET latest == memory[a].latest
       vote == VoteAfter(latest, memory[a].ballot, batches)
@@ -156,13 +155,13 @@ ProposerSubmitted(a, batches) ==
      /\ disk[a].promise = memory[a].ballot
      /\ latest.slot < MaxSlot
      /\ IsOnePerOrigin(batches)
-     /\ vote.state # latest.state \/ Carries
+     /\ vote.state # latest.state \/ ReadNeedsWrite
      /\ memory' = [memory EXCEPT ![a].phase = "accepting", ![a].latest = vote]
      /\ sent' = [sent EXCEPT !.accept = @ \cup {vote}]
      /\ UNCHANGED <<disk, increments, reads, shown>>
 
-\* Phase 2, 7. A nack is not among the messages: the promise that it tells of is kept as it is.
-ProposerRefused(a, c) ==
+\* Phase 2, rule 7. Nacks are not modeled as messages; the proposer reads the acceptor's promise directly.
+ProposerRejected(a, c) ==
   /\ memory[a].phase # "idle"
   /\ BallotBelow(memory[a].ballot, disk[c].promise)
   /\ memory' = [memory EXCEPT ![a].phase = "idle", ![a].ballot = disk[c].promise, ![a].latest = NoVote]
@@ -171,14 +170,14 @@ ProposerRefused(a, c) ==
 ----------------------------------------------------------------------------------------------
 (* Acceptor: src/paxos/acceptor.ts *)
 
-\* Phase 1, 2.
+\* Phase 1, rule 2.
 AcceptorPrepare(a, ballot) ==
   /\ BallotBelow(disk[a].promise, ballot)
   /\ Write(a, [Flushed(a) EXCEPT !.promise = ballot])
   /\ sent' = [sent EXCEPT !.promise = @ \cup {PromiseOf(a, ballot)}]
   /\ UNCHANGED <<memory, increments, reads>>
 
-\* Phase 2, 5.
+\* Phase 2, rule 5.
 AcceptorAccept(a, vote) ==
   /\ ~BallotBelow(vote.ballot, disk[a].promise)
   /\ VoteBelow(disk[a].vote, vote)
@@ -187,29 +186,30 @@ AcceptorAccept(a, vote) ==
   /\ UNCHANGED <<memory, increments, reads>>
 
 ----------------------------------------------------------------------------------------------
-(* Learner: src/paxos/learner.ts, and Counter, which lets a chosen vote settle the batch under way *)
+(* Learner: src/paxos/learner.ts *)
 
-\* The chosen vote of `a` becomes `v`. In the same step it settles the batch that it counts, with its record: a reader
-\* that hears this node hears of a 202 from the watermark or from the chosen vote.
+\* Node `a` learns that `v` is chosen. If `v` includes its in-flight batch, the same step completes the batch
+\* and drops its pending record. A reader therefore always finds a 202 in either this node's watermark or its
+\* chosen vote.
 Learn(a, v, phase) ==
   LET batch == memory[a].sealed
-      isSettled == batch # NoBatch /\ Counts(v.state, a, batch.number)
+      isSettled == batch # NoBatch /\ IsApplied(v.state, a, batch.number)
       sealed == IF isSettled THEN NoBatch ELSE batch
       written == IF isSettled THEN NoBatch ELSE disk[a].sealed
   IN /\ memory' = [memory EXCEPT ![a].chosen = v, ![a].sealed = sealed, ![a].phase = phase]
-     /\ increments' = IF isSettled THEN Answered200(batch, v.state) ELSE increments
+     /\ increments' = IF isSettled THEN Respond200(batch, v.state) ELSE increments
      /\ Write(a, IF IsLazy THEN disk[a] ELSE [disk[a] EXCEPT !.chosen = v, !.sealed = written])
 
-\* Phase 2, 6. The notice is told to all nodes, with the totals of its batches to their origins.
+\* Phase 2, rule 6. The proposer notifies all nodes, and sends each origin the total of its batch.
 ProposerAccepted(a) ==
   LET vote == memory[a].latest
   IN /\ memory[a].phase = "accepting"
-     /\ Majority(Accepters(vote))
+     /\ Majority(AcceptedBy(vote))
      /\ Learn(a, Higher(memory[a].chosen, vote), "leading")
      /\ sent' = [sent EXCEPT !.chosen = @ \cup {vote}]
      /\ UNCHANGED reads
 
-\* A notice carries no state: a node that holds that very vote learns it ...
+\* A notification carries no state. A node that holds exactly that vote learns it ...
 LearnerNotice(a, v) ==
   /\ VoteBelow(memory[a].chosen, v)
   /\ SameVote(disk[a].vote, v)
@@ -236,8 +236,8 @@ OriginIncrement(a) ==
                   ELSE [memory EXCEPT ![a].open.amount = Append(@, i)]
      /\ UNCHANGED <<disk, sent, reads, shown>>
 
-\* The end of a turn seals the open batch if no other is under way. If it is on record, the record gets the
-\* final amount, durably, before the batch leaves.
+\* At the end of a turn, the origin seals the open batch if no other is in flight. If the batch has a pending
+\* record, its final amount is made durable before it is sent.
 OriginTurn(a) ==
   LET batch == memory[a].open
   IN /\ batch # NoBatch
@@ -249,48 +249,51 @@ OriginTurn(a) ==
      /\ sent' = [sent EXCEPT !.submit = @ \cup {batch}]
      /\ UNCHANGED <<increments, reads>>
 
-\* The batch under way is sent again until it is counted. Here that adds something only after a crash.
+\* The in-flight batch is retransmitted until it is applied. In this model, that matters only after a crash.
 OriginTick(a) ==
   /\ memory[a].sealed \notin sent.submit \cup {NoBatch}
   /\ sent' = [sent EXCEPT !.submit = @ \cup {memory[a].sealed}]
   /\ UNCHANGED <<disk, memory, increments, reads, shown>>
 
-\* The time is over, or no majority is reachable. The batch is durable before the 202 is given.
+\* The commit timeout expired, or no majority is reachable. The batch is durable before the client gets its
+\* 202.
 OriginRecord(a, which) ==
   LET batch == memory[a][which]
   IN /\ MayRecord
      /\ Waiting(batch) # {}
      /\ Write(a, [Flushed(a) EXCEPT ![which] = batch])
-     /\ increments' = Answered202(batch)
+     /\ increments' = Respond202(batch)
      /\ UNCHANGED <<memory, sent, reads>>
 
-\* The proposer's word answers waiting clients before the chosen vote is known here. It does not settle a record.
-OriginCounted(a, v) ==
+\* The proposer's result completes waiting requests before this node learns the chosen vote. It doesn't clear
+\* a pending record.
+OriginApplied(a, v) ==
   LET batch == memory[a].sealed
       isRecorded == IsRecorded(a, batch)
   IN /\ batch # NoBatch
      /\ v.state.origins[a].number = batch.number
      /\ isRecorded => Waiting(batch) # {}
-     /\ increments' = Answered200(batch, v.state)
+     /\ increments' = Respond200(batch, v.state)
      /\ memory' = IF isRecorded THEN memory ELSE [memory EXCEPT ![a].sealed = NoBatch]
      /\ UNCHANGED <<disk, sent, reads, shown>>
 
 ----------------------------------------------------------------------------------------------
 (* Reader: src/paxos/reader.ts *)
 
-\* All totals that clients were told.
-Told ==
+\* Every total that has been returned to a client.
+ObservedTotals ==
   {<<>>} \cup {increments[i].total : i \in {j \in 1..Len(increments) : increments[j].answer = "200"}}
          \cup {reads[r].total : r \in {s \in Readers : reads[s].stage = "answered"}}
 
-\* The read has to include `due` and `recorded`. Only the invariants look at them.
-ReaderAsk(r) ==
-  LET told == Told
+\* The result must include `required` and `recorded`. These are history variables, used only by the
+\* invariants.
+ReaderStart(r) ==
+  LET observed == ObservedTotals
   IN /\ reads[r].stage = "none"
      /\ Cardinality(sent.accept) >= ReadsAfter
      /\ reads' = [reads EXCEPT
                    ![r].stage = "asking",
-                   ![r].due = CHOOSE t \in told : \A u \in told : Len(u) <= Len(t),
+                   ![r].required = CHOOSE t \in observed : \A u \in observed : Len(u) <= Len(t),
                    ![r].recorded = {i \in 1..Len(increments) : increments[i].answer = "202"}]
      /\ UNCHANGED <<disk, memory, sent, increments, shown>>
 
@@ -299,49 +302,50 @@ Watermark(a) ==
   ELSE IF IsRecorded(a, memory[a].sealed) THEN memory[a].sealed.number
   ELSE NoNumber
 
-\* consistent_value, 1. An answer that never arrives, or too late, is one that was not given.
-ReplicaAsked(a, r) ==
+\* Linearizable reads, rule 1. A reply that is lost or late is modeled as never sent.
+ReplicaReply(a, r) ==
   LET answer == [from |-> a, vote |-> disk[a].vote, chosen |-> memory[a].chosen, watermark |-> Watermark(a)]
-  IN /\ r \in Asking
-     /\ a \notin Heard(r)
+  IN /\ r \in ActiveReads
+     /\ a \notin Responders(r)
      /\ reads' = [reads EXCEPT ![r].answers = @ \cup {answer}]
      /\ UNCHANGED <<disk, memory, sent, increments, shown>>
 
-\* consistent_value, 2: m, and the exact rule for it. If there is no vote at all, the zero state counts as chosen.
-HighestHeard(r) == HighestVote({x.vote : x \in reads[r].answers})
+\* Linearizable reads, rule 2: the highest vote m, and when it is known to be chosen. If there is no vote at
+\* all, the zero state counts as chosen.
+HighestReply(r) == HighestVote({x.vote : x \in reads[r].answers})
 
 IsKnownToBeChosen(r, m) ==
   \/ \E x \in reads[r].answers : SameVote(x.chosen, m)
   \/ Majority({x.from : x \in {y \in reads[r].answers : SameVote(y.vote, m)}})
 
-\* consistent_value, 4, and the chosen votes that the answers named.
+\* Linearizable reads, rule 4: the result covers every watermark and every chosen vote in the replies.
 Covers(v, r) ==
   \A x \in reads[r].answers :
     /\ ~VoteBelow(v, x.chosen)
-    /\ x.watermark # NoNumber => Counts(v.state, x.from, x.watermark)
+    /\ x.watermark # NoNumber => IsApplied(v.state, x.from, x.watermark)
 
-\* A reader learns the vote that it finds chosen.
-ReaderFinds(r, m) ==
-  /\ r \in Answered
+\* A reader that finds a vote to be chosen learns it.
+ReaderLearn(r, m) ==
+  /\ r \in QuorateReads
   /\ IsKnownToBeChosen(r, m)
   /\ VoteBelow(memory[r].chosen, m)
   /\ Learn(r, m, memory[r].phase)
   /\ UNCHANGED <<sent, reads>>
 
-\* The answer is m if it is known to be chosen, or else this node's later chosen vote if that is not below m.
-ReaderSettles(r, m, v) ==
-  /\ r \in Answered
+\* The read returns m if m is known to be chosen, or this node's chosen vote once that is at least m.
+ReaderReturn(r, m, v) ==
+  /\ r \in QuorateReads
   /\ \/ v = m /\ IsKnownToBeChosen(r, m)
      \/ v = memory[r].chosen /\ ~VoteBelow(v, m)
   /\ Covers(v, r)
-  /\ reads' = [reads EXCEPT ![r].stage = "answered", ![r].answers = {}, ![r].heard = Heard(r),
+  /\ reads' = [reads EXCEPT ![r].stage = "answered", ![r].answers = {}, ![r].responders = Responders(r),
                             ![r].total = v.state.total]
   /\ UNCHANGED <<disk, memory, sent, increments, shown>>
 
 ----------------------------------------------------------------------------------------------
 (* Crashes *)
 
-Awake(register, incarnation) ==
+Recovered(register, incarnation) ==
   [incarnation |-> incarnation, sequence |-> 0, phase |-> "idle", ballot |-> NoBallot, latest |-> NoVote,
    chosen |-> register.chosen, sealed |-> register.sealed, open |-> register.open]
 
@@ -351,40 +355,40 @@ CrashesOf(nodes) ==
   ELSE LET one == CHOOSE a \in nodes : TRUE
        IN memory[one].incarnation - 1 + CrashesOf(nodes \ {one})
 
-\* The node stops and comes back with its durable state. A node that stays down takes no steps. An origin's submitted
-\* batches may be lost with it: then no other node can be relied on to have them.
+\* The node crashes and restarts from its durable state. A node that stays down simply takes no steps. The
+\* batches that it submitted may be lost too, since no other node is guaranteed to have them.
 Crash(a) ==
   /\ CrashesOf(Nodes) < MaxCrashes
   /\ \E lost \in {{}, {batch \in sent.submit : batch.origin = a}} : sent' = [sent EXCEPT !.submit = @ \ lost]
-  /\ memory' = [memory EXCEPT ![a] = Awake(disk[a], @.incarnation + 1)]
+  /\ memory' = [memory EXCEPT ![a] = Recovered(disk[a], @.incarnation + 1)]
   /\ increments' = [i \in 1..Len(increments) |->
                      IF increments[i].at = a /\ increments[i].answer = "none"
                      THEN [increments[i] EXCEPT !.answer = "lost"]
                      ELSE increments[i]]
   /\ reads' = [r \in Readers |->
-                IF r = a /\ r \in Asking
+                IF r = a /\ r \in ActiveReads
                 THEN [reads[r] EXCEPT !.stage = "lost", !.answers = {}]
                 ELSE reads[r]]
   /\ UNCHANGED <<disk, shown>>
 
 Init ==
   LET blank == [promise |-> NoBallot, vote |-> NoVote, chosen |-> NoVote, sealed |-> NoBatch, open |-> NoBatch]
-      read == [stage |-> "none", due |-> <<>>, recorded |-> {}, answers |-> {}, heard |-> {}, total |-> <<>>]
+      read == [stage |-> "none", required |-> <<>>, recorded |-> {}, answers |-> {}, responders |-> {}, total |-> <<>>]
   IN /\ disk = [a \in Nodes |-> blank]
-     /\ memory = [a \in Nodes |-> Awake(blank, 1)]
+     /\ memory = [a \in Nodes |-> Recovered(blank, 1)]
      /\ sent = [prepare |-> {}, promise |-> {}, accept |-> {}, accepted |-> {}, chosen |-> {}, submit |-> {}]
      /\ increments = <<>>
      /\ reads = [r \in Readers |-> read]
      /\ shown = [a \in Nodes |-> NoVote]
 
-\* The sets after `\E a \in` only spare a checker the steps that cannot be taken.
+\* The sets after `\E a \in` are an optimization: they let the model checker skip disabled actions.
 In(phase, nodes) == {a \in nodes \cap Proposers : memory[a].phase = phase}
 
 FirstMajorities(a) ==
   {q \in SUBSET {m.from : m \in {p \in sent.promise : p.ballot = memory[a].ballot}} :
     a \in q /\ Majority(q) /\ \A b \in q : ~Majority(q \ {b})}
 
-\* The steps that the nodes take by themselves.
+\* Actions that nodes perform on their own.
 Steps(nodes) ==
   \/ \E a \in In("idle", nodes) : ProposerPrepare(a)
   \/ \E a \in In("preparing", nodes) : \E quorum \in FirstMajorities(a) : \E batches \in SUBSET sent.submit :
@@ -392,7 +396,7 @@ Steps(nodes) ==
   \/ \E a \in In("leading", nodes) : \E batches \in SUBSET sent.submit : ProposerSubmitted(a, batches)
   \/ \E a \in In("accepting", nodes) : ProposerAccepted(a)
   \/ \E a \in (nodes \cap Proposers) \ In("idle", nodes) :
-       \E c \in {d \in Nodes : BallotBelow(memory[a].ballot, disk[d].promise)} : ProposerRefused(a, c)
+       \E c \in {d \in Nodes : BallotBelow(memory[a].ballot, disk[d].promise)} : ProposerRejected(a, c)
   \/ \E a \in nodes : \E ballot \in {b \in sent.prepare : BallotBelow(disk[a].promise, b)} :
        AcceptorPrepare(a, ballot)
   \/ \E a \in nodes : \E vote \in {v \in sent.accept : VoteBelow(disk[a].vote, v)} : AcceptorAccept(a, vote)
@@ -402,17 +406,17 @@ Steps(nodes) ==
   \/ \E a \in {o \in nodes \cap Origins : memory[o].open # NoBatch} : OriginTurn(a)
   \/ \E a \in {o \in nodes \cap Origins : memory[o].sealed \notin sent.submit \cup {NoBatch}} : OriginTick(a)
   \/ \E a \in {o \in nodes \cap Origins : memory[o].sealed # NoBatch} : \E v \in sent.chosen :
-       OriginCounted(a, v)
-  \/ \E a \in nodes \cap Answering : \E r \in Asking : ReplicaAsked(a, r)
-  \/ \E r \in nodes \cap Answered : \E m \in {HighestHeard(r)} : \E v \in {m, memory[r].chosen} :
-       ReaderSettles(r, m, v)
-  \/ \E r \in nodes \cap Answered : \E m \in {HighestHeard(r)} : ReaderFinds(r, m)
+       OriginApplied(a, v)
+  \/ \E a \in nodes \cap Answering : \E r \in ActiveReads : ReplicaReply(a, r)
+  \/ \E r \in nodes \cap QuorateReads : \E m \in {HighestReply(r)} : \E v \in {m, memory[r].chosen} :
+       ReaderReturn(r, m, v)
+  \/ \E r \in nodes \cap QuorateReads : \E m \in {HighestReply(r)} : ReaderLearn(r, m)
 
-\* The steps that happen to them.
+\* Actions of the environment: client requests, timeouts, flushes and crashes.
 Events ==
   \/ \E a \in IF Len(increments) < MaxIncrements THEN Origins ELSE {} : OriginIncrement(a)
   \/ \E a \in IF MayRecord THEN Origins ELSE {} : \E which \in {"sealed", "open"} : OriginRecord(a, which)
-  \/ \E r \in Readers : ReaderAsk(r)
+  \/ \E r \in Readers : ReaderStart(r)
   \/ \E a \in {b \in Nodes : disk[b].chosen # memory[b].chosen} : Flush(a)
   \/ \E a \in Crashing : Crash(a)
 
@@ -420,13 +424,11 @@ Next == Steps(Nodes) \/ Events
 
 Spec == Init /\ [][Next]_vars
 
-\* A connected node takes every step that it can, and receives every message that it is sent.
+\* Fairness: a connected node eventually takes every enabled step and receives every message.
 FairSpec == Spec /\ WF_vars(Steps(Connected))
 
 ----------------------------------------------------------------------------------------------
-(* Invariants *)
-(* and        *)
-(* properties *)
+(* Invariants and properties *)
 
 \* A ballot and slot never carry two states.
 OneStatePerVote == \A u, v \in sent.accept : SameVote(u, v) => u = v
@@ -437,21 +439,21 @@ OneChain ==
     /\ VoteBelow(u, v) => IsPrefix(u.state.total, v.state.total)
     /\ BallotBelow(u.ballot, v.ballot) => u.slot < v.slot
 
-\* A batch counts at most once, in any state that is proposed.
+\* No proposed state includes a batch twice.
 CountedOnce == \A v \in sent.accept : Cardinality(Elements(v.state.total)) = Len(v.state.total)
 
-\* A number that may have left the node is never used for other content.
+\* A batch number that may have been sent is never reused for different content.
 OneContentPerNumber ==
   \A b, c \in sent.submit : b.origin = c.origin /\ b.number = c.number => b.amount = c.amount
 
-\* 200: counted in a chosen state; the total is the one right after this increment.
+\* A 200 means that a chosen state includes the increment, and returns the total right after it.
 Kept200 ==
   \A i \in 1..Len(increments) : increments[i].answer = "200" =>
     /\ increments[i].total # <<>>
     /\ increments[i].total[Len(increments[i].total)] = i
     /\ \E v \in Chosen : IsPrefix(increments[i].total, v.state.total)
 
-\* 202: counted in a chosen state, or durable at its origin, restart or not.
+\* A 202 means that the increment is in a chosen state or durable at its origin, even across restarts.
 Kept202 ==
   \A i \in 1..Len(increments) : increments[i].answer = "202" =>
     \/ i \in Elements(disk[increments[i].at].sealed.amount)
@@ -461,27 +463,28 @@ Kept202 ==
 \* Each node's chosen vote, and so `value`, really is chosen.
 LearnedIsChosen == \A a \in Nodes : memory[a].chosen \in Chosen \cup {NoVote}
 
-\* Chosen votes only grow: `value` never goes down, restart or not.
+\* Chosen votes only advance, so local reads are monotonic, even across restarts.
 ChosenOnlyGrows == \A a \in Nodes : disk[a].chosen = shown[a] /\ ~VoteBelow(memory[a].chosen, shown[a])
 
-\* Consistent reads are linearizable. So are the results of increments: they are totals of the same chain, and
-\* end with an increment that no client could have seen before it was made.
+\* Reads are linearizable. So are the results of increments: they are totals on the same chain, and each ends
+\* with an increment that no client could have seen before it was requested.
 ReadsAreLinearizable ==
   \A r \in Readers : reads[r].stage = "answered" =>
     /\ \E v \in Chosen \cup {NoVote} : v.state.total = reads[r].total
-    /\ IsPrefix(reads[r].due, reads[r].total)
+    /\ IsPrefix(reads[r].required, reads[r].total)
 
-\* A consistent read that reaches a node includes all that it has answered 202.
+\* A linearizable read includes every 202 from the nodes that replied to it.
 ReadsInclude202 ==
   \A r \in Readers : reads[r].stage = "answered" =>
-    \A i \in reads[r].recorded : increments[i].at \in reads[r].heard => i \in Elements(reads[r].total)
+    \A i \in reads[r].recorded : increments[i].at \in reads[r].responders => i \in Elements(reads[r].total)
 
-IsMade(i) == i <= Len(increments) /\ increments[i].at \in Connected
+IsRequested(i) == i <= Len(increments) /\ increments[i].at \in Connected
 
 IsLost(i) == i <= Len(increments) /\ increments[i].answer = "lost"
 
 IsCounted(i) == \E v \in Chosen : i \in Elements(v.state.total)
 
-\* With FairSpec: an increment at a connected node is counted, unless a crash took it before it was answered.
-EveryIncrementIsCounted == \A i \in 1..MaxIncrements : IsMade(i) ~> (IsCounted(i) \/ IsLost(i))
+\* Under FairSpec, an increment at a connected node is eventually applied, unless the node crashes before
+\* acknowledging it.
+EveryIncrementIsCounted == \A i \in 1..MaxIncrements : IsRequested(i) ~> (IsCounted(i) \/ IsLost(i))
 ==============================================================================================

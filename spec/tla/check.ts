@@ -5,15 +5,15 @@ import { check_spec_with_options, initSync } from 'tla-checker';
 /** The result of tla-checker. Unlike TLC, it reports neither the number of generated states nor the depth. */
 export interface Verdict {
   readonly ok: boolean;
-  /** Distinct states found: all that there are, if it is ok. */
+  /** Distinct states visited. If `ok`, this is the size of the whole state space. */
   readonly distinct: number;
-  /** The invariant or the property that does not hold. */
+  /** The name of the violated invariant or property. */
   readonly violation: string | null;
   /** The states that lead to the violation. */
   readonly trace: readonly string[];
 }
 
-interface Answer {
+interface CheckerOutput {
   readonly success: boolean;
   readonly error_type: string | null;
   readonly error_message: string | null;
@@ -26,13 +26,13 @@ const LIMITS = { max_states: 200_000, max_depth: 1_000 };
 const here = new URL('.', import.meta.url);
 let isReady = false;
 
-/** tla-checker takes one text. So the definitions of the extended module are inserted into this one. */
+/** Returns Quorate.tla with Types.tla inlined, because tla-checker accepts only a single module. */
 export function readModule(): string {
   const read = (file: string) => readFileSync(new URL(file, here), 'utf8');
-  const defined = read('Words.tla')
+  const defined = read('Types.tla')
     .replace(/^.*?(?=^EXTENDS)/ms, '')
     .replace(/^=+\n/m, '');
-  return read('Quorate.tla').replace('EXTENDS Words\n', () => defined);
+  return read('Quorate.tla').replace('EXTENDS Types\n', () => defined);
 }
 
 export function readConfig(model: string): string {
@@ -46,22 +46,22 @@ function load(): void {
   isReady = true;
 }
 
-/** Searches all states of the module under the config, breadth first, up to the first violation. */
+/** Runs a breadth-first search of the model, and stops at the first violation. */
 export function check(module: string, config: string): Verdict {
   load();
   const options = { cfg_source: config, allow_deadlock: true, ...LIMITS };
-  const answer: Answer = JSON.parse(check_spec_with_options(module, JSON.stringify(options)));
-  const violation = answer.success ? null : violationOf(answer, config);
-  const trace = (answer.trace ?? []).flatMap((states) => states.split(/^(?=State \d+$)/m));
-  return { ok: answer.success, distinct: answer.states_explored, violation, trace };
+  const output: CheckerOutput = JSON.parse(check_spec_with_options(module, JSON.stringify(options)));
+  const violation = output.success ? null : violationOf(output, config);
+  const trace = (output.trace ?? []).flatMap((states) => states.split(/^(?=State \d+$)/m));
+  return { ok: output.success, distinct: output.states_explored, violation, trace };
 }
 
-/** tla-checker names an invariant by its place in the config. */
-function violationOf({ error_type: type, error_message: message }: Answer, config: string): string {
-  const place = /^Invariant (\d+) violated$/.exec(message ?? '')?.[1];
+/** tla-checker identifies an invariant by its index in the config. */
+function violationOf({ error_type: type, error_message: message }: CheckerOutput, config: string): string {
+  const index = /^Invariant (\d+) violated$/.exec(message ?? '')?.[1];
   const names =
     type === 'LivenessViolation' ? namesAfter('PROPERTY', config) : namesAfter('INVARIANTS?', config);
-  const name = type === 'LivenessViolation' ? names[0] : names[Number(place)];
+  const name = type === 'LivenessViolation' ? names[0] : names[Number(index)];
   if (name === undefined) throw new Error(`tla-checker: ${type}: ${message}`);
   return name;
 }

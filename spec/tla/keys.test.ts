@@ -6,10 +6,10 @@ const read = (file: string) => readFileSync(new URL(`keys/${file}`, import.meta.
 
 for (const [horizon, violation] of [
   ['latest', null],
-  ['last', 'CountsOnce'],
-  ['none', 'CountsOnce'],
+  ['last', 'AppliedOnce'],
+  ['none', 'AppliedOnce'],
 ] as const) {
-  test.serial(`keys that are forgotten, horizon "${horizon}": ${violation ?? 'all holds'}`, (t) => {
+  test.serial(`key eviction with horizon "${horizon}" violates ${violation ?? 'no invariant'}`, (t) => {
     const verdict = check(read('Keys.tla'), read(`${horizon}.cfg`));
     t.is(verdict.violation, violation, verdict.trace.at(-1));
     if (violation === null) t.true(verdict.distinct > 500);

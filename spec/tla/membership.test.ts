@@ -1,4 +1,4 @@
-/** The design of changes of the nodes, before the code of it. README.md in membership/ has all models, and what they found. */
+/** Checks the small membership models. membership/README.md lists all models and their results. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { slowTest } from '../extent.ts';
@@ -8,43 +8,46 @@ function read(file: string): string {
   return readFileSync(new URL(`membership/${file}`, import.meta.url), 'utf8');
 }
 
-/** Those that take a second or two. */
+/** Models of the final design that finish within seconds. */
 for (const [module, model, distinct] of [
   ['Membership', 'swap', 887],
   ['Membership', 'shrink', 888],
   ['Membership', 'grow', 1_672],
-  ['Leaver', 'leaver', 532],
+  ['DepartingNode', 'departing', 532],
   ['Moved', 'moved-pair', 70],
-  ['Lists', 'lists', 418],
-  ['Lists', 'lists-change', 1_344],
-  ['Lists', 'lists-slow', 1_242],
-  ['Return', 'return', 1_968],
-  ['Twins', 'twins', 768],
-  ['Newcomer', 'newcomer', 29],
+  ['ConflictingLists', 'lists', 418],
+  ['ConflictingLists', 'lists-change', 1_344],
+  ['ConflictingLists', 'lists-slow', 1_242],
+  ['Rejoin', 'rejoin', 1_968],
+  ['Clones', 'clones', 768],
+  ['JoiningNode', 'joining', 29],
 ] as const) {
-  (distinct > 1_000 ? slowTest : test.serial)(`${model} holds in all its ${distinct} states`, (t) => {
-    const verdict = check(read(`${module}.tla`), read(`${model}.cfg`));
-    t.is(verdict.violation, null, verdict.trace.at(-1));
-    t.is(verdict.distinct, distinct);
-  });
+  (distinct > 1_000 ? slowTest : test.serial)(
+    `model ${model} satisfies its invariants in all ${distinct} states`,
+    (t) => {
+      const verdict = check(read(`${module}.tla`), read(`${model}.cfg`));
+      t.is(verdict.violation, null, verdict.trace.at(-1));
+      t.is(verdict.distinct, distinct);
+    },
+  );
 }
 
-/** Each has a rule as it was first written, or a simpler one. */
-for (const [module, model, promise] of [
-  ['Leaver', 'leaver-watermark-only', 'Includes202'],
-  ['Moved', 'moved-as-written', 'MovedNodesServe'],
+/** Models with a simpler rule than the final design. Each must produce a counterexample. */
+for (const [module, model, invariant] of [
+  ['DepartingNode', 'departing-watermark-only', 'Includes202'],
+  ['Moved', 'moved-naive', 'MovedNodesServe'],
   ['Moved', 'moved-latest', 'MovedNodesServe'],
-  ['Later', 'later-listed', 'NotAsEmpty'],
-  ['Later', 'later-reached', 'NotAsEmpty'],
-  ['Lists', 'lists-change-as-written', 'NoEmptyDatabaseBeside'],
-  ['Lists', 'lists-slow-voters', 'CanBeMended'],
-  ['Return', 'return-forgets', 'No200IsLost'],
-  ['Twins', 'twins-as-written', 'NoTwoMajorities'],
-  ['Twins', 'twins-asks-only', 'NoTwoMajorities'],
-  ['Newcomer', 'newcomer-as-written', 'No200IsDropped'],
-  ['Newcomer', 'newcomer-asked-once', 'NewcomersCanJoin'],
+  ['WipedAfterMove', 'later-listed', 'NoEmptyDatabase'],
+  ['WipedAfterMove', 'later-reached', 'NoEmptyDatabase'],
+  ['ConflictingLists', 'lists-change-naive', 'NoSecondDatabase'],
+  ['ConflictingLists', 'lists-slow-voters', 'IsRecoverable'],
+  ['Rejoin', 'rejoin-forgets', 'No200IsLost'],
+  ['Clones', 'clones-naive', 'NoTwoMajorities'],
+  ['Clones', 'clones-asks-only', 'NoTwoMajorities'],
+  ['JoiningNode', 'joining-naive', 'No200IsDropped'],
+  ['JoiningNode', 'joining-asked-once', 'NodesCanJoin'],
 ] as const) {
-  slowTest(`${model} breaks ${promise}`, (t) => {
-    t.is(check(read(`${module}.tla`), read(`${model}.cfg`)).violation, promise);
+  slowTest(`model ${model} violates ${invariant}`, (t) => {
+    t.is(check(read(`${module}.tla`), read(`${model}.cfg`)).violation, invariant);
   });
 }

@@ -1,9 +1,9 @@
 import type { ModelName } from './models.ts';
 
-/** A deliberate mistake in the specification, and the invariant or property that has to catch it. */
+/** A deliberate bug in the specification, and the invariant or property that must catch it. */
 export interface Mutation {
   readonly name: string;
-  /** Each text stands exactly once in the module. */
+  /** Each text must occur exactly once in the module. */
   readonly replace: readonly (readonly [text: string, by: string])[];
   readonly model: ModelName;
   readonly caughtBy: string;
@@ -11,7 +11,7 @@ export interface Mutation {
 
 export const mutations: readonly Mutation[] = [
   {
-    name: 'a quorum is one node',
+    name: 'a single node is a quorum',
     replace: [
       ['Majority(nodes) == 2 * Cardinality(nodes) > Cardinality(Nodes)', 'Majority(nodes) == nodes # {}'],
     ],
@@ -19,7 +19,7 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'OneChain',
   },
   {
-    name: 'an acceptor does not keep its promise',
+    name: 'an acceptor does not persist its promise',
     replace: [
       [
         "  /\\ Write(a, [Flushed(a) EXCEPT !.promise = ballot])\n  /\\ sent'",
@@ -30,13 +30,13 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'OneChain',
   },
   {
-    name: 'an acceptor takes a vote below its promise',
+    name: 'an acceptor accepts a ballot below its promise',
     replace: [['  /\\ ~BallotBelow(vote.ballot, disk[a].promise)\n', '']],
     model: 'ballots',
     caughtBy: 'OneChain',
   },
   {
-    name: 'a promise is forgotten at a crash',
+    name: 'a promise is lost in a crash',
     replace: [
       [
         '  /\\ UNCHANGED <<disk, shown>>',
@@ -47,7 +47,7 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'OneChain',
   },
   {
-    name: 'a vote is forgotten at a crash',
+    name: 'a vote is lost in a crash',
     replace: [
       [
         '  /\\ UNCHANGED <<disk, shown>>',
@@ -58,7 +58,7 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'OneChain',
   },
   {
-    name: 'a prepare leaves before the own promise is durable',
+    name: 'a proposer sends prepare before its own promise is durable',
     replace: [
       [
         "     /\\ Write(a, [Flushed(a) EXCEPT !.promise = ballot])\n     /\\ memory'",
@@ -99,7 +99,7 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'OneStatePerVote',
   },
   {
-    name: 'a ballot begins its slots anew',
+    name: 'a new ballot restarts the slot numbers',
     replace: [
       [
         'vote == VoteAfter(base, memory[a].ballot, batches)',
@@ -110,13 +110,13 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'OneChain',
   },
   {
-    name: 'a batch is counted again when it is delivered twice',
-    replace: [['  IF Counts(state, batch.origin, batch.number) THEN state\n  ELSE LET', '  LET']],
+    name: 'a duplicate batch is applied twice',
+    replace: [['  IF IsApplied(state, batch.origin, batch.number) THEN state\n  ELSE LET', '  LET']],
     model: 'batches',
     caughtBy: 'CountedOnce',
   },
   {
-    name: 'batch numbers start again after a restart',
+    name: 'batch numbers are reused after a restart',
     replace: [
       [
         'number == <<memory[a].incarnation, memory[a].sequence + 1>>',
@@ -127,7 +127,7 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'OneContentPerNumber',
   },
   {
-    name: 'a recorded batch leaves before its final amount is durable',
+    name: 'a pending batch is sent before its final amount is durable',
     replace: [
       ['EXCEPT !.sealed = batch, !.open = NoBatch]', 'EXCEPT !.sealed = disk[a].open, !.open = NoBatch]'],
     ],
@@ -135,24 +135,24 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'OneContentPerNumber',
   },
   {
-    name: 'an increment is answered 200 when its batch is proposed',
+    name: 'an increment gets a 200 as soon as its batch is proposed',
     replace: [
       [
-        '\\E v \\in sent.chosen :\n       OriginCounted(a, v)',
-        '\\E v \\in sent.accept :\n       OriginCounted(a, v)',
+        '\\E v \\in sent.chosen :\n       OriginApplied(a, v)',
+        '\\E v \\in sent.accept :\n       OriginApplied(a, v)',
       ],
     ],
     model: 'batches',
     caughtBy: 'Kept200',
   },
   {
-    name: 'a result is the total of the whole batch',
-    replace: [['SubSeq(total, 1, Len(total) - Len(amount) + place)', 'total']],
+    name: 'every increment returns the total of its whole batch',
+    replace: [['SubSeq(total, 1, Len(total) - Len(amount) + position)', 'total']],
     model: 'records',
     caughtBy: 'Kept200',
   },
   {
-    name: 'a 202 is answered before it is durable',
+    name: 'a 202 is sent before the increment is durable',
     replace: [
       ['     /\\ Write(a, [Flushed(a) EXCEPT ![which] = batch])\n', '     /\\ UNCHANGED <<disk, shown>>\n'],
     ],
@@ -160,7 +160,7 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'Kept202',
   },
   {
-    name: 'the record of a 202 is dropped at a crash',
+    name: 'a pending increment is lost in a crash',
     replace: [
       [
         '  /\\ UNCHANGED <<disk, shown>>',
@@ -171,13 +171,13 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'Kept202',
   },
   {
-    name: 'a node learns its vote if that is at least as high as a notice',
+    name: 'a node treats its vote as chosen when notified of a lower one',
     replace: [['  /\\ SameVote(disk[a].vote, v)\n', '  /\\ ~VoteBelow(disk[a].vote, v)\n']],
     model: 'notices',
     caughtBy: 'LearnedIsChosen',
   },
   {
-    name: 'the chosen vote goes down',
+    name: 'the chosen vote moves backward',
     replace: [
       [
         '  /\\ VoteBelow(memory[a].chosen, v)\n  /\\ Learn(a, v, memory[a].phase)',
@@ -188,7 +188,7 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'ChosenOnlyGrows',
   },
   {
-    name: 'value shows a chosen vote that is not durable',
+    name: 'a local read returns a chosen vote that is not durable',
     replace: [
       [
         '     /\\ Write(a, IF IsLazy THEN disk[a] ELSE [disk[a] EXCEPT !.chosen = v, !.sealed = written])\n',
@@ -199,13 +199,13 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'ChosenOnlyGrows',
   },
   {
-    name: 'a read takes the highest vote without knowing it to be chosen',
+    name: 'a read returns the highest vote without checking that it is chosen',
     replace: [['v = m /\\ IsKnownToBeChosen(r, m)', 'v = m']],
     model: 'reads',
     caughtBy: 'ReadsAreLinearizable',
   },
   {
-    name: 'a read takes votes of the same slot for the same vote',
+    name: 'a read treats votes with the same slot as identical',
     replace: [
       ['y \\in reads[r].answers : SameVote(y.vote, m)', 'y \\in reads[r].answers : y.vote.slot = m.slot'],
     ],
@@ -213,7 +213,7 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'ReadsAreLinearizable',
   },
   {
-    name: 'a read takes a chosen vote at least as high as the highest vote for it',
+    name: 'a read treats a higher chosen vote as proof that the highest vote is chosen',
     replace: [
       [
         '\\E x \\in reads[r].answers : SameVote(x.chosen, m)',
@@ -225,37 +225,37 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'LearnedIsChosen',
   },
   {
-    name: 'a read hears no majority',
+    name: 'a read does not wait for a majority',
     replace: [
-      ['ReaderSettles(r, m, v) ==\n  /\\ r \\in Answered\n', 'ReaderSettles(r, m, v) ==\n'],
+      ['ReaderReturn(r, m, v) ==\n  /\\ r \\in QuorateReads\n', 'ReaderReturn(r, m, v) ==\n'],
       [
-        '\\E r \\in nodes \\cap Answered : \\E m \\in {HighestHeard(r)} : \\E v',
-        '\\E r \\in {x \\in Asking : Heard(x) # {}} : \\E m \\in {HighestHeard(r)} : \\E v',
+        '\\E r \\in nodes \\cap QuorateReads : \\E m \\in {HighestReply(r)} : \\E v',
+        '\\E r \\in {x \\in ActiveReads : Responders(x) # {}} : \\E m \\in {HighestReply(r)} : \\E v',
       ],
     ],
     model: 'reads',
     caughtBy: 'ReadsAreLinearizable',
   },
   {
-    name: 'a read is answered with its own chosen vote, below the highest vote heard',
+    name: 'a read returns the local chosen vote although a reply had a higher vote',
     replace: [['v = memory[r].chosen /\\ ~VoteBelow(v, m)', 'v = memory[r].chosen']],
     model: 'reads',
     caughtBy: 'ReadsAreLinearizable',
   },
   {
-    name: 'a read does not look at watermarks',
-    replace: [['    /\\ x.watermark # NoNumber => Counts(v.state, x.from, x.watermark)\n', '']],
+    name: 'a read ignores watermarks',
+    replace: [['    /\\ x.watermark # NoNumber => IsApplied(v.state, x.from, x.watermark)\n', '']],
     model: 'reads-of-records',
     caughtBy: 'ReadsInclude202',
   },
   {
-    name: 'a read does not wait for the chosen votes that it was told of',
+    name: 'a read ignores the chosen votes in its replies',
     replace: [['    /\\ ~VoteBelow(v, x.chosen)\n', '']],
     model: 'reads-of-records',
     caughtBy: 'ReadsInclude202',
   },
   {
-    name: "a record is settled by the proposer's word alone",
+    name: 'the result from the proposer clears a pending increment',
     replace: [
       [
         "/\\ memory' = IF isRecorded THEN memory ELSE [memory EXCEPT ![a].sealed = NoBatch]\n     /\\ UNCHANGED <<disk, sent",
@@ -273,14 +273,14 @@ export const mutations: readonly Mutation[] = [
     caughtBy: 'EveryIncrementIsCounted',
   },
   {
-    name: 'a recorded batch is not sent again after a restart',
+    name: 'a pending batch is not retransmitted after a restart',
     replace: [['  /\\ memory[a].sealed \\notin sent.submit \\cup {NoBatch}\n', '  /\\ FALSE\n']],
     model: 'liveness-after-a-crash',
     caughtBy: 'EveryIncrementIsCounted',
   },
   {
-    name: 'a proposer does without the first accept of a ballot whose base is not chosen',
-    replace: [[' \\/ ~SameVote(chosen, base) \\/ Carries', ' \\/ Carries']],
+    name: 'a proposer skips its first accept although the base is not chosen',
+    replace: [[' \\/ ~SameVote(chosen, base) \\/ ReadNeedsWrite', ' \\/ ReadNeedsWrite']],
     model: 'liveness',
     caughtBy: 'EveryIncrementIsCounted',
   },

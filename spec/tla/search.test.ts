@@ -1,4 +1,4 @@
-/** spec/search has worlds in which the shipped roles take the steps of Quorate.tla: as many states are met on both sides. */
+/** Some configurations in spec/search run the real roles with the same steps as Quorate.tla, so their state counts must match. */
 import test from 'ava';
 import type { Configuration } from '../search/configuration.ts';
 import { EQUAL } from '../search/model.ts';
@@ -29,16 +29,16 @@ function constantsOf(model: string): Record<string, string> {
   return Object.fromEntries([...pairs].map(([, name, value]) => [name, value]));
 }
 
-/** The models of those worlds, in their order. */
+/** The TLA+ model for each entry of EQUAL, in the same order. */
 const NAMES: readonly ModelName[] = ['alone', 'alone-with-learners', 'alone-of-five', 'alone-with-a-crash'];
 
-test('each world of the search that takes the steps of the model is a model', (t) => {
+test('every search configuration that mirrors the specification has a TLA+ model', (t) => {
   t.is(NAMES.length, EQUAL.length);
 });
 
-for (const [place, name] of NAMES.entries()) {
-  test(`model ${name} has the constants and the states of its world`, (t) => {
-    const world = EQUAL[place];
+for (const [index, name] of NAMES.entries()) {
+  test(`model ${name} has the same constants and state count as its search configuration`, (t) => {
+    const world = EQUAL[index];
     if (world === undefined) return t.fail();
     t.is(models[name].distinct, world.states);
     t.deepEqual(constantsOf(name), expected(world.configuration));

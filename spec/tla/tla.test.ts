@@ -8,7 +8,7 @@ const module = readModule();
 for (const [name, { isSmall, distinct }] of Object.entries(models)) {
   if (!isSmall) continue;
   (name.startsWith('liveness') ? slowTest : test.serial)(
-    `model ${name} holds in all its ${distinct} states`,
+    `model ${name} satisfies its invariants in all ${distinct} states`,
     (t) => {
       const verdict = check(module, readConfig(name));
       t.is(verdict.violation, null, verdict.trace.at(-1));
@@ -17,7 +17,7 @@ for (const [name, { isSmall, distinct }] of Object.entries(models)) {
   );
 }
 
-test('what is no verdict throws', (t) => {
+test('a syntax error or a missing constant throws instead of passing', (t) => {
   const config = readConfig('ballots');
   t.throws(() => check(module.replace('Init ==', 'Init =='.repeat(2)), config), { message: /ParseError/ });
   t.throws(() => check(module, config.replace('Nodes = {1, 2, 3}', '')), { message: /Nodes/ });

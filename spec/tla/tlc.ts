@@ -1,4 +1,4 @@
-/** TLC, in a process of its own: TLA2TOOLS names tla2tools.jar, which runs on Java 11 or later. */
+/** Runs TLC as a child process. TLA2TOOLS must point to tla2tools.jar, which needs Java 11 or later. */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -26,36 +26,37 @@ interface Options {
 }
 
 const program = new Command('tlc')
-  .description('Checks models with TLC, and prints a table. TLA2TOOLS names tla2tools.jar.')
-  .argument('[model...]', 'which; all, if none is named', named(Object.keys(models)))
-  .option('--mutations', 'runs the mutations instead; each has to fail as mutations.ts says', false)
-  .option('--workers <count>', 'of TLC; as many as there are cores, if none are said', integer(1, 1_024))
+  .description('Check models with TLC and print a table. Set TLA2TOOLS to the path of tla2tools.jar.')
+  .argument('[model...]', 'models to check (default: all)', named(Object.keys(models)))
+  .option('--mutations', 'check that each mutation in mutations.ts is caught', false)
+  .option('--workers <count>', 'number of TLC worker threads (default: one per core)', integer(1, 1_024))
   .parse();
 
 const { mutations: isMutated, workers = 'auto' } = program.opts<Options>();
-const [asked] = program.processedArgs as [ModelName[] | undefined];
+const [selected] = program.processedArgs as [ModelName[] | undefined];
 
 const jar = process.env.TLA2TOOLS ?? '';
 if (jar === '') fail('Set TLA2TOOLS to the path of tla2tools.jar (github.com/tlaplus/tlaplus/releases).');
-if (!existsSync(jar)) fail(`TLA2TOOLS: there is no ${jar}`);
-if (spawnSync('java', ['-version']).status !== 0) fail('TLC needs Java 11 or later: `java` does not run.');
+if (!existsSync(jar)) fail(`TLA2TOOLS: ${jar} does not exist`);
+if (spawnSync('java', ['-version']).status !== 0)
+  fail('TLC needs Java 11 or later, but `java` failed to run.');
 
 const failures = isMutated ? await runMutations() : await runModels();
-if (failures > 0) fail(`${failures} not as published`);
+if (failures > 0) fail(`${failures} results differ from the expected ones`);
 
 async function runModels(): Promise<number> {
   let failed = 0;
   console.log('| model | distinct | generated | depth | seconds | |\n| --- | --- | --- | --- | --- | --- |');
   for (const [name, expected] of Object.entries<Model>(models)) {
-    if (asked !== undefined && !asked.includes(name as ModelName)) continue;
+    if (selected !== undefined && !selected.includes(name as ModelName)) continue;
     const run = await tlc(readModule(), name as ModelName, String(workers));
-    const isAsPublished =
+    const isAsExpected =
       run.distinct === expected.distinct &&
       run.generated === expected.generated &&
-      // With several workers TLC's depth is about right.
+      // With several workers, TLC reports only an approximate depth.
       (run.depth === expected.depth || workers !== 1);
     const verdict =
-      run.violation ?? (isAsPublished ? 'holds' : `holds, published: ${JSON.stringify(expected)}`);
+      run.violation ?? (isAsExpected ? 'holds' : `holds, but expected ${JSON.stringify(expected)}`);
     if (verdict !== 'holds') failed += 1;
     console.log(
       `| ${name} | ${run.distinct} | ${run.generated} | ${run.depth} | ${run.seconds} | ${verdict} |`,
@@ -66,10 +67,10 @@ async function runModels(): Promise<number> {
 
 async function runMutations(): Promise<number> {
   let failed = 0;
-  console.log('| mutation | model | caught by | distinct states up to it |\n| --- | --- | --- | --- |');
+  console.log('| mutation | model | caught by | distinct states visited |\n| --- | --- | --- | --- |');
   for (const mutation of mutations) {
     const { name, model, caughtBy } = mutation;
-    // One worker: else it is chance which of two violations of the same depth is met first.
+    // A single worker makes it deterministic which of two violations at the same depth is found first.
     const { violation, distinct } = await tlc(mutate(readModule(), mutation), model, '1');
     if (violation !== caughtBy) failed += 1;
     const verdict = violation === caughtBy ? violation : `${violation}, not by ${caughtBy}`;
@@ -101,11 +102,11 @@ function read(output: string): Omit<Run, 'seconds'> {
     -1,
   );
   const invariant = /^Error: Invariant (\w+) is violated/m.exec(output)?.[1];
-  const isUnlive = /^Error: Temporal properties were violated/m.test(output);
-  const violation = invariant ?? (isUnlive ? 'EveryIncrementIsCounted' : null);
+  const violatesLiveness = /^Error: Temporal properties were violated/m.test(output);
+  const violation = invariant ?? (violatesLiveness ? 'EveryIncrementIsCounted' : null);
   const isComplete = output.includes('Model checking completed. No error has been found.');
   if (counts === undefined || isComplete === (violation !== null))
-    fail(`TLC did not come to a verdict:\n${output}`);
+    fail(`TLC did not report a result:\n${output}`);
   const depth = /^The depth of the complete state graph search is (\d+)/m.exec(output)?.[1];
   return { violation, generated: number(counts[1]), distinct: number(counts[2]), depth: Number(depth ?? 0) };
 }

@@ -1,5 +1,5 @@
 /**
- * Keeps a copied machine from voting beside its original (spec/tla/membership, Twins.tla). Before this node hears a new
+ * Keeps a copied machine from voting beside its original (spec/tla/membership, Clones.tla). Before this node hears a new
  * process of a known node, it asks its other peers whether they hear another one. After the link is up, it tells them.
  */
 import type { Address } from '../cluster/configuration.ts';

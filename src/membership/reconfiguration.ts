@@ -287,7 +287,7 @@ async function latestEpoch(
   return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
 }
 
-/** Keeps the newcomers from voting under another list (spec/tla/membership, Newcomer.tla). Null if all can join. */
+/** Keeps the newcomers from voting under another list (spec/tla/membership, JoiningNode.tla). Null if all can join. */
 async function reserve(
   { links }: ReconfigurationOptions,
   newcomers: readonly Address[],

@@ -1,70 +1,74 @@
 --------------------------------------- MODULE Moved ---------------------------------------
-(* Rule 8 in epoch 1: machines change their addresses, and a disk is emptied. What does a node       *)
-(* compare when a store says hello? Machine m starts at address m. Its store is m; the store on an    *)
-(* emptied disk is Fresh, and a script posts the same list there. One increment, proposed by store 1. *)
-(* Left out: copies, later epochs (Strangers.tla), and which address a peer dials.                    *)
+(* Machines change addresses in epoch 1, and one disk is wiped. What must a node compare during a       *)
+(* handshake? Machine m starts at address m with store m. The wiped disk gets NewStore, and a script    *)
+(* posts the same list to it. Store 1 proposes one increment.                                           *)
+(*                                                                                                      *)
+(* Not modeled: clones, later epochs (WipedAfterMove.tla), and which address a peer dials.              *)
 EXTENDS Naturals, FiniteSets
-CONSTANTS Machines, MaxMoves, MayEmpty,
-  Looks,  \* a store that a node has not heard of, and that is where it took the list, is compared with the store last reached there, too
-  By   \* "place": the address at which a store took the list, for good. "address": where it is now, as rule 1 was written.
-       \* "latest": where it is now, and a store that has moved leaves its old address free
-VARIABLES at, moves, emptied, place, known, reached, took, acked
-vars == <<at, moves, emptied, place, known, reached, took, acked>>
-Fresh == Cardinality(Machines) + 1
+CONSTANTS Machines, MaxMoves, MayWipe,
+  ChecksLastSeen,  \* an unknown store at its initial address is also compared with the store last reached
+                   \* there
+  By   \* what identifies a store's position. "place": its initial address, where it received the list.
+       \* "address": its current address. "latest": its current address, and moving frees the old one
+VARIABLES at, moves, wiped, initialAddress, known, reached, accepted, acked
+vars == <<at, moves, wiped, initialAddress, known, reached, accepted, acked>>
+NewStore == Cardinality(Machines) + 1
 Nobody == 0
 Majority(s) == 2 * Cardinality(s) > Cardinality(Machines)
-Store(m) == IF m = emptied THEN Fresh ELSE m
-\* The address of the list that a store has, by its own word.
-Claim(m) == IF By # "place" THEN at[m] ELSE IF m = emptied THEN place ELSE m
+Store(m) == IF m = wiped THEN NewStore ELSE m
+\* The listed address that a store claims as its own.
+Claim(m) == IF By # "place" THEN at[m] ELSE IF m = wiped THEN initialAddress ELSE m
 Own(m) == <<Store(m), Claim(m)>>
-\* The stores that a knows of for an address of the list, as pairs of store and address.
-Counts(p, q) == {k[1] : k \in {l \in known[p] : l[2] = Claim(q)}} = {Store(q)} /\ Own(q) \in known[p]
-Linked(a, b) == Counts(a, a) /\ Counts(b, b) /\ Counts(a, b) /\ Counts(b, a)
+\* `known` holds <<store, address>> pairs. Node p recognizes q if q is the only store that it knows at q's
+\* address.
+Recognizes(p, q) == {k[1] : k \in {l \in known[p] : l[2] = Claim(q)}} = {Store(q)} /\ Own(q) \in known[p]
+Linked(a, b) == Recognizes(a, a) /\ Recognizes(b, b) /\ Recognizes(a, b) /\ Recognizes(b, a)
 Accepts(p, q) ==
   /\ \A k \in known[p] : k[2] = Claim(q) => k[1] = Store(q) \/ (By = "latest" /\ \E l \in known[p] : l[1] = Store(q))
-  /\ (Looks /\ Claim(q) = at[q] /\ Own(q) \notin known[p]) => \A m \in Machines : reached[p][m] = at[q] => m = Store(q)
+  /\ (ChecksLastSeen /\ Claim(q) = at[q] /\ Own(q) \notin known[p]) => \A m \in Machines : reached[p][m] = at[q] => m = Store(q)
 Together(a, b) ==
   LET all == known[a] \cup known[b] IN
   {Own(a), Own(b)} \cup (IF By = "latest" THEN {k \in all : k[1] \notin {Store(a), Store(b)}} ELSE all)
-Init == /\ at = [m \in Machines |-> m] /\ moves = 0 /\ emptied = Nobody /\ place = 0
-        /\ known = [m \in Machines |-> {<<m, m>>}] /\ took = {} /\ acked = FALSE
+Init == /\ at = [m \in Machines |-> m] /\ moves = 0 /\ wiped = Nobody /\ initialAddress = 0
+        /\ known = [m \in Machines |-> {<<m, m>>}] /\ accepted = {} /\ acked = FALSE
         /\ reached = [m \in Machines |-> [n \in Machines |-> 0]]
-Meet(a, b) ==
+Connect(a, b) ==
   /\ a < b /\ Accepts(a, b) /\ Accepts(b, a) /\ (~Linked(a, b) \/ known[a] # known[b] \/ reached[a][b] # at[b])
-  /\ reached' = [reached EXCEPT ![a] = IF b = emptied THEN @ ELSE [@ EXCEPT ![b] = at[b]],
-                                ![b] = IF a = emptied THEN @ ELSE [@ EXCEPT ![a] = at[a]]]
+  /\ reached' = [reached EXCEPT ![a] = IF b = wiped THEN @ ELSE [@ EXCEPT ![b] = at[b]],
+                                ![b] = IF a = wiped THEN @ ELSE [@ EXCEPT ![a] = at[a]]]
   /\ known' = [known EXCEPT ![a] = Together(a, b), ![b] = Together(a, b)]
-  /\ UNCHANGED <<at, moves, emptied, place, took, acked>>
-\* Two machines swap their addresses. Each knows its own.
+  /\ UNCHANGED <<at, moves, wiped, initialAddress, accepted, acked>>
+\* Two machines swap addresses. Each knows its own new address.
 Swap(a, b) ==
   /\ a < b /\ moves < MaxMoves /\ moves' = moves + 1 /\ at' = [at EXCEPT ![a] = at[b], ![b] = at[a]]
   /\ known' = IF By = "place" THEN known
               ELSE [known EXCEPT ![a] = {k \in @ : k # Own(a)} \cup {<<Store(a), at[b]>>},
                                  ![b] = {k \in @ : k # Own(b)} \cup {<<Store(b), at[a]>>}]
-  /\ UNCHANGED <<emptied, place, reached, took, acked>>
-Empty(m) ==
-  /\ MayEmpty /\ emptied = Nobody /\ emptied' = m /\ place' = at[m]
-  /\ known' = [known EXCEPT ![m] = {<<Fresh, at[m]>>}] /\ took' = took \ {m}
+  /\ UNCHANGED <<wiped, initialAddress, reached, accepted, acked>>
+Wipe(m) ==
+  /\ MayWipe /\ wiped = Nobody /\ wiped' = m /\ initialAddress' = at[m]
+  /\ known' = [known EXCEPT ![m] = {<<NewStore, at[m]>>}] /\ accepted' = accepted \ {m}
   /\ reached' = [reached EXCEPT ![m] = [n \in Machines |-> 0]]
   /\ UNCHANGED <<at, moves, acked>>
-Accept(m) == /\ emptied # 1 /\ m \notin took /\ Linked(m, 1) /\ took' = took \cup {m}
-             /\ UNCHANGED <<at, moves, emptied, place, known, reached, acked>>
-Ack == /\ ~acked /\ emptied # 1 /\ Majority({m \in took : Linked(m, 1)}) /\ acked' = TRUE
-       /\ UNCHANGED <<at, moves, emptied, place, known, reached, took>>
-Next == Ack \/ (\E m \in Machines : Empty(m) \/ Accept(m)) \/ \E a, b \in Machines : Meet(a, b) \/ Swap(a, b)
+Accept(m) == /\ wiped # 1 /\ m \notin accepted /\ Linked(m, 1) /\ accepted' = accepted \cup {m}
+             /\ UNCHANGED <<at, moves, wiped, initialAddress, known, reached, acked>>
+Ack == /\ ~acked /\ wiped # 1 /\ Majority({m \in accepted : Linked(m, 1)}) /\ acked' = TRUE
+       /\ UNCHANGED <<at, moves, wiped, initialAddress, known, reached, accepted>>
+Next == Ack \/ (\E m \in Machines : Wipe(m) \/ Accept(m)) \/ \E a, b \in Machines : Connect(a, b) \/ Swap(a, b)
 Spec == Init /\ [][Next]_vars
 ----------------------------------------------------------------------------------------------
-\* While no disk is emptied, all machines can link, wherever they are and whichever are down.
-\* With Looks one may have to wait, after two moves, until the store that was at its address before has said hello again.
+\* As long as no disk is wiped, all machines can connect, wherever they are and whichever ones are down. With
+\* ChecksLastSeen and two moves, a node may have to wait until the previous store at its address has
+\* reconnected.
 Waits(p, q) == \E m \in Machines \ {q} : reached[p][m] = at[q] /\ at[m] # at[q]
-MayLink(p, q) == Accepts(p, q) \/ (Looks /\ Waits(p, q))
-MovedNodesServe == emptied = Nobody => \A a, b \in Machines : Linked(a, b) \/ (MayLink(a, b) /\ MayLink(b, a))
-\* A node that last reached the former store at an emptied disk's address does not count the new store there.
-Remembers(a) == a # emptied /\ reached[a][emptied] = place
-EmptiedDiskIsRefused == emptied # Nobody => \A a \in Machines : Remembers(a) => ~Linked(a, emptied)
-\* A majority that answers p lacks an increment that was answered 200. It is excused if it has the emptied disk, and
-\* none of its nodes remembers the former store.
-Without(p) == LET who == {m \in Machines : Linked(p, m)} \ took IN
-  p \in who /\ Majority(who) /\ (emptied \notin who \/ \E m \in who : Remembers(m))
+MayLink(p, q) == Accepts(p, q) \/ (ChecksLastSeen /\ Waits(p, q))
+MovedNodesServe == wiped = Nobody => \A a, b \in Machines : Linked(a, b) \/ (MayLink(a, b) /\ MayLink(b, a))
+\* A node that last reached the original store at the wiped disk's address doesn't accept the new store there.
+Remembers(a) == a # wiped /\ reached[a][wiped] = initialAddress
+WipedDiskIsRejected == wiped # Nobody => \A a \in Machines : Remembers(a) => ~Linked(a, wiped)
+\* Node p reaches a majority that lacks an acknowledged increment. That is unavoidable, and not counted here,
+\* if the majority includes the wiped disk and none of its nodes remembers the original store.
+Without(p) == LET who == {m \in Machines : Linked(p, m)} \ accepted IN
+  p \in who /\ Majority(who) /\ (wiped \notin who \/ \E m \in who : Remembers(m))
 No200IsLost == acked => \A p \in Machines : ~Without(p)
 =============================================================================================
