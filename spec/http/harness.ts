@@ -20,7 +20,7 @@ import { zero } from '../../src/counter/state.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/handler.ts';
 import { createHttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
-import { assertValidName } from '../../src/store/name.ts';
+import { assertValidName } from '../../src/store/store.ts';
 import { operationsText } from '../../src/trace/events.ts';
 
 /** A counter that does not exist is in slot 0. */

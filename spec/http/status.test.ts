@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { Metrics, metered } from '../../src/api/metrics.ts';
 import { metricsOf } from '../../src/http/metrics.ts';
-import { exposition } from '../../src/observe/exposition.ts';
-import { BOUNDS, Histogram } from '../../src/observe/histogram.ts';
+import { BOUNDS, exposition, Histogram } from '../../src/observe/prometheus.ts';
 import type { Outcome } from './harness.ts';
 import { ask, readOutcome, serve, stubService } from './harness.ts';
 

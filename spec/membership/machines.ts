@@ -70,7 +70,10 @@ export class Machine {
 
   async start(): Promise<void> {
     const { server, port, cables: security } = this;
-    const store = Object.assign(new MemoryStore(this.disk), { refusal: null, refuse: async () => {} });
+    const store = Object.assign(new MemoryStore(this.disk), {
+      rejection: null,
+      setRejection: async () => {},
+    });
     const boot = randomUUID();
     const log = (...line: unknown[]) => {
       this.log += `${JSON.stringify(line)}\n`;

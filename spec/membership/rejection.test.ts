@@ -20,7 +20,10 @@ function serviceOn(
 ) {
   const listeners: LinksListener[] = [];
   const logged: string[] = [];
-  const store = Object.assign(new MemoryStore(disk, options), { refusal: null, refuse: async () => {} });
+  const store = Object.assign(new MemoryStore(disk, options), {
+    rejection: null,
+    setRejection: async () => {},
+  });
   const links: Partial<Links> = {
     alive: () => new Set(),
     helloResults: new Map(),
@@ -107,7 +110,7 @@ test('a refusal holds if the disk does not take it, and the log says what to do'
   const disk = new MemoryDisk('own');
   disk.membership = firstMembership('own', SELF, [SELF, PEER]);
   const { service, listener, store, logged } = serviceOn(t, disk);
-  store.refuse = () => Promise.reject(new Error('ENOSPC'));
+  store.setRejection = () => Promise.reject(new Error('ENOSPC'));
   await service.resume();
   const hello = {
     ...instanceOn('peer'),

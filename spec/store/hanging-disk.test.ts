@@ -21,7 +21,7 @@ test('a process that was stopped for long does not take its disk for hanging', a
   const timer = setInterval(() => {}, 1_000);
   t.teardown(() => clearInterval(timer));
   const { promise, resolve } = Promise.withResolvers<string>();
-  const waiting = new Watchdog(20, () => new Error('too late')).within(promise);
+  const waiting = new Watchdog(20, () => new Error('too late')).guard(promise);
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
   setImmediate(() => setImmediate(() => resolve('done')));
   t.is(await waiting, 'done');

@@ -3,10 +3,10 @@ import { cp, open, readdir, readFile, readlink, rm, symlink, truncate, writeFile
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
-import { checkStore } from '../../src/store/check.ts';
 import { StoreError } from '../../src/store/errors.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { Manifest } from '../../src/store/manifest.ts';
+import { checkStore } from '../../src/store/offline.ts';
 import { isFull } from '../extent.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { createDirectory, temporaryDirectory } from './temporary.ts';
@@ -63,7 +63,7 @@ async function refused(t: ExecutionContext, directory: string): Promise<string> 
 test('an entry whose checksum holds, but that makes no sense, is refused', async (t) => {
   const { directory, file, content } = await copy(t);
   const manifest = new Manifest(directory);
-  const identity = manifest.read()?.identification.identity ?? '';
+  const identity = manifest.read()?.identity ?? '';
   manifest.release();
   const [at = 0, end] = ends.slice(-2);
   // The length of a table's name.

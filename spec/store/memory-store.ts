@@ -2,7 +2,6 @@
 import type { Membership } from '../../src/cluster/membership.ts';
 import type { CounterRecord } from '../../src/store/codec.ts';
 import { StoreError } from '../../src/store/errors.ts';
-import { assertValidName } from '../../src/store/name.ts';
 import type {
   Change,
   Chosen,
@@ -13,6 +12,7 @@ import type {
   StoredCounter,
   StoreWrite,
 } from '../../src/store/store.ts';
+import { assertValidName } from '../../src/store/store.ts';
 
 /** The content that survives a power cut. Records are immutable, so they are not copied. */
 export class MemoryDisk {

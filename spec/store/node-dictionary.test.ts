@@ -9,29 +9,29 @@ import { chosen, counterWrite, persist, vote, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 test('a node has one place, in the order in which they were met', (t) => {
-  const places = new NodeDictionary();
+  const dictionary = new NodeDictionary();
   t.deepEqual(
-    ['b', 'a', 'b', '__proto__', 'a'].map((node) => places.place(node)),
+    ['b', 'a', 'b', '__proto__', 'a'].map((node) => dictionary.intern(node)),
     [0, 1, 0, 2, 1],
   );
-  for (const [place, node] of ['b', 'a', '__proto__'].entries()) {
+  for (const [index, node] of ['b', 'a', '__proto__'].entries()) {
     t.deepEqual(
-      written((to) => places.encode(to, node)),
-      fields(place),
+      written((to) => dictionary.encode(to, node)),
+      fields(index),
     );
-    t.is(places.decode(new ByteReader(fields(place)), 'node'), node);
+    t.is(dictionary.decode(new ByteReader(fields(index)), 'node'), node);
   }
 });
 
 test('what is no place of a node is refused', (t) => {
-  const places = new NodeDictionary();
-  places.place('a');
+  const dictionary = new NodeDictionary();
+  dictionary.intern('a');
   for (const [bytes, found] of [
     [fields(1), '1'],
     [fields('a'), '1'],
     [fields(), '"the end after 0"'],
   ] as const) {
-    const error = t.throws(() => places.decode(new ByteReader(bytes), 'node of a ballot'), {
+    const error = t.throws(() => dictionary.decode(new ByteReader(bytes), 'node of a ballot'), {
       instanceOf: MalformedError,
     });
     t.true(
@@ -41,18 +41,18 @@ test('what is no place of a node is refused', (t) => {
 });
 
 test('each place is taken once', (t) => {
-  const places = new NodeDictionary();
-  t.deepEqual(places.takeNew(), []);
-  places.place('a');
-  places.place('b');
-  t.deepEqual(places.takeNew(), [
+  const dictionary = new NodeDictionary();
+  t.deepEqual(dictionary.takeNew(), []);
+  dictionary.intern('a');
+  dictionary.intern('b');
+  t.deepEqual(dictionary.takeNew(), [
     [0, 'a'],
     [1, 'b'],
   ]);
-  places.place('a');
-  t.deepEqual(places.takeNew(), []);
-  places.place('c');
-  t.deepEqual(places.takeNew(), [[2, 'c']]);
+  dictionary.intern('a');
+  t.deepEqual(dictionary.takeNew(), []);
+  dictionary.intern('c');
+  t.deepEqual(dictionary.takeNew(), [[2, 'c']]);
 });
 
 const held = (node: string) => {
@@ -93,6 +93,6 @@ test('a place that is missing before others is damage: what comes behind would b
   t.is(error.key, 'nodes/1');
   t.regex(
     error.message,
-    /quorate\.mdb: the record nodes\/1 is damaged: a place before it is missing, or has the same node/,
+    /quorate\.mdb: the record nodes\/1 is damaged: a index before it is missing, or has the same node/,
   );
 });

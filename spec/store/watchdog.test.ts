@@ -18,16 +18,16 @@ const stateOf = (work: Promise<unknown>) =>
 
 test.serial('work that ends in time is what it comes to', async (t) => {
   const watchdog = watchdogOf(100);
-  t.is(await watchdog.within(Promise.resolve(7)), 7);
-  await t.throwsAsync(watchdog.within(Promise.reject(new Error('no'))), { message: 'no' });
+  t.is(await watchdog.guard(Promise.resolve(7)), 7);
+  await t.throwsAsync(watchdog.guard(Promise.reject(new Error('no'))), { message: 'no' });
   mock.timers.tick(1_000);
 });
 
 test.serial('work that never ends is late, each in its own time', async (t) => {
   const watchdog = watchdogOf(100);
-  const first = watchdog.within(never);
+  const first = watchdog.guard(never);
   mock.timers.tick(50);
-  const second = watchdog.within(never);
+  const second = watchdog.guard(never);
   mock.timers.tick(50);
   t.deepEqual([await stateOf(first), await stateOf(second)], ['waits', 'waits']);
   mock.timers.tick(10);
@@ -40,8 +40,8 @@ test.serial('work that never ends is late, each in its own time', async (t) => {
 
 test.serial('nothing is late any more when it has ended', async (t) => {
   const watchdog = watchdogOf(100);
-  const work = watchdog.within(never);
-  watchdog.end();
+  const work = watchdog.guard(never);
+  watchdog.stop();
   mock.timers.tick(1_000);
   t.is(await stateOf(work), 'waits');
 });

@@ -1,5 +1,5 @@
 /** Counts the requests of clients and their outcomes, since the node started. */
-import { Histogram } from '../observe/histogram.ts';
+import { Histogram } from '../observe/prometheus.ts';
 import type { AppliedReply, Execute, Request, Result } from './execute.ts';
 
 /** The requests of one protocol. A request that is malformed does not get here. */

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import { membersOf } from '../cluster/membership.ts';
 import { explain } from '../observe/explain.ts';
-import type { Checked, StoreContents } from '../store/check.ts';
 import { StoreInUseError } from '../store/errors.ts';
+import type { Checked, StoreContents } from '../store/offline.ts';
 
 export interface CheckOptions {
   /** Parent of the data directories, as `quorate start` has it. */
@@ -17,7 +17,7 @@ type Advice = readonly (readonly [sentence: string, command?: string])[];
 
 /** Returns the exit code: 0 if the data are sound, else 1. */
 export async function checkData(id: string, options: CheckOptions): Promise<number> {
-  const { checkStore } = await import('../store/check.ts');
+  const { checkStore } = await import('../store/offline.ts');
   const checked = await checkStore(join(options.data, id)).catch((error: unknown) => {
     if (!(error instanceof StoreInUseError)) throw error;
     throw new Error(`${error.directory}: the node runs. Stop it first, or ask it: quorate members`);
@@ -30,7 +30,7 @@ export async function checkData(id: string, options: CheckOptions): Promise<numb
 }
 
 function adviceForSound(id: string, { data }: CheckOptions, { contents, lack }: Checked): Advice {
-  const refusal = contents?.manifest.identification.refusal ?? null;
+  const refusal = contents?.identification.rejection ?? null;
   if (contents?.membership?.hasLeft) {
     return [['This node was removed from its cluster, and all its increments are counted. Delete its data.']];
   }
@@ -85,8 +85,8 @@ function report({ directory, lastWritten, contents, ...checked }: Checked, advic
     directory,
     damages: checked.damages.map(explain),
     moreDamages: checked.moreDamages,
-    format: contents?.manifest.format ?? null,
-    id: membership?.self ?? contents?.manifest.identification.identity ?? null,
+    format: contents?.format ?? null,
+    id: membership?.self ?? contents?.identification.identity ?? null,
     address: membership?.address ?? null,
     nodes: membership && membersOf(membership).voters.map(({ address }) => address),
     lastWritten,
@@ -129,7 +129,7 @@ function facts({ lastWritten, contents }: Checked): string {
             .join(', '),
     ],
     ['last written', lastWritten?.toISOString()],
-    ['format', contents?.manifest.format.toString()],
+    ['format', contents?.format.toString()],
   ];
   return known.flatMap(([name, value]) => (value === undefined ? [] : [name.padEnd(21) + value])).join('\n');
 }

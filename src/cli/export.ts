@@ -131,7 +131,7 @@ function parsePage({ body, headers }: NodeResponse): { readonly page: Page; read
 }
 
 async function* pagesIn(directory: string): AsyncGenerator<Page> {
-  const { storedValues } = await import('../store/export.ts');
+  const { storedValues } = await import('../store/offline.ts');
   const damaged = ({ message }: Error) => console.error(`Left out: ${message}`);
   for await (const { values, size } of storedValues(directory, damaged)) {
     const lines = values.map(([name, value]) => jsonLine(recordOf(name, value)));

@@ -4,7 +4,7 @@ import { performance } from 'node:perf_hooks';
 import manifest from '../../package.json' with { type: 'json' };
 import type { Metrics, ProtocolMetrics } from '../api/metrics.ts';
 import type { NodeService } from '../api/service.ts';
-import type { Metric } from '../observe/exposition.ts';
+import type { Metric } from '../observe/prometheus.ts';
 import { maxDescriptors } from '../observe/ulimit.ts';
 
 export function metricsOf(service: NodeService, metrics: Metrics): readonly Metric[] {

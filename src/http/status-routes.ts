@@ -3,8 +3,7 @@ import type Router from '@koa/router';
 import manifest from '../../package.json' with { type: 'json' };
 import type { Metrics, ProtocolMetrics } from '../api/metrics.ts';
 import type { NodeService } from '../api/service.ts';
-import { EXPOSITION, exposition } from '../observe/exposition.ts';
-import { BOUNDS, type Histogram } from '../observe/histogram.ts';
+import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../observe/prometheus.ts';
 import { type Answer, readinessAnswer, respond, sendAnswer } from './answer.ts';
 import { metricsOf, tlsMetrics } from './metrics.ts';
 

@@ -16,7 +16,7 @@ import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Settings } from '../settings.ts';
-import type { NodeStore, Store, StoreRefusal } from '../store/store.ts';
+import type { NodeStore, Store, StoreRejection } from '../store/store.ts';
 import type { HelloResult } from '../transport/hello.ts';
 import { clusterOf, FOREIGN, GONE, type Hello, type Rejection, TOO_EARLY } from '../transport/hello.ts';
 import { Claims } from './claims.ts';
@@ -48,7 +48,7 @@ export class Admission {
   isForgiven = false;
   readonly claims: Claims;
   readonly #options: AdmissionOptions;
-  #refusal: StoreRefusal | null;
+  #refusal: StoreRejection | null;
   #isLossLogged = false;
   /** The list that is being taken: nodes there, or with that first list, can refuse this one. Null: any can. */
   #addresses: readonly Address[] | null = null;
@@ -56,12 +56,12 @@ export class Admission {
   constructor(options: AdmissionOptions) {
     this.#options = options;
     this.claims = new Claims(options.log);
-    this.#refusal = options.store.refusal;
+    this.#refusal = options.store.rejection;
     if (this.#refusal !== null) options.log('error', 'refused', { reason: this.#refusal.reason });
   }
 
   /** The node that keeps this one out of the cluster, and why; null if it may take part. */
-  get refusal(): StoreRefusal | null {
+  get refusal(): StoreRejection | null {
     return this.#refusal;
   }
 
@@ -81,13 +81,13 @@ export class Admission {
     const reason = `${by} adds this node to its cluster. If that has failed, POST the list to ${by} again`;
     this.#refusal = { by, reason };
     this.#options.refused(reason);
-    await this.#options.store.refuse(this.#refusal);
+    await this.#options.store.setRejection(this.#refusal);
   }
 
   /** The cluster takes this node in after all, as a new one. */
   async forgive(): Promise<void> {
     if (this.#refusal === null) return;
-    await this.#options.store.refuse(null);
+    await this.#options.store.setRejection(null);
     this.#refusal = null;
     this.isForgiven = true;
   }
@@ -166,7 +166,7 @@ export class Admission {
       `run: quorate members replace ${to} ${to} --node ${by}`;
     this.#refusal = { by, reason, isOldCopy };
     log('error', 'refused', { reason });
-    store.refuse(this.#refusal).catch((error: unknown) => {
+    store.setRejection(this.#refusal).catch((error: unknown) => {
       log('error', 'refusal not stored', { reason: explain(error), advice: DISK_ADVICE });
     });
     refused(reason);

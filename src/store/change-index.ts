@@ -1,7 +1,7 @@
 import type { Move, Table } from './table.ts';
 
 /** Counters whose moves wait. Applying that many takes about a millisecond. */
-const MOST_MOVES = 1_024;
+const MAX_BUFFERED_MOVES = 1_024;
 
 /**
  * The counters by the number of the last change of their chosen vote. A busy counter moves with each vote, and
@@ -19,7 +19,7 @@ export class ChangeIndex {
   move(counter: string, { from, to }: Move): void {
     const earlier = this.#moves.get(counter);
     if (earlier !== undefined) earlier.to = to;
-    else if (this.#moves.set(counter, { from, to }).size >= MOST_MOVES) this.update();
+    else if (this.#moves.set(counter, { from, to }).size >= MAX_BUFFERED_MOVES) this.update();
   }
 
   /** Applies all moves to the table. */

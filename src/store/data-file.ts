@@ -49,7 +49,7 @@ interface Pages {
   readonly short: boolean;
 }
 
-export function examineDataFile(name: string): void {
+export function verifyDataFile(name: string): void {
   let descriptor: number;
   try {
     descriptor = openSync(name, 'r');
@@ -57,20 +57,21 @@ export function examineDataFile(name: string): void {
     throw new StoreError(`${name}: the data file cannot be opened`, { cause });
   }
   try {
-    examine({ name, descriptor, bytes: fstatSync(descriptor).size });
+    verify({ name, descriptor, bytes: fstatSync(descriptor).size });
   } catch (cause) {
     if (cause instanceof StoreError) throw cause;
-    throw damage(name, 'it cannot be read', { cause });
+    throw corruption(name, 'it cannot be read', { cause });
   } finally {
     closeSync(descriptor);
   }
 }
 
-function examine(file: DataFile): void {
-  if (file.bytes === 0) throw damage(file.name, 'it is empty');
+function verify(file: DataFile): void {
+  if (file.bytes === 0) throw corruption(file.name, 'it is empty');
   const first = readMeta(file, 0);
   const second = readMeta(file, first.pageSize);
-  if (second.pageSize !== first.pageSize) throw damage(file.name, 'its meta pages have different page sizes');
+  if (second.pageSize !== first.pageSize)
+    throw corruption(file.name, 'its meta pages have different page sizes');
   const latest = second.transaction > first.transaction ? second : first;
   const count = BigInt(Math.floor(file.bytes / latest.pageSize));
   const pages = { file, size: latest.pageSize, count, short: count <= latest.lastPage };
@@ -86,15 +87,15 @@ function readMeta(file: DataFile, offset: number): Meta {
   const page = readBytes(file, offset, PAGE_HEADER_BYTES + META_BYTES);
   const meta = page.subarray(PAGE_HEADER_BYTES);
   if ((page.readUInt16LE(18) & META) === 0 || meta.readUInt32LE(0) !== MAGIC) {
-    throw damage(file.name, `no meta page of LMDB at byte ${offset}`);
+    throw corruption(file.name, `no meta page of LMDB at byte ${offset}`);
   }
   const version = meta.readUInt32LE(4) & 0xffff;
   if (version !== DATA_VERSION) {
-    throw damage(file.name, `expected version ${DATA_VERSION} of LMDB's format, found ${version}`);
+    throw corruption(file.name, `expected version ${DATA_VERSION} of LMDB's format, found ${version}`);
   }
   const pageSize = meta.readUInt32LE(24);
   if (pageSize < 512 || pageSize > 65_536 || (pageSize & (pageSize - 1)) !== 0) {
-    throw damage(file.name, `impossible page size ${pageSize}`);
+    throw corruption(file.name, `impossible page size ${pageSize}`);
   }
   return {
     pageSize,
@@ -111,19 +112,19 @@ type VisitNode = (node: Buffer) => void;
 function visitTree(pages: Pages, { root, depth, entries }: Tree, visitNode: VisitNode | null): void {
   const found = root === EMPTY_TREE ? 0 : visitPage(pages, root, depth, visitNode);
   if (BigInt(found) === entries) return;
-  throw damage(pages.file.name, `expected ${entries} entries from page ${root} on, found ${found}`);
+  throw corruption(pages.file.name, `expected ${entries} entries from page ${root} on, found ${found}`);
 }
 
 /** Checks the page and those below it. Returns the number of their entries. */
 function visitPage(pages: Pages, number: bigint, height: number, visitNode: VisitNode | null): number {
-  if (height < 1) throw damage(pages.file.name, `page ${number} lies deeper than its tree`);
-  expectWithin(pages, number);
+  if (height < 1) throw corruption(pages.file.name, `page ${number} lies deeper than its tree`);
+  assertInBounds(pages, number);
   // Of most leaves, the check needs only the header. Whole pages left the process 65 MB larger for a million counters.
   const length = height === 1 && visitNode === null ? PAGE_HEADER_BYTES : pages.size;
   const page = readBytes(pages.file, Number(number) * pages.size, length);
   const kind = height === 1 ? LEAF : BRANCH;
   if (page.readBigUInt64LE(0) !== number || (page.readUInt16LE(18) & kind) === 0) {
-    throw damage(pages.file.name, `page ${number} is not what was written there`);
+    throw corruption(pages.file.name, `page ${number} is not what was written there`);
   }
   if (height > 1) {
     let entries = 0;
@@ -142,12 +143,12 @@ function visitOverflowIfShort(pages: Pages): VisitNode | null {
 function visitOverflow(pages: Pages, node: Buffer): void {
   if ((node.readUInt16LE(4) & ON_OVERFLOW_PAGES) === 0) return;
   const overflow = data(node);
-  expectWithin(pages, overflow.readBigUInt64LE(0) + overflow.readBigUInt64LE(16) - 1n);
+  assertInBounds(pages, overflow.readBigUInt64LE(0) + overflow.readBigUInt64LE(16) - 1n);
 }
 
-function expectWithin({ file, count }: Pages, number: bigint): void {
+function assertInBounds({ file, count }: Pages, number: bigint): void {
   if (number < count) return;
-  throw damage(file.name, `it has ${count} pages and refers to page ${number}: it was truncated`);
+  throw corruption(file.name, `it has ${count} pages and refers to page ${number}: it was truncated`);
 }
 
 function tree(bytes: Buffer, offset: number): Tree {
@@ -177,12 +178,12 @@ function child(node: Buffer): bigint {
 function readBytes(file: DataFile, offset: number, length: number): Buffer {
   const buffer = Buffer.alloc(length);
   if (readSync(file.descriptor, buffer, 0, length, offset) === length) return buffer;
-  throw damage(
+  throw corruption(
     file.name,
     `it has ${file.bytes} bytes and lacks those up to ${offset + length}: it was truncated`,
   );
 }
 
-function damage(name: string, what: string, options?: ErrorOptions): StoreError {
+function corruption(name: string, what: string, options?: ErrorOptions): StoreError {
   return new StoreError(`${name}: the data file is damaged: ${what}`, options);
 }

@@ -6,9 +6,9 @@ import { ChangeIndex } from './change-index.ts';
 import {
   changeRecords,
   counterRecords,
+  dictionaryRecords,
   nodeRecords,
   pendingRecords,
-  placeRecords,
   progressRecords,
 } from './codec.ts';
 import { StoreError } from './errors.ts';
@@ -35,14 +35,14 @@ const MAP_BYTES = 2 ** 32;
 export const RECORDS_PER_CHECKPOINT_COMMIT = 1_024;
 
 /** `readAt`: only reads, through this link to the file, beside which LMDB makes its lock file. */
-export function openDatabase(file: string, durability: Durability, readAt: string | null = null) {
+export function openDatabase(file: string, durability: Durability, readOnlyLink: string | null = null) {
   let root: RootDatabase<Buffer, Key> | null = null;
   try {
     const encoding = 'binary';
     // Otherwise a transaction resolves before it is on disk, and the journal would reuse its file too early.
-    const opened = open<Buffer, Key>(readAt ?? file, {
+    const opened = open<Buffer, Key>(readOnlyLink ?? file, {
       encoding,
-      readOnly: readAt !== null,
+      readOnly: readOnlyLink !== null,
       overlappingSync: false,
       // Otherwise a failed write also rejects a promise that no caller can catch.
       eventTurnBatching: false,
@@ -50,15 +50,15 @@ export function openDatabase(file: string, durability: Durability, readAt: strin
       ...(isAddressSpaceLimited() ? {} : { mapSize: MAP_BYTES }),
     });
     root = opened;
-    const places = new NodeDictionary();
-    const registers = counterRecords(places);
+    const dictionary = new NodeDictionary();
+    const registers = counterRecords(dictionary);
     const changes = new Table(file, 'changes', opened, numberKeys, changeRecords);
     return {
       root: opened,
       /** The dictionary that the registers use for the names of nodes. */
-      places,
+      dictionary,
       registers: new Table(file, 'registers', opened, nameKeys, registers),
-      nodes: new Table(file, 'nodes', opened, numberKeys, placeRecords),
+      nodes: new Table(file, 'nodes', opened, numberKeys, dictionaryRecords),
       /** Up to date after `changeIndex.update()`. */
       changes,
       changeIndex: new ChangeIndex(changes),

@@ -5,8 +5,8 @@ import { dirname, resolve } from 'node:path';
 import { FullDiskError, StoreError } from './errors.ts';
 
 /** Bytes and inodes that a new store needs, with a reserve. */
-const ROOM_BYTES = 16_777_216;
-const ROOM_FILES = 8;
+const MIN_FREE_BYTES = 16_777_216;
+const MIN_FREE_INODES = 8;
 
 export async function prepareDirectory(path: string): Promise<string> {
   const directory = resolve(path);
@@ -52,12 +52,12 @@ export async function freeBytes(directory: string): Promise<number | null> {
 /** Rejects with a FullDiskError if the disk is full. `cause`: the failure that this may explain. */
 export async function assertFreeSpace(directory: string, cause?: unknown): Promise<void> {
   const { files, ffree } = await statfs(directory);
-  const room = await freeBytes(directory);
-  const lacks = (expected: string, found: number) =>
+  const free = await freeBytes(directory);
+  const diskFull = (expected: string, found: number) =>
     new FullDiskError(`${directory}: the disk is full: expected at least ${expected}, found ${found}`, {
       cause,
     });
   // Some file systems do not count blocks or inodes, and report 0 in total.
-  if (room !== null && room < ROOM_BYTES) throw lacks(`${ROOM_BYTES} bytes of free space`, room);
-  if (files > 0 && ffree < ROOM_FILES) throw lacks(`${ROOM_FILES} free inodes`, ffree);
+  if (free !== null && free < MIN_FREE_BYTES) throw diskFull(`${MIN_FREE_BYTES} bytes of free space`, free);
+  if (files > 0 && ffree < MIN_FREE_INODES) throw diskFull(`${MIN_FREE_INODES} free inodes`, ffree);
 }

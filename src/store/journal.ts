@@ -20,7 +20,6 @@ import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
 import type { Durability } from './database.ts';
 import { syncDirectory } from './directory.ts';
 import { StoreError } from './errors.ts';
-import { decodeBeginning, decodeOperations, encodeBeginning, encodeOperations } from './journal-codec.ts';
 import type { Operation } from './table.ts';
 
 /** Bytes of a file. A start reads one or two files, and memory holds the content of at most two. */
@@ -45,7 +44,7 @@ export interface JournalLocation {
 }
 
 export class Journal {
-  readonly #place: JournalLocation;
+  readonly #location: JournalLocation;
   /** Keys are generations modulo 2. */
   readonly #descriptors = new Map<number, number>();
   #generation: number;
@@ -53,8 +52,8 @@ export class Journal {
   #end = 0;
   #next = 0;
 
-  private constructor(place: JournalLocation, generation: number) {
-    this.#place = place;
+  private constructor(location: JournalLocation, generation: number) {
+    this.#location = location;
     this.#generation = generation;
   }
 
@@ -62,9 +61,13 @@ export class Journal {
    * Begins `generation` with the entry that describes it. LMDB must have everything that its file holds.
    * `before`: number of entries in the generation before.
    */
-  static async begin(place: JournalLocation, generation: number, before: number): Promise<Journal> {
-    const journal = new Journal(place, generation - 1);
-    journal.#next = before;
+  static async begin(
+    location: JournalLocation,
+    generation: number,
+    previousEntries: number,
+  ): Promise<Journal> {
+    const journal = new Journal(location, generation - 1);
+    journal.#next = previousEntries;
     try {
       await journal.makeNext();
       await journal.beginNext();
@@ -80,7 +83,7 @@ export class Journal {
   }
 
   get isFull(): boolean {
-    return this.#end >= this.#place.bytes;
+    return this.#end >= this.#location.bytes;
   }
 
   /** Resolves with the number of bytes when the operations are durable. Call it again only after that. */
@@ -90,10 +93,10 @@ export class Journal {
 
   /** Creates the next file early, so that beginNext needs no free space. LMDB must have the old file's entries. */
   async makeNext(): Promise<void> {
-    const { directory, durability, bytes } = this.#place;
+    const { directory, durability, bytes } = this.#location;
     const generation = this.#generation + 1;
     const file = fileOf(directory, generation);
-    const descriptor = makeFile(`${file}.new`, bytes);
+    const descriptor = preallocate(`${file}.new`, bytes);
     this.#descriptors.set(generation % 2, descriptor);
     if (durability === 'disk') await flush(descriptor);
     await rename(`${file}.new`, file);
@@ -102,12 +105,12 @@ export class Journal {
 
   /** Continues in the other file, with the next generation. LMDB must have everything that file holds. */
   async beginNext(): Promise<void> {
-    const { identity, bytes } = this.#place;
-    const before = this.#next;
+    const { identity, bytes } = this.#location;
+    const previousEntries = this.#next;
     this.#generation += 1;
     this.#end = 0;
     this.#next = 0;
-    await this.#write((to) => encodeBeginning(to, { identity, room: bytes, before }));
+    await this.#write((to) => encodePreamble(to, { identity, fileBytes: bytes, previousEntries }));
   }
 
   close(): void {
@@ -118,12 +121,12 @@ export class Journal {
   async #write(encode: (to: ByteWriter) => void): Promise<number> {
     const descriptor = this.#descriptors.get(this.#generation % 2);
     if (descriptor === undefined) throw new Error('the journal is closed');
-    const bytes = entry(this.#place, this.#generation, this.#next, encode);
+    const bytes = entry(this.#location, this.#generation, this.#next, encode);
     // This only copies into the page cache, which is faster than a call to another thread.
     for (let at = 0; at < bytes.length; ) {
       at += writeSync(descriptor, bytes, at, bytes.length - at, this.#end + at);
     }
-    if (this.#place.durability === 'disk') await flush(descriptor);
+    if (this.#location.durability === 'disk') await flush(descriptor);
     this.#end += bytes.length;
     this.#next += 1;
     return bytes.length;
@@ -131,7 +134,7 @@ export class Journal {
 }
 
 /** Writes the whole file now, so that later flushes write only the entries and no metadata. */
-function makeFile(file: string, bytes: number): number {
+function preallocate(file: string, bytes: number): number {
   const descriptor = openSync(file, 'w', 0o600);
   // Write page by page: Linux may cache a larger write as one unit, and write all of it for each change.
   const page = Buffer.alloc(PAGE_BYTES);
@@ -155,49 +158,50 @@ export interface Recovered {
 
 interface Generation extends Omit<Recovered, 'generation'> {
   /** Number of entries in the generation before. */
-  readonly before: number;
+  readonly previousEntries: number;
 }
 
 /**
  * Reads the journal from `generation` on, the first one that LMDB may lack. Flushes it first: a killed
  * process may have left it in the page cache, and LMDB is about to rely on it.
  */
-export async function recover(place: JournalLocation, generation: number): Promise<Recovered> {
-  if (place.durability === 'disk') await syncDirectory(place.directory);
-  const older = await read(place, generation);
-  if (older === null) throw damaged(place, generation, `generation ${generation} is missing`);
-  const newer = await read(place, generation + 1);
+export async function recover(location: JournalLocation, generation: number): Promise<Recovered> {
+  if (location.durability === 'disk') await syncDirectory(location.directory);
+  const older = await read(location, generation);
+  if (older === null) throw damaged(location, generation, `generation ${generation} is missing`);
+  const newer = await read(location, generation + 1);
   if (newer === null) return { ...older, generation };
-  if (newer.before !== older.entries) {
-    const found = `it has ${older.entries} whole entries, but had ${newer.before} when it was complete`;
-    throw damaged(place, generation, found);
+  if (newer.previousEntries !== older.entries) {
+    const found = `it has ${older.entries} whole entries, but had ${newer.previousEntries} when it was complete`;
+    throw damaged(location, generation, found);
   }
   const transactions = [...older.transactions, ...newer.transactions];
   return { ...newer, transactions, generation: generation + 1 };
 }
 
 /** Null if the generation has not begun. */
-async function read(place: JournalLocation, generation: number): Promise<Generation | null> {
-  const bytes = await readDurably(place, generation).catch((cause: NodeJS.ErrnoException) => {
+async function read(location: JournalLocation, generation: number): Promise<Generation | null> {
+  const bytes = await readDurably(location, generation).catch((cause: NodeJS.ErrnoException) => {
     // The second file appears when the store is first opened.
     if (cause.code === 'ENOENT' && generation <= FIRST_GENERATION + 1) return null;
-    throw damaged(place, generation, 'it cannot be read', { cause });
+    throw damaged(location, generation, 'it cannot be read', { cause });
   });
   if (bytes === null) return null;
-  if (bytes.length === 0) throw damaged(place, generation, 'it is empty');
-  const contents = contentsOf(place, generation, bytes);
+  if (bytes.length === 0) throw damaged(location, generation, 'it is empty');
+  const contents = contentsOf(location, generation, bytes);
   const [first] = contents;
   if (first === undefined) return null;
-  const { identity, room, before } = decoded(place, generation, 0, first, decodeBeginning);
-  if (identity !== place.identity) throw damaged(place, generation, `it belongs to the store ${identity}`);
-  if (bytes.length < room) {
-    const found = `it has ${bytes.length} bytes and was made with ${room}: it was truncated`;
-    throw damaged(place, generation, found);
+  const { identity, fileBytes, previousEntries } = decoded(location, generation, 0, first, decodePreamble);
+  if (identity !== location.identity)
+    throw damaged(location, generation, `it belongs to the store ${identity}`);
+  if (bytes.length < fileBytes) {
+    const found = `it has ${bytes.length} bytes and was made with ${fileBytes}: it was truncated`;
+    throw damaged(location, generation, found);
   }
   const transactions = contents
     .slice(1)
-    .map((content, index) => decoded(place, generation, index + 1, content, decodeOperations));
-  return { before, entries: contents.length, transactions };
+    .map((content, index) => decoded(location, generation, index + 1, content, decodeOperations));
+  return { previousEntries, entries: contents.length, transactions };
 }
 
 async function readDurably({ directory, durability }: JournalLocation, generation: number): Promise<Buffer> {
@@ -210,24 +214,24 @@ async function readDurably({ directory, durability }: JournalLocation, generatio
   }
 }
 
-function contentsOf(place: JournalLocation, generation: number, bytes: Buffer): Buffer[] {
+function contentsOf(location: JournalLocation, generation: number, bytes: Buffer): Buffer[] {
   const contents: Buffer[] = [];
   let end = 0;
   for (;;) {
-    const content = contentAt(place, bytes, end, generation, contents.length);
+    const content = contentAt(location, bytes, end, generation, contents.length);
     if (content === null) break;
     contents.push(content);
     end += HEADER_BYTES + content.length;
   }
   // Entries are written one at a time. So a whole entry after a broken one means damage, not a crash.
-  const later = laterEntry(place, bytes, end, generation, contents.length);
+  const later = laterEntry(location, bytes, end, generation, contents.length);
   if (later === null) return contents;
-  throw damaged(place, generation, `entry ${contents.length} is damaged, entry ${later} is not`);
+  throw damaged(location, generation, `entry ${contents.length} is damaged, entry ${later} is not`);
 }
 
 /** Searches behind `start` for a whole entry with a higher number than `number`. Null if there is none. */
 function laterEntry(
-  place: JournalLocation,
+  location: JournalLocation,
   bytes: Buffer,
   start: number,
   generation: number,
@@ -239,7 +243,7 @@ function laterEntry(
   for (let at = written.indexOf(pattern, start + 8); at >= 0; at = written.indexOf(pattern, at + 1)) {
     if (at + 8 > bytes.length) return null;
     const found = bytes.readUInt32BE(at + 4);
-    if (found > number && contentAt(place, bytes, at - 8, generation, found) !== null) return found;
+    if (found > number && contentAt(location, bytes, at - 8, generation, found) !== null) return found;
   }
   return null;
 }
@@ -254,7 +258,7 @@ function endOfWritten(bytes: Buffer): number {
 
 /** Valid until the next call. */
 function entry(
-  place: JournalLocation,
+  location: JournalLocation,
   generation: number,
   number: number,
   encode: (to: ByteWriter) => void,
@@ -265,13 +269,13 @@ function entry(
   bytes.writeUInt32BE(bytes.length - HEADER_BYTES, 0);
   bytes.writeUInt32BE(generation, 8);
   bytes.writeUInt32BE(number, 12);
-  bytes.writeUInt32BE(checksum(place, number, bytes.subarray(8)), 4);
+  bytes.writeUInt32BE(checksum(location, number, bytes.subarray(8)), 4);
   return bytes;
 }
 
 /** Null if the entry is missing or incomplete. */
 function contentAt(
-  place: JournalLocation,
+  location: JournalLocation,
   bytes: Buffer,
   at: number,
   generation: number,
@@ -281,7 +285,7 @@ function contentAt(
   const end = at + HEADER_BYTES + bytes.readUInt32BE(at);
   if (bytes.readUInt32BE(at + 8) !== generation || bytes.readUInt32BE(at + 12) !== number) return null;
   if (end > bytes.length) return null;
-  if (bytes.readUInt32BE(at + 4) !== checksum(place, number, bytes.subarray(at + 8, end))) return null;
+  if (bytes.readUInt32BE(at + 4) !== checksum(location, number, bytes.subarray(at + 8, end))) return null;
   return bytes.subarray(at + HEADER_BYTES, end);
 }
 
@@ -291,7 +295,7 @@ function checksum({ identity }: JournalLocation, number: number, bytes: Buffer):
 
 /** Content with a valid checksum that cannot be decoded is damage too. */
 function decoded<T>(
-  place: JournalLocation,
+  location: JournalLocation,
   generation: number,
   number: number,
   content: Buffer,
@@ -301,7 +305,7 @@ function decoded<T>(
     return decode(new ByteReader(content));
   } catch (cause) {
     if (!(cause instanceof MalformedError)) throw cause;
-    throw damaged(place, generation, `entry ${number} cannot be decoded: ${cause.message}`, { cause });
+    throw damaged(location, generation, `entry ${number} cannot be decoded: ${cause.message}`, { cause });
   }
 }
 
@@ -313,4 +317,60 @@ function damaged(
 ): StoreError {
   const file = fileOf(directory, generation);
   return new StoreError(`${file}: the journal is damaged: ${what}`, options);
+}
+
+interface Preamble {
+  readonly identity: string;
+  /** Bytes of the file. */
+  readonly fileBytes: number;
+  /** Number of entries of the generation before. */
+  readonly previousEntries: number;
+}
+
+function encodePreamble(to: ByteWriter, { identity, fileBytes, previousEntries }: Preamble): void {
+  to.text(identity);
+  to.natural(fileBytes);
+  to.natural(previousEntries);
+}
+
+function decodePreamble(from: ByteReader): Preamble {
+  return {
+    identity: from.text('identity of a store'),
+    fileBytes: from.natural('bytes of the journal'),
+    previousEntries: from.natural('entries of the generation before'),
+  };
+}
+
+/** The type of a key. MOVED: a name, and then a move. */
+const [NAME, NUMBER, MOVED] = [0, 1, 2];
+
+function encodeOperations(to: ByteWriter, operations: readonly Operation[]): void {
+  for (const { table, key, content, move } of operations) {
+    to.text(table);
+    if (typeof key === 'number') {
+      to.natural(NUMBER);
+      to.natural(key);
+    } else {
+      to.natural(move === null ? NAME : MOVED);
+      to.text(key);
+    }
+    if (move !== null) {
+      to.natural(move.from);
+      to.natural(move.to);
+    }
+    to.optional(content, (bytes) => to.bytes(bytes));
+  }
+}
+
+function decodeOperations(from: ByteReader): Operation[] {
+  const operations: Operation[] = [];
+  while (!from.isAtEnd) {
+    const table = from.text('table');
+    const type = from.choice(3, 'kind of a key');
+    const key = type === NUMBER ? from.natural('key') : from.text('key');
+    const move = type === MOVED ? { from: from.natural('former change'), to: from.natural('change') } : null;
+    const content = from.optional('whether there is a content', () => from.bytes('content'));
+    operations.push({ table, key, content, move });
+  }
+  return operations;
 }

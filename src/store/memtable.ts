@@ -11,7 +11,7 @@ export interface Found<K, V = Content | Buffer> {
 }
 
 /** Up to so many new keys, it is faster to insert each than to sort all. */
-const FEW = 256;
+const MAX_INSERTION_SORT = 256;
 
 /** The operations of one generation of the journal. Their keys are sorted only when a page is read. */
 export class Memtable<K> {
@@ -50,7 +50,7 @@ export class Memtable<K> {
   /** In the order of keys, behind `after`. */
   *from(after: K | null): Generator<Found<K, Content>, void> {
     this.#sort();
-    for (let at = after === null ? 0 : this.#placeBehind(after); at < this.#sorted.length; at += 1) {
+    for (let at = after === null ? 0 : this.#indexAfter(after); at < this.#sorted.length; at += 1) {
       const key = this.#sorted[at];
       const value = key === undefined ? undefined : this.#contents.get(key);
       if (key !== undefined && value !== undefined) yield { key, value };
@@ -60,19 +60,19 @@ export class Memtable<K> {
   #sort(): void {
     const added = this.#added;
     this.#added = [];
-    if (added.length <= FEW) {
-      for (const key of added) this.#sorted.splice(this.#placeBehind(key), 0, key);
+    if (added.length <= MAX_INSERTION_SORT) {
+      for (const key of added) this.#sorted.splice(this.#indexAfter(key), 0, key);
       return;
     }
     // The keys before the lowest new one stay. Those are nearly all while a node carries counters over.
     const lowest = added.reduce((a, b) => (this.#compare(a, b) < 0 ? a : b));
-    const rest = added.concat(this.#sorted.splice(this.#placeBehind(lowest)));
+    const rest = added.concat(this.#sorted.splice(this.#indexAfter(lowest)));
     const hasDeleted = this.#sorted.length + rest.length > this.size;
     const present = hasDeleted ? rest.filter((key) => this.#contents.has(key)) : rest;
     for (const key of present.sort(this.#compare)) this.#sorted.push(key);
   }
 
-  #placeBehind(key: K): number {
+  #indexAfter(key: K): number {
     return placeBehind(this.#sorted, key, this.#compare);
   }
 }

@@ -8,35 +8,35 @@ import { interned, type NodeId } from '../paxos/ballot.ts';
  */
 export class NodeDictionary implements NodeCodec {
   readonly #nodes: NodeId[] = [];
-  readonly #places = new Map<NodeId, number>();
+  readonly #indexes = new Map<NodeId, number>();
   /** Number of entries that takeNew() has returned. */
   #taken = 0;
 
   encode(to: ByteWriter, node: NodeId): void {
-    to.natural(this.place(node));
+    to.natural(this.intern(node));
   }
 
   decode(from: ByteReader, what: string): NodeId {
-    const place = from.natural(what);
-    const node = this.#nodes[place];
+    const index = from.natural(what);
+    const node = this.#nodes[index];
     if (node !== undefined) return node;
-    throw new MalformedError(what, `a place below ${this.#nodes.length}`, place);
+    throw new MalformedError(what, `a place below ${this.#nodes.length}`, index);
   }
 
   /** The node's place. Assigns the next one to a new node. */
-  place(node: NodeId): number {
-    const known = this.#places.get(node);
+  intern(node: NodeId): number {
+    const known = this.#indexes.get(node);
     if (known !== undefined) return known;
-    const place = this.#nodes.push(interned(node)) - 1;
-    this.#places.set(node, place);
-    return place;
+    const index = this.#nodes.push(interned(node)) - 1;
+    this.#indexes.set(node, index);
+    return index;
   }
 
   /** The entries added since the last call. They must be stored with the records that refer to them. */
   takeNew(): [number, NodeId][] {
     if (this.#taken === this.#nodes.length) return [];
-    const places = [...this.#nodes.entries()].slice(this.#taken);
+    const added = [...this.#nodes.entries()].slice(this.#taken);
     this.#taken = this.#nodes.length;
-    return places;
+    return added;
   }
 }

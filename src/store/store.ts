@@ -4,6 +4,7 @@ import type { Address } from '../cluster/configuration.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { CounterShape } from '../counter/machine.ts';
 import type { Pending } from '../counter/sum-batcher.ts';
+import { MAX_NAME_BYTES } from '../limits.ts';
 import type { VoteId } from '../paxos/ballot.ts';
 import { EMPTY_REGISTER, type Register } from '../paxos/message.ts';
 
@@ -103,13 +104,13 @@ export interface Store {
 /** The store of a node, which also remembers whether the cluster refused it. */
 export interface NodeStore extends Store {
   /** The value when the store was opened; null if no peer refused it. */
-  readonly refusal: StoreRefusal | null;
+  readonly rejection: StoreRejection | null;
   /** Makes `refusal` durable. Null forgets an earlier one. */
-  refuse(refusal: StoreRefusal | null): Promise<void>;
+  setRejection(rejection: StoreRejection | null): Promise<void>;
 }
 
 /** The peer `by` does not admit this store to its cluster. */
-export interface StoreRefusal {
+export interface StoreRejection {
   /** The cluster knows later data of this very store. Only a new store can join in its place. */
   readonly isOldCopy?: boolean | undefined;
   readonly by: Address;
@@ -145,4 +146,12 @@ export function withReadErrors(store: Store): Store {
       throw new StoreReadError('the store cannot be read', { cause });
     }
   });
+}
+
+/** Throws unless `name` can be a key: 1 to MAX_NAME_BYTES bytes in UTF-8, without lone surrogates. */
+export function assertValidName(name: string): string {
+  const isShort = 3 * name.length <= MAX_NAME_BYTES || Buffer.byteLength(name) <= MAX_NAME_BYTES;
+  if (name !== '' && isShort && name.isWellFormed()) return name;
+  const found = JSON.stringify(name);
+  throw new RangeError(`name of a counter: expected 1 to ${MAX_NAME_BYTES} bytes of UTF-8, found ${found}`);
 }

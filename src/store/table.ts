@@ -17,7 +17,7 @@ import {
 } from './codec.ts';
 import { CorruptStoreError, StoreError } from './errors.ts';
 import { type Found, Memtable } from './memtable.ts';
-import { assertValidName } from './name.ts';
+import { assertValidName } from './store.ts';
 
 export interface KeyFormat<K> {
   /** Throws if `key` is invalid. */
@@ -27,7 +27,7 @@ export interface KeyFormat<K> {
   /** The order that LMDB uses. */
   compare(a: K, b: K): number;
   /** True if no key is ever put a second time. */
-  readonly arePutOnce: boolean;
+  readonly isWriteOnce: boolean;
 }
 
 /** Ordered by their bytes in UTF-8. */
@@ -51,14 +51,14 @@ export const nameKeys: KeyFormat<string> = {
     },
   },
   compare: compareNames,
-  arePutOnce: false,
+  isWriteOnce: false,
 };
 
 export const numberKeys: KeyFormat<number> = {
   check: () => {},
   encoding: { keyEncoding: 'ordered-binary' },
   compare: (a, b) => a - b,
-  arePutOnce: true,
+  isWriteOnce: true,
 };
 
 /** The keys that follow `after`; null starts at the first key. */
@@ -132,13 +132,13 @@ export class Table<K extends string | number, V> {
    * Does a put in LMDB's present transaction. The journal must have no operation on its key: a start would apply that
    * over it.
    */
-  putPastJournal({ key, content }: Operation): void {
+  putDirectly({ key, content }: Operation): void {
     if (content !== null) void this.#database.put(key as K, encodeRecord(this, key, content));
   }
 
   /** Adds an operation that is durable in the journal. */
   apply({ key, content }: Operation): void {
-    const isNowhereElse = this.#keys.arePutOnce && this.#hasCheckpointed;
+    const isNowhereElse = this.#keys.isWriteOnce && this.#hasCheckpointed;
     if (content === null && isNowhereElse && this.#recent.delete(key as K)) return;
     this.#recent.set(key as K, content);
   }
@@ -168,7 +168,7 @@ export class Table<K extends string | number, V> {
     const content = recent === undefined ? this.#checkpoint.get(key) : recent;
     if (content !== undefined) return this.#decode(key, content, this.#records);
     this.#keys.check(key);
-    return this.#decode(key, this.#ask(key, () => this.#database.get(key)) ?? null, this.#records);
+    return this.#decode(key, this.#query(key, () => this.#database.get(key)) ?? null, this.#records);
   }
 
   /** In the order of keys, each as `make` returns it. `make` must not read from the store. */
@@ -193,7 +193,7 @@ export class Table<K extends string | number, V> {
 
   /** The last key in LMDB. Call it while the memtables are empty. */
   lastKey(): K | null {
-    return this.#ask(null, () => {
+    return this.#query(null, () => {
       for (const key of this.#database.getKeys({ reverse: true })) return key;
       return null;
     });
@@ -205,24 +205,24 @@ export class Table<K extends string | number, V> {
 
   /** How many records there are, at least. Those that LMDB lacks may be missing, but never more than half. */
   size(): number {
-    const { entryCount = 0 }: { entryCount?: number } = this.#ask(null, () => this.#database.getStats());
+    const { entryCount = 0 }: { entryCount?: number } = this.#query(null, () => this.#database.getStats());
     return Math.max(entryCount, this.#recent.size, this.#checkpoint.size);
   }
 
   /** All intact records in the order of keys. It passes the errors of the others to `report`. */
   *intact(report: (error: CorruptStoreError) => void): Generator<[K, V], void> {
-    let former: K | null = null;
+    let previous: K | null = null;
     // Copies, as the caller may read other records meanwhile.
     const copies = Iterator.from(this.#stored(null)).map(({ key, value }) => ({
       key,
       value: Buffer.copyBytesFrom(value, 0, value.length),
     }));
-    for (const { key, value: found } of this.#over(copies, null)) {
+    for (const { key, value: found } of this.#overlay(copies, null)) {
       if (found === null) continue;
       try {
-        if (former !== null && this.#keys.compare(former, key) >= 0)
-          throw damaged(this, key, `it comes after ${former}`);
-        former = key;
+        if (previous !== null && this.#keys.compare(previous, key) >= 0)
+          throw damaged(this, key, `it comes after ${previous}`);
+        previous = key;
         yield [key, this.#decode(key, found, this.#records) as V];
       } catch (error) {
         if (!(error instanceof CorruptStoreError)) throw error;
@@ -233,7 +233,7 @@ export class Table<K extends string | number, V> {
 
   #page<T>({ after, limit, includes }: Range<K>, make: (found: Found<K>) => T): T[] {
     const page: T[] = [];
-    for (const found of this.#over(this.#stored(after), after)) {
+    for (const found of this.#overlay(this.#stored(after), after)) {
       if (includes?.(found.key) === false) break;
       if (found.value !== null && page.push(make(found)) >= limit) break;
     }
@@ -241,7 +241,7 @@ export class Table<K extends string | number, V> {
   }
 
   /** Lays the memtables over the records of LMDB. Removed records are among the results. */
-  #over(stored: Iterable<Found<K>>, after: K | null): Iterable<Found<K>> {
+  #overlay(stored: Iterable<Found<K>>, after: K | null): Iterable<Found<K>> {
     const { compare } = this.#keys;
     return merged(merged(this.#recent.from(after), this.#checkpoint.from(after), compare), stored, compare);
   }
@@ -250,10 +250,10 @@ export class Table<K extends string | number, V> {
   #stored(after: K | null): IterableIterator<Found<K, Buffer>> {
     // Without `start`, lmdb-js 3.5.6 leaves out keys that begin with a byte below 5.
     const start = { start: (after ?? undefined) as K, exclusiveStart: after !== null };
-    const cursor = this.#ask(null, () => this.#database.getRange(start)[Symbol.iterator]());
+    const cursor = this.#query(null, () => this.#database.getRange(start)[Symbol.iterator]());
     const next = () => cursor.next();
     return {
-      next: () => this.#ask(null, next),
+      next: () => this.#query(null, next),
       return: () => cursor.return?.() as IteratorReturnResult<undefined>,
       [Symbol.iterator]() {
         return this;
@@ -268,9 +268,9 @@ export class Table<K extends string | number, V> {
   }
 
   /** LMDB reports some kinds of damage, but without the name of the file. */
-  #ask<T>(key: K | null, question: () => T): T {
+  #query<T>(key: K | null, read: () => T): T {
     try {
-      return question();
+      return read();
     } catch (cause) {
       const label = key === null ? this.name : `${this.name}/${key}`;
       throw new CorruptStoreError(this.file, label, 'LMDB cannot read it', { cause });

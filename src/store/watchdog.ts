@@ -1,29 +1,29 @@
 /** Checks per timeout. A process that was suspended then misses one check, and does not give up at once. */
-const LOOKS = 10;
+const CHECKS_PER_TIMEOUT = 10;
 
 interface Wait {
-  looks: number;
-  readonly giveUp: () => void;
+  checks: number;
+  readonly expire: () => void;
 }
 
 /** A timeout for disk operations. One timer checks all of them, because a timer per flush costs too much. */
 export class Watchdog {
-  readonly #milliseconds: number;
-  readonly #late: () => Error;
+  readonly #timeoutMs: number;
+  readonly #timeoutError: () => Error;
   readonly #waits = new Set<Wait>();
-  #looks: NodeJS.Timeout | null = null;
+  #timer: NodeJS.Timeout | null = null;
 
   /** `milliseconds` does not include time in which this process was suspended. `late` creates the error. */
-  constructor(milliseconds: number, late: () => Error) {
-    this.#milliseconds = milliseconds;
-    this.#late = late;
+  constructor(timeoutMs: number, timeoutError: () => Error) {
+    this.#timeoutMs = timeoutMs;
+    this.#timeoutError = timeoutError;
   }
 
   /** Settles like `work`, or rejects after the timeout. */
-  within<T>(work: Promise<T>): Promise<T> {
-    this.#looks ??= setInterval(() => this.#look(), this.#milliseconds / LOOKS).unref();
+  guard<T>(work: Promise<T>): Promise<T> {
+    this.#timer ??= setInterval(() => this.#check(), this.#timeoutMs / CHECKS_PER_TIMEOUT).unref();
     return new Promise((resolve, reject) => {
-      const wait = { looks: 0, giveUp: () => reject(this.#late()) };
+      const wait = { checks: 0, expire: () => reject(this.#timeoutError()) };
       this.#waits.add(wait);
       work.then(
         (value) => {
@@ -39,17 +39,17 @@ export class Watchdog {
   }
 
   /** Stops the timer. */
-  end(): void {
-    if (this.#looks !== null) clearInterval(this.#looks);
-    this.#looks = null;
+  stop(): void {
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#timer = null;
   }
 
-  #look(): void {
+  #check(): void {
     for (const wait of this.#waits) {
-      wait.looks += 1;
-      if (wait.looks <= LOOKS) continue;
+      wait.checks += 1;
+      if (wait.checks <= CHECKS_PER_TIMEOUT) continue;
       this.#waits.delete(wait);
-      wait.giveUp();
+      wait.expire();
     }
   }
 }

@@ -1,7 +1,7 @@
 /** Checks each directory in turn, opens it, reads all its records, and prints the result: one JSON object a line. */
 import { explain } from '../../../src/observe/explain.ts';
-import { checkStore } from '../../../src/store/check.ts';
 import { openLmdbStore } from '../../../src/store/lmdb-store.ts';
+import { checkStore } from '../../../src/store/offline.ts';
 
 async function report(directory: string): Promise<object> {
   const damages = await checkStore(directory).then(

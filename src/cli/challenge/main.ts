@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { idArgument, type Settings, settingOptions } from '../../settings.ts';
-import { checkFileSystem } from '../../store/trial.ts';
+import { checkFileSystem } from '../../store/data-directory.ts';
 import { runNode, runProgram } from '../run.ts';
 import { choosePlace, extractionKey, places } from './data-directory.ts';
 

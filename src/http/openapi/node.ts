@@ -2,7 +2,7 @@
 import manifest from '../../../package.json' with { type: 'json' };
 import { ERRORS, problemType } from '../../error-codes.ts';
 import { MAX_CONFIG_BODY, MAX_NODES, MAX_PENDING_SCAN } from '../../limits.ts';
-import { BOUNDS } from '../../observe/histogram.ts';
+import { BOUNDS } from '../../observe/prometheus.ts';
 import {
   ALWAYS,
   answer,

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { checkFileSystem } from '../../src/store/trial.ts';
+import { checkFileSystem } from '../../src/store/data-directory.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 const execute = promisify(execFile);

@@ -1,0 +1,215 @@
+/** Reads the data of a node that does not run. It changes nothing, and skips damaged records. */
+import { constants, existsSync } from 'node:fs';
+import { access, mkdtemp, readdir, rm, stat, symlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import type { Membership } from '../cluster/membership.ts';
+import { compareNames } from '../counter/name-order.ts';
+import { EMPTY_REGISTER } from '../paxos/message.ts';
+import { readIdentity, replay } from './data-directory.ts';
+import { verifyDataFile } from './data-file.ts';
+import { type Database, NODE, openDatabase } from './database.ts';
+import { assertFreeSpace } from './directory.ts';
+import { FullDiskError, NoStoreError, StoreError, StoreInUseError, withoutManifest } from './errors.ts';
+import { JOURNAL_BYTES, recover } from './journal.ts';
+import { DATA_FILE } from './lmdb-store.ts';
+import { assertNotFormat7, FORMAT, type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
+import { type Stored, valuesAlone } from './stored-page.ts';
+
+/** A file system in memory, if the machine has one: on a full disk, LMDB's lock file would have no room. */
+const TMPFS = '/dev/shm';
+
+type OnDamage = (error: StoreError) => void;
+
+/** An open store that is only read. No node can start on it until it is closed. */
+interface ReadOnlyStore {
+  readonly identification: Identification;
+  readonly database: Database;
+  close(): Promise<void>;
+}
+
+/** Rejects if a node uses the data, and if they cannot be read at all. */
+async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyStore> {
+  const directory = resolve(path);
+  const file = join(directory, DATA_FILE);
+  await assertReadable(directory);
+  const opened = new AsyncDisposableStack();
+  try {
+    if (!existsSync(join(directory, MANIFEST_FILE))) throw withoutManifest(file);
+    const lock = opened.adopt(new Manifest(directory, true), (one) => one.release());
+    const identification = lock.read();
+    if (identification === null) throw withoutManifest(file);
+    if (identification.state === 'creating') {
+      throw new NoStoreError(`${directory}: the first start of this node did not end. Start it again`);
+    }
+    const { identity } = identification;
+    verifyDataFile(file);
+    const parent = existsSync(TMPFS) ? TMPFS : tmpdir();
+    await assertFreeSpace(parent);
+    const lockDirectory = await mkdtemp(join(parent, 'quorate-read-'));
+    opened.defer(() => rm(lockDirectory, { recursive: true }));
+    await symlink(file, join(lockDirectory, DATA_FILE));
+    const database = openDatabase(file, 'process', join(lockDirectory, DATA_FILE));
+    opened.defer(() => database.root.close());
+    const { generation } = readIdentity(file, database, identity);
+    const journal = { directory, identity, durability: 'process', bytes: JOURNAL_BYTES } as const;
+    const recovered = await recover(journal, generation).catch((error: unknown) => {
+      if (!(error instanceof StoreError)) throw error;
+      onDamage(error);
+      return { transactions: [] };
+    });
+    replay(file, database, recovered);
+    return { identification, database, close: () => opened.disposeAsync() };
+  } catch (error) {
+    await opened.disposeAsync();
+    throw error;
+  }
+}
+
+/** Data that this user cannot read are not damaged. */
+async function assertReadable(directory: string): Promise<void> {
+  const names: readonly string[] = await readdir(directory).catch((cause: NodeJS.ErrnoException) => {
+    if (cause.code === 'ENOENT') return [];
+    throw new NoStoreError(`${directory}: expected a directory that this user can read`, { cause });
+  });
+  for (const name of names) {
+    await access(join(directory, name), constants.R_OK).catch((cause: unknown) => {
+      throw new NoStoreError(`${directory}: expected files that this user can read`, { cause });
+    });
+  }
+  assertNotFormat7(directory);
+  if (names.includes(MANIFEST_FILE) || names.includes(DATA_FILE)) return;
+  throw new NoStoreError(
+    `${directory}: there are no data of a node. If it had some, its disk is lost: start it, then run ` +
+      '`quorate members replace ADDRESS ADDRESS`, twice with its address',
+  );
+}
+
+/** The most damages that are reported. More of them say nothing new. */
+const MAX_REPORTED_ERRORS = 10;
+
+export interface StoreContents {
+  readonly format: number;
+  readonly identification: Identification;
+  /** The number of counters, without damaged ones. */
+  readonly counters: number;
+  /** Increments that were answered 202 and are not known to be counted: of how many counters, and their sum. */
+  readonly pending: { readonly counters: number; readonly sum: bigint };
+  /** Null if the node has no config yet. */
+  readonly membership: Membership | null;
+}
+
+export interface Checked {
+  readonly directory: string;
+  readonly lastWritten: Date | null;
+  /** Null if nothing can be read. */
+  readonly contents: StoreContents | null;
+  /** Each error names its file. Empty if the data are sound. */
+  readonly damages: readonly StoreError[];
+  /** The number of further damages. */
+  readonly moreDamages: number;
+  /** The disk has too little room for a start. */
+  readonly lack: FullDiskError | null;
+}
+
+/** Rejects if a node uses the data, and if there are none. */
+export async function checkStore(path: string): Promise<Checked> {
+  const directory = resolve(path);
+  const damages: StoreError[] = [];
+  const onDamage = (error: StoreError) => void damages.push(error);
+  let contents: StoreContents | null = null;
+  try {
+    const { identification, database, close } = await openReadOnly(directory, onDamage);
+    try {
+      contents = { format: FORMAT, identification, ...scan(database, onDamage) };
+    } finally {
+      await close();
+    }
+  } catch (error) {
+    const isDamage = error instanceof StoreError && !(error instanceof StoreInUseError);
+    if (!isDamage || error instanceof NoStoreError) throw error;
+    onDamage(error);
+  }
+  return {
+    directory,
+    lastWritten: await lastWritten(directory),
+    contents,
+    damages: damages.slice(0, MAX_REPORTED_ERRORS),
+    moreDamages: Math.max(0, damages.length - MAX_REPORTED_ERRORS),
+    lack: await assertFreeSpace(directory).then(
+      () => null,
+      (error: unknown) => (error instanceof FullDiskError ? error : null),
+    ),
+  };
+}
+
+function scan(
+  database: Database,
+  onDamage: (error: StoreError) => void,
+): Omit<StoreContents, 'format' | 'identification'> {
+  const { registers, allPending, changes, nodes, meta, progress } = database;
+  const pending = [...allPending.intact(onDamage)].map(([, { sealed, open }]) =>
+    [sealed, open].reduce((sum, batch) => sum + (batch?.amount ?? 0n), 0n),
+  );
+  for (const table of [changes, nodes, meta, progress]) for (const _ of table.intact(onDamage));
+  let counters = 0;
+  for (const _ of registers.intact(onDamage)) counters += 1;
+  return {
+    counters,
+    pending: { counters: pending.length, sum: pending.reduce((sum, amount) => sum + amount, 0n) },
+    membership: meta.read(NODE)?.membership ?? null,
+  };
+}
+
+async function lastWritten(directory: string): Promise<Date | null> {
+  const files = ['journal-0', 'journal-1', DATA_FILE];
+  const found = await Promise.all(files.map((name) => stat(join(directory, name)).catch(() => null)));
+  const times = found.flatMap((file) => file?.mtimeMs ?? []);
+  return times.length === 0 ? null : new Date(Math.max(...times));
+}
+
+/** Counters in one page. */
+const PAGE_SIZE = 4_096;
+
+/**
+ * The values in a data directory that no node uses, in byte order of their names, without damaged ones. `size`: about
+ * how many there are.
+ */
+export async function* storedValues(directory: string, onDamage: OnDamage) {
+  const { identification, database, close } = await openReadOnly(directory, onDamage);
+  try {
+    const self = database.meta.read(NODE)?.membership?.self ?? identification.identity;
+    let page = new Map<string, Stored>();
+    const flush = () => {
+      const values = valuesAlone(page, self, { now: Date.now(), isSet: false });
+      page = new Map();
+      return { values, size: database.registers.size() };
+    };
+    for (const [counter, stored] of storedCounters(database, onDamage)) {
+      page.set(counter, stored);
+      if (page.size === PAGE_SIZE) yield flush();
+    }
+    yield flush();
+  } finally {
+    await close();
+  }
+}
+
+/** Merges two tables by name, because a counter with pending increments may have no register yet. */
+function* storedCounters(
+  { registers, allPending }: Database,
+  onDamage: OnDamage,
+): Generator<[string, Stored]> {
+  const pendings = allPending.intact(onDamage);
+  let next = pendings.next().value;
+  for (const [counter, { register }] of registers.intact(onDamage)) {
+    let pending: Stored['pending'] = null;
+    for (; next !== undefined && compareNames(next[0], counter) <= 0; next = pendings.next().value) {
+      if (next[0] === counter) [, pending] = next;
+      else yield [next[0], { register: EMPTY_REGISTER, pending: next[1] }];
+    }
+    yield [counter, { register, pending }];
+  }
+  for (; next !== undefined; next = pendings.next().value)
+    yield [next[0], { register: EMPTY_REGISTER, pending: next[1] }];
+}
