@@ -40,8 +40,8 @@ for (const [what, call, says] of [
 }
 
 for (const [what, call, says] of [
-  ['a negative amount without min', (q) => q.add('a', -1), /a negative amount needs min/],
-  ['a window that is none', (q) => q.add('a', 1, { max: 5, window: '1 hour' }), /window must be a time/],
+  ['a negative amount without min', (q) => q.add('a', -1), /a negative amount requires a lower bound/],
+  ['a window that is none', (q) => q.add('a', 1, { max: 5, window: '1 hour' }), /window must be a duration/],
 ] satisfies [string, (quorate: Quorate) => Promise<unknown>, RegExp][]) {
   test(`${what} is refused by the node, whose reason the error has`, async (t) => {
     const { urls, asked } = await StandIn.start(t, 1);

@@ -83,7 +83,7 @@ test('a change within bounds is a request of its own; beyond them it is OutOfBou
   const error = await t.throwsAsync(quorate.add('seats', 2, { max: 7 }), { instanceOf: OutOfBounds });
   t.deepEqual([error?.value, error?.retryAfter], [6n, null]);
   t.is(error?.code, 'out-of-bounds');
-  t.is(error?.message, 'the value is 6: to add 2 would exceed max=7; nothing was changed');
+  t.is(error?.message, 'the value is 6: adding 2 would exceed max=7; nothing was changed');
   t.like(await quorate.add('seats', 5, { max: 7, saturate: true }), { value: 7n, applied: 1n });
   t.like(await quorate.add('seats', -3, { min: 0 }), { value: 4n, applied: -3n });
   t.is(await quorate.reset('seats'), 4n);
@@ -128,7 +128,7 @@ test('windows and limits: the answers tell how many seconds are left', async (t)
   await quorate.add('bob', 5, { limits });
   await t.throwsAsync(quorate.add('bob', 1, { limits }), {
     instanceOf: OutOfBounds,
-    message: /a limit leaves no room for 1/,
+    message: /adding 1 would exceed a limit/,
   });
 });
 

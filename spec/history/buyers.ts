@@ -38,7 +38,7 @@ export class Buyers {
     if (filled.text !== `${this.#stock}`) throw new InvariantViolation(`the stock is ${filled.text}`);
     const rejections = await Promise.all(Array.from({ length: clients }, (_, client) => this.#buy(client)));
     const wrong = rejections.find(
-      ({ text }) => !text.startsWith('the value is 0: to add -1 would go below min=0'),
+      ({ text }) => !text.startsWith('the value is 0: adding -1 would go below min=0'),
     );
     if (wrong !== undefined)
       throw new InvariantViolation(`a purchase was rejected for the wrong reason: ${wrong.text}`);

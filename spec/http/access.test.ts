@@ -132,7 +132,7 @@ test('of many counters in a request, each is looked at before one is changed', a
   t.is(status, 403);
   t.is(
     JSON.parse(text).detail,
-    'the token "shop" may not change "pears", only what begins with "shop/"; nothing was changed',
+    'the token "shop" may not change "pears", only names that start with "shop/"; nothing was changed',
   );
   t.deepEqual(service.calls, []);
 });

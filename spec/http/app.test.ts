@@ -2,7 +2,7 @@ import test from 'ava';
 import type { ConfigRequest } from '../../src/api/service.ts';
 import { ask, serve } from './harness.ts';
 
-test('POST /config hands on normalised addresses in the order in which they came', async (t) => {
+test('POST /config hands on normalized addresses in the order in which they came', async (t) => {
   const { port, service } = await serve(t);
   const nodes = ['10.0.0.2:7777', '[::1]:7778', '10.0.0.1', '2001:DB8:0::1', '10.0.0.1:7778'];
   const body = JSON.stringify({ actors: nodes, comment: 'ignored', __proto__: null });
@@ -60,7 +60,7 @@ test('GET /config tells the nodes as POST takes them, and how far a change is', 
 
 test('POST /config, each outcome', async (t) => {
   const outcomes = [
-    [{ type: 'configured', self: '::1', changed: false }, 200, 'configured already: this is ::1, one of 1\n'],
+    [{ type: 'configured', self: '::1', changed: false }, 200, 'already configured: this is ::1, one of 1\n'],
     [{ type: 'changing', reason: 'counters are being taken over' }, 202, 'counters are being taken over\n'],
     [{ type: 'undecided', reason: 'no answer in time' }, 520, 'no answer in time\n'],
     [{ type: 'conflict', reason: 'other nodes' }, 409, 'other nodes\n'],

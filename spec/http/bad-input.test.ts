@@ -57,11 +57,11 @@ const configs: readonly (readonly [string | Buffer, RegExp])[] = [
   ['"10.0.0.1"', /^the body is a string; expected/],
   ['{}', /^actors is missing; expected/],
   ['{"Actors": ["10.0.0.1"]}', /^actors is missing; expected/],
-  ['{"actors": null}', /^actors is not a list of addresses but null; /],
-  ['{"actors": "10.0.0.1"}', /^actors is not a list of addresses but a string; /],
-  ['{"actors": {"0": "10.0.0.1"}}', /^actors is not a list of addresses but an object; /],
-  ['{"actors": ["::1"], "forget": "::2"}', /^forget is not a list of ids or addresses; expected/],
-  ['{"actors": ["::1"], "epoch": "2"}', /^epoch is not a whole number; expected/],
+  ['{"actors": null}', /^actors must be a list of addresses, not null; /],
+  ['{"actors": "10.0.0.1"}', /^actors must be a list of addresses, not a string; /],
+  ['{"actors": {"0": "10.0.0.1"}}', /^actors must be a list of addresses, not an object; /],
+  ['{"actors": ["::1"], "forget": "::2"}', /^forget must be a list of node IDs or addresses; expected/],
+  ['{"actors": ["::1"], "epoch": "2"}', /^epoch must be an integer; expected/],
   ['{"actors": ["::1"], "epoch": 0}', /^epoch .*; expected/],
   ['{"actors": []}', /^actors is empty; a cluster has at least one node; expected/],
   ['{"actors": ["1.2.3"]}', /^actors\[0\] "1\.2\.3" is not an IP address or a host name .*; expected/],
@@ -71,7 +71,7 @@ const configs: readonly (readonly [string | Buffer, RegExp])[] = [
   ],
   [
     '{"actors": ["::1", 7, "10.0.0.1:0", null, "[0:0::1]:7777", "ho st", ["10.0.0.1"]]}',
-    /^actors\[1\] is not a string but a number; actors\[2\] "10\.0\.0\.1:0" has a port .*; actors\[3\] is not a string but null; actors\[4\] "\[0:0::1\]:7777" is the same node as actors\[0\] "::1"; actors\[5\] "ho st" is not an IP address.*; actors\[6\] is not a string but a list; expected/,
+    /^actors\[1\] must be a string, not a number; actors\[2\] "10\.0\.0\.1:0" has a port .*; actors\[3\] must be a string, not null; actors\[4\] "\[0:0::1\]:7777" is the same node as actors\[0\] "::1"; actors\[5\] "ho st" is not an IP address.*; actors\[6\] must be a string, not a list; expected/,
   ],
   [
     JSON.stringify({
@@ -123,17 +123,17 @@ const cases: readonly Case[] = [
   {
     request: 'GET /counter/c/consistent_value?nodes=some',
     status: 400,
-    says: /^nodes in a query can only be "all" .*; got "some"$/,
+    says: /^the nodes parameter must be "all"; got "some"$/,
   },
   { request: 'GET /counter/c/consistent_value?nodes=', status: 400, says: /got ""$/ },
   { request: 'GET /counter/c/consistent_value?nodes', status: 400, says: /got ""$/ },
   { request: 'GET /counter/c/consistent_value?nodes=all&nodes=ALL', status: 400, says: /got "ALL"$/ },
-  { request: 'GET /counter/a#b/value', status: 400, says: /is written %23$/ },
+  { request: 'GET /counter/a#b/value', status: 400, says: /encode it as %23$/ },
   {
     request: 'POST /counter/',
     body: '1',
     status: 404,
-    says: /^no such path: "\/counter\/"\nThe paths are:\n {2}POST \/counter\/NAME /,
+    says: /^no such path: "\/counter\/"\nAvailable routes:\n {2}POST \/counter\/NAME /,
   },
   { request: 'POST /counter', body: '1', status: 404, says: /^no such path/ },
   { request: 'POST /counter/c/', body: '1', status: 404, says: /^no such path/ },
@@ -173,7 +173,7 @@ const cases: readonly Case[] = [
     body: '1',
     headers: { [field]: 'k' },
     status: 400,
-    says: /^an Idempotency-Key must be a UUIDv7, and may have a number, like "0198.*"; got "k"; nothing was changed$/,
+    says: /^an Idempotency-Key must be a UUIDv7 with an optional sequence number, like "0198.*"; got "k"; nothing was changed$/,
   })),
   {
     request: 'POST /counter/c',
@@ -192,7 +192,7 @@ const cases: readonly Case[] = [
     body: '1',
     headers: { 'Content-Encoding': 'gzip' },
     status: 415,
-    says: /^a body must not be compressed/,
+    says: /^compressed bodies are not supported/,
   },
   {
     request: 'POST /config',
@@ -206,7 +206,7 @@ const cases: readonly Case[] = [
     body: '1',
     headers: { Expect: 'magic' },
     status: 417,
-    says: /only expectation that is met is 100-continue$/,
+    says: /only supported Expect value is 100-continue$/,
   },
 ];
 

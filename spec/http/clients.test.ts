@@ -48,7 +48,7 @@ test.serial(
     const refused = await ask(port, 'POST', '/counter/b', { body: '1' });
     t.is(refused.status, 503);
     t.like(refused.headers, { connection: 'close', 'retry-after': '1', 'counter-outcome': 'not-counted' });
-    t.regex(refused.text, /too many clients/);
+    t.regex(refused.text, /reached its connection limit/);
     t.is((await ask(port, 'GET', '/livez')).status, 200);
     const peer = await connectRaw(t, port);
     peer.write(`${UPGRADE}hello`);

@@ -97,7 +97,7 @@ test('520: it is unknown whether the increment counts', async (t) => {
   const { port, errors } = await serve(t, { increment: (_name, _amount, done) => done({ type: 'unknown' }) });
   const reply = await ask(port, 'POST', '/counter/c', { body: '1' });
   t.is(reply.status, 520);
-  t.regex(reply.text, /^it was not seen to be counted; the increment may be counted once or not at all\n$/);
+  t.regex(reply.text, /^the commit was not confirmed; the write may or may not have been applied\n$/);
   t.is(reply.headers['counter-node'], '10.0.0.1');
   t.is(reply.headers['retry-after'], undefined, 'trying again might count it twice');
   t.deepEqual(errors, []);

@@ -9,7 +9,7 @@ test('417: what follows on that connection is not served', async (t) => {
     const text = await client.closed();
     t.regex(
       text,
-      /^HTTP\/1\.1 417 .*\r\nConnection: close\r\n.*the only expectation that is met is 100-continue\n$/s,
+      /^HTTP\/1\.1 417 .*\r\nConnection: close\r\n.*the only supported Expect value is 100-continue\n$/s,
     );
     t.notRegex(text, /HTTP\/1\.1.*HTTP\/1\.1/s);
   }

@@ -46,7 +46,7 @@ test('an export that asks for something else is told what is expected', async (t
     ['limit=0', /limit must be a number from 1 to 1024; got "0"/],
     ['limit=1025', /limit must be/],
     ['consistency=none', /consistency must be linearizable or local; got "none"/],
-    [`after=${'a'.repeat(MAX_NAME_BYTES + 1)}`, /after must be the name of a counter, of at most 512 bytes/],
+    [`after=${'a'.repeat(MAX_NAME_BYTES + 1)}`, /after must be a counter name of at most 512 bytes/],
   ];
   for (const [query, reason] of refusals) {
     const { status, text } = await ask(port, 'GET', `/export?${query}`);

@@ -195,7 +195,7 @@ test('a client that closes its half in the middle of a request is told so', asyn
   const client = await connectRaw(t, port);
   client.write(post('c', '12').slice(0, -1));
   client.endWriting();
-  t.regex(await client.closed(), /^HTTP\/1\.1 400 .*ended in the middle of the request\n$/s);
+  t.regex(await client.closed(), /^HTTP\/1\.1 400 .*closed in the middle of the request\n$/s);
   t.deepEqual(service.calls, []);
 });
 
@@ -228,7 +228,7 @@ test('a client that does not read its answer yet is waited for', async (t) => {
   client.write(get('/counter/short/value'));
   const received = await client.received((all) => all.endsWith('\r\n\r\n1'));
   t.is(received.match(/HTTP\/1\.1 200 OK/g)?.length, 2);
-  t.is(plain.underWay, 0);
+  t.is(plain.inFlight, 0);
 });
 
 test('what is handed over stays as it was, whatever is read from others', async (t) => {
@@ -276,10 +276,10 @@ test('stop lets an answer leave that its client has not read yet', async (t) => 
   const client = await connectRaw(t, (server.address() as AddressInfo).port);
   client.write(get('/counter/c/value'));
   await client.received('HTTP/1.1 200 OK');
-  t.is(plain.underWay, 1, 'it is under way until it has left');
+  t.is(plain.inFlight, 1, 'it is under way until it has left');
   plain.isStopping = true;
   await hasSettled;
-  t.is(plain.underWay, 0);
+  t.is(plain.inFlight, 0);
   for (const socket of sockets) socket.destroy();
   t.true((await client.closed()).endsWith(text));
 });

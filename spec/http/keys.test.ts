@@ -39,13 +39,21 @@ test('a repeated request gets its first answer, also if that was a refusal', asy
   const refused = await serve(t, { step: answered('out of bounds') });
   const answer = await ask(refused.port, 'POST', '/counter/c?max=10', { body: '5', headers });
   t.is(answer.status, 409);
-  t.is(answer.text, 'the value is 7: to add 5 would exceed max=10; nothing was changed\n');
+  t.is(answer.text, 'the value is 7: adding 5 would exceed max=10; nothing was changed\n');
 });
 
 for (const [type, query, says] of [
-  ['out of bounds', 'limit=9/1m', 'a limit leaves no room for 5'],
-  ['too many windows', 'limit=9/1m', 'this counter has 0 limits with other times, and room for 4'],
-  ['too large', '', 'this counter has more than 30 digits, and takes no bounds and no keys'],
+  ['out of bounds', 'limit=9/1m', 'adding 5 would exceed a limit'],
+  [
+    'too many windows',
+    'limit=9/1m',
+    'this counter has 0 active limits with other windows, and the maximum is 4',
+  ],
+  [
+    'too large',
+    '',
+    'this counter has more than 30 digits, so it does not support bounds or idempotency keys',
+  ],
 ]) {
   test(`a keyed change that was refused for "${type}" says why`, async (t) => {
     const { port } = await serve(t, {
@@ -79,7 +87,7 @@ test('a key that was made ahead of the clock is 400, and says what the clock say
   const headers = { 'Idempotency-Key': uuidBorn(Date.now() + 60_000, 7) };
   const answer = await ask(port, 'POST', '/counter/c', { body: '5', headers });
   t.is(answer.status, 400);
-  t.regex(answer.text, /^the Idempotency-Key was made ahead of this node's clock, which says 20\d\d-/);
+  t.regex(answer.text, /^the Idempotency-Key's timestamp is ahead of this node's clock \(20\d\d-/);
   const json = { ...headers, Accept: 'application/json' };
   const problem = JSON.parse((await ask(port, 'POST', '/counter/c', { body: '5', headers: json })).text);
   t.is(problem.type, '/problems/key-ahead');
@@ -123,5 +131,5 @@ test('a repeated refusal says when there is room, and then that the same key is 
   t.is(again.status, 409);
   t.is(again.headers['retry-after'], undefined);
   t.is(again.headers.ratelimit, undefined);
-  t.regex(again.text, /that window is over: try again with the next number of the Idempotency-Key\n$/);
+  t.regex(again.text, /that window has ended, so retry with the next Idempotency-Key sequence number\n$/);
 });

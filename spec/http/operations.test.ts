@@ -10,7 +10,7 @@ test('an increment within bounds is 200 with the value, one beyond them 409 with
   t.is(first.headers['counter-outcome'], 'counted');
   const second = await ask(port, 'POST', '/counter/seats?max=10', { body: '3' });
   t.is(second.status, 409);
-  t.is(second.text, 'the value is 8: to add 3 would exceed max=10; nothing was changed\n');
+  t.is(second.text, 'the value is 8: adding 3 would exceed max=10; nothing was changed\n');
   t.is(second.headers['counter-outcome'], 'refused');
   t.is(second.headers['retry-after'], undefined);
   t.is((await ask(port, 'GET', '/counter/seats')).text, '8');
@@ -26,7 +26,7 @@ test('as JSON a refusal is an RFC 9457 problem with a type of its own, the value
     code: 'out-of-bounds',
     title: 'Conflict',
     status: 409,
-    detail: 'the value is 0: to add -1 would go below min=0; nothing was changed',
+    detail: 'the value is 0: adding -1 would go below min=0; nothing was changed',
     name: 'stock',
     value: '0',
     min: '0',
@@ -136,21 +136,25 @@ test('each reason why a change fails has a type, whose text the node serves', as
 for (const [query, body, says] of [
   ['max=x', '1', /^max must be an integer in decimal digits, like 42 or -42; got "x"; nothing was changed$/],
   ['max', '1', /^max must be an integer .*; got nothing/],
-  ['max=1&max=2', '1', /^max may be given once; got 2/],
-  ['min=5&max=4', '1', /^min may not be above max; got 5 and 4/],
+  ['max=1&max=2', '1', /^max may be given only once; got 2/],
+  ['min=5&max=4', '1', /^min must not be greater than max; got 5 and 4/],
   ['max=1', '', /^the body must be an integer .*; got nothing/],
-  ['max=1', '-1', /^a negative amount needs min, like \?min=0/],
+  ['max=1', '-1', /^a negative amount requires a lower bound, like \?min=0/],
   [`max=${'9'.repeat(31)}`, '1', /^max may have at most 30 digits with a bound, a key or PUT; this has 31/],
-  ['saturate', '1', /^saturate needs min or max/],
+  ['saturate', '1', /^saturate requires min or max/],
   ['max=1&saturate=yes', '1', /^saturate takes no value/],
-  ['max=1&window=0s', '1', /^window must be a time up to 3650d, like 500ms, 60s, 5m, 1h or 1d; got "0s"/],
-  ['max=1&window=3651d', '1', /^window must be a time up to 3650d/],
-  ['limit=5', '1', /^the time of limit must be a time/],
-  ['limit=x/1s', '1', /^limit must be a number and a time, like 100\/60s; got "x\/1s"/],
-  ['limit=1/1s&limit=2/1000ms', '1', /^each limit needs a time of its own/],
+  [
+    'max=1&window=0s',
+    '1',
+    /^window must be a duration of at most 3650d, like 500ms, 60s, 5m, 1h or 1d; got "0s"/,
+  ],
+  ['max=1&window=3651d', '1', /^window must be a duration of at most 3650d/],
+  ['limit=5', '1', /^the window of a limit must be a duration/],
+  ['limit=x/1s', '1', /^limit must be an amount and a duration, like 100\/60s; got "x\/1s"/],
+  ['limit=1/1s&limit=2/1000ms', '1', /^each limit must have a different window/],
   ['limit=1/1s&limit=1/2s&limit=1/3s&limit=1/4s&limit=1/5s', '1', /^limit may be given 4 times; got 5/],
-  ['max=9&window=1m&limit=5/1d', '1', /^a limit may not be longer than window/],
-  ['maximum=1', '1', /^unknown query parameter "maximum"; there are min, max, saturate, window, limit/],
+  ['max=9&window=1m&limit=5/1d', '1', /^a limit must not be longer than window/],
+  ['maximum=1', '1', /^unknown query parameter "maximum"; expected min, max, saturate, window, limit/],
 ] as const) {
   test(`?${query.slice(0, 60)} with ${JSON.stringify(body)} is 400 and changes nothing`, async (t) => {
     const { port, service } = await serve(t);

@@ -33,7 +33,7 @@ for (const [what, bytes, status, says] of [
     400,
     /malformed HTTP: /,
   ],
-  ['a tunnel', 'CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\n', 501, /CONNECT is for proxies/],
+  ['a tunnel', 'CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\n', 501, /CONNECT is not supported/],
   ['no Host', 'GET /livez HTTP/1.1\r\n\r\n', 400, /must have a Host header/],
   ['two lengths', post('c', '1', 'Content-Length: 2'), 400, /malformed HTTP: .*Content-Length/],
   [
@@ -64,13 +64,13 @@ for (const [what, bytes, status, says] of [
     'a long header',
     `GET /livez HTTP/1.1\r\nHost: a\r\nX: ${'x'.repeat(20_000)}\r\n\r\n`,
     431,
-    /head of a request may have at most 16384 bytes/,
+    /request headers may have at most 16384 bytes/,
   ],
   [
     'many headers',
     `GET /livez HTTP/1.1\r\nHost: a\r\n${'X: y\r\n'.repeat(5_000)}\r\n`,
     431,
-    /head of a request may have at most/,
+    /request headers may have at most/,
   ],
 ] as const) {
   test(`${what} is answered ${status} and the connection closed`, async (t) => {
@@ -242,7 +242,7 @@ for (const [by, ...fields] of WAYS) {
     release({ type: 'counted', value: 3n, slot: 2 });
     t.regex(
       await client.closed(),
-      /^HTTP\/1\.1 200 .*\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n3HTTP\/1\.1 501 .*\r\n\r\nCONNECT is for proxies.*\n$/s,
+      /^HTTP\/1\.1 200 .*\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n3HTTP\/1\.1 501 .*\r\n\r\nCONNECT is not supported.*\n$/s,
     );
     t.deepEqual(await stop(60_000), { cut: 0 });
   });

@@ -70,7 +70,7 @@ test('a client without TLS is told that it needs it', async (t) => {
   const { port, service } = await serve(t, { security: securityOf({ own }) });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
-  t.regex(await client.closed(), /^HTTP\/1\.1 400 .*this port speaks TLS only/s);
+  t.regex(await client.closed(), /^HTTP\/1\.1 400 .*this port requires TLS/s);
   t.deepEqual(service.calls, []);
 });
 

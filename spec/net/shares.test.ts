@@ -64,7 +64,9 @@ for (const [path, field] of [
     };
     const oldest = await add('adder', /^HTTP\/1.1 200/);
     await add('adder', /^HTTP\/1.1 200/);
-    await (await add('adder', /^HTTP\/1.1 503.*not-counted.*this token has half/s)).closed();
+    await (
+      await add('adder', /^HTTP\/1.1 503.*not-counted.*this token reached its connection limit/s)
+    ).closed();
     await add('ops', /^HTTP\/1.1 200.*\n3$/s);
     now += MIN_IDLE_MS;
     await add('adder', /^HTTP\/1.1 200/);

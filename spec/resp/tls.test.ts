@@ -11,7 +11,7 @@ const own = await identity();
 test('clients of Redis are served by TLS, and told if they do not speak it', async (t) => {
   const { port, client } = await serveResp(t, {}, UNLIMITED, securityOf({ own }));
   client.write(command('INCR a'));
-  t.is(await client.closed(), '-ERR this port speaks TLS only\r\n');
+  t.is(await client.closed(), '-ERR this port requires TLS\r\n');
 
   const socket = connect({ port, host: '127.0.0.1', ca: authority.certificate });
   await once(socket, 'secureConnect');

@@ -1,4 +1,4 @@
-/** The answer to a request, as text and as JSON, and how it is sent. */
+/** Builds HTTP responses in both text and JSON form, and sends them. */
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import accepts from 'accepts';
 import type { Context } from 'koa';
@@ -24,12 +24,12 @@ export interface Answer {
   readonly closes?: boolean;
 }
 
-/** Receives the answer, once. */
+/** Called exactly once with the response. */
 export type Respond = (answer: Answer) => void;
 
 /**
- * The request may have taken effect or not. A client that repeats it by itself may count one increment twice:
- * wget does so after 504, `curl --retry` after 500, 502, 503 and 504. Neither does after 520.
+ * The status for a write that may or may not have been applied, where an automatic retry could apply it
+ * twice. wget retries on 504, and `curl --retry` on 500, 502, 503 and 504. Neither retries on 520.
  */
 export const OUTCOME_UNKNOWN = 520;
 
@@ -51,10 +51,10 @@ export function problem(
 
 export type Form = 'text' | 'json';
 
-/** An Accept field has some 100 characters. To weigh one of 16,000 takes milliseconds. */
+/** A typical Accept header has about 100 characters. Negotiating one with 16,000 takes milliseconds. */
 const MAX_ACCEPT = 1_024;
 
-/** The form that an Accept field asks for: text, unless it prefers JSON. */
+/** Content negotiation: text, unless the Accept header prefers JSON. */
 export function formOf(accept: string | undefined): Form {
   if (accept === undefined || accept === '*/*' || accept.length > MAX_ACCEPT) return 'text';
   const request = { headers: { accept } } as IncomingMessage;
@@ -67,7 +67,7 @@ export function respond(ctx: Context, answer: Answer): void {
   sendAnswer(ctx.req, ctx.res, answer, formOf(ctx.req.headers.accept));
 }
 
-/** Does nothing if the client has gone. */
+/** Does nothing if the client has disconnected. */
 export function sendAnswer(
   request: IncomingMessage,
   response: ServerResponse,
@@ -110,8 +110,8 @@ export function hasBody({ headers }: IncomingMessage): boolean {
 }
 
 /**
- * Answers at once, but closes only when the client has stopped sending, or after a while: a connection that is closed
- * upon unread bytes is reset, and the reset may overtake the answer.
+ * Responds immediately, but closes only once the client has stopped sending or a timeout expires. Closing
+ * with unread bytes resets the connection, and the client could lose the response.
  */
 function endAfterBody(request: IncomingMessage, response: ServerResponse, body: string): void {
   const end = () => {
@@ -125,12 +125,12 @@ function endAfterBody(request: IncomingMessage, response: ServerResponse, body: 
   request.resume();
 }
 
-/** Seconds. */
+/** In seconds. */
 const RETRY_AFTER = '1';
 
 export type Consistency = 'local' | 'linearizable';
 
-/** The node that answers. */
+/** The responding node. */
 export type Here = Pick<NodeService, 'self' | 'now'>;
 
 /** Distinguishes a counter that doesn't exist from one whose value is 0. */
@@ -166,9 +166,9 @@ export function recordedAnswer(name: string, self: Address | null): Answer {
 }
 
 export function failureAnswer(self: Address | null, failure: Unavailable | Unknown): Answer {
-  if (failure.type === 'unavailable') return refusal(failure, byNode(self));
-  const { reason = 'it was not seen to be counted' } = failure;
-  const detail = `${reason}; the increment may be counted once or not at all`;
+  if (failure.type === 'unavailable') return unavailableAnswer(failure, byNode(self));
+  const { reason = 'the commit was not confirmed' } = failure;
+  const detail = `${reason}; the write may or may not have been applied`;
   return problem('outcome-unknown', detail, byNode(self));
 }
 
@@ -176,8 +176,8 @@ export function configAnswer(nodes: readonly NodeId[], outcome: ConfigResult): A
   switch (outcome.type) {
     case 'configured': {
       const { self, changed, note } = outcome;
-      const role = nodes.includes(self) ? `one of ${nodes.length}` : 'which is removed';
-      const text = `configured${changed ? '' : ' already'}: this is ${self}, ${role}\n`;
+      const role = nodes.includes(self) ? `one of ${nodes.length}` : 'which has been removed';
+      const text = `${changed ? '' : 'already '}configured: this is ${self}, ${role}\n`;
       const answer = { status: 200, headers: byNode(self), text, json: { self, changed, nodes } };
       return note === undefined
         ? answer
@@ -201,7 +201,7 @@ export function configAnswer(nodes: readonly NodeId[], outcome: ConfigResult): A
     case 'unidentified':
       return problem('address-mismatch', outcome.reason);
     case 'unavailable':
-      return refusal(outcome, {});
+      return unavailableAnswer(outcome, {});
     default:
       return impossible(outcome);
   }
@@ -213,7 +213,7 @@ export function readinessAnswer({ ready, reason, code, rejectedBy }: Readiness):
     : problem(code ?? 'not-ready', reason, {}, { rejectedBy });
 }
 
-/** `value`: of the counter right after the change that is answered. */
+/** `value` is the counter's value immediately after this write. */
 export function countedAnswer(name: string, self: NodeId | null, value: bigint, slot: number): Answer {
   const headers: Headers = {
     'Counter-Slot': `${slot}`,
@@ -224,10 +224,14 @@ export function countedAnswer(name: string, self: NodeId | null, value: bigint, 
   return valueAnswer(name, value, slot, headers);
 }
 
-/** The node refused to work on the request. That says nothing of earlier requests with the same key. */
+/**
+ * Statuses for requests that were never attempted. They say nothing about earlier requests with the same key.
+ */
 const NOT_TRIED = [401, 403, 408, 503];
 
-/** Adds `Counter-Outcome` to the answer to a change. With `isKeyed`, the outcome covers all requests with the key. */
+/**
+ * Adds `Counter-Outcome` to a write's response. With `isKeyed`, the outcome covers all attempts with the key.
+ */
 export function toChange(answer: Answer, isKeyed = false): Answer {
   if (answer.headers['Counter-Outcome'] !== undefined) return answer;
   const isUnknown = answer.status === OUTCOME_UNKNOWN || (isKeyed && NOT_TRIED.includes(answer.status));
@@ -237,11 +241,11 @@ export function toChange(answer: Answer, isKeyed = false): Answer {
 
 function valueAnswer(name: string, value: bigint, slot: number, headers: Headers): Answer {
   const text = value.toString();
-  // A string: as a JSON number it would be rounded by most clients beyond 2^53.
+  // The value is a string because most JSON parsers round numbers above 2^53.
   return { status: 200, headers, text, json: { name, value: text, slot } };
 }
 
-export function refusal({ reason, isIsolated }: Unavailable, headers: Headers): Answer {
+export function unavailableAnswer({ reason, isIsolated }: Unavailable, headers: Headers): Answer {
   const answer = problem('unavailable', reason, { 'Retry-After': RETRY_AFTER, ...headers });
   return isIsolated ? { ...answer, closes: true } : answer;
 }
@@ -251,5 +255,5 @@ function byNode(self: NodeId | null): Headers {
 }
 
 function impossible(outcome: never): never {
-  throw new TypeError(`no answer for ${JSON.stringify(outcome)}`);
+  throw new TypeError(`no response for ${JSON.stringify(outcome)}`);
 }

@@ -1,4 +1,4 @@
-/** The routes of one node as a Koa application. It never listens. */
+/** A node's HTTP routes as a Koa application. server.ts does the listening. */
 import type { Agent } from 'node:http';
 import Router from '@koa/router';
 import Koa, { type Middleware } from 'koa';
@@ -21,16 +21,16 @@ import { mountExport } from './export-routes.ts';
 import { mountImport } from './import-routes.ts';
 import { lister, mountLists } from './list-routes.ts';
 import { mountHealth, mountStatus } from './status-routes.ts';
-import { refuseParameters, targetOf } from './target.ts';
+import { rejectParameters, targetOf } from './target.ts';
 
 export interface AppOptions extends Api {
-  /** Checks the rights of clients. Without it, every client may do everything. */
+  /** Authenticates clients. If omitted, every client has full access. */
   readonly authenticator?: Authenticator;
-  /** The origins of the web pages that may use counters. */
+  /** The web origins that may access counters (CORS). */
   readonly origins?: readonly string[] | undefined;
   /** Host names that browsers may use, in addition to private ones. */
   readonly hosts?: readonly string[] | undefined;
-  /** Counts the requests of clients. */
+  /** Collects client request metrics. */
   readonly metrics?: Metrics;
   /** When the node's TLS certificate chain expires. Null without TLS. */
   readonly certificateExpiry?: () => Date | null;
@@ -38,7 +38,7 @@ export interface AppOptions extends Api {
   readonly peerRoutes?: (router: Router) => void;
   /** Receives unexpected errors. The client gets a 500 without details. */
   readonly onError: OnError;
-  /** For questions to other nodes. */
+  /** The HTTP agent for requests to other nodes. */
   readonly agent?: Agent;
   readonly bodyTimeoutMs?: number;
 }
@@ -59,7 +59,7 @@ export function createApp({
   const api = { execute, service };
   const answerList = lister(service);
   const router = new Router({ sensitive: true, strict: true });
-  router.use(refuseUnknownParameters);
+  router.use(rejectUnknownParameters);
   mountCounters(router, api, authenticator, bodyTimeoutMs);
   mountConfig(router, service, bodyTimeoutMs);
   mountExport(router, api, authenticator);
@@ -72,13 +72,13 @@ export function createApp({
   peerRoutes?.(router);
 
   const app = new Koa();
-  // The router goes by the path as it was sent. Koa's own changes some characters, and throws if a host is malformed.
+  // Route on the raw path. Koa's own getter rewrites some characters and throws on a malformed host.
   Object.defineProperty(app.context, 'path', {
     get(this: Koa.Context) {
       return targetOf(this.url).path;
     },
   });
-  // Koa reports errors of a response after the middleware here. Nearly always the client has gone away.
+  // Koa emits errors that occur after the middleware has run. Nearly all are client disconnects.
   app.on('error', (error: unknown) => {
     if (!isDisconnect(error)) onError(error);
   });
@@ -92,30 +92,30 @@ export function createApp({
   return app;
 }
 
-const refuseUnknownParameters: Middleware = (ctx, next) => {
+const rejectUnknownParameters: Middleware = (ctx, next) => {
   const { path, query } = targetOf(ctx.url);
-  if (!isRead(ctx.method) && !INCREMENT_PATH.test(path)) refuseParameters(query);
+  if (!isRead(ctx.method) && !INCREMENT_PATH.test(path)) rejectParameters(query);
   return next();
 };
 
-const PATHS = `The paths are:
-  POST /counter/NAME                     adds the number in the body, like 5; answers the new value
-  POST /counter/NAME?max=300             the same, but only if the result is within min and max
-  PUT  /counter/NAME?ttl=60s             sets it to the number in the body; ttl is optional
-  DELETE /counter/NAME                   sets it to 0; answers the last value
-  GET  /counter/NAME                     the value as it is known here; may be stale
-  GET  /counter/NAME/consistent_value    the value that a majority agrees on
-  POST /counters                         adds to many: lines like "apples 5"
-  GET  /counters?prefix=shop/            the counters that begin so, as they are known here; &sum adds them up
-  POST /config                           {"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}
-  GET  /config                           the nodes, and how far a change of them is
-  GET  /export                           all counters, a page at a time: {"name": "apples", "value": "5"}
-  POST /import                           restores counters that do not exist, as quorate import does
-  GET  /livez                            200 while the process runs
-  GET  /readyz                           200 if increments and consistent reads are served
-  GET  /status                           the state and the statistics of this node
-  GET  /metrics                          the same for Prometheus
-  GET  /openapi.json                     all of this in detail, for programs`;
+const PATHS = `Available routes:
+  POST /counter/NAME                     add the number in the body, like 5, and return the new value
+  POST /counter/NAME?max=300             add only if the result stays within min and max
+  PUT  /counter/NAME?ttl=60s             set the value to the number in the body; ttl is optional
+  DELETE /counter/NAME                   reset to 0 and return the previous value
+  GET  /counter/NAME                     local read; may be stale
+  GET  /counter/NAME/consistent_value    linearizable read
+  POST /counters                         add to many counters, with lines like "apples 5"
+  GET  /counters?prefix=shop/            list counters by prefix (local read); add &sum for their total
+  POST /config                           set the members: {"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}
+  GET  /config                           membership and state transfer progress
+  GET  /export                           export all counters, one page at a time
+  POST /import                           restore counters that do not exist
+  GET  /livez                            liveness probe
+  GET  /readyz                           readiness probe
+  GET  /status                           node status and statistics
+  GET  /metrics                          Prometheus metrics
+  GET  /openapi.json                     the OpenAPI document`;
 
 const answerUnrouted: Middleware = (ctx) => {
   const matched: Router['stack'] = ctx.matched ?? [];

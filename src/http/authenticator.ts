@@ -1,4 +1,4 @@
-/** Finds the client of a request by its Authorization field, and refuses clients that lack the right. */
+/** Authenticates requests by their Authorization header, and enforces the token's permissions. */
 import type { IncomingMessage } from 'node:http';
 import type { Middleware } from 'koa';
 import { quote } from '../api/quote.ts';
@@ -13,14 +13,14 @@ interface Known {
 
 const BEARER = /^Bearer +([^ ]+) *$/i;
 const BASIC = /^Basic +([\w+/=-]+) *$/i;
-/** Browsers ask a person for a name and a password if they find `Basic` first. */
+/** Browsers prompt for a user name and password only if `Basic` comes first. */
 const CHALLENGE = 'Basic realm="Quorate", charset="UTF-8", Bearer realm="Quorate"';
-/** The most Authorization fields in the cache, which saves hashing a token for each request. */
-const MOST_KEPT = 1_024;
+/** The size of the Authorization header cache, which avoids hashing the token on every request. */
+const MAX_CACHED = 1_024;
 
 export class Authenticator {
   readonly #access: Access;
-  readonly #lately = new Map<string, Known>();
+  readonly #cache = new Map<string, Known>();
 
   constructor(access: Access) {
     this.#access = access;
@@ -30,18 +30,16 @@ export class Authenticator {
     return this.#access.anybody === null;
   }
 
-  /** Throws an HttpProblem if there is no such client. `reads`: the request changes nothing. */
+  /** Throws an HttpProblem if authentication fails. `reads` is true for read-only requests. */
   clientOf(authorization: string | undefined, reads: boolean): Client {
     const { anybody } = this.#access;
     if (anybody !== null) return anybody;
     const known = this.#known(authorization ?? '');
     if (known === null) throw unknown(!authorization);
     const { client, isBasic } = known;
-    // Browsers send Basic credentials by themselves, even with a request that a foreign page has forged.
+    // Browsers attach Basic credentials automatically, even to requests forged by another site.
     if (isBasic && !reads)
-      throw forbidden(
-        'a request with a name and a password can only read: send "Authorization: Bearer TOKEN"',
-      );
+      throw forbidden('Basic authentication is read-only: send "Authorization: Bearer TOKEN"');
     return client;
   }
 
@@ -49,29 +47,29 @@ export class Authenticator {
     return this.clientOf(headers.authorization, isRead(method));
   }
 
-  /** The name of the token. Null if this node does not know it, or asks for none. */
+  /** The token's name, or null if the token is unknown or authentication is disabled. */
   tokenIn(authorization: string): string | null {
     return this.#access.anybody === null ? (this.#known(authorization)?.client.name ?? null) : null;
   }
 
   #known(authorization: string): Known | null {
-    const lately = this.#lately.get(authorization);
-    if (lately !== undefined && lately.client.rights !== null) return lately;
+    const cache = this.#cache.get(authorization);
+    if (cache !== undefined && cache.client.rights !== null) return cache;
     const [, secret] = BEARER.exec(authorization) ?? [];
     const [, encoded] = BASIC.exec(authorization) ?? [];
     const [, name = null, password = null] =
       /^([^:]*):(.*)$/s.exec(Buffer.from(encoded ?? '', 'base64').toString()) ?? [];
     const client = this.#access.clientWith(secret ?? password ?? '', name === '' ? null : name);
     if (client === null) return null;
-    if (this.#lately.size >= MOST_KEPT) this.#lately.clear();
+    if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
     const known = { client, isBasic: secret === undefined };
-    this.#lately.set(authorization, known);
+    this.#cache.set(authorization, known);
     return known;
   }
 }
 
 function unknown(isMissing: boolean): HttpProblem {
-  const what = isMissing ? 'this node asks for a token' : 'this node does not know that token';
+  const what = isMissing ? 'this node requires a token' : 'the token is invalid';
   return new HttpProblem('token-needed', `${what}: send "Authorization: Bearer TOKEN"; nothing was changed`, {
     headers: { 'WWW-Authenticate': CHALLENGE },
   });
@@ -83,30 +81,28 @@ function forbidden(reason: string): HttpProblem {
 
 const VERBS = { read: 'read', add: 'change' };
 
-/** Throws an HttpProblem unless the client may do that with all counters whose names begin with `names`. */
+/** Throws an HttpProblem unless the client has `right` on all counters with the prefix `names`. */
 export function demand(client: Client, right: 'read' | 'add', names: string): void {
   if (client.may(right, names)) return;
   const what = names === '' ? 'all counters' : quote(names);
-  const beginnings = client.rights?.[right].map(quote).join(' or ') ?? '';
-  const others = beginnings === '' ? '' : `, only what begins with ${beginnings}`;
+  const prefixes = client.rights?.[right].map(quote).join(' or ') ?? '';
+  const others = prefixes === '' ? '' : `, only names that start with ${prefixes}`;
   throw forbidden(`the token ${quote(client.name)} may not ${VERBS[right]} ${what}${others}`);
 }
 
-/** Paths that need no token: health, public documents, and `/peer/`, which nodes use among themselves. */
-const FOR_ALL = /^\/(?:livez|readyz|openapi\.json|problems\/.*|peer\/.*)$/;
-/** On these paths, the routes check the rights by the names of the counters. */
-const OF_COUNTERS = /^\/counters?(?:\/|$)/;
+/** Paths that need no token: health checks, API documentation, and the node-to-node routes under `/peer/`. */
+const PUBLIC_PATHS = /^\/(?:livez|readyz|openapi\.json|problems\/.*|peer\/.*)$/;
+/** These routes check permissions themselves, by counter name. */
+const COUNTER_PATHS = /^\/counters?(?:\/|$)/;
 
-/** Refuses requests without a valid token. Only administrators may change anything but counters, also on future routes. */
+/** Rejects requests without a valid token. Any write outside the counter routes requires an admin token. */
 export function admit(authenticator: Authenticator): Middleware {
   return (ctx, next) => {
     const { path } = targetOf(ctx.url);
-    if (FOR_ALL.test(path)) return next();
+    if (PUBLIC_PATHS.test(path)) return next();
     const client = authenticator.clientFrom(ctx.req);
-    if (!isRead(ctx.method) && !OF_COUNTERS.test(path) && client.rights?.admin !== true)
-      throw forbidden(
-        `this is for administrators, and the token ${quote(client.name)} is not an administrator's`,
-      );
+    if (!isRead(ctx.method) && !COUNTER_PATHS.test(path) && client.rights?.admin !== true)
+      throw forbidden(`this requires an admin token, which ${quote(client.name)} is not`);
     return next();
   };
 }

@@ -1,4 +1,4 @@
-/** Additions to many counters in one request. They are no transaction: each counter answers for itself. */
+/** Increments many counters in one request. It is not a transaction: each counter has its own outcome. */
 import type Router from '@koa/router';
 import type { WriteRequest } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
@@ -22,7 +22,7 @@ interface Addition {
 
 const EXPECTED = `expected 1 to ${COUNTERS_PER_BATCH} lines like "apples 5"`;
 
-/** Lines like `apples 5`, names percent-encoded as in paths; or like `{"name": "apples", "amount": "5"}`. */
+/** Parses lines like `apples 5`, with percent-encoded names, or like `{"name": "apples", "amount": "5"}`. */
 function additionsOf(body: string): Addition[] {
   // The limit stops a body of millions of empty lines early.
   const lines = body.split(/\r?\n/, COUNTERS_PER_BATCH + 2);
@@ -46,7 +46,7 @@ function additionsOf(body: string): Addition[] {
 
 const LINE = /^[ \t]*([^ \t]+)[ \t]+([^ \t]+)[ \t]*$/;
 
-/** The name may also be plain UTF-8: the limits on the characters of a path do not apply to a body. */
+/** The name may also be raw UTF-8, since a body is not restricted to the characters of a URL. */
 function fromText(line: string): Addition {
   const [, name, amount] = LINE.exec(Buffer.from(line).toString('latin1')) ?? [];
   if (name === undefined || amount === undefined)
@@ -66,10 +66,10 @@ function fromJson(line: string): Addition {
   const isWhole = typeof amount === 'string' || Number.isSafeInteger(amount);
   if (typeof name !== 'string' || name === '' || !name.isWellFormed() || !isWhole)
     throw new HttpProblem('bad-request', `${expected}; got ${quote(line)}`);
-  // To ignore a bound would count too much.
+  // An unknown field might be a bound, which must not be silently ignored.
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)
-    throw new HttpProblem('bad-request', `unknown field ${quote(unknown)}; there are name, amount`);
+    throw new HttpProblem('bad-request', `unknown field ${quote(unknown)}; expected name, amount`);
   return { name: decodeName(encodeURIComponent(name)), amount: parseAmount(String(amount)) };
 }
 
@@ -90,9 +90,9 @@ function batchAnswer(requests: readonly WriteRequest[], answers: readonly Answer
   const lines = requests.map(({ counter: name }, at) => {
     const { text = '', headers, json } = answers[at] ?? {};
     const outcome = headers?.['Counter-Outcome'] ?? 'unknown';
-    const told =
+    const result =
       outcome === 'counted' || outcome === 'recorded' ? text : `${outcome} ${json?.code} ${text}`.trim();
-    return { text: `${encodeURIComponent(name)} ${told}\n`, json: { name, outcome, ...json } };
+    return { text: `${encodeURIComponent(name)} ${result}\n`, json: { name, outcome, ...json } };
   });
   const [first = 'unknown', ...others] = new Set(lines.map(({ json }) => json.outcome));
   return {
@@ -115,11 +115,11 @@ export function mountBatches(
     const key = keyOf(ctx.req.headers, api.service);
     const body = await readBody(ctx.req, ctx.res, limits);
     await turns.next(ctx.req.socket);
-    const asked = additionsOf(textOf(body, `${EXPECTED}; nothing was changed`));
+    const additions = additionsOf(textOf(body, `${EXPECTED}; nothing was changed`));
     const client = authenticator.clientFrom(ctx.req);
-    for (const { name } of asked) demand(client, 'add', name);
+    for (const { name } of additions) demand(client, 'add', name);
     const execute = client.limit(api);
-    const requests = requestsOf(asked, key);
+    const requests = requestsOf(additions, key);
     const answer = (request: WriteRequest) =>
       new Promise<Answer>((resolve) =>
         execute(request, (result) => resolve(answerOf(request, result, api.service))),

@@ -6,7 +6,7 @@ export interface BodyLimits {
   readonly timeoutMs: number;
 }
 
-/** The bytes of a request's body, whatever its Content-Type says. */
+/** Reads a request's raw body, regardless of its Content-Type. */
 export async function readBody(
   request: IncomingMessage,
   response: ServerResponse,
@@ -17,11 +17,11 @@ export async function readBody(
   if (encoding !== undefined && encoding.toLowerCase() !== 'identity') {
     throw new HttpProblem(
       'unsupported-encoding',
-      'a body must not be compressed; send it without Content-Encoding',
+      'compressed bodies are not supported; send it without Content-Encoding',
     );
   }
   if (Number(headers['content-length'] ?? 0) > maxBytes) throw tooLarge(maxBytes);
-  // Sent only after the checks: a client that waits for 100 Continue does not send a body that would be refused.
+  // Send 100 Continue only after the checks, so that the client doesn't upload a body that would be rejected.
   if (headers.expect !== undefined && httpVersion === '1.1') response.writeContinue();
   return collect(request, maxBytes, timeoutMs);
 }
@@ -67,8 +67,10 @@ function collect(request: IncomingMessage, maxBytes: number, timeoutMs: number):
       // The listeners live as long as the request, and would keep a second copy of the body.
       chunks.length = 0;
     });
-    // Also when the client goes away before the end.
-    request.once('error', (cause) => fail(new HttpProblem('bad-request', 'the body was cut off', { cause })));
+    // Also fires if the client disconnects before the body is complete.
+    request.once('error', (cause) =>
+      fail(new HttpProblem('bad-request', 'the body was truncated', { cause })),
+    );
   });
 }
 

@@ -10,7 +10,7 @@ import { quote } from '../api/quote.ts';
 import type { NodeService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import type { ErrorCode } from '../error-codes.ts';
-import { HttpProblem, isRead, OF_COUNTERS } from './errors.ts';
+import { COUNTER_PATHS, HttpProblem, isRead } from './errors.ts';
 
 /** The headers that `isFromBrowser` reads. */
 export const BROWSER_HEADERS = [
@@ -55,7 +55,7 @@ export interface BrowserOptions {
   readonly service: Pick<NodeService, 'configuration'>;
   /** Origins whose pages may use counters. */
   readonly origins: readonly string[];
-  /** Host names that browsers may use, in addition to private ones. A leading `*` matches any beginning. */
+  /** Host names that browsers may use, in addition to private ones. A leading `*` matches any prefix. */
   readonly hosts: readonly string[];
   /** A page gains nothing from DNS rebinding if it needs a token. */
   readonly requiresToken: boolean;
@@ -124,16 +124,19 @@ function rejection(code: ErrorCode, detail: string): HttpProblem {
   return new HttpProblem(code, `${detail}; nothing was changed`);
 }
 
-/** A page sends a token of its own. The password that a browser keeps for the dashboard is not allowed. */
+/**
+ * Pages must send their own token. The Basic credentials that a browser saves for the dashboard are not
+ * allowed.
+ */
 const PREFLIGHT = {
   'Access-Control-Allow-Methods': 'GET, POST, PUT, DELETE',
   'Access-Control-Allow-Headers': 'Authorization, Content-Type, Idempotency-Key',
   'Access-Control-Max-Age': '600',
 };
 
-/** Whether the request comes from a page of one of `origins`, and is for counters. No page may use other routes. */
+/** Whether this is a counter request from one of `origins`. Other routes are never available cross-origin. */
 function isAllowedOrigin(origins: readonly string[], { headers, url = '' }: IncomingMessage): boolean {
-  return origins.includes(headers.origin ?? '') && OF_COUNTERS.test(url);
+  return origins.includes(headers.origin ?? '') && COUNTER_PATHS.test(url);
 }
 
 /** Lets web pages of the given origins use counters (WHATWG Fetch, "CORS protocol"). */
@@ -143,7 +146,7 @@ export function allowOrigins(origins: readonly string[]): Middleware {
     const origin = ctx.get('Origin');
     ctx.set({ 'Access-Control-Allow-Origin': origin, 'Access-Control-Expose-Headers': '*' });
     if (ctx.method !== 'OPTIONS') return next();
-    // A browser asks this first, and without a token.
+    // Browsers send the preflight without a token.
     ctx.status = 204;
     return ctx.set(PREFLIGHT);
   };

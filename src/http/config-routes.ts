@@ -9,18 +9,18 @@ import { configAnswer, respond } from './answer.ts';
 import { readBody, textOf } from './body.ts';
 import { HttpProblem } from './errors.ts';
 
-/** Characters of an id, or of a host name with a port. */
+/** The maximum length of a node ID, or of a host name with a port. */
 const MAX_FORGOTTEN_NAME = 260;
 
 const EXPECTED = 'expected a JSON object like {"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}';
 
-/** Ignores other fields of the object, and reports all faults at once. */
+/** Ignores unknown fields and reports all errors at once. */
 const Config = z.object(
   {
     actors: z
       .array(z.unknown(), {
         error: ({ input }) =>
-          input === undefined ? 'is missing' : `is not a list of addresses but ${kindOf(input)}`,
+          input === undefined ? 'is missing' : `must be a list of addresses, not ${kindOf(input)}`,
       })
       .transform((entries, context): readonly NodeId[] => {
         const { nodes, faults } = readNodes(entries);
@@ -29,10 +29,10 @@ const Config = z.object(
         return nodes;
       }),
     forget: z
-      .array(z.string().max(MAX_FORGOTTEN_NAME), { error: 'is not a list of ids or addresses' })
+      .array(z.string().max(MAX_FORGOTTEN_NAME), { error: 'must be a list of node IDs or addresses' })
       .max(MAX_NODES)
       .default([]),
-    epoch: z.int({ error: 'is not a whole number' }).min(1).nullable().default(null),
+    epoch: z.int({ error: 'must be an integer' }).min(1).nullable().default(null),
   },
   { error: ({ input }) => `the body is ${kindOf(input)}` },
 );
@@ -55,7 +55,7 @@ function readNodes(entries: readonly unknown[]): { readonly nodes: NodeId[]; rea
   for (const [index, entry] of entries.slice(0, MAX_NODES).entries()) {
     const fault = (message: string) => faults.push({ path: [index], message });
     if (typeof entry !== 'string') {
-      fault(`is not a string but ${kindOf(entry)}`);
+      fault(`must be a string, not ${kindOf(entry)}`);
       continue;
     }
     const parsed = parseNode(entry);
@@ -74,14 +74,14 @@ function parseConfig(body: Buffer): ConfigRequest {
   const result = Config.safeParse(parseBody(body));
   if (result.success) {
     const { actors: addresses, forget, epoch } = result.data;
-    return { addresses, forget: forget.map(normalised), epoch };
+    return { addresses, forget: forget.map(normalized), epoch };
   }
-  const faults = result.error.issues.map(({ path, message }) => `${place(path)} ${message}`.trim());
+  const faults = result.error.issues.map(({ path, message }) => `${formatPath(path)} ${message}`.trim());
   throw new HttpProblem('bad-request', `${faults.join('; ')}; ${EXPECTED}`);
 }
 
-/** Leavers are named by id or address. */
-function normalised(name: string): string {
+/** A removed node may be given by ID or by address. */
+function normalized(name: string): string {
   const parsed = parseNode(name);
   return parsed.kind === 'node' ? parsed.node : name;
 }
@@ -97,12 +97,12 @@ export function parseBody(body: Buffer, expected = EXPECTED): unknown {
   }
 }
 
-/** The engine's message repeats a piece of the text, line ends and all. */
+/** V8's error message quotes part of the input, including line breaks. */
 function oneLine(text: string): string {
   return text.replace(/[^ -~]+/g, ' ');
 }
 
-function place(path: readonly PropertyKey[]): string {
+function formatPath(path: readonly PropertyKey[]): string {
   return path.map((key) => (typeof key === 'number' ? `[${key}]` : String(key))).join('');
 }
 

@@ -1,6 +1,6 @@
 /**
- * The routes of one counter. The functions know nothing of Koa: they take a request, and answer it or throw an
- * `HttpProblem`. So the fast path and Koa follow the same rules.
+ * The routes for a single counter. The handlers are independent of Koa, so that the fast path can share them.
+ * Each takes a request and either responds or throws an `HttpProblem`.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type Router from '@koa/router';
@@ -27,10 +27,10 @@ import { readBody } from './body.ts';
 import { HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
 import { appliedAnswer, operationOf, setOperationOf } from './operations.ts';
-import { decodeName, refuseParameters, targetOf } from './target.ts';
+import { decodeName, rejectParameters, targetOf } from './target.ts';
 import { EVENT_STREAM, watch } from './watch-route.ts';
 
-/** They capture the segment of the counter's name as it was sent. */
+/** These patterns capture the counter's name, still percent-encoded. */
 export const INCREMENT_PATH = /^\/counter\/([^/]+)$/;
 const VALUE_PATH = /^\/counter\/([^/]+)(?:\/value)?$/;
 const CONSISTENT_VALUE_PATH = /^\/counter\/([^/]+)\/consistent_value$/;
@@ -103,10 +103,7 @@ function demandsAll(query: string): boolean {
   const demands = new URLSearchParams(query).getAll('nodes');
   const other = demands.find((demand) => demand !== 'all');
   if (other !== undefined) {
-    throw new HttpProblem(
-      'bad-request',
-      `nodes in a query can only be "all" (to hear every node); got ${quote(other)}`,
-    );
+    throw new HttpProblem('bad-request', `the nodes parameter must be "all"; got ${quote(other)}`);
   }
   return demands.length > 0;
 }
@@ -141,7 +138,7 @@ export function mountCounters(
   router.post(INCREMENT_PATH, (ctx) => serveWithBody(ctx, 'increment'));
   router.put(INCREMENT_PATH, (ctx) => serveWithBody(ctx, 'set'));
   router.delete(INCREMENT_PATH, (ctx) => {
-    refuseParameters(targetOf(ctx.url).query);
+    rejectParameters(targetOf(ctx.url).query);
     rejectPreconditions(ctx.req.headers);
     return serve(ctx, 'delete');
   });
@@ -163,14 +160,14 @@ function segmentOf(captures: string[] | undefined): string {
   return segment;
 }
 
-/** So few digits that a number is exact. */
+/** Short enough to be exact as a JavaScript number. */
 const SHORT_AMOUNT = /^[0-9]{1,15}$/;
 const AMOUNT = /^[\t-\r ]*([0-9]+)[\t-\r ]*$/;
 const LEADING_ZEROS = /^0+(?=[0-9])/;
 
 /**
- * The amount of an increment: decimal digits, with ASCII white space around them or none. Leading zeros add nothing and
- * are not counted as digits. `body`: a character for each byte.
+ * Parses the amount of an increment: decimal digits with optional ASCII whitespace around them. Leading zeros
+ * don't count toward the digit limit. `body` has one character per byte.
  */
 export function parseAmount(body: string): bigint {
   if (SHORT_AMOUNT.test(body)) return BigInt(Number(body));

@@ -1,4 +1,4 @@
-/** The files of the dashboard, by their names in /dashboard/. */
+/** The dashboard's static files, keyed by their name under /dashboard/. */
 import { readFile } from 'node:fs/promises';
 import { stripTypeScriptTypes } from 'node:module';
 
@@ -47,7 +47,7 @@ async function load(url: URL, extension: string): Promise<DashboardFile> {
 
 function withoutTypes(text: string): string {
   const { emitWarning } = process;
-  // Node.js says on stderr that this function may change. That does not concern the operator of a node.
+  // Suppress the experimental feature warning, which is irrelevant to operators.
   process.emitWarning = () => {};
   try {
     return stripTypeScriptTypes(text);

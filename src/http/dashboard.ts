@@ -1,6 +1,6 @@
 /**
- * The dashboard, for browsers. The page asks only this node, which asks the others: a browser may reach no other node.
- * So the page shows the cluster as this node sees it.
+ * Serves the dashboard. The browser may not be able to reach other nodes, so this node queries them on its
+ * behalf, and the page shows the cluster from this node's point of view.
  */
 import type { Agent } from 'node:http';
 import type { Middleware } from 'koa';
@@ -23,7 +23,7 @@ import { targetOf } from './target.ts';
 
 const DIRECTORY = '/dashboard/';
 
-/** Nothing comes from elsewhere, and no other page shows this one. */
+/** Allows only same-origin resources, and forbids framing. */
 const SECURITY: Headers = {
   'Content-Security-Policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
@@ -36,11 +36,11 @@ interface DashboardOptions {
   readonly metrics: Metrics;
   readonly answerList: Lister;
   readonly authenticator: Authenticator;
-  /** Asks other nodes. */
+  /** The HTTP agent for requests to other nodes. */
   readonly agent: Agent;
 }
 
-/** Answers `/` only to clients that accept HTML. To all others there is no such path. */
+/** Serves `/` only to clients that accept HTML. All others get 404. */
 export function dashboard({
   service,
   metrics,
@@ -60,15 +60,15 @@ export function dashboard({
       const { type, text } = file;
       answer({ status: 200, headers: { ...SECURITY, 'Content-Type': type }, text, json: {} }, 'text');
     } else if (name === 'nodes') {
-      // The others first: a link may be lost while this node waits for them.
-      const others = await askOthers('/status', authorization);
-      answer(told(statusOf(service, metrics), others), 'json');
+      // Query the peers first, so that the local status reflects any link that drops in the meantime.
+      const others = await queryPeers('/status', authorization);
+      answer(combined(statusOf(service, metrics), others), 'json');
     } else if (name === 'counters') {
       // The page compares the nodes, so it also shows those that are behind.
       const stale = `${query}&stale`;
       const own = await answerList(authenticator.clientFrom(ctx.req), stale);
       if (own.status !== 200) answer(own, 'json');
-      else answer(told(own.json, await askOthers(`/counters?${stale}`, authorization)), 'json');
+      else answer(combined(own.json, await queryPeers(`/counters?${stale}`, authorization)), 'json');
     } else await next();
 
     function answer(what: Answer, form: 'text' | 'json'): void {
@@ -78,10 +78,10 @@ export function dashboard({
   };
 
   /**
-   * The answers of the other reachable nodes to a GET of `path`. They get the browser's token, so they reveal no
-   * more than if the browser had asked them.
+   * Sends a GET for `path` to all reachable peers. It forwards the browser's token, so the responses reveal
+   * no more than a direct request would.
    */
-  async function askOthers(path: string, authorization: string | undefined): Promise<object> {
+  async function queryPeers(path: string, authorization: string | undefined): Promise<object> {
     if (inFlight >= MAX_CONCURRENT_DASHBOARD_QUERIES)
       throw new HttpProblem('unavailable', 'too many dashboard queries are in flight', {
         headers: { 'Retry-After': '1' },
@@ -100,7 +100,7 @@ export function dashboard({
   }
 }
 
-function told(own: Answer['json'], others: object): Answer {
+function combined(own: Answer['json'], others: object): Answer {
   return { status: 200, headers: {}, text: '', json: { own, others } };
 }
 

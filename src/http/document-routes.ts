@@ -1,4 +1,4 @@
-/** The routes that describe the API: the OpenAPI document and the types of problems. */
+/** The routes that document the API: the OpenAPI document and the error codes. */
 import type Router from '@koa/router';
 import { quote } from '../api/quote.ts';
 import { ERRORS, isErrorCode, problemType } from '../error-codes.ts';
@@ -12,12 +12,12 @@ export function mountDocuments(router: Router): void {
   const document = { status: 200, headers, text: JSON.stringify(DOCUMENT), json: {} };
   router.get('/openapi.json', (ctx) => {
     ctx.respond = false;
-    // Also without an Accept field: the path names the form.
+    // Always JSON, regardless of the Accept header.
     sendAnswer(ctx.req, ctx.res, document, 'text');
   });
   router.get('/problems/:name', (ctx) => {
     const { name = '' } = ctx.params;
-    if (!isErrorCode(name)) throw new HttpProblem('not-found', `no such type of problem: ${quote(name)}`);
+    if (!isErrorCode(name)) throw new HttpProblem('not-found', `unknown error code: ${quote(name)}`);
     const { description } = ERRORS[name];
     const json = { type: problemType(name), description };
     respond(ctx, { status: 200, headers: {}, text: `${description}\n`, json });

@@ -1,4 +1,4 @@
-/** Everything that keeps a request from being served ends here and becomes one answer. */
+/** Converts any error thrown while handling a request into a response. */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Middleware } from 'koa';
 import type { ErrorCode } from '../error-codes.ts';
@@ -24,8 +24,8 @@ export class HttpProblem extends Error {
 export type OnError = (error: unknown) => void;
 
 /**
- * `onError` is told any error but an `HttpProblem` in full. The client learns only whether the request can
- * have taken effect: one that `reads` cannot.
+ * Passes unexpected errors to `onError`. The client learns only whether its request may have taken effect,
+ * which is never the case if `reads` is true.
  */
 export function answerTo(error: unknown, reads: boolean, onError: OnError): Answer {
   if (error instanceof HttpProblem) return error.answer;
@@ -34,14 +34,14 @@ export function answerTo(error: unknown, reads: boolean, onError: OnError): Answ
   return problem('outcome-unknown', 'internal error; it is unknown whether the request took effect');
 }
 
-/** By its method alone, a request changes nothing. */
+/** Whether the method is safe, meaning read-only. */
 export function isRead(method: string | undefined): boolean {
   return method === 'GET' || method === 'HEAD' || method === 'OPTIONS';
 }
 
-export const OF_COUNTERS = /^\/counter(?:\/|s(?:\?|$))/;
+export const COUNTER_PATHS = /^\/counter(?:\/|s(?:\?|$))/;
 
-/** What a request sent through a proxy begins with. */
+/** The prefix of an absolute-form request target, as sent to proxies. */
 const SCHEME_AND_HOST = /^https?:\/\/[^/?#]*/i;
 
 /** The path and query. */
@@ -49,9 +49,9 @@ export function withoutHost(url: string): string {
   return url.startsWith('/') ? url : url.replace(SCHEME_AND_HOST, '');
 }
 
-/** A refused change of a counter also gets its `Counter-Outcome`. */
+/** Adds `Counter-Outcome` to the error response if the request was a write to a counter. */
 export function withOutcome({ method, headers, url = '' }: IncomingMessage, answer: Answer): Answer {
-  return isRead(method) || !OF_COUNTERS.test(withoutHost(url)) ? answer : toChange(answer, hasKey(headers));
+  return isRead(method) || !COUNTER_PATHS.test(withoutHost(url)) ? answer : toChange(answer, hasKey(headers));
 }
 
 export function answerErrors(onError: OnError): Middleware {
@@ -68,7 +68,7 @@ export function hasKey(headers: IncomingHttpHeaders): boolean {
   return headers['idempotency-key'] !== undefined || headers['x-idempotency-key'] !== undefined;
 }
 
-/** A client that went away in the middle is no error of ours. */
+/** A client disconnecting mid-request is not a server error. */
 export function isDisconnect(error: unknown): boolean {
   if (!(error instanceof Error) || !('code' in error)) return false;
   return error.code === 'ECONNRESET' || error.code === 'EPIPE' || error.code === 'ERR_STREAM_PREMATURE_CLOSE';

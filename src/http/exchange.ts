@@ -31,7 +31,7 @@ const EMPTY_LINE = /(?<=\n\r?)\n/g;
 export class Exchange {
   /** Null until the head is parsed. */
   response: ServerResponse | null = null;
-  /** The response is sent, or the client is gone. */
+  /** Whether the response was sent or the client disconnected. */
   isAnswered = false;
   /** Bytes of the body that were passed on. */
   #bodyBytes = 0;

@@ -4,7 +4,7 @@ import type { PageRequest, Result } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
 import type { Api } from '../api/service.ts';
 import { COUNTERS_PER_READ, MAX_NAME_BYTES } from '../limits.ts';
-import { type Answer, refusal, respond } from './answer.ts';
+import { type Answer, respond, unavailableAnswer } from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
 import { HttpProblem } from './errors.ts';
 import { RoundRobin } from './round-robin.ts';
@@ -14,10 +14,7 @@ function parsePage(query: string): PageRequest {
   const parameters = new URLSearchParams(query);
   const after = parameters.get('after') ?? '';
   if (Buffer.byteLength(after) > MAX_NAME_BYTES)
-    throw new HttpProblem(
-      'bad-request',
-      `after must be the name of a counter, of at most ${MAX_NAME_BYTES} bytes`,
-    );
+    throw new HttpProblem('bad-request', `after must be a counter name of at most ${MAX_NAME_BYTES} bytes`);
   const limit = parameters.get('limit') ?? String(COUNTERS_PER_READ);
   if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > COUNTERS_PER_READ)
     throw new HttpProblem(
@@ -38,9 +35,9 @@ function parsePage(query: string): PageRequest {
   };
 }
 
-/** A line for each counter. The last line says where the next page begins, so a cut answer is noticed. */
+/** One line per counter. The final line holds the next cursor, which also lets clients detect truncation. */
 function pageAnswer(result: Result<'page'>, isLocal: boolean): Answer {
-  if (result.type === 'unavailable') return refusal(result, {});
+  if (result.type === 'unavailable') return unavailableAnswer(result, {});
   const { values, next, size, unheard } = result;
   const counters = values.map(([name, value]) => recordOf(name, value));
   return {
@@ -60,7 +57,7 @@ export function mountExport(router: Router, api: Api, authenticator: Authenticat
     const request = parsePage(targetOf(ctx.url).query);
     const client = authenticator.clientFrom(ctx.req);
     demand(client, 'read', '');
-    // The node reads pages of other exports in the background.
+    // Only local exports need to take turns. Linearizable pages are read in the background.
     if (request.isLocal) await turns.next(ctx.req.socket);
     const result = await new Promise<Result<'page'>>((resolve) => client.limit(api)(request, resolve));
     respond(ctx, pageAnswer(result, request.isLocal));

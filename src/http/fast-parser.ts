@@ -1,4 +1,4 @@
-/** Reads requests for counters from the bytes of a connection. All others are left to node:http. */
+/** Parses counter requests directly from a connection's bytes. All other requests are left to node:http. */
 
 import { ownString } from '../api/names.ts';
 import { MAX_HEADER_BYTES, MAX_INCREMENT_BODY, MAX_URL_BYTES } from '../limits.ts';
@@ -7,21 +7,21 @@ import { BROWSER_HEADERS, needsGuard } from './browsers.ts';
 
 export interface FastRequest {
   readonly type: 'increment' | 'set' | 'value' | 'consistent_value';
-  /** The counter's name as it was sent, not decoded. */
+  /** The counter's name, still percent-encoded. */
   readonly segment: string;
-  /** Not decoded, without its question mark. */
+  /** The raw query string, without the question mark. */
   readonly query: string;
   readonly fields: Fields;
-  /** A character for each byte. */
+  /** One character per byte. */
   readonly body: string;
-  /** The client wants the connection closed after the answer. */
+  /** Whether the client wants the connection closed after the response. */
   readonly isLast: boolean;
-  /** Bytes of the whole request. */
+  /** The size of the whole request in bytes. */
   readonly length: number;
 }
 
 interface Fields {
-  /** The fields that `MEANINGFUL` lists, by their names in lower case. */
+  /** The headers that match `MEANINGFUL`, keyed by lowercase name. */
   readonly headers: Readonly<Record<string, string>>;
   readonly bodyLength: number;
   readonly form: Form;
@@ -29,40 +29,45 @@ interface Fields {
 
 const REQUEST_LINE =
   /(GET|POST|PUT) \/counter\/([!"$-.0->@-~]+)(\/(?:consistent_)?value)?(?:\?([!"$-~]*))? HTTP\/1\.([01])\r\n/y;
-/** Matches the header fields and the empty line behind them. */
+/** Matches the header fields and the empty line that ends them. */
 const FIELDS = /(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*\r\n){1,100}\r\n/y;
-const BEGINNINGS = ['POST /counter/', 'GET /counter/', 'PUT /counter/'];
+const REQUEST_PREFIXES = ['POST /counter/', 'GET /counter/', 'PUT /counter/'];
 
-/** A request with one of these is left to node:http. */
+/** A request with any of these headers is left to node:http. */
 const FOREIGN =
   /^(?:transfer-encoding|content-encoding|expect|proxy-connection|if-[a-z-]+):|^accept:[^\r]*text\/event-stream/im;
-/** The fields that change how a request is answered. node:http and the routes ignore all others, too. */
+/** The headers that affect the response. node:http and the routes ignore all others too. */
 const MEANINGFUL =
   /^(host|content-length|connection|accept|authorization|(?:x-)?idempotency-key):[\t ]*([^\r]*)/gim;
 /** Requests that may come from a web page are left to node:http, where browsers.ts checks them. */
-const OF_BROWSERS = new RegExp(`^(${BROWSER_HEADERS.join('|')}):[\\t ]*([^\\r]*)`, 'gim');
+const BROWSER_FIELDS = new RegExp(`^(${BROWSER_HEADERS.join('|')}):[\\t ]*([^\\r]*)`, 'gim');
 const KEY_FIELD = /^idempotency-key:[^\r]*/im;
 const KEY = /[!-~][\t -~]*/y;
 const LENGTH = /^[0-9]{1,4}[\t ]*$/;
 const CLOSE = /(?:^|,)[\t ]*close[\t ]*(?:,|$)/i;
 const KEEP_ALIVE = /(?:^|,)[\t ]*keep-alive[\t ]*(?:,|$)/i;
-/** Characters of fields that are kept until the next request. */
-const MAX_KEPT_FIELDS = 1_024;
+/** The largest header block that is cached for the next request, in characters. */
+const MAX_CACHED_FIELDS = 1_024;
 
-/** The fields of a request, split at the idempotency key, which differs in each request. */
+/** A request's header block, split around the idempotency key, which changes with every request. */
 interface Known {
   readonly before: string;
   /** Empty if there is no key. */
   readonly after: string;
-  /** Null: such a request is left to node:http. */
+  /** Null if requests with these headers are left to node:http. */
   readonly fields: Fields | null;
 }
 
-/** One for each connection. Fields that are the same as in the request before are not read again. */
+/**
+ * One parser per connection. If the headers are the same as in the previous request, they are not parsed
+ * again.
+ */
 export class FastParser {
   #known: Known | null = null;
 
-  /** The request that begins at `at`. `cut`: its end has not arrived. Null: it is left to node:http. */
+  /**
+   * Parses the request at offset `at`. Returns `cut` if it is incomplete, or null if it is left to node:http.
+   */
   parse(text: string, at: number): FastRequest | 'cut' | null {
     return this.#parse(text, at) ?? (isCut(text, at) ? 'cut' : null);
   }
@@ -102,7 +107,7 @@ export class FastParser {
     const [found] = FIELDS.exec(text) ?? [];
     if (found === undefined) return null;
     const known = cut(ownString(found));
-    this.#known = found.length > MAX_KEPT_FIELDS ? null : known;
+    this.#known = found.length > MAX_CACHED_FIELDS ? null : known;
     return known;
   }
 }
@@ -115,7 +120,7 @@ function typeOf(method: string | undefined, suffix: string | undefined): FastReq
 
 function isSame({ before, after }: Known, text: string, at: number): boolean {
   const keyAt = at + before.length;
-  // V8 runs `startsWith` a character at a time.
+  // Faster than `startsWith`, which V8 runs one character at a time.
   if (text.slice(at, keyAt) !== before) return false;
   if (after === '') return true;
   KEY.lastIndex = keyAt;
@@ -137,17 +142,17 @@ function withKey({ headers, bodyLength, form }: Fields, key: string): Fields {
   return { headers: { ...headers, 'idempotency-key': key }, bodyLength, form };
 }
 
-/** Whether the head that begins at `at` has no end yet, and may be one for a counter. */
+/** Whether the input at `at` is an incomplete request head that may turn out to be a counter request. */
 function isCut(text: string, at: number): boolean {
   if (text.includes('\n\r\n', at) || text.includes('\n\n', at)) return false;
   if (text.length - at > MAX_HEADER_BYTES) return false;
-  return BEGINNINGS.some((beginning) => beginning.startsWith(text.slice(at, at + beginning.length)));
+  return REQUEST_PREFIXES.some((beginning) => beginning.startsWith(text.slice(at, at + beginning.length)));
 }
 
-/** Null: the request is left to node:http, also if a field that has a meaning is there twice. */
+/** Returns null to leave the request to node:http, for example if a relevant header is repeated. */
 function read(text: string): Fields | null {
   if (FOREIGN.test(text)) return null;
-  const [headers, hints] = [headersIn(text, MEANINGFUL), headersIn(text, OF_BROWSERS)];
+  const [headers, hints] = [headersIn(text, MEANINGFUL), headersIn(text, BROWSER_FIELDS)];
   if (headers === null || hints === null) return null;
   const { host = '', 'content-length': length = '0', accept } = headers;
   if (host === '' || !LENGTH.test(length) || Number(length) > MAX_INCREMENT_BODY) return null;

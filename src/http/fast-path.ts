@@ -1,11 +1,13 @@
 /**
- * Reads the requests of HTTP connections, and decides when each one starts. The fast path answers requests for
- * counters directly on the socket, because the objects that node:http creates per request cost more than counting
- * does. Any request that `FastParser` does not understand goes to node:http, one at a time (exchange.ts).
+ * Reads requests from HTTP connections and decides when each one starts. The fast path serves counter
+ * requests directly on the socket, because node:http's per-request objects cost more than the increment
+ * itself. Any request that `FastParser` does not understand goes to node:http, one at a time (exchange.ts).
  *
- * - Order: a request starts when all earlier ones on its connection are answered, unless they are in the same `Lane`.
- * - Memory: a connection stops reading while its input or output is backed up, and all connections share one budget.
- * - CPU: a connection spends credit on the bytes it parses, and then waits for a later turn of the event loop.
+ * - Order: a request starts once all earlier ones on its connection are answered, unless they share a `Lane`.
+ * - Memory: a connection stops reading while its input or output is backed up, and all connections share one
+ *   budget.
+ * - CPU: a connection spends credit on the bytes it parses, and then waits for a later turn of the event
+ *   loop.
  */
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -26,33 +28,39 @@ import { type Answer, bodyOf, contentType, type Form, type Respond, reasonPhrase
 import { hasKey } from './errors.ts';
 import { Exchange, type HttpInput } from './exchange.ts';
 import { FastParser, type FastRequest } from './fast-parser.ts';
-import { CUT_OFF, LATE, refuseConnection } from './malformed.ts';
+import { CUT_OFF, LATE, rejectConnection } from './malformed.ts';
 
 export interface HttpConnectionsOptions {
   /** Never throws. */
   readonly answer: (request: FastRequest, done: Respond) => void;
-  /** Called for the first request, and when the token changes. With false, the request is left to node:http. */
+  /**
+   * Called on the first request and whenever the token changes. Returning false leaves the request to
+   * node:http.
+   */
   readonly claim?: (socket: Socket, authorization: string | undefined) => boolean;
   /** Connects node:http to the socket, when it is first needed. Each request that it parses must go to `track`. */
   readonly connectHttp: (socket: Socket) => HttpInput;
-  /** Called when a connection has a request under way, and when it has none any more. */
+  /** Called when a connection goes from no requests in flight to some, and back. */
   readonly busy: (socket: Socket) => void;
   readonly idle: (socket: Socket) => void;
-  /** An answer has left, or its client has gone. */
+  /** Called when a response has been sent or its client has disconnected. */
   readonly settled: () => void;
   /** Called when a connection is closed because all connections together buffer too much. */
   readonly evicted?: (socket: Socket) => void;
-  /** Milliseconds that a client may take until its first request, and for each whole request. */
+  /** The timeout in milliseconds for the first request to arrive, and for each request to arrive in full. */
   readonly requestTimeoutMs: number;
 }
 
-/** The most milliseconds between two checks for silent connections. */
-const LOOK_MS = 1_000;
-/** Credit that even the shortest request or piece of input costs. */
+/** The longest interval between checks for idle connections. */
+const TIMEOUT_CHECK_INTERVAL_MS = 1_000;
+/** The minimum credit charged for any request or piece of input. */
 const MIN_COST = 128;
 /** Shared credit that a request to node:http costs on top of its bytes. */
 const EXCHANGE_COST = ALL_HTTP_BYTES_PER_TURN / HTTP_CONNECTIONS_PER_TURN;
-/** Reads that may be joined to one request. Beyond that node:http takes over, whose parser doesn't start again each time. */
+/**
+ * The number of reads that one request may span. Beyond that it goes to node:http, whose parser is
+ * incremental.
+ */
 const MAX_PIECES = 8;
 /** Buffers below this size don't count against the shared budget. They are part of the cost of any connection. */
 const SMALL_BYTES = 4_096;
@@ -60,14 +68,14 @@ const LEADING_NEWLINES = /^[\r\n]+/;
 
 export class HttpConnections {
   readonly options: HttpConnectionsOptions;
-  /** Requests whose answers have not left yet. */
-  underWay = 0;
-  /** Each connection closes with its next answer. */
+  /** Requests whose responses have not been sent yet. */
+  inFlight = 0;
+  /** While true, each connection closes after its next response. */
   isStopping = false;
   /** Bytes that all connections together may parse before the rest of the node gets its turn. */
   credit = ALL_HTTP_BYTES_PER_TURN;
   readonly #connections = new Map<Socket, HttpConnection>();
-  /** Connections that wait for credit, first come first served. */
+  /** Connections waiting for credit, in FIFO order. */
   readonly #queue = new Set<HttpConnection>();
   #isTurnScheduled = false;
   /** The bytes that each connection buffers. The connection that has been buffering longest comes first. */
@@ -76,11 +84,12 @@ export class HttpConnections {
 
   constructor(options: HttpConnectionsOptions) {
     this.options = options;
-    const everyMs = Math.min(LOOK_MS, options.requestTimeoutMs);
-    // One timer serves all connections: a timer for each would have to be reset by each read and each write.
+    const intervalMs = Math.min(TIMEOUT_CHECK_INTERVAL_MS, options.requestTimeoutMs);
+    // One timer serves all connections, because a per-connection timer would need a reset on every read and
+    // write.
     setInterval(() => {
-      for (const connection of this.#connections.values()) connection.waited(everyMs);
-    }, everyMs).unref();
+      for (const connection of this.#connections.values()) connection.waited(intervalMs);
+    }, intervalMs).unref();
   }
 
   accept(socket: Socket): void {
@@ -108,9 +117,9 @@ export class HttpConnections {
     this.account(connection, 0);
   }
 
-  /** Notes that `count` answers have left, or cannot leave any more. */
+  /** Records that `count` responses were sent or can no longer be sent. */
   settle(count: number): void {
-    this.underWay -= count;
+    this.inFlight -= count;
     this.options.settled();
   }
 
@@ -179,7 +188,7 @@ class HttpConnection {
   readonly #socket: Socket;
   readonly #all: HttpConnections;
   readonly #parser = new FastParser();
-  /** The fast path's requests that are not answered yet, in order. */
+  /** The fast path requests in flight, in order of arrival. */
   readonly #waiting: Waiting[] = [];
   #lane: Lane = 'alone';
   #http: HttpInput | null = null;
@@ -189,7 +198,7 @@ class HttpConnection {
   #input = '';
   /** Reads since the last time that any input was consumed. */
   #pieces = 0;
-  /** `#input` is the beginning of a request whose end has not arrived. */
+  /** Whether `#input` holds an incomplete request. */
   #isCut = false;
   /** Bytes that may be parsed before other connections get their turn. */
   #credit = HTTP_BYTES_PER_TURN;
@@ -199,17 +208,17 @@ class HttpConnection {
   #isOver = false;
   /** The socket is closed, or no longer speaks HTTP. */
   #isGone = false;
-  /** The client sends nothing more. */
+  /** Whether the client has closed its side of the connection. */
   #hasEnded = false;
   #hasAnswered = false;
   /** The header fields of the last request. */
   #fields: FastRequest['fields'] | null = null;
-  /** Milliseconds since it was accepted, last answered, or began a request. */
+  /** Milliseconds since the connection was accepted, last sent a response, or started receiving a request. */
   #silence = 0;
   /** Milliseconds for which output has been waiting without any write completing, and the bytes sent until then. */
   #stall = 0;
   #sentBytes = 0;
-  readonly #left = () => this.#all.settle(1);
+  readonly #onWritten = () => this.#all.settle(1);
 
   constructor(socket: Socket, all: HttpConnections) {
     this.#socket = socket;
@@ -222,7 +231,7 @@ class HttpConnection {
     return this.#exchange?.response ?? null;
   }
 
-  /** A connection is not idle before its last answer has left, nor in the middle of a request. */
+  /** A connection is not idle while a request is arriving or a response is still being sent. */
   closeIfIdle(): void {
     const { response } = this;
     if (response !== null) response.shouldKeepAlive = false;
@@ -235,7 +244,7 @@ class HttpConnection {
     this.#destroy();
   }
 
-  /** Enforces the timeouts. A client that waits for an answer is not silent. */
+  /** Enforces the timeouts. Time spent waiting for a response does not count as idle. */
   waited(milliseconds: number): void {
     const socket = this.#socket;
     const sentBytes = socket.writableLength === 0 ? -1 : socket.bytesWritten - socket.writableLength;
@@ -245,12 +254,12 @@ class HttpConnection {
     this.#account();
     if (this.#isGone || this.#waiting.length > 0 || this.#exchange?.hasArrived === true) return;
     this.#silence += milliseconds;
-    // Routes that read a body have a timeout of their own.
+    // Routes that read a body have their own timeout.
     const isInHead = this.#exchange === null ? this.#isCut || !this.#hasAnswered : this.response === null;
     const isDue = isInHead && socket.writable;
     const limit = isDue ? this.#all.options.requestTimeoutMs : KEEP_ALIVE_MS + KEEP_ALIVE_GRACE_MS;
     if (this.#silence <= limit) return;
-    if (isDue) this.#refuse(LATE);
+    if (isDue) this.#reject(LATE);
     else socket.destroy();
   }
 
@@ -352,7 +361,7 @@ class HttpConnection {
   #serve(request: FastRequest): void {
     const waiting: Waiting = { form: request.fields.form, answer: null };
     const { options } = this.#all;
-    this.#all.underWay += 1;
+    this.#all.inFlight += 1;
     this.#isOver = request.isLast || this.#all.isStopping;
     if (this.#waiting.push(waiting) === 1) options.busy(this.#socket);
     options.answer(request, (answer) => {
@@ -361,7 +370,7 @@ class HttpConnection {
     });
   }
 
-  /** Writes the answers that are known, up to the first one that is not. */
+  /** Writes the completed responses in order, stopping at the first one that is still pending. */
   #answer(): void {
     for (let next = this.#waiting[0]; next !== undefined && next.answer !== null; next = this.#waiting[0]) {
       this.#waiting.shift();
@@ -377,14 +386,14 @@ class HttpConnection {
     const isLast = isIdle && (this.#isOver || isDone || this.#all.isStopping);
     this.#silence = 0;
     this.#hasAnswered = true;
-    socket.write(responseOf(answer, form, isLast), this.#left);
+    socket.write(responseOf(answer, form, isLast), this.#onWritten);
     if (!isIdle) return;
     this.#all.options.idle(socket);
     if (isLast) {
       this.#discardInput();
       socket.end();
     } else if (hasMore && !this.#isAdvanceScheduled) {
-      // Not at once: the node may be in the middle of delivering answers.
+      // Defer this, because the engine may be in the middle of delivering results.
       this.#isAdvanceScheduled = true;
       queueMicrotask(this.#advance);
     }
@@ -424,9 +433,9 @@ class HttpConnection {
       return false;
     }
     exchange.response = response;
-    // node:http may give the connection to another token.
+    // The request may use a different token, so the next fast path request must claim the connection again.
     this.#fields = null;
-    this.#all.underWay += 1;
+    this.#all.inFlight += 1;
     this.#all.options.busy(this.#socket);
     if (this.#all.isStopping) response.shouldKeepAlive = false;
     response.once('prefinish', this.#account).once('close', () => {
@@ -467,10 +476,10 @@ class HttpConnection {
     this.#advance();
   };
 
-  /** Closes a connection whose client sends nothing more, once its complete requests are answered. */
+  /** Closes a half-closed connection once all its complete requests are answered. */
   #finishInput(): void {
     if (this.#waiting.length > 0 || this.#exchange?.hasArrived === true) return;
-    if (this.#isCut) this.#refuse(CUT_OFF);
+    if (this.#isCut) this.#reject(CUT_OFF);
     else if (this.#input === '') {
       this.#isOver = true;
       if (this.#exchange === null) this.#socket.end();
@@ -478,12 +487,15 @@ class HttpConnection {
     }
   }
 
-  #refuse(answer: Answer): void {
+  #reject(answer: Answer): void {
     this.#discardInput();
-    refuseConnection(this.#socket, answer);
+    rejectConnection(this.#socket, answer);
   }
 
-  /** Keeps reading, because closing with unread bytes resets the connection, and the client could lose the answer. */
+  /**
+   * Keeps reading, because closing with unread bytes resets the connection and the client could lose the
+   * response.
+   */
   #discardInput(): void {
     this.#isOver = true;
     this.#input = '';
@@ -505,7 +517,7 @@ class HttpConnection {
   };
 }
 
-/** Errors need no handling: a cut connection also emits `close`. */
+/** Socket errors need no handling, because they are followed by `close`. */
 function ignore(): void {}
 
 const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${KEEP_ALIVE_MS / 1_000}\r\n\r\n`;
@@ -528,7 +540,7 @@ function responseOf(answer: Answer, form: Form, isLast: boolean): string {
 
 let date: string | null = null;
 
-/** The Date field. Like node:http, it reads the clock once a second. */
+/** The Date header. Like node:http, this reads the clock once per second. */
 function httpDate(): string {
   if (date !== null) return date;
   const now = new Date();

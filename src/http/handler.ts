@@ -1,4 +1,4 @@
-/** The two ways to an answer: the fast path, and Koa. Both call the functions of `counter-routes.ts`. */
+/** The two entry points for requests, the fast path and Koa. Both call into `counter-routes.ts`. */
 import type { RequestListener } from 'node:http';
 import { NO_TOKENS } from '../auth/access.ts';
 import { type Respond, toChange } from './answer.ts';

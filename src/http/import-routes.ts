@@ -47,7 +47,7 @@ function parseImport(body: Buffer): { readonly records: CounterRecord[]; readonl
   return { records, overwrite };
 }
 
-/** `reason`: why the record has to be sent again. */
+/** `reason` explains why the record must be retried. */
 type Restored = RestoreResult & { readonly reason?: string };
 
 async function restore(
@@ -89,11 +89,11 @@ function importAnswer(results: readonly Restored[]): Answer {
     failed.find((result) => result.reason !== undefined)?.reason ?? 'timed out waiting for a majority';
   if (!results.some(({ outcome }) => ['created', 'overwritten', 'unknown'].includes(outcome)))
     return problem('unavailable', reason, { 'Retry-After': '1' }, { counters });
-  const detail = `${failed.length} of ${results.length} counters may not be restored, so retry the request: ${reason}`;
+  const detail = `${failed.length} of ${results.length} counters may not have been restored, so retry the request: ${reason}`;
   return problem('outcome-unknown', detail, {}, { counters });
 }
 
-/** Only administrators get here (`admit`), and they may also reset any counter. */
+/** `admit` restricts this route to admin tokens, which may overwrite any counter. */
 export function mountImport(
   router: Router,
   api: Api,

@@ -20,11 +20,11 @@ export function keyOf(headers: IncomingHttpHeaders, here: Here): Key | null {
   const found = keyId(uuid, now);
   if ('id' in found) return { id: found.id, number: Number(number) };
   if (found.problem === 'no UUIDv7') {
-    const expected = `an Idempotency-Key must be a UUIDv7, and may have a number, like ${EXAMPLE}`;
+    const expected = `an Idempotency-Key must be a UUIDv7 with an optional sequence number, like ${EXAMPLE}`;
     throw new HttpProblem('bad-request', `${expected}; got ${quote(String(text))}; nothing was changed`);
   }
   const time = new Date(now).toISOString();
-  const detail = `the Idempotency-Key was made ahead of this node's clock, which says ${time}: set the client's clock`;
+  const detail = `the Idempotency-Key's timestamp is ahead of this node's clock (${time}): check the client's clock`;
   throw new HttpProblem('key-ahead', `${detail}; this request changed nothing`, {
     headers: UNKNOWN,
     members: { time },
@@ -34,15 +34,22 @@ export function keyOf(headers: IncomingHttpHeaders, here: Here): Key | null {
 type KeyProblem = Exclude<KeyVerdict, { readonly type: 'answered' }>;
 
 const UNKNOWN: Headers = { 'Counter-Outcome': 'unknown' };
-const NOT_KNOWN = 'whether this request counted is not known';
+const NOT_KNOWN = 'it is unknown whether this request was applied';
 
 const problems: Readonly<Record<KeyProblem['type'], readonly [ErrorCode, string, Headers?]>> = {
-  'other content': ['key-reused', 'this Idempotency-Key was used for another request; nothing was changed'],
-  superseded: ['key-superseded', `a later number of this Idempotency-Key was used: ${NOT_KNOWN}`, UNKNOWN],
+  'other content': [
+    'key-reused',
+    'this Idempotency-Key was already used for a different request; nothing was changed',
+  ],
+  superseded: [
+    'key-superseded',
+    `this Idempotency-Key was superseded by a higher sequence number: ${NOT_KNOWN}`,
+    UNKNOWN,
+  ],
   'too old': ['key-too-old', `this Idempotency-Key is too old: ${NOT_KNOWN}. Use a new one`, UNKNOWN],
   'no room': [
     'too-many-keys',
-    'this counter has no room for another Idempotency-Key now: send the request again with its key',
+    'this counter has too many active idempotency keys; retry later with the same key',
     { ...UNKNOWN, 'Retry-After': '1' },
   ],
 };
@@ -51,5 +58,7 @@ const problems: Readonly<Record<KeyProblem['type'], readonly [ErrorCode, string,
 export function keyProblem({ type: verdict }: KeyProblem, now: number): Answer {
   const [code, reason, headers] = problems[verdict];
   const time = new Date(now).toISOString();
-  return problem(code, verdict === 'too old' ? `${reason}; it is ${time} here` : reason, headers, { time });
+  return problem(code, verdict === 'too old' ? `${reason}; the cluster time is ${time}` : reason, headers, {
+    time,
+  });
 }

@@ -1,11 +1,11 @@
-/** Lists and sums of many counters, from the values that this node knows. */
+/** Lists and sums counters from this node's local values. */
 import type Router from '@koa/router';
 import type { Unavailable } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
 import type { Listing, NodeService } from '../api/service.ts';
 import { type Client, NO_TOKENS } from '../auth/access.ts';
 import { COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_CONCURRENT_LISTS, MAX_NAME_BYTES } from '../limits.ts';
-import { type Answer, refusal, respond } from './answer.ts';
+import { type Answer, respond, unavailableAnswer } from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
 import { HttpProblem } from './errors.ts';
 import { RoundRobin } from './round-robin.ts';
@@ -27,7 +27,7 @@ function listRequest(query: string): ListRequest {
   if (unknown !== undefined)
     throw new HttpProblem(
       'bad-request',
-      `unknown query parameter ${quote(unknown)}; there are ${PARAMETERS.join(', ')}`,
+      `unknown query parameter ${quote(unknown)}; expected ${PARAMETERS.join(', ')}`,
     );
   const [prefix, after] = [parameters.get('prefix') ?? '', parameters.get('after') ?? ''];
   for (const [what, name] of Object.entries({ prefix, after })) {
@@ -68,7 +68,7 @@ async function sum(service: NodeService, turns: RoundRobin, request: ListRequest
   let total = 0n;
   let count = 0;
   for await (const page of pagesOf(service, turns, request)) {
-    if (page.type === 'unavailable') return refusal(page, {});
+    if (page.type === 'unavailable') return unavailableAnswer(page, {});
     for (const [, value] of page.values) total += value.total;
     count += page.values.length;
   }
@@ -80,7 +80,7 @@ async function list(service: NodeService, turns: RoundRobin, request: ListReques
   const { prefix, limit } = request;
   const found: (readonly [string, bigint])[] = [];
   for await (const page of pagesOf(service, turns, request)) {
-    if (page.type === 'unavailable') return refusal(page, {});
+    if (page.type === 'unavailable') return unavailableAnswer(page, {});
     for (const [name, { total }] of page.values) found.push([name, total]);
     if (found.length > limit) break;
   }
@@ -97,29 +97,31 @@ async function list(service: NodeService, turns: RoundRobin, request: ListReques
 
 const LOCAL = { 'Counter-Consistency': 'local' };
 
-/** Answers queries of lists and sums. A few run at a time, in turns, since each reads all counters with its prefix. */
+/**
+ * Serves list and sum queries. Each scans a whole prefix, so only a few run at a time and they take turns.
+ */
 export type Lister = (client: Client, query: string) => Promise<Answer>;
 
 export function lister(service: NodeService): Lister {
   const turns = new RoundRobin();
   return async (client, query) => {
     const request = listRequest(query);
-    // The client needs the right to the whole prefix: leaving out single counters would make a sum wrong.
+    // Require permission for the whole prefix, because silently skipping counters would make a sum wrong.
     demand(client, 'read', request.prefix);
-    if (turns.underWay >= MAX_CONCURRENT_LISTS) {
-      const reason = `this node makes ${MAX_CONCURRENT_LISTS} lists and sums for other clients; try again later`;
-      return refusal({ type: 'unavailable', reason }, {});
+    if (turns.inFlight >= MAX_CONCURRENT_LISTS) {
+      const reason = `this node reached its limit of ${MAX_CONCURRENT_LISTS} concurrent list and sum requests; retry later`;
+      return unavailableAnswer({ type: 'unavailable', reason }, {});
     }
     if (client !== NO_TOKENS.anybody && client.lists >= MAX_CONCURRENT_LISTS / 2) {
-      const reason = `the token ${quote(client.name)} has ${client.lists} lists and sums under way; try again later`;
-      return refusal({ type: 'unavailable', reason }, {});
+      const reason = `the token ${quote(client.name)} reached its limit of ${client.lists} concurrent list and sum requests; retry later`;
+      return unavailableAnswer({ type: 'unavailable', reason }, {});
     }
-    turns.underWay += 1;
+    turns.inFlight += 1;
     client.lists += 1;
     try {
       return await (request.isSum ? sum : list)(service, turns, request);
     } finally {
-      turns.underWay -= 1;
+      turns.inFlight -= 1;
       client.lists -= 1;
     }
   };

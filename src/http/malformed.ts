@@ -1,12 +1,12 @@
-/** Connections on which no HTTP could be understood: there is no request to respond to, only a socket. */
+/** Error responses for requests that could not be parsed, which are written directly to the socket. */
 import type { Socket } from 'node:net';
 import { LINGER_MS, MAX_HEADER_BYTES, MAX_URL_BYTES } from '../limits.ts';
 import { type Answer, problem, reasonPhrase } from './answer.ts';
 
 export const LATE = problem('request-timeout', 'the request did not arrive in time');
-export const CUT_OFF = problem('bad-request', 'the connection ended in the middle of the request');
+export const CUT_OFF = problem('bad-request', 'the connection was closed in the middle of the request');
 
-/** The answer to an error of node:http's parser. */
+/** The response to an error from node:http's parser. */
 export function headProblem(error: Error): Answer {
   const code = 'code' in error ? error.code : undefined;
   switch (code) {
@@ -14,20 +14,22 @@ export function headProblem(error: Error): Answer {
       if (requestLineIsTooLong(error)) {
         return problem('uri-too-long', `a path and query may have at most ${MAX_URL_BYTES} bytes`);
       }
-      return problem('headers-too-large', `the head of a request may have at most ${MAX_HEADER_BYTES} bytes`);
+      return problem('headers-too-large', `the request headers may have at most ${MAX_HEADER_BYTES} bytes`);
     case 'HPE_CHUNK_EXTENSIONS_OVERFLOW':
-      return problem('body-too-large', 'the extensions of the chunks of the body are too long');
+      return problem('body-too-large', 'the chunk extensions are too long');
     case 'HPE_INVALID_URL':
       return problem(
         'bad-request',
-        'malformed HTTP: a path and query may only have ASCII characters; percent-encode all others',
+        'malformed HTTP: a path and query may contain only ASCII characters; percent-encode all others',
       );
     default:
       return problem('bad-request', `malformed HTTP: ${reasonOf(error)}`);
   }
 }
 
-/** Known only if the request began in the bytes that overflowed; else it counts as a long head. */
+/**
+ * Detectable only if the request started in the packet that overflowed. Otherwise the headers get the blame.
+ */
 function requestLineIsTooLong(error: Error): boolean {
   if (!('rawPacket' in error) || !Buffer.isBuffer(error.rawPacket)) return false;
   const lineEnd = error.rawPacket.indexOf('\n');
@@ -39,8 +41,8 @@ function reasonOf(error: Error): string {
   return 'reason' in error && typeof error.reason === 'string' ? error.reason : error.message;
 }
 
-/** Answers in text and closes. It reads further bytes for a while, so that a reset does not overtake the answer. */
-export function refuseConnection(socket: Socket, { status, headers, text }: Answer): void {
+/** Sends a text response and closes. It lingers for a while, so that a reset can't destroy the response. */
+export function rejectConnection(socket: Socket, { status, headers, text }: Answer): void {
   if (!socket.writable) {
     socket.destroy();
     return;

@@ -24,7 +24,7 @@ function requestMetrics({ http, redis }: Metrics): readonly Metric[] {
   return [
     {
       name: 'quorate_increments_total',
-      help: 'Increments and other changes of counters, by outcome.',
+      help: 'Total number of increments and other writes, by outcome.',
       type: 'counter',
       samples: protocols.flatMap(([protocol, { changes }]) =>
         Object.entries(changes).map(([outcome, count]) => [{ protocol, outcome }, count] as const),
@@ -32,25 +32,25 @@ function requestMetrics({ http, redis }: Metrics): readonly Metric[] {
     },
     {
       name: 'quorate_reads_total',
-      help: 'Reads of counters, by consistency and outcome.',
+      help: 'Total number of reads, by consistency level and outcome.',
       type: 'counter',
       samples: protocols.flatMap(([protocol, served]) => reads(protocol, served)),
     },
     {
       name: 'quorate_increment_duration_seconds',
-      help: 'Time from the whole request to its outcome.',
+      help: 'Write latency, from receiving the complete request to its outcome.',
       type: 'histogram',
       samples: times('changeTimes'),
     },
     {
       name: 'quorate_read_duration_seconds',
-      help: 'Time from a linearizable read to its outcome.',
+      help: 'Latency of linearizable reads.',
       type: 'histogram',
       samples: times('readTimes'),
     },
     {
       name: 'quorate_waiting_requests',
-      help: 'Increments and linearizable reads that have no outcome yet.',
+      help: 'Number of writes and linearizable reads in flight.',
       type: 'gauge',
       samples: protocols.map(([protocol, { waiting }]) => [{ protocol }, waiting]),
     },
@@ -65,7 +65,7 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
   const peers = nodes.filter(({ address }) => address !== service.self);
   const seconds = (time = '') => Date.parse(time) / 1_000;
   return [
-    gauge('quorate_ready', 'Whether the node serves increments and linearizable reads.', {
+    gauge('quorate_ready', 'Whether the node can serve writes and linearizable reads.', {
       value: Number(ready),
     }),
     gauge('quorate_claimed_by_other_cluster', 'Whether another cluster lists this node as a member.', {
@@ -77,18 +77,18 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
     gauge('quorate_clock_offset_seconds', 'The local wall clock minus cluster time.', {
       value: wallOffset / 1_000,
     }),
-    gauge('quorate_counters', 'Approximate number of counters that the node stores.', { value: counters }),
-    gauge('quorate_led_counters', 'Counters in memory that the node leads.', { value: led }),
+    gauge('quorate_counters', 'Approximate number of counters stored on the node.', { value: counters }),
+    gauge('quorate_led_counters', 'Number of cached counters that the node leads.', { value: led }),
     gauge(
       'quorate_pending_counters',
-      'Counters with increments that are recorded here and not counted yet.',
+      'Number of counters with increments recorded on this node but not yet committed.',
       {
         value: pending,
       },
     ),
     {
       name: 'quorate_link_up',
-      help: 'Whether the node has a link to that peer.',
+      help: 'Whether the link to the peer is up.',
       type: 'gauge',
       samples: peers.map(({ address, reachableSince }) => [
         { peer: address },
@@ -97,26 +97,28 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
     },
     {
       name: 'quorate_link_changed_timestamp_seconds',
-      help: 'Time at which the link to that peer last came up or went down.',
+      help: 'Unix time at which the link to the peer last came up or went down.',
       type: 'gauge',
       samples: peers.map(({ address, reachableSince, unreachableSince }) => [
         { peer: address },
         seconds(reachableSince ?? unreachableSince),
       ]),
     },
-    gauge('quorate_epoch', 'Lists of nodes that were in force, with the present one.', { value: epoch }),
+    gauge('quorate_epoch', 'Current configuration number, incremented by each membership change.', {
+      value: epoch,
+    }),
     {
       name: 'quorate_carried_over_ratio',
-      help: 'Share of the counters that a node holds since the last change of the nodes.',
+      help: 'State transfer progress of each node since the last membership change, from 0 to 1.',
       type: 'gauge',
       samples: nodes.map(({ address, carriedOver }) => [{ node: address }, carriedOver]),
     },
-    gauge('quorate_undrained_leavers', 'Removed nodes with increments that are not counted yet.', {
+    gauge('quorate_undrained_leavers', 'Number of removed nodes that still have pending increments.', {
       value: leavers.filter(({ drained }) => !drained).length,
     }),
     {
       name: 'quorate_flush_duration_seconds',
-      help: 'Time of a write to the journal with its flush.',
+      help: 'Latency of journal writes, including the flush.',
       type: 'histogram',
       samples: [[{}, metrics.flushTimes]],
     },
@@ -126,7 +128,7 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
       type: 'counter',
       samples: [[{}, metrics.journalBytes]],
     },
-    gauge('quorate_build_info', 'Always 1; the label has the version.', {
+    gauge('quorate_build_info', 'Always 1, labeled with the Quorate version.', {
       value: 1,
       labels: { version: manifest.version },
     }),
@@ -136,7 +138,7 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
 /** Empty without TLS, so that an alert on the expiry never fires for such a node. */
 export function tlsMetrics(expiresAt: Date | null): readonly Metric[] {
   if (expiresAt === null) return [];
-  const help = "Earliest expiry in the chain of the node's TLS certificate, in seconds since 1970.";
+  const help = "Unix time of the earliest expiry in the node's TLS certificate chain.";
   return [
     gauge('quorate_tls_certificate_expiry_timestamp_seconds', help, { value: expiresAt.getTime() / 1_000 }),
   ];
@@ -146,31 +148,31 @@ function processMetrics(): readonly Metric[] {
   const { user, system } = process.cpuUsage();
   const { rss, heapUsed } = process.memoryUsage();
   return [
-    counter('process_cpu_seconds_total', 'User and system CPU time.', (user + system) / 1e6),
-    gauge('process_resident_memory_bytes', 'Resident memory.', { value: rss }),
-    gauge('process_start_time_seconds', 'Start of the process since 1970.', {
+    counter('process_cpu_seconds_total', 'Total user and system CPU time in seconds.', (user + system) / 1e6),
+    gauge('process_resident_memory_bytes', 'Resident memory size in bytes.', { value: rss }),
+    gauge('process_start_time_seconds', 'Start time of the process since the Unix epoch in seconds.', {
       value: performance.timeOrigin / 1_000,
     }),
     ...descriptors(),
-    gauge('nodejs_heap_size_used_bytes', 'Memory of JavaScript objects.', { value: heapUsed }),
+    gauge('nodejs_heap_size_used_bytes', 'JavaScript heap in use, in bytes.', { value: heapUsed }),
     counter(
       'nodejs_eventloop_active_seconds_total',
-      'Time in which the event loop was not idle.',
+      'Total time that the event loop was busy, in seconds.',
       performance.eventLoopUtilization().active / 1_000,
     ),
   ];
 }
 
-/** To ask the operating system for the limit takes some 2 ms. */
-let mostDescriptors: number | null = null;
+/** Cached, because querying the limit takes about 2 ms. */
+let descriptorLimit: number | null = null;
 
-/** The metrics of file descriptors; none on systems other than Linux. */
+/** File descriptor metrics, available only on Linux. */
 function descriptors(): readonly Metric[] {
   if (process.platform !== 'linux') return [];
-  mostDescriptors ??= maxDescriptors();
+  descriptorLimit ??= maxDescriptors();
   return [
     gauge('process_open_fds', 'Open file descriptors.', { value: readdirSync('/proc/self/fd').length }),
-    gauge('process_max_fds', 'File descriptors that may be open.', { value: mostDescriptors }),
+    gauge('process_max_fds', 'Maximum number of open file descriptors.', { value: descriptorLimit }),
   ];
 }
 

@@ -28,25 +28,22 @@ const MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const PARAMETERS = ['min', 'max', 'saturate', 'window', 'limit'];
 
 /** Most clients send the same few queries. */
-const lately = new Map<string, Bounds>();
-const MOST_KEPT = 256;
+const cache = new Map<string, Bounds>();
+const MAX_CACHED = 256;
 
 type Bounds = Omit<Add, 'amount'>;
 
 /** The step that a POST to a counter asks for. `body`: a character for each byte. */
 export function operationOf(query: string, body: string): Add {
-  let bounds = lately.get(query);
+  let bounds = cache.get(query);
   if (bounds === undefined) {
     bounds = boundsOf(query);
-    if (lately.size >= MOST_KEPT) lately.clear();
-    lately.set(ownString(query), bounds);
+    if (cache.size >= MAX_CACHED) cache.clear();
+    cache.set(ownString(query), bounds);
   }
   const amount = integer('the body', body);
   if (amount < 0n && bounds.min === null)
-    throw bad(
-      `a negative amount needs min, like ?min=0: the lowest value that is allowed; got ${amount}`,
-      'min-required',
-    );
+    throw bad(`a negative amount requires a lower bound, like ?min=0; got ${amount}`, 'min-required');
   const { min, max, saturates, limits, expiry, only } = bounds;
   return { type: 'add', expiry, only, saturates, amount, min, max, limits };
 }
@@ -63,21 +60,24 @@ function parametersOf(query: string, known: readonly string[]): URLSearchParams 
   const parameters = new URLSearchParams(query);
   const unknown = [...parameters.keys()].find((name) => !known.includes(name));
   if (unknown === undefined) return parameters;
-  throw bad(`unknown query parameter ${quote(unknown)}; there are ${known.join(', ')}`);
+  throw bad(`unknown query parameter ${quote(unknown)}; expected ${known.join(', ')}`);
 }
 
 function boundsOf(query: string): Bounds {
   const parameters = parametersOf(query, PARAMETERS);
   const [min, max] = [bound(parameters, 'min'), bound(parameters, 'max')];
-  if (min !== null && max !== null && min > max) throw bad(`min may not be above max; got ${min} and ${max}`);
+  if (min !== null && max !== null && min > max)
+    throw bad(`min must not be greater than max; got ${min} and ${max}`);
   const saturates = only(parameters, 'saturate') !== null;
   if (saturates && parameters.get('saturate') !== '') throw bad('saturate takes no value');
-  if (saturates && min === null && max === null) throw bad('saturate needs min or max: the bound to stop at');
+  if (saturates && min === null && max === null) throw bad('saturate requires min or max');
   const window = only(parameters, 'window');
   const time = window === null ? null : duration('window', window);
   const limits = limitsOf(parameters.getAll('limit'));
   if (time !== null && limits.some((limit) => limit.window > time))
-    throw bad('a limit may not be longer than window, whose end also ends all limits: use limit for both');
+    throw bad(
+      'a limit must not be longer than window, which resets all limits when it ends; use two limits instead',
+    );
   return {
     type: 'add',
     min,
@@ -91,7 +91,7 @@ function boundsOf(query: string): Bounds {
 
 function only(parameters: URLSearchParams, name: string): string | null {
   const values = parameters.getAll(name);
-  if (values.length > 1) throw bad(`${name} may be given once; got ${values.length}`);
+  if (values.length > 1) throw bad(`${name} may be given only once; got ${values.length}`);
   return values[0] ?? null;
 }
 
@@ -120,21 +120,22 @@ function duration(name: string, text: string): number {
   const milliseconds = Number(count) * (MS[unit as keyof typeof MS] ?? Number.NaN);
   if (milliseconds <= MAX_WINDOW_MS) return milliseconds;
   throw bad(
-    `${name} must be a time up to ${MAX_WINDOW_MS / MS.d}d, like 500ms, 60s, 5m, 1h or 1d; got ${quote(text)}`,
+    `${name} must be a duration of at most ${MAX_WINDOW_MS / MS.d}d, like 500ms, 60s, 5m, 1h or 1d; got ${quote(text)}`,
   );
 }
 
 /** Parses limits like `100/60s`. */
 function limitsOf(texts: readonly string[]): Add['limits'] {
-  if (texts.length > MAX_LIMITS) throw bad(`limit may be given ${MAX_LIMITS} times; got ${texts.length}`);
+  if (texts.length > MAX_LIMITS)
+    throw bad(`limit may be given at most ${MAX_LIMITS} times; got ${texts.length}`);
   const limits = texts.map((text) => {
     const [max = '', window = '', ...more] = text.split('/');
     if (!/^[0-9]+$/.test(max) || more.length > 0)
-      throw bad(`limit must be a number and a time, like 100/60s; got ${quote(text)}`);
-    return { max: integer('limit', max), window: duration('the time of limit', window) };
+      throw bad(`limit must be an amount and a duration, like 100/60s; got ${quote(text)}`);
+    return { max: integer('limit', max), window: duration('the window of a limit', window) };
   });
   if (new Set(limits.map(({ window }) => window)).size < limits.length)
-    throw bad('each limit needs a time of its own');
+    throw bad('each limit must have a different window');
   return limits;
 }
 
@@ -145,7 +146,7 @@ function bad(detail: string, code: ErrorCode = 'bad-request'): HttpProblem {
 const NO_HEADERS: Headers = {};
 
 /** The highest integer of a structured field (RFC 9651, section 3.3.1). */
-const MOST_UNITS = 999_999_999_999_999n;
+const MAX_UNITS = 999_999_999_999_999n;
 
 export function appliedAnswer(name: string, here: Here, operation: Operation, reply: AppliedReply): Answer {
   switch (operation.type) {
@@ -243,22 +244,22 @@ function refusalOf(
 /** A repeat gets the first answer, though there may be room again. */
 function refusedForGood({ headers, text, json, ...answer }: Answer): Answer {
   const { 'Retry-After': _, ...rest } = headers;
-  const advice = 'that window is over: try again with the next number of the Idempotency-Key';
+  const advice = 'that window has ended, so retry with the next Idempotency-Key sequence number';
   const detail = `${text.trimEnd()}; ${advice}`;
   return { ...answer, headers: rest, text: `${detail}\n`, json: { ...json, detail } };
 }
 
 const reasons: Readonly<Record<Rejection, (step: Add, value: Value) => string>> = {
   'out of bounds': boundInTheWay,
-  'not met': (_, { total }) => `the value is ${total}: a condition of the step is not met`,
+  'not met': (_, { total }) => `the value is ${total}: the condition is not met`,
   'too many windows': (_, { spent }) =>
-    `this counter has ${spent.length} limits with other times, and room for ${MAX_WINDOWS}`,
+    `this counter has ${spent.length} active limits with other windows, and the maximum is ${MAX_WINDOWS}`,
   'too large': () =>
-    `this counter has more than ${MAX_OPERATION_DIGITS} digits, and takes no bounds and no keys`,
+    `this counter has more than ${MAX_OPERATION_DIGITS} digits, so it does not support bounds or idempotency keys`,
 };
 
 function boundInTheWay({ amount, min, max, limits }: Add, { total, spent }: Value): string {
-  const before = `the value is ${total}: to add ${amount} would`;
+  const before = `the value is ${total}: adding ${amount} would`;
   if (max !== null && total + amount > max) return `${before} exceed max=${max}`;
   if (min !== null && total + amount < min) return `${before} go below min=${min}`;
   const used = limits.map(({ max: most, window }) => {
@@ -267,7 +268,7 @@ function boundInTheWay({ amount, min, max, limits }: Add, { total, spent }: Valu
   });
   const full = used.filter(({ added, most }) => added + amount > most);
   // A key keeps no windows of limits.
-  if (full.length === 0) return `a limit leaves no room for ${amount}`;
+  if (full.length === 0) return `adding ${amount} would exceed a limit`;
   return full
     .map(
       ({ added, most, window }) =>
@@ -302,7 +303,7 @@ function rateLimits({ max, expiry, limits }: Add, { value }: OperationResult, no
   if (window !== null && max !== null && max >= 0n)
     policies.unshift({ max, window, used: value.total, ends: value.period?.ends ?? null });
   if (policies.length === 0) return NO_HEADERS;
-  const units = (amount: bigint) => (amount > MOST_UNITS ? MOST_UNITS : amount);
+  const units = (amount: bigint) => (amount > MAX_UNITS ? MAX_UNITS : amount);
   const name = (one: { readonly window: number }) => `"${spanOf(one.window)}"`;
   return {
     'RateLimit-Policy': policies

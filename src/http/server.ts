@@ -1,4 +1,4 @@
-/** The listening half: limits of connections and heads, malformed HTTP, and a stop that loses no answer. */
+/** The HTTP listener: connection and header limits, malformed requests, and graceful shutdown. */
 import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -19,22 +19,23 @@ import { type OnError, withOutcome } from './errors.ts';
 import { interceptInput } from './exchange.ts';
 import { HttpConnections } from './fast-path.ts';
 import type { Handler } from './handler.ts';
-import { headProblem, refuseConnection } from './malformed.ts';
+import { headProblem, rejectConnection } from './malformed.ts';
 
 export interface HttpServer {
-  /** Settles when connections are accepted; port 0 leaves the choice to the operating system. */
+  /** Resolves once the server accepts connections. Port 0 picks a free port. */
   listen(port: number, host?: string): Promise<AddressInfo>;
   /**
-   * Stops accepting, and lets the requests under way finish for at most `boundMs`. Returns how many it had to cut.
-   * Upgraded connections stay open until then, because increments need their links, but it does not wait for them.
+   * Stops accepting connections and waits up to `boundMs` for requests in flight. Returns how many were
+   * aborted. Upgraded connections stay open until then, because writes need the peer links, but they don't
+   * delay shutdown.
    */
   stop(boundMs: number): Promise<{ readonly cut: number }>;
 }
 
-/** Requests after which a connection is no longer HTTP's. None is for a counter. */
+/** Handles requests that upgrade a connection to another protocol. */
 export interface Upgrades {
   wants(request: IncomingMessage): boolean;
-  /** `early`: bytes that came with the head of the request. */
+  /** `early` holds any bytes that were received after the request head. */
   accept(request: IncomingMessage, socket: Duplex, early: Buffer): void;
 }
 
@@ -48,14 +49,11 @@ export interface HttpServerOptions {
   readonly headTimeoutMs?: number;
 }
 
-const NO_TLS = problem(
-  'tls-required',
-  'this port speaks TLS only: use https://, or --tls-ca FILE with quorate',
-);
+const NO_TLS = problem('tls-required', 'this port requires TLS: use https://, or --tls-ca FILE with quorate');
 
 const FULL = problem(
   'too-many-connections',
-  'too many clients are connected to this node, and none of them is idle',
+  'this node reached its connection limit, and no connection is idle',
   {
     'Retry-After': '1',
   },
@@ -63,13 +61,13 @@ const FULL = problem(
 
 const TOKEN_FULL = problem(
   'too-many-connections',
-  'this token has half of the connections of this node, and none is idle',
+  'this token reached its connection limit, and no connection is idle',
   {
     'Retry-After': '1',
   },
 );
 
-function refuseRequest(request: IncomingMessage, response: ServerResponse, answer: Answer): void {
+function rejectRequest(request: IncomingMessage, response: ServerResponse, answer: Answer): void {
   sendAnswer(request, response, withOutcome(request, answer), 'text');
 }
 
@@ -84,7 +82,7 @@ export function createHttpServer(
     headTimeoutMs = REQUEST_TIMEOUT_MS,
   }: HttpServerOptions,
 ): HttpServer {
-  /** Connections above the limit of clients. They get one answer, and none about counters. */
+  /** Connections over the client limit. They get a single response, and counter requests are rejected. */
   const spare = new WeakSet<Socket>();
   const sockets = new Set<Socket>();
   let stopping: Promise<{ readonly cut: number }> | null = null;
@@ -93,32 +91,32 @@ export function createHttpServer(
   const server = createServer(
     {
       maxHeaderSize: MAX_HEADER_BYTES,
-      // HttpConnections times heads and idle connections, and the routes time bodies.
+      // HttpConnections enforces the header and idle timeouts, and the routes enforce the body timeout.
       headersTimeout: 0,
       requestTimeout: 0,
       keepAliveTimeout: KEEP_ALIVE_MS,
       keepAliveTimeoutBuffer: KEEP_ALIVE_GRACE_MS,
-      // `serve` refuses a request without Host, and says why.
+      // `serve` rejects a request without Host with a clearer message.
       requireHostHeader: false,
       shouldUpgradeCallback: (request) =>
         !hasBody(request) && !isFromBrowser(request.headers) && (upgrades?.wants(request) ?? false),
     },
     serve,
   );
-  // A client that has sent all and closes its half of the connection still waits for the answer.
+  // A client that half-closes its connection still expects the response.
   Object.assign(server, { httpAllowHalfOpen: true });
-  // `close` calls this. node:http would take a connection for idle while the fast path serves it.
+  // `close` calls this. node:http would consider a connection idle while the fast path is serving it.
   server.closeIdleConnections = () => connections.closeIdle();
   const httpListeners = server.listeners('connection');
   server.removeAllListeners('connection');
-  const door = new Listener({
+  const listener = new Listener({
     security,
     clients,
-    serve: welcome,
-    reject: (socket) => refuseConnection(socket.resume(), NO_TLS),
+    serve: accept,
+    reject: (socket) => rejectConnection(socket.resume(), NO_TLS),
     timeoutMs: headTimeoutMs,
   });
-  server.on('connection', (accepted: Socket) => door.enter(accepted));
+  server.on('connection', (accepted: Socket) => listener.enter(accepted));
   const connections = new HttpConnections({
     answer: handler.answer,
     claim,
@@ -136,18 +134,18 @@ export function createHttpServer(
   server.on('checkContinue', serve);
   server.on('checkExpectation', (request, response) => {
     if (!connections.track(response)) return;
-    refuseRequest(
+    rejectRequest(
       request,
       response,
-      problem('expectation-failed', 'the only expectation that is met is 100-continue'),
+      problem('expectation-failed', 'the only supported Expect value is 100-continue'),
     );
   });
   server.on('connect', ({ socket }: IncomingMessage) => {
-    refuseConnection(socket.resume(), problem('not-implemented', 'CONNECT is for proxies, and this is none'));
+    rejectConnection(socket.resume(), problem('not-implemented', 'CONNECT is not supported'));
   });
   server.on('clientError', answerMalformed);
 
-  function welcome(socket: Socket): void {
+  function accept(socket: Socket): void {
     sockets.add(socket);
     socket.once('close', () => {
       sockets.delete(socket);
@@ -171,37 +169,33 @@ export function createHttpServer(
     if (!connections.track(response)) return;
     // No route reads the body of other methods, so it would pile up until the response is sent.
     if (request.method !== 'POST' && request.method !== 'PUT') request.resume();
-    const hasRoom = claim(request.socket, request.headers.authorization);
-    if (!hasRoom) response.shouldKeepAlive = false;
+    const isAdmitted = claim(request.socket, request.headers.authorization);
+    if (!isAdmitted) response.shouldKeepAlive = false;
     if (request.headers.host === undefined && request.httpVersion === '1.1') {
-      refuseRequest(
-        request,
-        response,
-        problem('bad-request', 'a request of HTTP/1.1 must have a Host header'),
-      );
-    } else if (!hasRoom && request.url?.startsWith('/counter') === true) {
-      refuseRequest(request, response, spare.has(request.socket) ? FULL : TOKEN_FULL);
+      rejectRequest(request, response, problem('bad-request', 'an HTTP/1.1 request must have a Host header'));
+    } else if (!isAdmitted && request.url?.startsWith('/counter') === true) {
+      rejectRequest(request, response, spare.has(request.socket) ? FULL : TOKEN_FULL);
     } else {
       handler.serve(request, response);
     }
   }
 
   function checkDrained(): void {
-    if (connections.underWay === 0) drained();
+    if (connections.inFlight === 0) drained();
   }
 
   /** All earlier requests of the connection are answered, because node:http gets one request at a time. */
   function answerMalformed(error: Error, socket: Socket): void {
     if (connections.responseOn(socket)?.headersSent === true) socket.destroy();
-    else refuseConnection(socket, headProblem(error));
+    else rejectConnection(socket, headProblem(error));
   }
 
   async function stopWithin(boundMs: number): Promise<{ readonly cut: number }> {
     connections.isStopping = true;
-    // Requests may be on their way on connections that look idle. Each gets an answer, with which its connection closes.
+    // A connection that looks idle may have a request in transit. Wait briefly, so that it gets a response.
     await pause(Math.min(boundMs, MIN_IDLE_MS));
     const closed = new Promise((resolve) => server.close(resolve));
-    door.close();
+    listener.close();
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, boundMs);
       drained = () => {
@@ -210,7 +204,7 @@ export function createHttpServer(
       };
       checkDrained();
     });
-    const cut = connections.underWay;
+    const cut = connections.inFlight;
     for (const socket of sockets) socket.destroy();
     await closed;
     return { cut };

@@ -1,4 +1,4 @@
-/** The routes on which a node reports its state to operators and their programs. */
+/** Status, metrics and health check routes. */
 import type Router from '@koa/router';
 import manifest from '../../package.json' with { type: 'json' };
 import type { Metrics, ProtocolMetrics } from '../api/metrics.ts';
@@ -7,17 +7,17 @@ import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../observe/prome
 import { type Answer, readinessAnswer, respond, sendAnswer } from './answer.ts';
 import { metricsOf, tlsMetrics } from './metrics.ts';
 
-/** The state of one node. Counts are those since its start. */
+/** The node's status. Counts are cumulative since it started. */
 export function statusOf(service: NodeService, { http, redis, flushTimes, journalBytes }: Metrics) {
   const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis);
   const times = (of: (served: ProtocolMetrics) => Histogram) =>
-    of(http).counts.map((count, place) => count + (of(redis).counts[place] ?? 0));
+    of(http).counts.map((count, bucket) => count + (of(redis).counts[bucket] ?? 0));
   const { ready, reason, claimedBy } = service.readiness();
   return {
     node: service.self,
     version: manifest.version,
     started: new Date(performance.timeOrigin).toISOString(),
-    /** Seconds. */
+    /** In seconds. */
     uptime: performance.now() / 1_000,
     ready,
     reason,
@@ -61,7 +61,7 @@ export function mountStatus(
       status: 200,
       headers: {},
       json,
-      // Dashboards ask for JSON, several times a second.
+      // Computed lazily, because dashboards poll the JSON form several times per second.
       get text() {
         return `${readable(json)}\n`;
       },

@@ -1,4 +1,4 @@
-/** The path and query of a request as they were sent: after decoding, a router cannot tell `%2F` from `/`. */
+/** A request's raw path and query. After decoding, a router could not tell `%2F` from `/`. */
 
 import { InvalidName, nameFromBytes } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
@@ -6,9 +6,9 @@ import { MAX_URL_BYTES } from '../limits.ts';
 import { HttpProblem, withoutHost } from './errors.ts';
 
 export interface Target {
-  /** Not decoded. */
+  /** Still percent-encoded. */
   readonly path: string;
-  /** Not decoded, without its question mark. */
+  /** The raw query string, without the question mark. */
   readonly query: string;
 }
 
@@ -22,7 +22,7 @@ export function targetOf(url: string): Target {
   if (url.includes('#')) {
     throw new HttpProblem(
       'bad-request',
-      "a '#' begins a fragment, which is not sent; inside a counter's name it is written %23",
+      "a request target must not contain '#'; in a counter's name, encode it as %23",
     );
   }
   const local = withoutHost(url);
@@ -31,8 +31,8 @@ export function targetOf(url: string): Target {
   return { path: local.slice(0, mark), query: local.slice(mark + 1) };
 }
 
-/** A newer version may know a parameter, like another kind of bound. To ignore it could count too much. */
-export function refuseParameters(query: string): void {
+/** An unknown parameter might be a bound from a newer version, which must not be silently ignored. */
+export function rejectParameters(query: string): void {
   if (query === '') return;
   const [unknown] = new URLSearchParams(query).keys();
   if (unknown === undefined) return;
@@ -41,7 +41,7 @@ export function refuseParameters(query: string): void {
 
 const STRAY_PERCENT = /%(?![0-9a-f]{2})/i;
 
-/** The counter's name that one segment of a path stands for. */
+/** Decodes a path segment into a counter name. */
 export function decodeName(segment: string): string {
   try {
     return nameFromBytes(segment.includes('%') ? unescaped(segment) : segment);
@@ -53,7 +53,7 @@ export function decodeName(segment: string): string {
   }
 }
 
-/** A character for each byte. */
+/** Returns one character per byte. */
 function unescaped(segment: string): string {
   // A replacer function is so slow that one batch of escaped names stalls the node. `%uXXXX` counts as a stray percent.
   if (!STRAY_PERCENT.test(segment)) return unescape(segment);

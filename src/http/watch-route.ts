@@ -1,4 +1,4 @@
-/** The changes of a counter as server-sent events (WHATWG HTML, "Server-sent events"). */
+/** Streams a counter's changes as server-sent events (WHATWG HTML, "Server-sent events"). */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
@@ -10,7 +10,7 @@ export const EVENT_STREAM = 'text/event-stream';
 /** `X-Accel-Buffering` tells nginx to forward each event immediately. */
 const HEADERS = { 'Content-Type': EVENT_STREAM, 'Cache-Control': 'no-store', 'X-Accel-Buffering': 'no' };
 
-/** Sends the value now, and whenever it changes at this node. The id of an event is the slot. */
+/** Sends the current value, and then each change that this node learns of. The event ID is the slot. */
 export function watch(
   service: NodeService,
   client: Client,
@@ -19,7 +19,7 @@ export function watch(
   response: ServerResponse,
 ): void {
   let last = '';
-  const beat = setInterval(() => response.write(': still here\n\n'), WATCH_HEARTBEAT_INTERVAL_MS);
+  const beat = setInterval(() => response.write(': keep-alive\n\n'), WATCH_HEARTBEAT_INTERVAL_MS);
   const finish = () => {
     clearInterval(beat);
     response.end();
@@ -38,7 +38,7 @@ export function watch(
       finish();
       return;
     }
-    // The token can have lost the right meanwhile.
+    // The token may have lost its permission since the stream started.
     if (!client.may('read', name)) {
       finish();
       return;
@@ -46,14 +46,14 @@ export function watch(
     const { vote, time } = result;
     const value = vote === null ? 0n : totalAt(vote.state, time);
     const event = `id: ${vote?.slot ?? 0}\ndata: ${value}\n\n`;
-    // A client that reads slowly is told the latest value later.
+    // Skip updates while a slow client is backed up. It gets the latest value later.
     if (event === last || response.writableNeedDrain) return;
     last = event;
     if (!response.headersSent) response.writeHead(200, HEADERS);
     response.write(event);
   });
   const { socket } = request;
-  // A client that closes its half of the connection gets answers, but no stream: mostly it has gone.
+  // Treat a half-close as the end of the stream, because it usually means that the client is gone.
   socket.once('end', finish);
   response.once('close', () => {
     clearInterval(beat);

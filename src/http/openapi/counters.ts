@@ -1,4 +1,4 @@
-/** The operations on one counter. */
+/** The OpenAPI paths for a single counter. */
 import {
   KEY_RETENTION_MS,
   MAX_DIGITS,
@@ -9,13 +9,23 @@ import {
   MAX_WATCHERS,
   MAX_WINDOW_MS,
 } from '../../limits.ts';
-import { answer, type Header, NAME, READ, refused, schema, TEXT, WITH_BODY, WITH_RIGHT } from './parts.ts';
+import {
+  answer,
+  errorResponse,
+  type Header,
+  NAME,
+  READ,
+  schema,
+  TEXT,
+  WITH_BODY,
+  WITH_PERMISSION,
+} from './parts.ts';
 
 const name = {
   name: 'name',
   in: 'path',
   required: true,
-  description: `The counter: 1 to ${MAX_NAME_BYTES} bytes of UTF-8, percent-encoded. A slash is written \`%2F\`.`,
+  description: `The counter's name: 1 to ${MAX_NAME_BYTES} bytes of UTF-8, percent-encoded. Encode a slash as \`%2F\`.`,
   schema: NAME,
   example: 'apples',
 };
@@ -25,36 +35,40 @@ const UUID7 = '[0-9A-Fa-f]{8}-[0-9A-Fa-f]{4}-7[0-9A-Fa-f]{3}-[89ABab][0-9A-Fa-f]
 export const idempotencyKey = {
   name: 'Idempotency-Key',
   in: 'header',
-  description: `Makes a repeat safe: the request counts once, and a repeat gets the first answer. The key is a new
-UUIDv7. A counter remembers it for at least ${KEY_RETENTION_MS / 1_000} seconds. One key can serve many requests: add a number
-that grows, and send it only after the answer to the number before. \`X-Idempotency-Key\` means the same.`,
+  description:
+    'Makes the request safe to retry: it is applied at most once, and a retry gets the original ' +
+    'response. The key is a fresh UUIDv7, which the counter remembers for at least ' +
+    `${KEY_RETENTION_MS / 1_000} seconds. To use one key for a series of requests, append an increasing ` +
+    'sequence number, and wait for each response before you send the next number. `X-Idempotency-Key` is ' +
+    'an alias.',
   schema: { type: 'string', pattern: `^"?${UUID7}(/[1-9][0-9]{0,14})?"?$` },
   example: '"0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d/1"',
 };
 
 const BOUND = { type: 'string', pattern: `^[+-]?[0-9]{1,${MAX_OPERATION_DIGITS}}$` };
 const DURATION = '[1-9][0-9]{0,11}(ms|s|m|h|d)';
-const LONGEST = `${MAX_WINDOW_MS / 86_400_000}d`;
+const MAX_DURATION = `${MAX_WINDOW_MS / 86_400_000}d`;
 
 const bounds = [
   {
     name: 'min',
     in: 'query',
-    description: 'The lowest result that is allowed. A negative amount needs it.',
+    description:
+      'Rejects the request if the result would be below this value. Required for a negative amount.',
     schema: BOUND,
     example: '0',
   },
   {
     name: 'max',
     in: 'query',
-    description: 'The highest result that is allowed.',
+    description: 'Rejects the request if the result would be above this value.',
     schema: BOUND,
     example: '300',
   },
   {
     name: 'saturate',
     in: 'query',
-    description: 'Takes what `min` or `max` leaves room for, instead of a refusal. It has no value.',
+    description: 'Clamps the result to `min` or `max` instead of rejecting the request. Takes no value.',
     allowEmptyValue: true,
     schema: { const: '' },
     example: '',
@@ -62,14 +76,19 @@ const bounds = [
   {
     name: 'window',
     in: 'query',
-    description: `The time from the first change until the value is 0 again. At most \`${LONGEST}\`, and no shorter than a \`limit\`. If the counter is full and has no TTL, a rejected request also starts the window.`,
+    description:
+      `Resets the counter to 0 this long after its first write. At most \`${MAX_DURATION}\`, and no shorter ` +
+      'than any `limit`. If the counter is full and has no TTL, a rejected request also starts the ' +
+      'window.',
     schema: { type: 'string', pattern: `^${DURATION}$` },
     example: '30d',
   },
   {
     name: 'limit',
     in: 'query',
-    description: `The most that may be added in a window of time. Up to ${MAX_LIMITS} limits with different windows. All of them must have room.`,
+    description:
+      'A rate limit: the maximum amount that may be added per time window. Repeat it for up to ' +
+      `${MAX_LIMITS} limits with different windows. The request must fit within all of them.`,
     schema: {
       type: 'array',
       maxItems: MAX_LIMITS,
@@ -88,59 +107,60 @@ const COUNTED: readonly Header[] = ['Counter-Outcome', 'Counter-Slot', 'Counter-
 const STATE: readonly Header[] = ['Counter-TTL-Ms?', 'Counter-Exists?'];
 const LIMITS: readonly Header[] = ['RateLimit-Policy?', 'RateLimit?'];
 
-/** A change that was not made, or perhaps not. */
-const CHANGE = {
-  400: refused(
+/** The error responses that all writes share. */
+const WRITE_ERRORS = {
+  400: errorResponse(
     'bad-request',
-    'The request is malformed. The body says what was expected. Nothing was changed.',
+    'The request is malformed, and the body explains why. Nothing was changed.',
     'max must be an integer in decimal digits, like 42 or -42; got "x"; nothing was changed',
     { headers: ['Counter-Outcome'] },
   ),
-  422: refused(
+  422: errorResponse(
     'key-reused',
-    'The Idempotency-Key was used for another request. Nothing was changed by this one.',
-    'this Idempotency-Key was used for another request; nothing was changed',
+    'The Idempotency-Key was already used for a different request. Nothing was changed.',
+    'this Idempotency-Key was already used for a different request; nothing was changed',
     {
       headers: ['Counter-Outcome'],
       fields: { time: '2026-01-31T12:00:00.000Z' },
     },
   ),
-  429: refused(
+  429: errorResponse(
     'too-many-keys',
-    'The counter has no room for another Idempotency-Key now. Send the request again with its key.',
-    'this counter has no room for another Idempotency-Key now: send the request again with its key',
+    'The counter has reached its limit of idempotency keys. Retry later with the same key.',
+    'this counter has too many active idempotency keys; retry later with the same key',
     {
       headers: ['Counter-Outcome', 'Retry-After'],
       fields: { time: '2026-01-31T12:00:00.000Z' },
     },
   ),
-  503: refused(
+  503: errorResponse(
     'unavailable',
-    `The node cannot serve the request now. This request changed nothing. The outcome is \`unknown\` if it has an
-Idempotency-Key: an earlier request with the key may count.`,
+    'The node cannot serve the request right now, and nothing was changed. With an Idempotency-Key the ' +
+      'outcome is `unknown`, because an earlier attempt may have been applied.',
     'no majority of the nodes can be reached, and this change needs one',
     { headers: ['Counter-Outcome', 'Counter-Node?', 'Retry-After'] },
   ),
-  520: refused(
+  520: errorResponse(
     'outcome-unknown',
-    'The change counts once or not at all. With an Idempotency-Key, a repeat is safe and tells.',
-    'it was not seen to be counted; the increment may be counted once or not at all',
+    'The write may or may not have been applied. If it had an Idempotency-Key, retry it to get the result.',
+    'the commit was not confirmed; the write may or may not have been applied',
     { headers: ['Counter-Outcome', 'Counter-Node?'] },
   ),
 };
 
-const LOST_KEY = `an Idempotency-Key is too old or superseded (\`key-too-old\`, \`key-superseded\`).
-Then the outcome is \`unknown\``;
+const LOST_KEY = 'the Idempotency-Key is too old (`key-too-old`) or superseded (`key-superseded`)';
 
 const add = {
   operationId: 'add',
   summary: 'Add to a counter',
-  description: `Answers the value right after this change. Without parameters and key, the amount is 0 or more and has up to
-${MAX_DIGITS} digits. With them it has up to ${MAX_OPERATION_DIGITS}.`,
+  description:
+    'Returns the value immediately after this increment. A plain increment, with no parameters and no ' +
+    `idempotency key, must not be negative and may have up to ${MAX_DIGITS} digits. Any other may have ` +
+    `up to ${MAX_OPERATION_DIGITS}.`,
   parameters: [...bounds, idempotencyKey],
   requestBody: {
     required: true,
-    description: 'A whole number in decimal digits. The `Content-Type` does not matter.',
+    description: 'A decimal integer. The `Content-Type` is ignored.',
     content: {
       'text/plain': {
         schema: { type: 'string', pattern: '^\\s*[+-]?[0-9]+\\s*$', maxLength: MAX_INCREMENT_BODY },
@@ -150,21 +170,26 @@ ${MAX_DIGITS} digits. With them it has up to ${MAX_OPERATION_DIGITS}.`,
   },
   responses: {
     ...WITH_BODY,
-    ...CHANGE,
-    200: answer('Counted, on the disks of a majority.', {
+    ...WRITE_ERRORS,
+    200: answer('The increment is committed: it is durable on a majority of the nodes.', {
       ...VALUE,
       headers: [...COUNTED, 'Counter-Applied?', 'Counter-TTL-Ms?', ...LIMITS],
     }),
-    202: answer('Recorded on the disk of this node. It counts once when a majority can be reached.', {
-      headers: ['Counter-Outcome', 'Counter-Node?'],
-      text: 'recorded',
-      json: { name: 'apples', outcome: 'recorded' },
-      schema: schema('Line'),
-    }),
-    409: refused(
+    202: answer(
+      'The increment is durable on this node, and will be applied exactly once when a majority is reachable.',
+      {
+        headers: ['Counter-Outcome', 'Counter-Node?'],
+        text: 'recorded',
+        json: { name: 'apples', outcome: 'recorded' },
+        schema: schema('Line'),
+      },
+    ),
+    409: errorResponse(
       'out-of-bounds',
-      `A bound or a limit left no room, and nothing was changed. With \`Retry-After\` there is room later. Or ${LOST_KEY}.`,
-      'the value is 300: to add 5 would exceed max=300; nothing was changed',
+      'The increment would violate a bound or a rate limit, and nothing was changed. If `Retry-After` ' +
+        'is present, it may succeed later. This status is also returned, with outcome `unknown`, if ' +
+        `${LOST_KEY}.`,
+      'the value is 300: adding 5 would exceed max=300; nothing was changed',
       {
         headers: ['Counter-Outcome', 'Retry-After?', ...LIMITS],
         fields: { name: 'apples', value: '300', max: '300' },
@@ -174,10 +199,10 @@ ${MAX_DIGITS} digits. With them it has up to ${MAX_OPERATION_DIGITS}.`,
 };
 
 /** The only conflict that an unconditional write can have. */
-const KEY_CONFLICT = refused(
+const KEY_CONFLICT = errorResponse(
   'key-superseded',
   `The write may or may not have been applied: ${LOST_KEY}.`,
-  'a later number of this Idempotency-Key was used: whether this request counted is not known',
+  'this Idempotency-Key was superseded by a higher sequence number: it is unknown whether this request was applied',
   {
     headers: ['Counter-Outcome'],
     fields: { time: '2026-01-31T12:00:00.000Z' },
@@ -193,7 +218,7 @@ does not exist. The value may be negative and has up to ${MAX_OPERATION_DIGITS} 
     {
       name: 'ttl',
       in: 'query',
-      description: `The counter expires after this duration, at most \`${LONGEST}\`. Without it, the counter never expires.`,
+      description: `The counter expires after this duration, at most \`${MAX_DURATION}\`. Without it, the counter never expires.`,
       schema: { type: 'string', pattern: `^${DURATION}$` },
       example: '60s',
     },
@@ -202,7 +227,7 @@ does not exist. The value may be negative and has up to ${MAX_OPERATION_DIGITS} 
   requestBody: add.requestBody,
   responses: {
     ...WITH_BODY,
-    ...CHANGE,
+    ...WRITE_ERRORS,
     200: answer('The new value, which is durable on a majority.', {
       ...VALUE,
       headers: [...COUNTED, 'Counter-TTL-Ms?'],
@@ -213,14 +238,15 @@ does not exist. The value may be negative and has up to ${MAX_OPERATION_DIGITS} 
 
 const reset = {
   operationId: 'reset',
-  summary: 'Set a counter to 0',
+  summary: 'Delete a counter',
   description:
-    'Answers the last value. All windows end. Lists leave the counter out until it is changed again.',
+    'Resets the counter to 0, ends all its windows and returns the previous value. The counter is ' +
+    'omitted from lists until it is written again.',
   parameters: [idempotencyKey],
   responses: {
-    ...WITH_RIGHT,
-    ...CHANGE,
-    200: answer('The counter is 0 now. The body is the value before.', {
+    ...WITH_PERMISSION,
+    ...WRITE_ERRORS,
+    200: answer('The counter was deleted. The body is its previous value.', {
       ...VALUE,
       headers: [...COUNTED, 'Counter-Exists?'],
     }),
@@ -228,28 +254,30 @@ const reset = {
   },
 };
 
-const BAD_READ = refused(
+const BAD_READ = errorResponse(
   'bad-request',
-  'The request is malformed. The body says what was expected.',
+  'The request is malformed, and the body explains why.',
   `in a counter's name % must be followed by two hex digits; got "%zz"`,
 );
 
 const read = (operationId: string) => ({
   operationId,
-  summary: 'The value that this node knows',
-  description: `Fast, but possibly stale. 0 if the node has not heard of the counter. With \`Accept: text/event-stream\` the
-answer goes on: an event for the value now, and one whenever it changes at this node. The id of an event is the slot.`,
+  summary: 'Read a counter locally',
+  description:
+    "Returns this node's copy of the value, which is fast but may be stale. An unknown counter reads as " +
+    '0. With `Accept: text/event-stream`, the response is a stream of server-sent events: one for the ' +
+    'current value, and one whenever it changes on this node. The event ID is the slot.',
   responses: {
     ...READ,
-    200: answer('The value. A stream of events has none of these headers.', {
+    200: answer('The value. An event stream has none of these headers.', {
       ...VALUE,
       headers: ['Counter-Slot?', 'Counter-Consistency?', 'Counter-Node?', 'Counter-Stale?', ...STATE],
       more: { 'text/event-stream': { schema: TEXT, example: 'id: 1\ndata: 5\n\n' } },
     }),
     400: BAD_READ,
-    503: refused(
+    503: errorResponse(
       'unavailable',
-      `The node has no config yet, or ${MAX_WATCHERS} clients that watch counters.`,
+      `The node is not configured yet, or has reached its limit of ${MAX_WATCHERS} watchers.`,
       `this node has ${MAX_WATCHERS} clients that watch counters; ask another one`,
       { headers: ['Counter-Node?', 'Retry-After?'] },
     ),
@@ -258,14 +286,13 @@ answer goes on: an event for the value now, and one whenever it changes at this 
 
 const consistentRead = {
   operationId: 'readConsistently',
-  summary: 'The value that a majority agrees on',
-  description:
-    'Linearizable: the value includes every change that was answered 200 before the read, at any node.',
+  summary: 'Read a counter linearizably',
+  description: 'The value includes every write that any node acknowledged with 200 before the read started.',
   parameters: [
     {
       name: 'nodes',
       in: 'query',
-      description: '`all`: every node has to answer, not only a majority.',
+      description: 'Set to `all` to require a reply from every node instead of a majority.',
       schema: { const: 'all' },
       example: 'all',
     },
@@ -277,9 +304,9 @@ const consistentRead = {
       headers: ['Counter-Slot', 'Counter-Consistency', 'Counter-Node?', 'Counter-Unreachable?', ...STATE],
     }),
     400: BAD_READ,
-    503: refused(
+    503: errorResponse(
       'unavailable',
-      'Too few nodes answered in time.',
+      'Too few nodes replied in time.',
       'too few nodes answered in time; no answer from 10.0.0.2, 10.0.0.3',
       { headers: ['Counter-Node?', 'Retry-After'] },
     ),

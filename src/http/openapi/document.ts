@@ -1,4 +1,4 @@
-/** The OpenAPI document of the HTTP API. spec/http/openapi.test.ts holds it against real answers. */
+/** The OpenAPI document for the HTTP API. spec/http/openapi.test.ts checks it against real responses. */
 import manifest from '../../../package.json' with { type: 'json' };
 import { counterPaths } from './counters.ts';
 import { manyPaths } from './many.ts';
@@ -13,27 +13,28 @@ export const DOCUMENT = {
     summary: manifest.description,
     description: `Every node serves every path.
 
-Answers are plain text. With \`Accept: application/json\` they are JSON, and errors are RFC 9457 problems.
+Responses are plain text by default. With \`Accept: application/json\` they are JSON, and errors are RFC 9457 problem details.
 
-\`HEAD\` works wherever \`GET\` does. \`OPTIONS\` names the methods of a path. Other methods are answered 405, and other
-paths 404.
+\`HEAD\` works wherever \`GET\` does, and \`OPTIONS\` lists a path's methods. Unsupported methods return 405, and unknown
+paths return 404.
 
-A request that is not valid HTTP is answered 400 in plain text, without a \`Counter-Outcome\`. It has changed nothing.`,
+A request that is not valid HTTP changes nothing and gets a plain-text 400 without a \`Counter-Outcome\` header.`,
     license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
   },
   servers: [{ url: '/' }],
   paths: { ...counterPaths, ...manyPaths, ...nodePaths },
-  // Without `--tokens` a node asks for none.
+  // A token is required only if the node runs with `--tokens`.
   security: [{}, { token: [] }, { browser: [] }],
   components: {
     schemas: SCHEMAS,
     responses: RESPONSES,
     securitySchemes: {
-      token: { type: 'http', scheme: 'bearer', description: 'What `quorate tokens add` has printed.' },
+      token: { type: 'http', scheme: 'bearer', description: 'A token created with `quorate tokens add`.' },
       browser: {
         type: 'http',
         scheme: 'basic',
-        description: 'The token as the password, and its name or none. With this, requests can only read.',
+        description:
+          "Read-only access. The password is the token, and the user name is the token's name or empty.",
       },
     },
   },

@@ -1,4 +1,4 @@
-/** The operations on many counters at once. */
+/** The OpenAPI paths that cover many counters. */
 
 import { RESTORE_OUTCOMES } from '../../api/backup.ts';
 import {
@@ -14,16 +14,19 @@ import {
   MAX_WINDOWS,
 } from '../../limits.ts';
 import { idempotencyKey } from './counters.ts';
-import { answer, NAME, object, READ, refused, schema, TEXT, WITH_BODY } from './parts.ts';
+import { answer, errorResponse, NAME, object, READ, schema, TEXT, WITH_BODY } from './parts.ts';
 
-const NEXT = { type: ['string', 'null'], description: 'The name to go on after; null at the end.' };
+const NEXT = {
+  type: ['string', 'null'],
+  description: 'The `after` value for the next page, or null on the last page.',
+};
 const NAME_OR_EMPTY = { type: 'string', maxLength: MAX_NAME_BYTES };
 const APPLES = { name: 'apples', value: '5' };
 const PEARS = { name: 'pears', value: '7' };
 
-const BUG_IN_CHANGE = refused(
+const INTERNAL_WRITE_ERROR = errorResponse(
   'outcome-unknown',
-  'A bug: please report it. The request may have taken effect or not.',
+  'An internal error; please report it. The request may or may not have taken effect.',
   'internal error; it is unknown whether the request took effect',
   { headers: ['Counter-Outcome?'] },
 );
@@ -31,12 +34,16 @@ const BUG_IN_CHANGE = refused(
 const addMany = {
   operationId: 'addMany',
   summary: 'Add to many counters',
-  description: `Not a transaction: each counter answers for itself. An Idempotency-Key holds for each counter. The lines of one
-counter are then added up first. Counter-Outcome is that of all lines, or unknown if they differ.`,
+  description:
+    'The batch is not a transaction: each counter has its own outcome. An Idempotency-Key applies to ' +
+    'each counter separately, and lines for the same counter are then summed first. `Counter-Outcome` is ' +
+    'the outcome shared by all lines, or `unknown` if they differ.',
   parameters: [idempotencyKey],
   requestBody: {
     required: true,
-    description: `1 to ${COUNTERS_PER_BATCH} lines in at most ${MAX_IMPORT_BODY} bytes, as text or as JSON. Names in text are percent-encoded. The \`Content-Type\` does not matter.`,
+    description:
+      `1 to ${COUNTERS_PER_BATCH} lines of text or JSON, up to ${MAX_IMPORT_BODY} bytes in total. In ` +
+      'text lines, names are percent-encoded. The `Content-Type` is ignored.',
     content: {
       'text/plain': { schema: TEXT, example: 'apples 5\nshop%2Fpears 7\n' },
       'application/x-ndjson': { schema: TEXT, example: '{"name": "apples", "amount": "5"}\n' },
@@ -44,52 +51,52 @@ counter are then added up first. Counter-Outcome is that of all lines, or unknow
   },
   responses: {
     ...WITH_BODY,
-    200: answer('A line for each line: the new value, or the outcome and the reason.', {
+    200: answer('One result per line: the new value, or the outcome and the error.', {
       headers: ['Counter-Outcome'],
       text: 'apples 5\nshop%2Fpears not-counted unavailable this node is overloaded; retry later\n',
       json: { counters: [{ name: 'apples', outcome: 'counted', value: '5', slot: 1 }] },
       schema: object({ counters: { type: 'array', items: schema('Line') } }),
     }),
-    400: refused(
+    400: errorResponse(
       'bad-request',
       'A line is malformed. Nothing was changed.',
       'line 2: expected a name and a number, like "apples 5"; got "pears"; nothing was changed',
       { headers: ['Counter-Outcome'] },
     ),
-    520: BUG_IN_CHANGE,
+    520: INTERNAL_WRITE_ERROR,
   },
 };
 
 const list = {
   operationId: 'list',
   summary: 'List or sum counters',
-  description: 'The values are those that this node knows, in the byte order of the names.',
+  description: "Returns this node's local values, sorted by name in byte order.",
   parameters: [
     {
       name: 'prefix',
       in: 'query',
-      description: 'Only counters whose names begin with this.',
+      description: 'Includes only counters whose names start with this prefix.',
       schema: NAME_OR_EMPTY,
       example: 'shop/',
     },
     {
       name: 'after',
       in: 'query',
-      description: 'Begins after this name.',
+      description: 'Starts the page after this name.',
       schema: NAME_OR_EMPTY,
       example: 'shop/apples',
     },
     {
       name: 'limit',
       in: 'query',
-      description: 'How many counters a page has at most.',
+      description: 'The maximum number of counters per page.',
       schema: { type: 'integer', minimum: 1, maximum: COUNTERS_PER_LIST, default: COUNTERS_PER_LIST },
       example: 100,
     },
     {
       name: 'sum',
       in: 'query',
-      description: 'Answers only the sum of all these counters, without pages. It needs no value.',
+      description: 'Returns the sum of all matching counters instead of a page. Takes no value.',
       allowEmptyValue: true,
       schema: TEXT,
       example: '',
@@ -98,7 +105,7 @@ const list = {
       name: 'stale',
       in: 'query',
       description:
-        'Answers even if this node has no majority or is catching up, instead of 503. It needs no value.',
+        'Returns possibly stale data instead of 503 if the node has no majority or is catching up. Takes no value.',
       allowEmptyValue: true,
       schema: TEXT,
       example: '',
@@ -106,7 +113,7 @@ const list = {
   ],
   responses: {
     ...READ,
-    200: answer('A line for each counter, or the sum.', {
+    200: answer('One line per counter, or the sum.', {
       headers: ['Counter-Consistency', 'Link?'],
       text: 'apples 5\npears 7\n',
       json: { counters: [APPLES, PEARS], next: null },
@@ -117,14 +124,14 @@ const list = {
         ],
       },
     }),
-    400: refused(
+    400: errorResponse(
       'bad-request',
       'A parameter is malformed or unknown.',
       `limit must be a number from 1 to ${COUNTERS_PER_LIST}; got "0"`,
     ),
-    503: refused(
+    503: errorResponse(
       'unavailable',
-      'The node cannot read its counters now.',
+      'The node cannot list its counters right now.',
       'this node is not configured yet: POST /config {"actors": ["10.0.0.1", …]} first',
       {
         headers: ['Retry-After'],
@@ -133,7 +140,7 @@ const list = {
   },
 };
 
-const TIME = { type: 'integer', minimum: 0, description: 'Milliseconds since 1970.' };
+const TIME = { type: 'integer', minimum: 0, description: 'Unix time in milliseconds.' };
 const RECORD = object(
   { name: NAME, value: { type: 'string', pattern: `^-?[0-9]{1,${MAX_IMPORT_DIGITS}}$` } },
   {
@@ -142,7 +149,12 @@ const RECORD = object(
       type: 'array',
       maxItems: MAX_WINDOWS,
       items: object({
-        window: { type: 'integer', minimum: 1, maximum: MAX_WINDOW_MS, description: 'Milliseconds.' },
+        window: {
+          type: 'integer',
+          minimum: 1,
+          maximum: MAX_WINDOW_MS,
+          description: 'The window length in milliseconds.',
+        },
         used: { type: 'string', pattern: `^[0-9]{1,${MAX_OPERATION_DIGITS}}$` },
         resetsAt: TIME,
       }),
@@ -152,51 +164,52 @@ const RECORD = object(
 
 const exportPage = {
   operationId: 'export',
-  summary: 'Export all counters, a page at a time',
-  description: 'Each value is as current as `consistent_value`. An answer without the last line was cut off.',
+  summary: 'Export all counters, one page at a time',
+  description:
+    'Each value is as current as one from `consistent_value`. A text response without its final line was truncated.',
   parameters: [
     {
       name: 'after',
       in: 'query',
-      description: 'Begins after this name: `next` of the page before.',
+      description: 'Starts the page after this name. Pass the `next` value from the previous page.',
       schema: NAME_OR_EMPTY,
       example: 'apples',
     },
     {
       name: 'limit',
       in: 'query',
-      description: 'How many counters a page has at most.',
+      description: 'The maximum number of counters per page.',
       schema: { type: 'integer', minimum: 1, maximum: COUNTERS_PER_READ, default: COUNTERS_PER_READ },
       example: 100,
     },
     {
       name: 'consistency',
       in: 'query',
-      description: '`local`: what this node alone knows. It answers this without a majority.',
+      description: "Set to `local` to export this node's own copy, which works without a majority.",
       schema: { enum: ['linearizable', 'local'], default: 'linearizable' },
       example: 'local',
     },
   ],
   responses: {
     ...READ,
-    200: answer('A line of JSON for each counter, and a last one that says where to go on.', {
+    200: answer('One JSON line per counter, followed by a line with the cursor for the next page.', {
       headers: ['Counter-Consistency', 'Counter-Unreachable?'],
       text: '{"name":"apples","value":"5"}\n{"next":"apples","size":2}\n',
       json: { counters: [APPLES], next: 'apples', size: 2 },
       schema: object({
         counters: { type: 'array', items: RECORD },
         next: NEXT,
-        size: { type: 'integer', minimum: 0, description: 'About how many counters there are.' },
+        size: { type: 'integer', minimum: 0, description: 'The approximate total number of counters.' },
       }),
     }),
-    400: refused(
+    400: errorResponse(
       'bad-request',
       'A parameter is malformed.',
       `limit must be a number from 1 to ${COUNTERS_PER_READ}; got "0"`,
     ),
-    503: refused(
+    503: errorResponse(
       'unavailable',
-      'Too few nodes answered in time.',
+      'Too few nodes replied in time.',
       'too few nodes answered in time; no answer from 10.0.0.2, 10.0.0.3',
       { headers: ['Retry-After'] },
     ),
@@ -206,11 +219,12 @@ const exportPage = {
 const importPage = {
   operationId: 'import',
   summary: 'Restore counters from a backup',
-  description: `Creates each counter that does not exist, with its TTL and limit windows, and skips the others. Not a
-transaction, but safe to retry at any node.`,
+  description:
+    'Creates each counter that does not exist, with its TTL and rate limit windows, and skips the ' +
+    'others. The import is not a transaction, but it is safe to retry on any node.',
   requestBody: {
     required: true,
-    description: `At most ${MAX_IMPORT_BODY} bytes. The \`Content-Type\` does not matter.`,
+    description: `At most ${MAX_IMPORT_BODY} bytes. The \`Content-Type\` is ignored.`,
     content: {
       'application/json': {
         schema: object(
@@ -236,23 +250,24 @@ transaction, but safe to retry at any node.`,
         }),
       },
     ),
-    400: refused(
+    400: errorResponse(
       'bad-request',
       'The body is malformed. Nothing was changed.',
       'counters.1.name: "apples" is a duplicate; nothing was changed',
     ),
-    503: refused(
+    503: errorResponse(
       'unavailable',
-      'Nothing was changed. Retry at any node.',
+      'Nothing was changed. Retry on any node.',
       'this node is overloaded; retry later',
       {
         headers: ['Retry-After'],
       },
     ),
-    520: refused(
+    520: errorResponse(
       'outcome-unknown',
-      'Some counters may not be restored. Retry those whose outcome in `counters` is `unavailable` or `unknown`, or all.',
-      '1 of 2 counters may not be restored, so retry the request: timed out waiting for a majority',
+      'Some counters may not have been restored. Retry the whole request, or only the counters whose ' +
+        'outcome is `unavailable` or `unknown`.',
+      '1 of 2 counters may not have been restored, so retry the request: timed out waiting for a majority',
     ),
   },
 };

@@ -1,4 +1,4 @@
-/** The operations on nodes, and the documents for developers. */
+/** The OpenAPI paths for cluster administration, monitoring and API documentation. */
 import manifest from '../../../package.json' with { type: 'json' };
 import { ERRORS, problemType } from '../../error-codes.ts';
 import { MAX_CONFIG_BODY, MAX_NODES, MAX_PENDING_SCAN } from '../../limits.ts';
@@ -6,10 +6,10 @@ import { BOUNDS } from '../../observe/prometheus.ts';
 import {
   ALWAYS,
   answer,
-  BUG,
   CONFIG as CONFIG_FIELDS,
+  errorResponse,
+  INTERNAL_ERROR,
   object,
-  refused,
   schema,
   TEXT,
   WITH_BODY,
@@ -21,11 +21,11 @@ const ADDRESSES = { type: 'array', items: TEXT };
 
 const configure = {
   operationId: 'configure',
-  summary: 'Tell a new cluster its nodes, or change them',
-  description: 'One node is enough: it tells the others.',
+  summary: 'Bootstrap the cluster or change its membership',
+  description: 'Send this to any one node, and it notifies the others.',
   requestBody: {
     required: true,
-    description: `At most ${MAX_CONFIG_BODY} bytes. The \`Content-Type\` does not matter.`,
+    description: `At most ${MAX_CONFIG_BODY} bytes. The \`Content-Type\` is ignored.`,
     content: {
       'application/json': {
         schema: object(
@@ -34,7 +34,7 @@ const configure = {
               ...ADDRESSES,
               minItems: 1,
               maxItems: MAX_NODES,
-              description: 'IP addresses or host names, with a port if that is not 7777.',
+              description: 'IP addresses or host names, with an optional port (default 7777).',
             },
           },
           {
@@ -47,7 +47,7 @@ const configure = {
             forget: {
               ...ADDRESSES,
               maxItems: MAX_NODES,
-              description: 'Removed nodes that never come back. Their pending increments are given up.',
+              description: 'Removed nodes that will never return. Their pending increments are discarded.',
             },
           },
         ),
@@ -57,47 +57,47 @@ const configure = {
   },
   responses: {
     ...WITH_BODY,
-    200: answer('The list is in force, and the nodes that can be reached hold all counters.', {
+    200: answer('The configuration is in effect, and all reachable nodes have all counters.', {
       headers: ['Counter-Node'],
       text: 'configured: this is 10.0.0.1, one of 3\n',
       json: { self: '10.0.0.1', changed: true, nodes: NODES },
       schema: object(
         { self: TEXT, changed: { type: 'boolean' }, nodes: ADDRESSES },
-        { note: { ...TEXT, description: 'What became of the nodes in `forget`.' } },
+        { note: { ...TEXT, description: 'What happened to the nodes in `forget`.' } },
       ),
     }),
     202: answer(
-      'The nodes are decided, but do not hold all counters yet. Let removed nodes run until they do.',
+      'The change is committed, but the state transfer is still in progress. Keep removed nodes running until it finishes.',
       {
         text: 'the nodes are still carrying the counters over\n',
         json: { reason: 'the nodes are still carrying the counters over', nodes: NODES },
         schema: object({ reason: TEXT, nodes: ADDRESSES }),
       },
     ),
-    400: refused(
+    400: errorResponse(
       'bad-request',
-      'The body is malformed, or no address is that of this node. Nothing was changed.',
+      'The body is malformed, or none of the addresses belongs to this node. Nothing was changed.',
       'actors is missing; expected a JSON object like {"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}',
     ),
-    409: refused(
+    409: errorResponse(
       'config-conflict',
-      'Another change was first, or a listed node cannot be a member. Nothing was changed.',
+      'Another membership change was committed first, or a listed node cannot join. Nothing was changed.',
       'another change was decided first: the nodes are 10.0.0.1, 10.0.0.4',
     ),
-    428: refused(
+    428: errorResponse(
       'epoch-required',
       'The list keeps less than a majority of the current nodes, and `epoch` is missing. Nothing was changed.',
       'this list keeps only 1 of the 5 current nodes; to confirm it, add "epoch": 1 to the request',
     ),
-    503: refused(
+    503: errorResponse(
       'unavailable',
-      'A listed node or a majority does not answer. Nothing was changed.',
+      'A listed node or a majority is unreachable. Nothing was changed.',
       'no answer from 10.0.0.3',
       { headers: ['Retry-After'] },
     ),
-    520: refused(
+    520: errorResponse(
       'outcome-unknown',
-      'Too few nodes answered in time. The change may still happen: `GET /config` tells.',
+      'Too few nodes replied in time. The change may still take effect; check `GET /config`.',
       'too few nodes answered in time',
     ),
   },
@@ -112,11 +112,11 @@ const CONFIG = {
 
 const configuration = {
   operationId: 'configuration',
-  summary: 'The nodes, and how far a change is',
+  summary: 'Get the membership and state transfer progress',
   responses: {
     ...WITH_TOKEN,
-    ...BUG,
-    200: answer('As this node knows them. The text is JSON, too.', {
+    ...INTERNAL_ERROR,
+    200: answer("This node's view of the configuration. The text format is also JSON.", {
       text: `${JSON.stringify(CONFIG, null, 2)}\n`,
       json: CONFIG,
       schema: schema('Config'),
@@ -153,31 +153,35 @@ const STATUS = {
 
 const status = {
   operationId: 'status',
-  summary: 'The state and the statistics of this node',
-  description: 'Counts are those since the start of the node.',
+  summary: 'Get the node status and statistics',
+  description: 'Counts are cumulative since the node started.',
   responses: {
     ...WITH_TOKEN,
-    ...BUG,
-    200: answer('The text is JSON, too.', {
+    ...INTERNAL_ERROR,
+    200: answer('The status. The text format is also JSON.', {
       text: `${JSON.stringify(STATUS, null, 2)}\n`,
       json: STATUS,
       schema: object(
         {
-          node: { type: ['string', 'null'], description: 'Null before the node has a config.' },
+          node: {
+            type: ['string', 'null'],
+            description: 'The node address, or null until the node is configured.',
+          },
           version: TEXT,
           started: { type: 'string', format: 'date-time' },
-          uptime: { type: 'number', description: 'Seconds.' },
+          uptime: { type: 'number', description: 'Seconds since the node started.' },
           ready: { type: 'boolean' },
           reason: TEXT,
           ...CONFIG_FIELDS,
-          counters: { ...COUNT, description: 'About how many counters the node stores.' },
-          led: { ...COUNT, description: 'How many of those in memory the node leads.' },
+          counters: { ...COUNT, description: 'The approximate number of counters stored on the node.' },
+          led: { ...COUNT, description: 'The number of cached counters that the node leads.' },
           pending: {
             ...COUNT,
             maximum: MAX_PENDING_SCAN,
-            description: 'How many have increments that are recorded at this node and not counted yet.',
+            description:
+              'The number of counters with increments that are recorded on this node but not yet committed.',
           },
-          waiting: { ...COUNT, description: 'Requests that have no outcome yet.' },
+          waiting: { ...COUNT, description: 'The number of requests in flight.' },
           increments: object({
             counted: COUNT,
             recorded: COUNT,
@@ -194,8 +198,9 @@ const status = {
               flushes: TIMES,
             }),
             description:
-              'How many took at most as long as each bound, in seconds, and longer than the one before. The last ' +
-              'number is for all that took longer than the last bound. `reads` are the linearizable ones.',
+              'Latency histograms. `bounds` are the upper bounds of the buckets in seconds, and one ' +
+              'extra bucket holds everything slower. Buckets are not cumulative. `reads` covers ' +
+              'linearizable reads only.',
           },
           journalBytes: { ...COUNT, description: 'Bytes written to the journal.' },
         },
@@ -209,12 +214,12 @@ const status = {
 
 const metrics = {
   operationId: 'metrics',
-  summary: 'Metrics for Prometheus',
+  summary: 'Get Prometheus metrics',
   responses: {
     ...WITH_TOKEN,
-    ...BUG,
+    ...INTERNAL_ERROR,
     200: {
-      description: 'The text format of Prometheus, version 0.0.4.',
+      description: 'Prometheus text format, version 0.0.4.',
       content: { 'text/plain': { schema: TEXT } },
     },
   },
@@ -222,10 +227,10 @@ const metrics = {
 
 const live = {
   operationId: 'live',
-  summary: 'Whether the process runs',
+  summary: 'Liveness probe',
   responses: {
     ...ALWAYS,
-    200: answer('It does.', {
+    200: answer('The process is running.', {
       text: 'ok',
       json: { alive: true },
       schema: object({ alive: { const: true } }),
@@ -235,18 +240,18 @@ const live = {
 
 const ready = {
   operationId: 'ready',
-  summary: 'Whether the node can serve changes and consistent reads',
+  summary: 'Readiness probe',
   responses: {
     ...ALWAYS,
-    ...BUG,
-    200: answer('It can.', {
+    ...INTERNAL_ERROR,
+    200: answer('The node can serve writes and linearizable reads.', {
       text: 'ready, 3 of 3 nodes can be reached\n',
       json: { ready: true, reason: 'ready, 3 of 3 nodes can be reached' },
       schema: object({ ready: { const: true }, reason: TEXT }),
     }),
-    503: refused(
+    503: errorResponse(
       'not-ready',
-      'It cannot. The body says why.',
+      'The node is not ready, and the body explains why.',
       'this node is not configured yet: POST /config {"actors": ["10.0.0.1", …]} first',
     ),
   },
@@ -254,7 +259,7 @@ const ready = {
 
 const openapi = {
   operationId: 'openapi',
-  summary: 'This document',
+  summary: 'Get this document',
   responses: {
     ...ALWAYS,
     200: {
@@ -266,8 +271,8 @@ const openapi = {
 
 const explainProblem = {
   operationId: 'explainProblem',
-  summary: 'What a type of problem means, and what to do',
-  description: 'The `type` of a problem is a path of this kind.',
+  summary: 'Describe an error code',
+  description: 'The `type` of every problem response links here.',
   parameters: [
     {
       name: 'name',
@@ -279,12 +284,12 @@ const explainProblem = {
   ],
   responses: {
     ...ALWAYS,
-    200: answer('A paragraph.', {
+    200: answer('What the error means and how to resolve it.', {
       text: `${ERRORS['out-of-bounds'].description}\n`,
       json: { type: problemType('out-of-bounds'), description: ERRORS['out-of-bounds'].description },
       schema: object({ type: TEXT, description: TEXT }),
     }),
-    404: refused('not-found', 'There is no such type.', 'no such type of problem: "none"'),
+    404: errorResponse('not-found', 'The error code is unknown.', 'unknown error code: "none"'),
   },
 };
 

@@ -1,4 +1,4 @@
-/** Parts of the OpenAPI document that several operations use: headers, schemas and common answers. */
+/** Shared parts of the OpenAPI document: headers, schemas and common responses. */
 
 import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../../error-codes.ts';
 import {
@@ -24,40 +24,42 @@ const HEADERS = {
     schema: { enum: CODES },
   },
   'Counter-Outcome': {
-    description: `What became of the change.
+    description: `The outcome of a write.
 
-- \`counted\`: a majority has it.
-- \`recorded\`: this node has it, and it counts when a majority can be reached.
-- \`refused\`: a bound left no room. Nothing was changed.
-- \`not-counted\`: nothing was changed.
-- \`unknown\`: it counts once or not at all.`,
+- \`counted\`: committed on a majority of the nodes.
+- \`recorded\`: durable on this node, and applied once a majority is reachable.
+- \`refused\`: rejected by a bound or limit. Nothing was changed.
+- \`not-counted\`: failed. Nothing was changed.
+- \`unknown\`: may or may not have been applied, but never more than once.`,
     schema: { enum: ['counted', 'recorded', 'refused', 'not-counted', 'unknown'] },
   },
   'Counter-Slot': {
-    description: 'How many states the counter has had; 0 if none.',
+    description:
+      'The version of the counter, which increases with each committed batch of writes. 0 if there was none.',
     schema: { type: 'integer', minimum: 0 },
   },
   'Counter-Consistency': {
-    description: '`linearizable`: from a majority. `local`: as this node knows it, possibly stale.',
+    description:
+      "`linearizable` if a majority confirmed the value, or `local` if it is this node's copy, which may be stale.",
     schema: { enum: ['linearizable', 'local'] },
   },
   'Counter-Node': {
-    description: 'The address of the node that answered. It is missing before the node has a config.',
+    description: 'The address of the responding node. Absent until the node is configured.',
     schema: TEXT,
     example: '10.0.0.1',
   },
   'Counter-Stale': {
-    description: 'The node has no majority, so it learns of no changes. Another node may have a newer value.',
+    description: 'The node cannot reach a majority, so another node may have a newer value.',
     schema: { const: 'true' },
     example: 'true',
   },
   'Counter-Unreachable': {
-    description: 'The nodes that did not answer a consistent read.',
+    description: 'The nodes that did not reply to a linearizable read.',
     schema: TEXT,
     example: '10.0.0.2, 10.0.0.3',
   },
   'Counter-Applied': {
-    description: 'With `saturate`: by how much the value has changed.',
+    description: 'With `saturate`, the amount that was actually added.',
     schema: INTEGER,
     example: '5',
   },
@@ -72,27 +74,26 @@ const HEADERS = {
     schema: { const: 'false' },
   },
   'Retry-After': {
-    description: 'Seconds after which a repeat can succeed.',
+    description: 'Seconds to wait before retrying.',
     schema: { type: 'integer', minimum: 1 },
   },
   'RateLimit-Policy': {
-    description: 'With `window` or `limit`: each quota `q` and its window `w` in seconds.',
+    description: 'With `window` or `limit`, each quota (`q`) and its window in seconds (`w`).',
     schema: TEXT,
     example: '"1m";q=100;w=60',
   },
   RateLimit: {
-    description:
-      'With `window` or `limit`: what remains of each quota (`r`), and for how many seconds (`t`).',
+    description: 'With `window` or `limit`, the remaining quota (`r`) and the seconds until it resets (`t`).',
     schema: TEXT,
     example: '"1m";r=99;t=60',
   },
   'WWW-Authenticate': {
-    description: 'How a client can show a token.',
+    description: 'The supported authentication schemes.',
     schema: TEXT,
     example: 'Basic realm="Quorate", charset="UTF-8", Bearer realm="Quorate"',
   },
   Link: {
-    description: 'The next page. It is missing on the last one.',
+    description: 'The URL of the next page. Absent on the last page.',
     schema: { type: 'string', pattern: '^<[^>]+>; rel="next"$' },
     example: '</counters?prefix=shop%2F&after=shop%2Fpears&limit=2>; rel="next"',
   },
@@ -100,7 +101,7 @@ const HEADERS = {
 
 type HeaderName = keyof typeof HEADERS;
 
-/** A question mark after a name: some of these answers do not have the header. */
+/** A trailing question mark makes the header optional. */
 export type Header = HeaderName | `${HeaderName}?`;
 
 function headersOf(names: readonly Header[]): Json {
@@ -112,18 +113,21 @@ function headersOf(names: readonly Header[]): Json {
   );
 }
 
-interface Told {
+interface ResponseOptions {
   readonly headers?: readonly Header[];
-  /** Examples of both forms. */
+  /** Examples of the text and JSON formats. */
   readonly text: string;
   readonly json: unknown;
   readonly schema: Json;
-  /** Media types beside text and JSON. */
+  /** Media types other than text and JSON. */
   readonly more?: Json;
 }
 
-/** An answer as text, or as JSON if the client prefers that. */
-export function answer(description: string, { headers = [], text, json, schema, more = {} }: Told): Json {
+/** Describes a successful response, which is text unless the client prefers JSON. */
+export function answer(
+  description: string,
+  { headers = [], text, json, schema, more = {} }: ResponseOptions,
+): Json {
   return {
     description,
     headers: headersOf(headers),
@@ -135,18 +139,18 @@ export function answer(description: string, { headers = [], text, json, schema, 
   };
 }
 
-interface Refused {
+interface ErrorOptions {
   readonly headers?: readonly Header[];
-  /** Fields of the example beside those of RFC 9457. */
+  /** Extension members for the example, in addition to those of RFC 9457. */
   readonly fields?: Json;
 }
 
-/** An answer that says why the request was not served. `detail` is an example. */
-export function refused(
+/** Describes an error response. `detail` is an example message. */
+export function errorResponse(
   code: ErrorCode,
   description: string,
   detail: string,
-  { headers = [], fields = {} }: Refused = {},
+  { headers = [], fields = {} }: ErrorOptions = {},
 ): Json {
   const { text, json } = problem(code, detail);
   return {
@@ -167,21 +171,30 @@ const COUNTER = { name: NAME, value: INTEGER };
 const SLOT = { type: 'integer', minimum: 0 };
 const PROBLEM = {
   type: {
-    description: 'The paths are those of `GET /problems/{name}`.',
+    description: 'A link to `GET /problems/{name}`, which describes the error.',
     enum: CODES.map(problemType),
   },
   code: HEADERS[ERROR_HEADER].schema,
   title: TEXT,
   status: { type: 'integer' },
-  detail: { type: 'string', description: 'What is wrong, for a person.' },
+  detail: { type: 'string', description: 'A human-readable message.' },
 };
-const TIME = { type: 'string', format: 'date-time', description: 'Cluster time at the node.' };
+const TIME = { type: 'string', format: 'date-time', description: 'The cluster time on the node.' };
 const NODE = { address: TEXT, id: TEXT };
 
-/** Fields of a schema. */
+/** The properties shared by the configuration and status schemas. */
 export const CONFIG = {
-  actors: { type: 'array', items: TEXT, description: 'As `POST /config` takes them.' },
-  epoch: { type: 'integer', minimum: 0, description: 'How many lists were in force; 0 before the first.' },
+  actors: {
+    type: 'array',
+    items: TEXT,
+    description: 'The node addresses, in the format that `POST /config` accepts.',
+  },
+  epoch: {
+    type: 'integer',
+    minimum: 0,
+    description:
+      'The configuration number, which increases with each membership change. 0 until the node is configured.',
+  },
   nodes: {
     type: 'array',
     items: object(
@@ -191,13 +204,13 @@ export const CONFIG = {
           type: 'number',
           minimum: 0,
           maximum: 1,
-          description: 'The share of the counters that the node holds since the last change.',
+          description: "The node's state transfer progress since the last membership change.",
         },
       },
       {
         reachableSince: { type: 'string', format: 'date-time' },
         unreachableSince: { type: 'string', format: 'date-time' },
-        redis: { type: 'string', description: 'Where it serves clients of Redis.' },
+        redis: { type: 'string', description: "The address of the node's Redis listener." },
       },
     ),
   },
@@ -206,13 +219,19 @@ export const CONFIG = {
     description: 'Removed nodes.',
     items: object({
       ...NODE,
-      drained: { type: 'boolean', description: 'Whether all increments of the node are counted.' },
+      drained: {
+        type: 'boolean',
+        description: "Whether all of the node's pending increments are committed.",
+      },
     }),
   },
 };
 
 export const SCHEMAS = {
-  Integer: { ...INTEGER, description: 'A string, since it can be larger than a JSON number.' },
+  Integer: {
+    ...INTEGER,
+    description: 'An integer encoded as a string, because it can exceed the precision of a JSON number.',
+  },
   Counter: object(COUNTER),
   Value: object({ ...COUNTER, slot: SLOT }, { applied: INTEGER }),
   Problem: {
@@ -225,7 +244,8 @@ export const SCHEMAS = {
       counters: { type: 'array' },
     }),
     description:
-      'RFC 9457. A refusal by a bound also has the value and the bounds. A failed import has the outcome of each counter.',
+      'RFC 9457 problem details. A bound violation also includes the value and the bounds. A failed ' +
+      'import includes the outcome for each counter.',
   },
   /** The outcome of one line of `POST /counters`. */
   Line: object(
@@ -239,61 +259,62 @@ export function schema(name: keyof typeof SCHEMAS): Json {
   return { $ref: `#/components/schemas/${name}` };
 }
 
-/** Refusals that come before a route sees the request. Only some of them tell the outcome of a change. */
+/** Errors that occur before routing. Only some of them report the outcome of a write. */
 const EARLY = { headers: ['Counter-Outcome?'] } as const;
 
 export const RESPONSES = {
-  NoToken: refused(
+  Unauthorized: errorResponse(
     'token-needed',
-    'The node was started with `--tokens`, and knows no token like that of the request. Nothing was changed.',
-    'this node asks for a token: send "Authorization: Bearer TOKEN"; nothing was changed',
+    'The node runs with `--tokens`, and the token is missing or invalid. Nothing was changed.',
+    'this node requires a token: send "Authorization: Bearer TOKEN"; nothing was changed',
     { headers: ['Counter-Outcome?', 'WWW-Authenticate'] },
   ),
-  NoRight: refused(
+  Forbidden: errorResponse(
     'not-allowed',
-    'The token has no right to this, or a web page sent it from an origin or host name that is not allowed. Nothing was changed.',
-    'the token "shop" may not read "pears", only what begins with "shop/"; nothing was changed',
+    'The token lacks the required permission, or a web page sent the request from an origin or to a ' +
+      'host name that is not allowed. Nothing was changed.',
+    'the token "shop" may not read "pears", only names that start with "shop/"; nothing was changed',
     EARLY,
   ),
-  Late: refused(
+  RequestTimeout: errorResponse(
     'request-timeout',
-    `The head or the body took longer than ${REQUEST_TIMEOUT_MS / 1_000} seconds. Nothing was changed.`,
+    `The headers or body did not arrive within ${REQUEST_TIMEOUT_MS / 1_000} seconds. Nothing was changed.`,
     'the request did not arrive in time',
     EARLY,
   ),
-  BodyTooLong: refused(
+  BodyTooLarge: errorResponse(
     'body-too-large',
-    'The body is too long. Nothing was changed.',
+    'The body is too large. Nothing was changed.',
     `the body may have at most ${MAX_INCREMENT_BODY} bytes`,
     EARLY,
   ),
-  PathTooLong: refused(
+  PathTooLong: errorResponse(
     'uri-too-long',
-    `The path and query have more than ${MAX_URL_BYTES} bytes, or a name has more than ${MAX_NAME_BYTES}. Nothing was changed.`,
+    `The path and query exceed ${MAX_URL_BYTES} bytes, or a counter name exceeds ${MAX_NAME_BYTES}. Nothing was changed.`,
     `a counter's name may have at most ${MAX_NAME_BYTES} bytes; this one has 600`,
     EARLY,
   ),
-  Compressed: refused(
+  Compressed: errorResponse(
     'unsupported-encoding',
     'The body is compressed. Nothing was changed.',
-    'a body must not be compressed; send it without Content-Encoding',
+    'compressed bodies are not supported; send it without Content-Encoding',
     EARLY,
   ),
-  Expectation: refused(
+  Expectation: errorResponse(
     'expectation-failed',
     'The request has an `Expect` header other than `100-continue`. Nothing was changed.',
-    'the only expectation that is met is 100-continue',
+    'the only supported Expect value is 100-continue',
     EARLY,
   ),
-  HeadTooLong: refused(
+  HeadersTooLarge: errorResponse(
     'headers-too-large',
-    `The head has more than ${MAX_HEADER_BYTES} bytes. Nothing was changed.`,
-    `the head of a request may have at most ${MAX_HEADER_BYTES} bytes`,
+    `The request headers exceed ${MAX_HEADER_BYTES} bytes. Nothing was changed.`,
+    `the request headers may have at most ${MAX_HEADER_BYTES} bytes`,
     EARLY,
   ),
-  Bug: refused(
+  InternalError: errorResponse(
     'internal-error',
-    'A bug: please report it. Nothing was changed.',
+    'An internal error; please report it. Nothing was changed.',
     'internal error; nothing was changed',
   ),
 };
@@ -302,17 +323,17 @@ function response(name: keyof typeof RESPONSES): Json {
   return { $ref: `#/components/responses/${name}` };
 }
 
-/** Each request can be answered with these. */
+/** Responses that any request can get. */
 export const ALWAYS = {
-  408: response('Late'),
+  408: response('RequestTimeout'),
   414: response('PathTooLong'),
   417: response('Expectation'),
-  431: response('HeadTooLong'),
+  431: response('HeadersTooLarge'),
 };
-export const BUG = { 500: response('Bug') };
-/** The answers of a route that needs any token. */
-export const WITH_TOKEN = { ...ALWAYS, 401: response('NoToken') };
-/** The answers of a route that needs a token with a right. */
-export const WITH_RIGHT = { ...WITH_TOKEN, 403: response('NoRight') };
-export const WITH_BODY = { ...WITH_RIGHT, 413: response('BodyTooLong'), 415: response('Compressed') };
-export const READ = { ...WITH_RIGHT, ...BUG };
+export const INTERNAL_ERROR = { 500: response('InternalError') };
+/** The responses of a route that requires a token. */
+export const WITH_TOKEN = { ...ALWAYS, 401: response('Unauthorized') };
+/** The responses of a route that requires a specific permission. */
+export const WITH_PERMISSION = { ...WITH_TOKEN, 403: response('Forbidden') };
+export const WITH_BODY = { ...WITH_PERMISSION, 413: response('BodyTooLarge'), 415: response('Compressed') };
+export const READ = { ...WITH_PERMISSION, ...INTERNAL_ERROR };
