@@ -44,7 +44,7 @@ const REQUESTS = [
   ['GET', '/dashboard/main.ts'],
 ] as const;
 
-test('without a token that the node knows, a request is answered 401 and does nothing', async (t) => {
+test('a request without a valid token gets 401 and has no effect', async (t) => {
   const { as, service } = await guarded(t);
   for (const [method, path, body] of [...REQUESTS, ['GET', '/none'], ['PUT', '/none']] as const) {
     for (const authorization of [
@@ -67,7 +67,7 @@ test('without a token that the node knows, a request is answered 401 and does no
   t.deepEqual(service.calls, []);
 });
 
-test('health, the documents for developers and what is under /peer/ need no token', async (t) => {
+test('health checks, API documentation and /peer/ routes need no token', async (t) => {
   const peerRoutes = (router: import('@koa/router').default) => {
     router.get('/peer/id', (ctx) => {
       ctx.body = 'a';
@@ -80,7 +80,7 @@ test('health, the documents for developers and what is under /peer/ need no toke
     t.is((await as(null, 'GET', path)).status, 401, path);
 });
 
-test('each token may do what it has a right to, and nothing else', async (t) => {
+test('each token can access exactly the routes that its permissions allow', async (t) => {
   const { as, service } = await guarded(t);
   const allowed: Readonly<Record<string, RegExp>> = {
     ops: /./,
@@ -102,7 +102,7 @@ test('each token may do what it has a right to, and nothing else', async (t) => 
   }
 });
 
-test('a name decides as it is counted, not as it is written', async (t) => {
+test('permissions apply to the decoded counter name', async (t) => {
   const { as } = await guarded(t);
   for (const segment of ['pears', 'shop', 'SHOP%2Fa', 'x%2Fshop%2Fa', '%2Fshop%2Fa'])
     for (const method of ['GET', 'POST', 'PUT', 'DELETE'])
@@ -110,7 +110,7 @@ test('a name decides as it is counted, not as it is written', async (t) => {
   t.is((await as(bearer('shop'), 'POST', '/counter/%73hop%2f..%2Fx', '1')).status, 200);
 });
 
-test('a list or a sum is refused unless all of it may be read', async (t) => {
+test('a list or sum is rejected unless the token may read the whole prefix', async (t) => {
   const { as } = await guarded(t);
   for (const query of [
     '',
@@ -126,7 +126,7 @@ test('a list or a sum is refused unless all of it may be read', async (t) => {
   t.is((await as(bearer('shop'), 'GET', '/counters?prefix=shop/a&sum')).status, 200);
 });
 
-test('of many counters in a request, each is looked at before one is changed', async (t) => {
+test('a batch is rejected as a whole if the token may not write one of its counters', async (t) => {
   const { as, service } = await guarded(t);
   const { status, text } = await as(bearer('shop'), 'POST', '/counters', 'shop/a 1\nshop/b 1\npears 1\n');
   t.is(status, 403);
@@ -137,7 +137,7 @@ test('of many counters in a request, each is looked at before one is changed', a
   t.deepEqual(service.calls, []);
 });
 
-test('each request is within the limits of its token', async (t) => {
+test('token quotas apply on every route', async (t) => {
   const { as, port, tokens, service } = await guarded(t);
   tokens.replace(listOf({ shop: { read: ['*'], add: ['*'], newCounters: 0 } }));
   for (const [method, path] of [
@@ -173,7 +173,7 @@ test('each request is within the limits of its token', async (t) => {
   t.is(used, 3);
 });
 
-test('a browser shows the dashboard with a name and a password, which change nothing', async (t) => {
+test('Basic authentication can view the dashboard but cannot write', async (t) => {
   const { as, service } = await guarded(t);
   for (const authorization of [basic('ops', 'ops'), basic('', 'ops')]) {
     t.is((await as(authorization, 'GET', '/dashboard/nodes')).status, 200);
@@ -186,7 +186,7 @@ test('a browser shows the dashboard with a name and a password, which change not
   }
 });
 
-test('the fast path asks for tokens, too, and knows new rights at once', async (t) => {
+test('the fast path enforces tokens and picks up permission changes immediately', async (t) => {
   const { port, tokens, service } = await guarded(t);
   const client = await connectRaw(t, port);
   const field = `Authorization: ${bearer('shop')}`;
@@ -218,7 +218,7 @@ test('the fast path asks for tokens, too, and knows new rights at once', async (
   );
 });
 
-test('a repeat with a key that is refused says nothing of the requests before it', async (t) => {
+test('a forbidden request with an idempotency key has outcome unknown, since an earlier attempt may have applied', async (t) => {
   const { port } = await guarded(t);
   const key = 'Idempotency-Key: 0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d';
   for (const other of ['X: y', TO_NODE_HTTP]) {
@@ -228,7 +228,7 @@ test('a repeat with a key that is refused says nothing of the requests before it
   }
 });
 
-test('who watches a counter is told nothing more when the token loses the right', async (t) => {
+test('a watch ends when its token loses read permission', async (t) => {
   let change = () => {};
   const { port, tokens } = await guarded(t, {
     watch(_name, watcher) {
@@ -248,9 +248,9 @@ test('who watches a counter is told nothing more when the token loses the right'
   });
   const stream = (name: string) =>
     get('/counter/shop%2Fa', 'Accept: text/event-stream', `Authorization: ${bearer(name)}`);
-  const refused = await connectRaw(t, port);
-  refused.write(stream('prometheus'));
-  t.regex(await refused.received('HTTP/1.1 '), /^HTTP\/1.1 403 /);
+  const rejected = await connectRaw(t, port);
+  rejected.write(stream('prometheus'));
+  t.regex(await rejected.received('HTTP/1.1 '), /^HTTP\/1.1 403 /);
   const client = await connectRaw(t, port);
   client.write(stream('shop'));
   await client.received('id: 1\n');
@@ -258,11 +258,11 @@ test('who watches a counter is told nothing more when the token loses the right'
   await client.received('id: 2\n');
   tokens.replace([]);
   change();
-  // The last chunk.
+  // The final chunk ends the stream.
   t.notRegex(await client.received(/id: 3|\r\n0\r\n\r\n/), /id: 3/);
 });
 
-test('for the dashboard, a node asks the others with the token of the browser', async (t) => {
+test("dashboard queries to peers forward the browser's token", async (t) => {
   const shown = new Set<string | undefined>();
   const peer = createServer(({ headers }, response) => {
     shown.add(headers.authorization);
@@ -276,7 +276,7 @@ test('for the dashboard, a node asks the others with the token of the browser', 
   const { as } = await guarded(t, {
     configuration: () => ({ actors: [], epoch: 1, nodes: [reached], leavers: [] }),
   });
-  await eventually('the other node is heard in time', async () => {
+  await eventually('the peer responds in time', async () => {
     const { text } = await as(basic('reader', 'reader'), 'GET', '/dashboard/nodes');
     return JSON.parse(text).others[reached.address];
   });

@@ -2,7 +2,7 @@ import test from 'ava';
 import type { ConfigRequest } from '../../src/api/service.ts';
 import { ask, serve } from './harness.ts';
 
-test('POST /config hands on normalized addresses in the order in which they came', async (t) => {
+test('POST /config normalizes addresses and preserves their order', async (t) => {
   const { port, service } = await serve(t);
   const nodes = ['10.0.0.2:7777', '[::1]:7778', '10.0.0.1', '2001:DB8:0::1', '10.0.0.1:7778'];
   const body = JSON.stringify({ actors: nodes, comment: 'ignored', __proto__: null });
@@ -16,7 +16,7 @@ test('POST /config hands on normalized addresses in the order in which they came
   t.deepEqual(JSON.parse(json.text), { self: '10.0.0.1', changed: true, nodes: ['10.0.0.1'] });
 });
 
-test('POST /config takes the most nodes that a cluster may have', async (t) => {
+test('POST /config accepts the maximum number of nodes', async (t) => {
   const { port, service } = await serve(t);
   const nodes = Array.from(
     { length: 128 },
@@ -29,7 +29,7 @@ test('POST /config takes the most nodes that a cluster may have', async (t) => {
   t.is(service.calls[0]?.split(' ').length, 129);
 });
 
-test('POST /config: a change can be bound to an epoch, and give up removed nodes', async (t) => {
+test('POST /config passes on the epoch and the nodes to forget', async (t) => {
   const requests: ConfigRequest[] = [];
   const { port } = await serve(t, {
     configure: async (request) => {
@@ -46,7 +46,7 @@ test('POST /config: a change can be bound to an epoch, and give up removed nodes
   ]);
 });
 
-test('GET /config tells the nodes as POST takes them, and how far a change is', async (t) => {
+test('GET /config returns the members and the state transfer progress', async (t) => {
   const report = {
     actors: ['10.0.0.1'],
     epoch: 2,
@@ -58,7 +58,7 @@ test('GET /config tells the nodes as POST takes them, and how far a change is', 
     t.deepEqual(JSON.parse((await ask(port, 'GET', '/config', { headers })).text), report);
 });
 
-test('POST /config, each outcome', async (t) => {
+test('POST /config maps each outcome to a status code', async (t) => {
   const outcomes = [
     [{ type: 'configured', self: '::1', changed: false }, 200, 'already configured: this is ::1, one of 1\n'],
     [{ type: 'changing', reason: 'counters are being taken over' }, 202, 'counters are being taken over\n'],
@@ -76,14 +76,14 @@ test('POST /config, each outcome', async (t) => {
   }
 });
 
-test('livez: the process is alive, ready or not', async (t) => {
+test('/livez returns 200 even if the node is not ready', async (t) => {
   const { port } = await serve(t, { self: null, readiness: () => ({ ready: false, reason: 'no config' }) });
   const reply = await ask(port, 'GET', '/livez');
   t.is(reply.status, 200);
   t.is(reply.text, 'ok');
 });
 
-test('readyz gives the reason with 200 or 503', async (t) => {
+test('/readyz returns 200 or 503 with a reason', async (t) => {
   const ready = await serve(t);
   const yes = await ask(ready.port, 'GET', '/readyz');
   t.is(yes.status, 200);
@@ -100,7 +100,7 @@ test('readyz gives the reason with 200 or 503', async (t) => {
   t.is(JSON.parse((await ask(unready.port, 'GET', '/readyz', { headers })).text).detail, 'no config');
 });
 
-test('HEAD is GET without the body', async (t) => {
+test('HEAD returns the same status and headers as GET, without a body', async (t) => {
   const { port } = await serve(t);
   await ask(port, 'POST', '/counter/c', { body: '12345' });
   for (const path of ['/counter/c/value', '/counter/c/consistent_value', '/livez', '/readyz', '/nowhere']) {
@@ -112,7 +112,7 @@ test('HEAD is GET without the body', async (t) => {
   }
 });
 
-test('OPTIONS names the methods of a path', async (t) => {
+test('OPTIONS lists the methods that a path allows', async (t) => {
   const { port, service } = await serve(t);
   for (const [path, allow] of [
     ['/counter/c', 'POST, PUT, DELETE, HEAD, GET'],
@@ -128,7 +128,7 @@ test('OPTIONS names the methods of a path', async (t) => {
   t.deepEqual(service.calls, []);
 });
 
-test('an unexpected error leaks nothing, says whether anything can have changed, and is told to onError', async (t) => {
+test('an unexpected error goes to onError, and the client learns only whether anything may have changed', async (t) => {
   const secret = new Error('the password is xyzzy');
   const fail = () => {
     throw secret;
@@ -161,7 +161,7 @@ test('an unexpected error leaks nothing, says whether anything can have changed,
   t.true(errors.every((error) => error === secret));
 });
 
-test('routes under /peer/ are mounted beside the others', async (t) => {
+test('routes under /peer/ are mounted alongside the client routes', async (t) => {
   const { port, errors } = await serve(t, {
     peerRoutes: (router) => {
       router.get('/peer/nonce', (ctx) => {

@@ -212,7 +212,7 @@ const cases: readonly Case[] = [
 
 for (const [index, { request, status, says, ...what }] of cases.entries()) {
   const shown = request.length > 60 ? `${request.slice(0, 60)}...` : request;
-  test(`${index}: ${shown} ${JSON.stringify(String(what.body ?? '').slice(0, 40))} is answered ${status}`, async (t) => {
+  test(`${index}: ${shown} ${JSON.stringify(String(what.body ?? '').slice(0, 40))} returns ${status}`, async (t) => {
     const { port, service, errors } = await serve(t);
     const [method = '', path = ''] = request.split(' ');
     const reply = await ask(port, method, path, what);
@@ -227,7 +227,7 @@ for (const [index, { request, status, says, ...what }] of cases.entries()) {
   });
 }
 
-test('the same problems are RFC 9457 problems for who asks for JSON', async (t) => {
+test('errors are RFC 9457 problem details if the client asks for JSON', async (t) => {
   const { port, service } = await serve(t);
   for (const { request, status, says, headers, ...what } of cases) {
     if (status === 417) continue;
@@ -249,7 +249,7 @@ test('the same problems are RFC 9457 problems for who asks for JSON', async (t) 
   t.deepEqual(service.calls, []);
 });
 
-test('a host in front of the path is ignored, also one that is no host', async (t) => {
+test('the host in an absolute-form target is ignored, even if it is malformed', async (t) => {
   const { port, errors } = await serve(t);
   for (const host of ['http://a', 'http://[', 'http://a:b', 'http://%@a']) {
     t.is((await ask(port, 'GET', `${host}/nothing`)).status, 404, host);

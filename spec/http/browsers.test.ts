@@ -46,7 +46,7 @@ test('an allowed origin may write to counters under any host name, but may not a
     t.is(await resultOf(port, line, headers), '/problems/cross-origin');
 });
 
-test('a rejected write is reported as not counted, also in the middle of a pipeline', async (t) => {
+test('a rejected write is reported as not counted, even in the middle of a pipeline', async (t) => {
   const { port, service } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(post('a', '1') + post('a', '2', 'sec-fetch-site: cross-site') + post('a', '3'));
@@ -134,7 +134,7 @@ test('clients that are not browsers may use any host name', async (t) => {
       t.is(await resultOf(port, line, { ...headers, Host: 'counters.example' }), 200);
 });
 
-test('with tokens, a browser is asked for one under any host name', async (t) => {
+test('with tokens enabled, a browser gets 401 under any host name', async (t) => {
   const { port } = await serve(t, {
     authenticator: new Authenticator({ anybody: null, clientWith: () => null }),
   });

@@ -4,7 +4,7 @@ import { MIN_IDLE_MS, maxClients, SPARE_CONNECTIONS } from '../../src/limits.ts'
 import { ConnectionLimits } from '../../src/net/connection-limits.ts';
 import { ask, connectRaw, echo, heldIncrements, post, serve } from './harness.ts';
 
-/** Passes when a test says so. */
+/** A fake clock that the tests advance manually. */
 let now = 0;
 test.before(() => {
   mock.method(performance, 'now', () => now);
@@ -12,9 +12,11 @@ test.before(() => {
 
 const UPGRADE = 'GET /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n';
 
-test.serial('the connection that has been idle for longest makes room for a new one', async (t) => {
-  let told = 0;
-  const { port } = await serve(t, { clients: new ConnectionLimits({ limit: 2, full: () => (told += 1) }) });
+test.serial('at the connection limit, the longest-idle connection is closed for a new one', async (t) => {
+  let warnings = 0;
+  const { port } = await serve(t, {
+    clients: new ConnectionLimits({ limit: 2, full: () => (warnings += 1) }),
+  });
   const [leaked, used] = [await connectRaw(t, port), await connectRaw(t, port)];
   for (const [client, amount] of [
     [used, '2'],
@@ -30,25 +32,25 @@ test.serial('the connection that has been idle for longest makes room for a new 
   await leaked.closed();
   used.write(post('c5', '5'));
   await used.received((text) => text.endsWith('\r\n\r\n5'));
-  t.is(told, 1);
+  t.is(warnings, 1);
 });
 
 test.serial(
-  'where none is idle a new client is refused; peers and looks at the health get through',
+  'if no connection is idle, new clients are rejected, but peers and health checks get through',
   async (t) => {
     const { increment, arrived, release } = heldIncrements();
-    let told = 0;
-    const clients = new ConnectionLimits({ limit: 1, full: () => (told += 1) });
+    let warnings = 0;
+    const clients = new ConnectionLimits({ limit: 1, full: () => (warnings += 1) });
     const { port } = await serve(t, { increment, upgrades: echo, clients });
     const busy = await connectRaw(t, port);
     busy.write(post('a', '1'));
     await arrived(1);
     now += MIN_IDLE_MS;
 
-    const refused = await ask(port, 'POST', '/counter/b', { body: '1' });
-    t.is(refused.status, 503);
-    t.like(refused.headers, { connection: 'close', 'retry-after': '1', 'counter-outcome': 'not-counted' });
-    t.regex(refused.text, /reached its connection limit/);
+    const rejected = await ask(port, 'POST', '/counter/b', { body: '1' });
+    t.is(rejected.status, 503);
+    t.like(rejected.headers, { connection: 'close', 'retry-after': '1', 'counter-outcome': 'not-counted' });
+    t.regex(rejected.text, /reached its connection limit/);
     t.is((await ask(port, 'GET', '/livez')).status, 200);
     const peer = await connectRaw(t, port);
     peer.write(`${UPGRADE}hello`);
@@ -60,17 +62,17 @@ test.serial(
     t.is((await ask(port, 'GET', '/counter/a/value')).status, 200);
     peer.write('still there');
     await peer.received('still there');
-    t.is(told, 1);
+    t.is(warnings, 1);
   },
 );
 
-test.serial('connections beyond the limit have a limit, too', async (t) => {
+test.serial('the spare connections beyond the limit are also bounded', async (t) => {
   const { port } = await serve(t, { clients: new ConnectionLimits({ limit: 1, full: () => {} }) });
   for (let count = 0; count < 1 + SPARE_CONNECTIONS; count += 1) await connectRaw(t, port);
   const last = await connectRaw(t, port);
   t.is(await last.closed(), '');
 });
 
-test.serial('clients leave descriptors to files and links, however few there are', (t) => {
+test.serial('the connection limit reserves file descriptors for files and peer links', (t) => {
   t.deepEqual([64, 1_024, 1_048_576, Infinity].map(maxClients), [32, 768, 65_536, 65_536]);
 });

@@ -2,7 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { ask, connectRaw, post, readOutcome, serve } from './harness.ts';
 
-test('a counted increment is 200 with the value right after it', async (t) => {
+test('a committed increment returns 200 with the new value', async (t) => {
   const { port, service } = await serve(t);
   const first = await ask(port, 'POST', '/counter/visits', { body: '5' });
   t.is(first.status, 200);
@@ -19,7 +19,7 @@ test('a counted increment is 200 with the value right after it', async (t) => {
   t.deepEqual(service.calls, ['increment visits 5', 'increment visits 37']);
 });
 
-test('value is local, consistent_value linearizable, and a counter that nobody incremented is 0 in slot 0', async (t) => {
+test('value is local, consistent_value is linearizable, and an unknown counter reads as 0 in slot 0', async (t) => {
   const { port, service } = await serve(t);
   await ask(port, 'POST', '/counter/c', { body: '7' });
   for (const [path, consistency] of [
@@ -49,7 +49,7 @@ test('value is local, consistent_value linearizable, and a counter that nobody i
   ]);
 });
 
-test('a consistent read names the nodes that it did not hear', async (t) => {
+test('a consistent read lists the nodes that did not reply', async (t) => {
   const unreachable = ['10.0.0.3', '[::1]:7778'];
   const { port } = await serve(t, {
     consistentValue: (_name, _options, done) => done(readOutcome(1n, 1, unreachable)),
@@ -58,7 +58,7 @@ test('a consistent read names the nodes that it did not hear', async (t) => {
   t.is(headers['counter-unreachable'], '10.0.0.3, [::1]:7778');
 });
 
-test('nodes=all demands every node, other parameters of a read mean nothing', async (t) => {
+test('nodes=all requires every node, and reads ignore other parameters', async (t) => {
   const { port, service } = await serve(t);
   for (const query of ['?nodes=all', '?x=1&nodes=all', '?nodes=all&nodes=all', '?nodes=%61ll', '?x=y', '?']) {
     t.is((await ask(port, 'GET', `/counter/c/consistent_value${query}`)).status, 200);
@@ -78,7 +78,7 @@ test('nodes=all demands every node, other parameters of a read mean nothing', as
   ]);
 });
 
-test('202: the amount is recorded; the body can be taken for no number', async (t) => {
+test('a recorded increment returns 202 with a body that cannot be mistaken for a number', async (t) => {
   const { port } = await serve(t, { increment: (_name, _amount, done) => done({ type: 'recorded' }) });
   const reply = await ask(port, 'POST', '/counter/c', { body: '1' });
   t.is(reply.status, 202);
@@ -93,17 +93,17 @@ test('202: the amount is recorded; the body can be taken for no number', async (
   t.deepEqual(JSON.parse(json.text), { name: 'c', outcome: 'recorded' });
 });
 
-test('520: it is unknown whether the increment counts', async (t) => {
+test('an increment with an unknown outcome returns 520', async (t) => {
   const { port, errors } = await serve(t, { increment: (_name, _amount, done) => done({ type: 'unknown' }) });
   const reply = await ask(port, 'POST', '/counter/c', { body: '1' });
   t.is(reply.status, 520);
   t.regex(reply.text, /^the commit was not confirmed; the write may or may not have been applied\n$/);
   t.is(reply.headers['counter-node'], '10.0.0.1');
-  t.is(reply.headers['retry-after'], undefined, 'trying again might count it twice');
+  t.is(reply.headers['retry-after'], undefined, 'a retry could apply it twice');
   t.deepEqual(errors, []);
 });
 
-test('503: nothing was changed, and another try may work', async (t) => {
+test('an unavailable node returns 503 with Retry-After', async (t) => {
   const outcome = { type: 'unavailable', reason: 'not configured' } as const;
   const { port, errors } = await serve(t, {
     self: null,
@@ -120,13 +120,13 @@ test('503: nothing was changed, and another try may work', async (t) => {
     t.is(reply.status, 503);
     t.is(reply.text, 'not configured\n');
     t.is(reply.headers['retry-after'], '1');
-    t.is(reply.headers['counter-node'], undefined, 'no node before a config');
+    t.is(reply.headers['counter-node'], undefined, 'an unconfigured node has no address');
     t.is(reply.headers['cache-control'], 'no-store');
   }
   t.deepEqual(errors, []);
 });
 
-test('a body means the same whatever its Content-Type says', async (t) => {
+test('the Content-Type of a request is ignored', async (t) => {
   const { port, service } = await serve(t);
   const types = [
     'application/x-www-form-urlencoded',
@@ -146,7 +146,7 @@ test('a body means the same whatever its Content-Type says', async (t) => {
   t.is(service.calls.filter((call) => call === 'configure ::1').length, types.length);
 });
 
-test('white space around the digits and leading zeros mean nothing', async (t) => {
+test('surrounding whitespace and leading zeros in an amount are ignored', async (t) => {
   const { port, service } = await serve(t);
   for (const body of [
     '0',
@@ -165,7 +165,7 @@ test('white space around the digits and leading zeros mean nothing', async (t) =
   );
 });
 
-test('numbers are exact up to 1000 digits in, and beyond out', async (t) => {
+test('amounts of up to 1000 digits and even larger totals are exact', async (t) => {
   const { port } = await serve(t);
   const most = 10n ** 1_000n - 1n;
   let total = 0n;
@@ -183,7 +183,7 @@ test('numbers are exact up to 1000 digits in, and beyond out', async (t) => {
   t.is(JSON.parse(json.text).value, String(total));
 });
 
-test('any amount arrives as it was sent', async (t) => {
+test('any valid amount reaches the service unchanged', async (t) => {
   const { port, service } = await serve(t);
   await fc.assert(
     fc.asyncProperty(fc.bigInt({ min: 0n, max: 10n ** 1_000n - 1n }), async (amount) => {
@@ -194,7 +194,7 @@ test('any amount arrives as it was sent', async (t) => {
   );
 });
 
-test('a chunked body is put together wherever it was cut', async (t) => {
+test('a chunked body is reassembled for any chunk size', async (t) => {
   const { port, service } = await serve(t);
   const amount = '123456789';
   for (const size of [1, 2, 4, 9]) {
@@ -212,7 +212,7 @@ test('a chunked body is put together wherever it was cut', async (t) => {
   }
 });
 
-test('a request arrives a byte at a time', async (t) => {
+test('a request that arrives one byte at a time is served', async (t) => {
   const { port, service } = await serve(t);
   const client = await connectRaw(t, port);
   for (const byte of post('c', '42', 'Connection: close')) {

@@ -9,7 +9,7 @@ import { ask, serve } from './harness.ts';
 
 const HTML = { Accept: 'text/html,application/xhtml+xml,*/*;q=0.8' };
 
-test('browsers get the dashboard at /, programs what they always got', async (t) => {
+test('/ serves the dashboard to browsers and returns 404 to other clients', async (t) => {
   const { port, errors } = await serve(t);
   const page = await ask(port, 'GET', '/', { headers: HTML });
   t.like(page, { status: 200 });
@@ -21,7 +21,7 @@ test('browsers get the dashboard at /, programs what they always got', async (t)
   t.deepEqual(errors, []);
 });
 
-test('the page and all that it names come from the node, and it allows nothing else', async (t) => {
+test('the node serves all dashboard assets itself, under a strict Content-Security-Policy', async (t) => {
   const { port } = await serve(t);
   const page = await ask(port, 'GET', '/', { headers: HTML });
   t.regex(
@@ -37,14 +37,14 @@ test('the page and all that it names come from the node, and it allows nothing e
     t.is(status, 200, path);
     if (!path.endsWith('.ts')) continue;
     t.is(headers['content-type'], 'text/javascript; charset=utf-8');
-    t.notRegex(text, /^(?:interface|export interface|import type) /m, 'the types are gone');
+    t.notRegex(text, /^(?:interface|export interface|import type) /m, 'types are stripped');
     left.push(...[...text.matchAll(/from '\.\/(.*?)'/g)].map(([, name]) => `/dashboard/${name}`));
   }
   t.true(files.has('/dashboard/plot.ts'));
   t.is((await ask(port, 'GET', '/dashboard/none.ts')).status, 404);
 });
 
-test('the node asks the others for the dashboard, but not those without a link', async (t) => {
+test('dashboard queries go only to peers whose link is up', async (t) => {
   const asked = new Set<string>();
   const peer = createServer(({ url = '' }, response) => {
     asked.add(url);
@@ -68,10 +68,10 @@ test('the node asks the others for the dashboard, but not those without a link',
       leavers: [],
     }),
   });
-  // A busy machine may be too late for the node once.
-  const nodes = await eventually('the other node is heard in time', async () => {
-    const told = JSON.parse((await ask(port, 'GET', '/dashboard/nodes')).text);
-    return told.others[reached] === null ? null : told;
+  // Retry, because the peer query can time out on a busy machine.
+  const nodes = await eventually('the peer responds in time', async () => {
+    const report = JSON.parse((await ask(port, 'GET', '/dashboard/nodes')).text);
+    return report.others[reached] === null ? null : report;
   });
   t.is(nodes.own.node, '10.0.0.1');
   t.deepEqual(nodes.others, { [reached]: { node: 'a' }, '10.0.0.3': null });
@@ -81,7 +81,7 @@ test('the node asks the others for the dashboard, but not those without a link',
   t.is((await ask(port, 'GET', '/dashboard/counters?limit=0')).status, 400);
 });
 
-test('a link that is lost while the node waits for the others is told at once', async (t) => {
+test('the dashboard reports a link that drops while the node waits for its peers', async (t) => {
   let link: object = { reachableSince: '' };
   const peer = createServer(({ socket }) => {
     link = { unreachableSince: '' };

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { connectRaw, head, post, serve } from './harness.ts';
 
-test('417: what follows on that connection is not served', async (t) => {
+test('no further requests are served on a connection after a 417', async (t) => {
   const { port, service } = await serve(t);
   for (const behind of [post('c', '1'), 'rubbish\r\n\r\n']) {
     const client = await connectRaw(t, port);
@@ -20,14 +20,14 @@ test('417: what follows on that connection is not served', async (t) => {
   t.deepEqual(service.calls, []);
 });
 
-test('a client of HTTP/1.0 is not told to go on, whatever it expects', async (t) => {
+test('an HTTP/1.0 client never gets 100 Continue', async (t) => {
   const { port } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(`${head(1, 'Expect: 100-continue').replace('HTTP/1.1', 'HTTP/1.0')}5`);
   t.regex(await client.closed(), /^HTTP\/1\.1 200 .*\r\n\r\n5$/s);
 });
 
-test('Expect: 100-continue is told to go on once the head is found good', async (t) => {
+test('Expect: 100-continue gets 100 Continue once the headers are validated', async (t) => {
   const { port, service } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(head(2, 'Expect: 100-continue'));
@@ -39,7 +39,7 @@ test('Expect: 100-continue is told to go on once the head is found good', async 
   t.deepEqual(service.calls, ['increment c 42', 'increment c 1']);
 });
 
-test('Expect: 100-continue is not told to go on with a body that is refused', async (t) => {
+test('Expect: 100-continue gets 413 instead if the body is too large', async (t) => {
   const { port, service } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(head(5_000, 'Expect: 100-continue'));
@@ -50,11 +50,11 @@ test('Expect: 100-continue is not told to go on with a body that is refused', as
   t.deepEqual(service.calls, []);
 });
 
-test('a change that is refused for its head says that it was not counted', async (t) => {
+test('a write that is rejected for its headers has outcome not-counted', async (t) => {
   const { port } = await serve(t);
-  for (const refused of [head(1, 'Expect: more'), head(1).replace('Host: quorate\r\n', '')]) {
+  for (const rejected of [head(1, 'Expect: more'), head(1).replace('Host: quorate\r\n', '')]) {
     const client = await connectRaw(t, port);
-    client.write(`${refused}5`);
+    client.write(`${rejected}5`);
     t.regex(await client.received(/\n$/), /^HTTP\/1\.1 4.*\r\nCounter-Outcome: not-counted\r\n/s);
   }
 });

@@ -5,7 +5,7 @@ import { ask, plain, serve } from './harness.ts';
 
 const APPLES = { name: 'apples', value: '5' };
 
-test('an export is a line for each counter, and one that says where to go on', async (t) => {
+test('an export has one line per counter and a final line with the cursor', async (t) => {
   const { port, service } = await serve(t, {
     page: (_, done) =>
       done({
@@ -40,15 +40,15 @@ test('an export is a line for each counter, and one that says where to go on', a
   );
 });
 
-test('an export that asks for something else is told what is expected', async (t) => {
+test('an export with an invalid parameter returns 400 and says what is expected', async (t) => {
   const { port, service } = await serve(t);
-  const refusals: readonly (readonly [string, RegExp])[] = [
+  const rejections: readonly (readonly [string, RegExp])[] = [
     ['limit=0', /limit must be a number from 1 to 1024; got "0"/],
     ['limit=1025', /limit must be/],
     ['consistency=none', /consistency must be linearizable or local; got "none"/],
     [`after=${'a'.repeat(MAX_NAME_BYTES + 1)}`, /after must be a counter name of at most 512 bytes/],
   ];
-  for (const [query, reason] of refusals) {
+  for (const [query, reason] of rejections) {
     const { status, text } = await ask(port, 'GET', `/export?${query}`);
     t.is(status, 400, query);
     t.regex(text, reason);

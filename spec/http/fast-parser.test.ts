@@ -6,13 +6,13 @@ import fc from 'fast-check';
 import { FastParser } from '../../src/http/fast-parser.ts';
 import { get, post } from './harness.ts';
 
-const plain = (text: string, parser = new FastParser()) => parser.parse(text, 0);
+const parse = (text: string, parser = new FastParser()) => parser.parse(text, 0);
 const understood = (text: string) => {
-  const request = plain(text);
+  const request = parse(text);
   return request === null || request === 'cut' ? request : request.type;
 };
 
-/** What the clients of the field send for an increment or a read. */
+/** Increments as real-world clients send them. */
 const CLIENTS: Readonly<Record<string, string>> = {
   curl: post(
     'c',
@@ -60,9 +60,9 @@ const CLIENTS: Readonly<Record<string, string>> = {
     'Referer: http://a/',
     'Cookie: a=b; c=d',
   ),
-  axios: post('c', '42', 'Accept: application/json, text/plain, */*', 'User-Agent: axios/1.7.7'),
+  axios: post('c', '42', 'Accept: application/json, text/parse, */*', 'User-Agent: axios/1.7.7'),
   Perl: post('c', '42', 'TE: deflate,gzip;q=0.3', 'Connection: TE, close', 'User-Agent: libwww-perl/6.72'),
-  'nginx as it is':
+  'nginx with default settings':
     'POST /counter/c HTTP/1.0\r\nHost: quorate\r\nConnection: close\r\nContent-Length: 2\r\n\r\n42',
   ab: 'POST /counter/c HTTP/1.0\r\nContent-length: 2\r\nHost: a:1\r\nConnection: Keep-Alive\r\n\r\n42',
   'a client behind two proxies': post(
@@ -87,30 +87,30 @@ const CLIENTS: Readonly<Record<string, string>> = {
 };
 
 for (const [client, text] of Object.entries(CLIENTS)) {
-  test(`an increment as ${client} sends it is understood, wherever it is cut`, (t) => {
-    t.like(plain(text), { type: 'increment', segment: 'c', body: '42', length: text.length });
-    for (let end = 0; end < text.length; end += 1) t.is(plain(text.slice(0, end)), 'cut', text.slice(0, end));
+  test(`the fast parser handles an increment from ${client}, wherever it is split`, (t) => {
+    t.like(parse(text), { type: 'increment', segment: 'c', body: '42', length: text.length });
+    for (let end = 0; end < text.length; end += 1) t.is(parse(text.slice(0, end)), 'cut', text.slice(0, end));
   });
 }
 
-test('the paths of a counter are understood', (t) => {
-  t.like(plain(get('/counter/a-b.c')), { type: 'value', segment: 'a-b.c' });
-  t.like(plain(get('/counter/a%20b/value')), { type: 'value', segment: 'a%20b' });
-  t.like(plain(get('/counter/c/consistent_value', 'Content-Length: 0')), { type: 'consistent_value' });
-  t.like(plain(get('/counter/c/consistent_value?nodes=all')), {
+test('the fast parser recognizes all counter paths', (t) => {
+  t.like(parse(get('/counter/a-b.c')), { type: 'value', segment: 'a-b.c' });
+  t.like(parse(get('/counter/a%20b/value')), { type: 'value', segment: 'a%20b' });
+  t.like(parse(get('/counter/c/consistent_value', 'Content-Length: 0')), { type: 'consistent_value' });
+  t.like(parse(get('/counter/c/consistent_value?nodes=all')), {
     type: 'consistent_value',
     query: 'nodes=all',
   });
-  t.like(plain(post('c?max=10', '1')), { type: 'increment', segment: 'c', query: 'max=10' });
-  t.like(plain('POST /counter/c HTTP/1.1\r\nHost: a\r\n\r\n'), { type: 'increment', body: '' });
+  t.like(parse(post('c?max=10', '1')), { type: 'increment', segment: 'c', query: 'max=10' });
+  t.like(parse('POST /counter/c HTTP/1.1\r\nHost: a\r\n\r\n'), { type: 'increment', body: '' });
 });
 
-test('a connection is kept where node:http keeps it', (t) => {
+test('the fast parser follows the same keep-alive rules as node:http', (t) => {
   const isLast = (version: string, ...fields: string[]) => {
-    const request = plain(get('/counter/c', ...fields).replace('HTTP/1.1', version));
+    const request = parse(get('/counter/c', ...fields).replace('HTTP/1.1', version));
     return request === null || request === 'cut' ? request : request.isLast;
   };
-  for (const [said, version1, version0] of [
+  for (const [headers, version1, version0] of [
     [[], false, true],
     [['Connection: keep-alive'], false, false],
     [['connection: Keep-Alive , TE'], false, false],
@@ -118,12 +118,12 @@ test('a connection is kept where node:http keeps it', (t) => {
     [['Connection: TE,\tClose'], true, true],
     [['Connection: closed, not-keep-alive'], false, true],
   ] as const) {
-    t.is(isLast('HTTP/1.1', ...said), version1, said.join());
-    t.is(isLast('HTTP/1.0', ...said), version0, said.join());
+    t.is(isLast('HTTP/1.1', ...headers), version1, headers.join());
+    t.is(isLast('HTTP/1.0', ...headers), version0, headers.join());
   }
 });
 
-test('a request means the same whatever came before it, and behind others', (t) => {
+test('a request parses the same regardless of the request before it', (t) => {
   const long = 'x'.repeat(2_000);
   const requests = [
     post('c', '42'),
@@ -143,56 +143,56 @@ test('a request means the same whatever came before it, and behind others', (t) 
   const parser = new FastParser();
   for (const first of requests) {
     for (const text of requests) {
-      plain(first, parser);
-      t.deepEqual(plain(text, parser), plain(text), `${first}, then ${text}`);
-      t.deepEqual(parser.parse(first + text, first.length), plain(text), `${first}, then at once ${text}`);
+      parse(first, parser);
+      t.deepEqual(parse(text, parser), parse(text), `${first}, then ${text}`);
+      t.deepEqual(parser.parse(first + text, first.length), parse(text), `${first}, then pipelined ${text}`);
     }
   }
 });
 
 for (const [what, text] of [
-  ['a length that is none', post('c', '1').replace('h: 1', 'h: +1')],
-  ['a length with another in it', post('c', '1').replace('h: 1', 'h: 1, 1')],
-  ['two lengths', post('c', '1', 'Content-Length: 1')],
+  ['an invalid Content-Length', post('c', '1').replace('h: 1', 'h: +1')],
+  ['a list as Content-Length', post('c', '1').replace('h: 1', 'h: 1, 1')],
+  ['a duplicate Content-Length', post('c', '1', 'Content-Length: 1')],
   ['a body that is too long', post('c', '1'.repeat(2_049))],
   ['a read with a body', `${get('/counter/c/value', 'Content-Length: 1')}1`],
-  ['no Host', post('c', '1').replace('Host: quorate\r\n', '')],
+  ['a missing Host', post('c', '1').replace('Host: quorate\r\n', '')],
   ['an empty Host', post('c', '1').replace('Host: quorate', 'Host: ')],
-  ['two Hosts', post('c', '1', 'host: other')],
-  ['two tokens', post('c', '1', 'Authorization: a', 'Authorization: b')],
+  ['a duplicate Host', post('c', '1', 'host: other')],
+  ['a duplicate Authorization', post('c', '1', 'Authorization: a', 'Authorization: b')],
   ['HTTP/2.0', post('c', '1').replace('1.1', '2.0')],
   ['another method', post('c', '1').replace('POST', 'PATCH')],
-  ['a method in small letters', post('c', '1').replace('POST', 'post')],
-  ['a read by POST', post('c/value', '1')],
+  ['a lowercase method', post('c', '1').replace('POST', 'post')],
+  ['a POST to a read path', post('c/value', '1')],
   ['a query that is too long', get(`/counter/c?${'q'.repeat(4_096)}`)],
   ['a fragment', get('/counter/a#b/value')],
   ['an empty name', get('/counter//value')],
   ['another path', get('/livez')],
   ['a path with a host', get('http://a/counter/c')],
-  ['an empty line before it', `\r\n${post('c', '1')}`],
-  ['lines without a carriage return', post('c', '1').replaceAll('\r', '')],
+  ['a leading empty line', `\r\n${post('c', '1')}`],
+  ['a request with bare line feeds', post('c', '1').replaceAll('\r', '')],
   ['one line without a carriage return', post('c', '1', 'A: b\nTransfer-Encoding: chunked')],
   ['a carriage return in a field', post('c', '1', 'A: b\rTransfer-Encoding: chunked')],
   ['a folded field', post('c', '1', 'User-Agent: a\r\n b')],
   ['a space before a colon', post('c', '1', 'Transfer-Encoding : chunked')],
   ['a field without a name', post('c', '1', ': a')],
   ['a control character', post('c', '1', 'User-Agent: \x01')],
-  ['chunks', post('c', '1', 'transfer-encoding: chunked')],
-  ['a word awaited', post('c', '1', 'Expect: 100-continue')],
+  ['a chunked body', post('c', '1', 'transfer-encoding: chunked')],
+  ['an Expect header', post('c', '1', 'Expect: 100-continue')],
   ['a compressed body', post('c', '1', 'Content-Encoding: gzip')],
-  ['a field that node:http takes for Connection', post('c', '1', 'Proxy-Connection: close')],
-  ['the origin of a web page', post('c', '1', 'Origin: http://a')],
-  ['more than a head may have', post('c', '1', `User-Agent: ${'x'.repeat(16_384)}`)],
-  ['a head that is too long and has no end', `POST /counter/c HTTP/1.1\r\nA: ${'x'.repeat(16_384)}`],
-  ['too many fields', post('c', '1', ...Array.from({ length: 100 }, () => 'A: b'))],
-  ['what is no HTTP', 'hello'],
+  ['a Proxy-Connection header', post('c', '1', 'Proxy-Connection: close')],
+  ['an Origin header', post('c', '1', 'Origin: http://a')],
+  ['an oversized header', post('c', '1', `User-Agent: ${'x'.repeat(16_384)}`)],
+  ['an oversized, unterminated header', `POST /counter/c HTTP/1.1\r\nA: ${'x'.repeat(16_384)}`],
+  ['a request with too many headers', post('c', '1', ...Array.from({ length: 100 }, () => 'A: b'))],
+  ['input that is not HTTP', 'hello'],
 ] as const) {
   test(`${what} is left to node:http`, (t) => {
     t.is(understood(text), null);
   });
 }
 
-/** What node:http makes of these bytes: method, path, body, and whether the connection is kept. */
+/** How node:http parses these bytes: method, path, body and keep-alive. */
 async function byNodeHttp(text: string): Promise<string[]> {
   const requests: string[] = [];
   const server = createServer((request, response) => {
@@ -213,7 +213,7 @@ async function byNodeHttp(text: string): Promise<string[]> {
   return requests;
 }
 
-test('node:http understands the same, whatever was done to the bytes', async (t) => {
+test('the fast parser agrees with node:http on every mutated request that it accepts', async (t) => {
   const next = get('/next');
   const fields = [
     'Transfer-Encoding: chunked',
@@ -233,7 +233,7 @@ test('node:http understands the same, whatever was done to the bytes', async (t)
   ];
   const piece = fc.constantFrom(...pieces, ...fields.map((field) => `\r\n${field}`));
   const change = fc.record({ at: fc.double({ min: 0, max: 1, noNaN: true }), cut: fc.nat(3), piece });
-  // Behind a call for an upgrade that it declines, node:http forgets what came in the same packet.
+  // After an upgrade request that it declines, node:http drops the rest of the packet.
   const clients = Object.values(CLIENTS).filter((text) => !text.includes('Upgrade: '));
   const requests = [...clients, get('/counter/c/value'), post('c', '12345678')];
   let understood = 0;
@@ -244,17 +244,17 @@ test('node:http understands the same, whatever was done to the bytes', async (t)
       async (request, changes) => {
         let text = request;
         for (const { at, cut, piece } of changes) {
-          const place = Math.floor(at * text.length);
-          text = text.slice(0, place) + piece + text.slice(place + cut);
+          const offset = Math.floor(at * text.length);
+          text = text.slice(0, offset) + piece + text.slice(offset + cut);
         }
-        const here = plain(text + next);
+        const here = parse(text + next);
         if (here === null || here === 'cut') return;
         understood += 1;
         const [method, path] = text.split(' ');
         const there = await byNodeHttp((text + next).slice(0, here.length) + next);
         const first = [method, path, here.body, !here.isLast].join(' ');
         const wanted = here.isLast ? [first] : [first, 'GET /next  true'];
-        if (there.join('\n') !== wanted.join('\n')) throw new Error(`${there} in place of ${wanted}`);
+        if (there.join('\n') !== wanted.join('\n')) throw new Error(`${there} instead of ${wanted}`);
       },
     ),
     { numRuns: 5_000 },
@@ -262,8 +262,8 @@ test('node:http understands the same, whatever was done to the bytes', async (t)
   t.true(understood > 200);
 });
 
-test('a connection reads each request as a new one would, whatever stands where the key stood before', (t) => {
-  // Of one length, so that one fits where the other was.
+test('the header cache gives the same result as a fresh parser for any idempotency key', (t) => {
+  // These have the same length, so each fits exactly where the previous key was.
   const value = fc.oneof(
     fc.constantFrom('a\r\nConnection: close', `"${'a'.repeat(18)}"`, `"${'b'.repeat(18)}"`, 'é'.repeat(20)),
     fc.constantFrom('"a/1"', '"a/2"', '', 'a\r\n\r\n', ' x '),
@@ -282,13 +282,13 @@ test('a connection reads each request as a new one would, whatever stands where 
   fc.assert(
     fc.property(fc.array(request, { maxLength: 6 }), (requests) => {
       const parser = new FastParser();
-      for (const text of requests) t.deepEqual(plain(text, parser), plain(text));
+      for (const text of requests) t.deepEqual(parse(text, parser), parse(text));
     }),
   );
 });
 
 test('a PUT stays on the fast path, even if it arrives in pieces', (t) => {
   const request = post('c?ttl=60s', '-5').replace('POST', 'PUT');
-  t.like(plain(request), { type: 'set', segment: 'c', query: 'ttl=60s', body: '-5' });
-  for (let length = 1; length < request.length; length += 1) t.is(plain(request.slice(0, length)), 'cut');
+  t.like(parse(request), { type: 'set', segment: 'c', query: 'ttl=60s', body: '-5' });
+  for (let length = 1; length < request.length; length += 1) t.is(parse(request.slice(0, length)), 'cut');
 });

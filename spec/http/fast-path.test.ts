@@ -30,23 +30,23 @@ const OPTIONS: HttpConnectionsOptions = {
   requestTimeoutMs: 60_000,
 };
 
-/** An answer with all of its body. */
-function isWhole(answer: string): boolean {
+/** Whether the response includes its entire body. */
+function isComplete(answer: string): boolean {
   const [, length] = /^HTTP.*\r\nContent-Length: (\d+)\r\n/s.exec(answer) ?? [];
   return Buffer.byteLength(answer.split('\r\n\r\n')[1] ?? '') === Number(length);
 }
 
 const undated = (text: string) => text.replace(/\r\nDate: [A-Z][a-z]{2}, [^\r]* GMT\r\n/, '\r\n');
 
-/** Answers in order, to requests that may come in any pieces; `left to node:http: …` behind the last one. */
+/** Sends `pieces` and returns the responses, followed by `left to node:http: …` for any remaining input. */
 async function answersTo(pieces: readonly string[]): Promise<string> {
   const [client, accepted] = duplexPair();
   let [text, left] = ['', ''];
   client.on('data', (bytes: Buffer) => (text += bytes));
   const { answer } = createHandler({ ...apiOf(stubService()), onError: () => {} });
-  const plain = new HttpConnections({
+  const connections = new HttpConnections({
     ...OPTIONS,
-    // Some at once, some later, so that a later one may be known first.
+    // Delay some responses, so that they complete out of order.
     answer(request, done) {
       if (request.body === '2') answer(request, (known) => void setImmediate().then(() => done(known)));
       else answer(request, done);
@@ -56,7 +56,7 @@ async function answersTo(pieces: readonly string[]): Promise<string> {
       return { parse: (bytes) => (left += bytes), end: () => {} };
     },
   });
-  plain.accept(accepted as unknown as Socket);
+  connections.accept(accepted as unknown as Socket);
   for (const piece of pieces) {
     client.write(Buffer.from(piece, 'latin1'));
     await setImmediate();
@@ -80,7 +80,7 @@ const REQUESTS = [
   post('c?max=10', '1'),
   get('/counter/none'),
 ];
-/** The last that is served here. */
+/** Requests that end the fast path's handling of a connection. */
 const LAST = [
   post('c', '2', 'Connection: close'),
   post('c', '1').replace('HTTP/1.1', 'HTTP/1.0'),
@@ -89,7 +89,7 @@ const LAST = [
   'rubbish\r\n\r\n',
 ];
 
-test('a request is answered the same, wherever it is cut', async (t) => {
+test('a request gets the same response wherever it is split', async (t) => {
   for (const request of [...REQUESTS, ...LAST]) {
     const whole = await answersTo([request]);
     t.regex(whole, /^(HTTP\/1\.1 [245]|left to)/);
@@ -100,17 +100,17 @@ test('a request is answered the same, wherever it is cut', async (t) => {
   }
 });
 
-test('requests in any pieces are answered as one after the other, in their order', async (t) => {
+test('pipelined requests get the same responses in the same order, however they are split', async (t) => {
   const requests = fc.tuple(
     fc.array(fc.constantFrom(...REQUESTS), { maxLength: 6 }),
     fc.constantFrom(...LAST),
   );
   const cuts = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 6 });
   await fc.assert(
-    fc.asyncProperty(requests, cuts, async ([before, last], places) => {
+    fc.asyncProperty(requests, cuts, async ([before, last], fractions) => {
       const all = [...before, last];
       const text = all.join('');
-      const ends = places.map((place) => Math.floor(place * text.length)).sort((a, b) => a - b);
+      const ends = fractions.map((fraction) => Math.floor(fraction * text.length)).sort((a, b) => a - b);
       const pieces = [...ends, text.length].map((end, index) => text.slice(ends[index - 1] ?? 0, end));
       t.is(await answersTo(pieces.filter((piece) => piece !== '')), await answersTo(all));
     }),
@@ -118,7 +118,7 @@ test('requests in any pieces are answered as one after the other, in their order
   );
 });
 
-test('the same bytes are answered as by node:http', async (t) => {
+test('the fast path sends the same bytes as node:http', async (t) => {
   const [one, other] = [await serve(t), await serve(t)];
   const client = await connectRaw(t, one.port);
   const viaHttp = await connectRaw(t, other.port);
@@ -134,7 +134,7 @@ test('the same bytes are answered as by node:http', async (t) => {
   ];
   const exchange = async (raw: RawClient, request: string, seen: number) => {
     raw.write(request);
-    const text = await raw.received((all) => isWhole(all.slice(seen)));
+    const text = await raw.received((all) => isComplete(all.slice(seen)));
     return text.slice(seen);
   };
   let [seen, seenViaHttp] = [0, 0];
@@ -149,14 +149,14 @@ test('the same bytes are answered as by node:http', async (t) => {
   t.deepEqual(one.service.calls, other.service.calls);
 });
 
-test('what comes behind a request under way is answered after it, whatever it is', async (t) => {
+test('a request of any kind that follows one in flight is answered after it', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { port, service } = await serve(t, { increment });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   await arrived(1);
   client.write(get('/counter/c/value'));
-  // Behind this, the next request has been read too.
+  // Once this round trip completes, the server has read the pipelined request.
   await ask(port, 'GET', '/livez');
   release({ type: 'counted', value: 1n, slot: 1 });
   await client.received(/\r\n\r\n1HTTP\/1\.1 200 .*\r\n\r\n0$/s);
@@ -173,13 +173,13 @@ test('what comes behind a request under way is answered after it, whatever it is
   t.is(service.calls.length, 4);
 });
 
-test('of very many requests in one packet some wait until the others are answered', async (t) => {
+test('requests beyond the pipelining limit wait for earlier responses', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { port, service } = await serve(t, { increment });
   const client = await connectRaw(t, port);
   client.write(post('c', '1').repeat(MAX_PIPELINED + 1));
   await arrived(MAX_PIPELINED);
-  // Behind this, the others would have been served, too.
+  // Once this round trip completes, the server would have started the remaining request.
   await ask(port, 'GET', '/livez');
   t.is(service.calls.length, MAX_PIPELINED);
   for (let slot = 1; slot <= MAX_PIPELINED; slot += 1) release({ type: 'counted', value: 1n, slot });
@@ -190,7 +190,7 @@ test('of very many requests in one packet some wait until the others are answere
   t.deepEqual(slots, [...Array.from({ length: MAX_PIPELINED }, (_, index) => index + 1), 0]);
 });
 
-test('a client that closes its half in the middle of a request is told so', async (t) => {
+test('half-closing in the middle of a request returns 400', async (t) => {
   const { port, service } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(post('c', '12').slice(0, -1));
@@ -199,7 +199,7 @@ test('a client that closes its half in the middle of a request is told so', asyn
   t.deepEqual(service.calls, []);
 });
 
-test('a client that closes its half behind its last answer is let go', async (t) => {
+test('half-closing after the last response closes the connection cleanly', async (t) => {
   const { port, stop } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
@@ -210,15 +210,15 @@ test('a client that closes its half behind its last answer is let go', async (t)
   t.deepEqual(await stop(60_000), { cut: 0 });
 });
 
-test('a client that does not read its answer yet is waited for', async (t) => {
-  // More than the buffers of the kernel take.
+test('a response that exceeds the socket buffers is delivered in full', async (t) => {
+  // Larger than the kernel's socket buffers.
   const text = 'x'.repeat(30_000_000);
-  const plain = new HttpConnections({
+  const connections = new HttpConnections({
     ...OPTIONS,
     answer: ({ segment }, done) =>
       done({ status: 200, headers: {}, text: segment === 'long' ? text : '1', json: {} }),
   });
-  const server = createServer({ allowHalfOpen: true }, (socket) => plain.accept(socket));
+  const server = createServer({ allowHalfOpen: true }, (socket) => connections.accept(socket));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
@@ -228,12 +228,12 @@ test('a client that does not read its answer yet is waited for', async (t) => {
   client.write(get('/counter/short/value'));
   const received = await client.received((all) => all.endsWith('\r\n\r\n1'));
   t.is(received.match(/HTTP\/1\.1 200 OK/g)?.length, 2);
-  t.is(plain.inFlight, 0);
+  t.is(connections.inFlight, 0);
 });
 
-test('what is handed over stays as it was, whatever is read from others', async (t) => {
+test('bytes handed to node:http are not overwritten by reads from other connections', async (t) => {
   const handedOver: Buffer[] = [];
-  const plain = new HttpConnections({
+  const connections = new HttpConnections({
     ...OPTIONS,
     connectHttp: (socket) => ({
       parse(bytes) {
@@ -243,7 +243,7 @@ test('what is handed over stays as it was, whatever is read from others', async 
       end: () => {},
     }),
   });
-  const server = createServer({ allowHalfOpen: true }, (socket) => plain.accept(adopt(socket)));
+  const server = createServer({ allowHalfOpen: true }, (socket) => connections.accept(adopt(socket)));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
@@ -255,13 +255,13 @@ test('what is handed over stays as it was, whatever is read from others', async 
   t.deepEqual(handedOver.map(String), ['not HTTP', 'nor this']);
 });
 
-test('stop lets an answer leave that its client has not read yet', async (t) => {
+test('shutdown waits for a response that the client has not read yet', async (t) => {
   const text = 'x'.repeat(30_000_000);
   let settled = () => {};
   const hasSettled = new Promise<void>((resolve) => {
     settled = resolve;
   });
-  const plain = new HttpConnections({
+  const connections = new HttpConnections({
     ...OPTIONS,
     answer: (_, done) => done({ status: 200, headers: {}, text, json: {} }),
     settled: () => settled(),
@@ -269,22 +269,22 @@ test('stop lets an answer leave that its client has not read yet', async (t) => 
   const sockets: Socket[] = [];
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     sockets.push(socket);
-    plain.accept(socket);
+    connections.accept(socket);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
   const client = await connectRaw(t, (server.address() as AddressInfo).port);
   client.write(get('/counter/c/value'));
   await client.received('HTTP/1.1 200 OK');
-  t.is(plain.inFlight, 1, 'it is under way until it has left');
-  plain.isStopping = true;
+  t.is(connections.inFlight, 1, 'a request is in flight until its response is sent');
+  connections.isStopping = true;
   await hasSettled;
-  t.is(plain.inFlight, 0);
+  t.is(connections.inFlight, 0);
   for (const socket of sockets) socket.destroy();
   t.true((await client.closed()).endsWith(text));
 });
 
-test('a client that has gone is not waited for', async (t) => {
+test('shutdown does not wait for a client that has disconnected', async (t) => {
   const { increment, arrived } = heldIncrements();
   const { port, stop, errors } = await serve(t, { increment });
   const client = await connectRaw(t, port);
@@ -295,7 +295,7 @@ test('a client that has gone is not waited for', async (t) => {
   t.deepEqual(errors, []);
 });
 
-test('stop closes connections that were answered before, at once', async (t) => {
+test('shutdown closes idle keep-alive connections immediately', async (t) => {
   const { port, stop } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));

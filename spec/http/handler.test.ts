@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Handlers } from './harness.ts';
 import { ask, readOutcome, serve } from './harness.ts';
 
-/** What a client may ask of the counters. */
+/** A sample of valid and invalid counter requests. */
 const REQUESTS: readonly (readonly [string, string, string?, OutgoingHttpHeaders?])[] = [
   ['POST', '/counter/c', '12'],
   ['POST', '/counter/c', ' 007\n'],
@@ -40,13 +40,13 @@ function unexpected(): never {
 }
 
 const SERVICES: Readonly<Record<string, Partial<Handlers>>> = {
-  'that counts': {},
-  'that is no majority': {
+  'is healthy': {},
+  'has no majority': {
     increment: (_name, _amount, done) => done({ type: 'recorded' }),
     value: (_name, done) => done(readOutcome(3n, 2)),
     consistentValue: (_name, _options, done) => done({ type: 'unavailable', reason: 'no majority' }),
   },
-  'that throws': {
+  throws: {
     increment: unexpected,
     value: unexpected,
     consistentValue: unexpected,
@@ -54,7 +54,7 @@ const SERVICES: Readonly<Record<string, Partial<Handlers>>> = {
 };
 
 for (const [what, overrides] of Object.entries(SERVICES)) {
-  test(`the same answer with and without Koa, by a service ${what}`, async (t) => {
+  test(`the fast path and Koa give the same responses when the service ${what}`, async (t) => {
     const [hot, koa] = [await serve(t, overrides), await serve(t, overrides)];
     for (const [method, path, body, headers] of REQUESTS) {
       const sent = body === undefined ? {} : { body };

@@ -1,4 +1,4 @@
-/** A server on a free port of the loopback, a service in memory behind it, and clients down to the bytes. */
+/** Test helpers: a server on a free loopback port, an in-memory service behind it, and raw clients. */
 import { once } from 'node:events';
 import { request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
 import { connect, type Socket } from 'node:net';
@@ -56,11 +56,11 @@ export interface Handlers extends NodeService {
 
 export interface StubService extends Handlers {
   readonly execute: Execute;
-  /** The calls that it got, in order. */
+  /** The calls received so far, in order. */
   readonly calls: string[];
 }
 
-/** Milliseconds since 1970. A test that passes its own clock controls the service's time. */
+/** Unix time in milliseconds. A test that passes its own clock controls the service's time. */
 export interface Clock {
   readonly now: number;
 }
@@ -195,7 +195,7 @@ function describe(request: Request): string {
 export interface Served {
   readonly port: number;
   readonly service: StubService;
-  /** The errors that `onError` got. */
+  /** The errors passed to `onError`. */
   readonly errors: unknown[];
   stop(boundMs: number): Promise<{ readonly cut: number }>;
 }
@@ -269,7 +269,7 @@ export interface Ask {
   readonly body?: string | Buffer;
 }
 
-/** One request on a connection of its own. */
+/** Sends one request on a new connection. */
 export async function ask(
   port: number,
   method: string,
@@ -293,9 +293,9 @@ export async function ask(
 
 export interface RawClient {
   write(bytes: string): void;
-  /** Sends no more, but still listens. */
+  /** Half-closes the connection: stops sending, but keeps receiving. */
   endWriting(): void;
-  /** Goes away with a reset. */
+  /** Aborts the connection with a TCP reset. */
   reset(): void;
   /** Resolves with all received text as soon as it matches. */
   received(wanted: string | RegExp | ((text: string) => boolean)): Promise<string>;
@@ -378,21 +378,21 @@ export function get(path: string, ...headers: string[]): string {
   return `${[`GET ${path} HTTP/1.1`, 'Host: quorate', ...headers].join('\r\n')}\r\n\r\n`;
 }
 
-/** Changes nothing about an answer, but a request with it is left to node:http. */
+/** A header that has no effect except to route the request through node:http. */
 export const TO_NODE_HTTP = 'Content-Encoding: identity';
 
-/** The head of an increment, for a body that follows. */
+/** The head of an increment request, without its body. */
 export function head(length: number, ...headers: string[]): string {
   const lines = ['POST /counter/c HTTP/1.1', 'Host: quorate', `Content-Length: ${length}`, ...headers];
   return `${lines.join('\r\n')}\r\n\r\n`;
 }
 
-/** Increments that settle when the test says so. */
+/** Increments that stay in flight until the test releases them. */
 export function heldIncrements(): {
   readonly increment: Handlers['increment'];
-  /** Settles when that many increments have arrived. */
+  /** Resolves once `count` increments have arrived. */
   arrived(count: number): Promise<void>;
-  /** Answers the oldest that waits. */
+  /** Completes the oldest increment in flight. */
   release(outcome: Outcome): void;
 } {
   const waiting: ((outcome: Outcome) => void)[] = [];

@@ -9,9 +9,9 @@ for (const [what, written, number] of [
   ['without quotes', (id: string) => id, 1],
   ['with a number', (id: string) => `"${id}/12"`, 12],
   ['with a number, without quotes', (id: string) => `${id}/12`, 12],
-  ['in capitals', (id: string) => id.toUpperCase(), 1],
+  ['in uppercase', (id: string) => id.toUpperCase(), 1],
 ] as const) {
-  test(`a key ${what} comes with the step, on both paths`, async (t) => {
+  test(`a key ${what} is passed on with the operation, on both the fast path and Koa`, async (t) => {
     const { port, service } = await serve(t);
     const id = now();
     const bytes = Buffer.from(id.replaceAll('-', ''), 'hex').toString('latin1');
@@ -31,13 +31,13 @@ const keyed =
 
 const KEPT = { id: '', number: 1, digest: 0, age: 0, applied: 5n, ends: null };
 
-test('a repeated request gets its first answer, also if that was a refusal', async (t) => {
+test('a retry gets the original response, even if that was a rejection', async (t) => {
   const answered = (type: string) => keyed({ type: 'answered', answer: { ...KEPT, type, total: 7n } });
   const headers = { 'Idempotency-Key': now() };
   const counted = await serve(t, { step: answered('counted') });
   t.like(await ask(counted.port, 'POST', '/counter/c', { body: '5', headers }), { status: 200, text: '7' });
-  const refused = await serve(t, { step: answered('out of bounds') });
-  const answer = await ask(refused.port, 'POST', '/counter/c?max=10', { body: '5', headers });
+  const rejected = await serve(t, { step: answered('out of bounds') });
+  const answer = await ask(rejected.port, 'POST', '/counter/c?max=10', { body: '5', headers });
   t.is(answer.status, 409);
   t.is(answer.text, 'the value is 7: adding 5 would exceed max=10; nothing was changed\n');
 });
@@ -55,7 +55,7 @@ for (const [type, query, says] of [
     'this counter has more than 30 digits, so it does not support bounds or idempotency keys',
   ],
 ]) {
-  test(`a keyed change that was refused for "${type}" says why`, async (t) => {
+  test(`a keyed write that was rejected as "${type}" explains why`, async (t) => {
     const { port } = await serve(t, {
       step: keyed({ type: 'answered', answer: { ...KEPT, type, total: 7n } }),
     });
@@ -70,7 +70,7 @@ for (const [verdict, status, outcome, type] of [
   ['superseded', 409, 'unknown', '/problems/key-superseded'],
   ['too old', 409, 'unknown', '/problems/key-too-old'],
 ] as const) {
-  test(`a key with the verdict "${verdict}" is answered ${status}, with the time of the node`, async (t) => {
+  test(`a key with the verdict "${verdict}" returns ${status} and the cluster time`, async (t) => {
     const { port } = await serve(t, { step: keyed({ type: verdict }) });
     const headers = { 'Idempotency-Key': now(), Accept: 'application/json' };
     const answer = await ask(port, 'POST', '/counter/c', { body: '5', headers });
@@ -82,7 +82,7 @@ for (const [verdict, status, outcome, type] of [
   });
 }
 
-test('a key that was made ahead of the clock is 400, and says what the clock says', async (t) => {
+test('a key from the future returns 400 and the cluster time', async (t) => {
   const { port, service } = await serve(t);
   const headers = { 'Idempotency-Key': uuidBorn(Date.now() + 60_000, 7) };
   const answer = await ask(port, 'POST', '/counter/c', { body: '5', headers });
@@ -95,7 +95,7 @@ test('a key that was made ahead of the clock is 400, and says what the clock say
   t.deepEqual(service.calls, []);
 });
 
-test('a request with a key that the node does not try says nothing of earlier ones with the key', async (t) => {
+test('a keyed request that was not attempted has outcome unknown, since an earlier attempt may have applied', async (t) => {
   const { port } = await serve(t, {
     step: (_name, _step, _key, done) => done({ type: 'unavailable', reason: 'no majority' }),
   });
@@ -114,19 +114,19 @@ test('a request with a key that the node does not try says nothing of earlier on
     'not-counted',
   );
   const ahead = { 'Idempotency-Key': uuidBorn(Date.now() + 60_000, 7) };
-  const refused = await ask(port, 'POST', '/counter/c', { body: '5', headers: ahead });
-  t.is(refused.headers['counter-outcome'], 'unknown');
+  const rejected = await ask(port, 'POST', '/counter/c', { body: '5', headers: ahead });
+  t.is(rejected.headers['counter-outcome'], 'unknown');
 });
 
-test('a repeated refusal says when there is room, and then that the same key is refused for good', async (t) => {
-  const refused = (ends: number) =>
+test('a retried rejection has Retry-After until its window ends, and then asks for a new sequence number', async (t) => {
+  const rejected = (ends: number) =>
     keyed({ type: 'answered', answer: { ...KEPT, type: 'out of bounds', before: 7n, total: 7n, ends } });
   const headers = { 'Idempotency-Key': now() };
   const path = '/counter/c?max=10&window=60s';
-  const full = await serve(t, { step: refused(Date.now() + 60_000) });
+  const full = await serve(t, { step: rejected(Date.now() + 60_000) });
   const first = await ask(full.port, 'POST', path, { body: '5', headers });
   t.true(Number(first.headers['retry-after']) > 50);
-  const over = await serve(t, { step: refused(Date.now() - 1) });
+  const over = await serve(t, { step: rejected(Date.now() - 1) });
   const again = await ask(over.port, 'POST', path, { body: '5', headers });
   t.is(again.status, 409);
   t.is(again.headers['retry-after'], undefined);

@@ -1,4 +1,4 @@
-/** Requests about many counters, and for the changes of one. */
+/** Batches, lists, sums and watches. */
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { connect } from 'node:net';
@@ -8,7 +8,7 @@ import { MAX_CONCURRENT_LISTS } from '../../src/limits.ts';
 import { uuidBorn } from '../counter/born.ts';
 import { ask, plain, readOutcome, serve } from './harness.ts';
 
-test('lines add to many counters, and each gets a line with its value', async (t) => {
+test('a batch increments many counters and returns one line per input line', async (t) => {
   const { port, service } = await serve(t);
   const body = 'apples 5\nshop%2Fred%20pears 7\r\napples 1\n{"name": "nüsse", "amount": 3}\n';
   const answer = await ask(port, 'POST', '/counters', { body });
@@ -17,7 +17,7 @@ test('lines add to many counters, and each gets a line with its value', async (t
   t.is(service.calls.length, 4);
 });
 
-test('a counter that was not counted says why, the others count', async (t) => {
+test('a failed line in a batch reports its error without affecting the others', async (t) => {
   const { port } = await serve(t, {
     increment: (name, amount, done) =>
       done(
@@ -32,7 +32,7 @@ test('a counter that was not counted says why, the others count', async (t) => {
   t.is(answer.text, 'a not-counted unavailable no majority\nb recorded\nc 1\n');
 });
 
-test('with a key, the lines of a counter are one change that can be repeated', async (t) => {
+test('a batch with an idempotency key merges the lines for each counter into one operation', async (t) => {
   const { port, service } = await serve(t);
   const headers = { 'Idempotency-Key': uuidBorn(Date.now(), 1) };
   const answer = await ask(port, 'POST', '/counters', { body: 'a 1\nb 2\na 3', headers });
@@ -41,7 +41,7 @@ test('with a key, the lines of a counter are one change that can be repeated', a
   for (const call of service.calls) t.regex(call, /^step [ab] .*\/1$/s);
 });
 
-test('a name that is not percent-encoded is the same counter as one that is', async (t) => {
+test('raw and percent-encoded names in a batch refer to the same counter', async (t) => {
   const { port, service } = await serve(t);
   const body = Buffer.from('Paweł 5\nà 1\n{"name": "Paweł", "amount": 1}\nPawe%C5%82 1');
   const answer = await ask(port, 'POST', '/counters', { body });
@@ -49,7 +49,7 @@ test('a name that is not percent-encoded is the same counter as one that is', as
   t.is(service.calls[0], 'increment Paweł 5');
 });
 
-test('if one line with a key is refused, none has changed anything', async (t) => {
+test('a keyed batch with one invalid line changes nothing', async (t) => {
   const { port, service } = await serve(t);
   const headers = { 'Idempotency-Key': uuidBorn(Date.now(), 7) };
   const large = '9'.repeat(30);
@@ -73,7 +73,7 @@ for (const [body, says] of [
   ['{"name": "\\ud800", "amount": 1}', /^line 1: expected JSON like/],
   [Buffer.from('pâte 1', 'latin1'), /^the body is not UTF-8; expected 1 to 1000 lines.*nothing was changed/],
 ] as const) {
-  test(`a body like ${JSON.stringify(String(body).slice(0, 12))} is 400 and changes nothing`, async (t) => {
+  test(`a body like ${JSON.stringify(String(body).slice(0, 12))} returns 400 and changes nothing`, async (t) => {
     const { port, service } = await serve(t);
     const { status, text } = await ask(port, 'POST', '/counters', { body });
     t.is(status, 400);
@@ -88,7 +88,7 @@ async function stocked(t: ExecutionContext, names: readonly string[]) {
   return served;
 }
 
-test('a list has the counters that begin with a prefix, page by page, and their sum', async (t) => {
+test('counters can be listed by prefix with pagination, and summed', async (t) => {
   const names = ['shop', 'shop/a', 'shop/b', 'shop/ä', 'shop0', 'a', 'z'];
   const { port } = await stocked(t, names);
   t.is(
@@ -105,7 +105,7 @@ test('a list has the counters that begin with a prefix, page by page, and their 
   t.is((await ask(port, 'GET', '/counters?sum')).text, '14');
 });
 
-test('whatever the names are, pages of a prefix have each counter with it once, in byte order', async (t) => {
+test('paginating a prefix returns each matching counter once, in byte order', async (t) => {
   const name = fc.string({
     unit: fc.constantFrom('a', 'b', '/', '!', '\u0001', 'é', '\uffff', '😀'),
     minLength: 1,
@@ -140,7 +140,7 @@ test('whatever the names are, pages of a prefix have each counter with it once, 
   );
 });
 
-test('a client that watches a counter gets its value now and when it changes', async (t) => {
+test('a watch sends the current value and then each change', async (t) => {
   const shown: ((value: bigint, slot: number) => void)[] = [];
   let end = () => {};
   const { port } = await serve(t, {
@@ -157,16 +157,12 @@ test('a client that watches a counter gets its value now and when it changes', a
   t.is(String((await once(response, 'data'))[0]), 'id: 1\ndata: 5\n\n');
   shown[0]?.(5n, 1);
   shown[0]?.(7n, 3);
-  t.is(
-    String((await once(response, 'data'))[0]),
-    'id: 3\ndata: 7\n\n',
-    'what has not changed is not sent again',
-  );
+  t.is(String((await once(response, 'data'))[0]), 'id: 3\ndata: 7\n\n', 'an unchanged value is not resent');
   end();
   await once(response, 'end');
 });
 
-test('a stream that waits behind another one on its connection watches nothing, also when the client has gone', async (t) => {
+test('a watch pipelined behind another never starts, even after the client disconnects', async (t) => {
   let watchers = 0;
   const isOver = Promise.withResolvers<void>();
   const { port } = await serve(t, {
@@ -182,7 +178,7 @@ test('a stream that waits behind another one on its connection watches nothing, 
   const socket = connect(port, '127.0.0.1');
   socket.write('GET /counter/c HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n'.repeat(100));
   await once(socket, 'data');
-  // The node has read all of the requests when it answers another client.
+  // Once this round trip completes, the server has read all the pipelined requests.
   t.is((await ask(port, 'GET', '/counter/c')).status, 200);
   t.is(watchers, 1);
   socket.destroy();
@@ -190,7 +186,7 @@ test('a stream that waits behind another one on its connection watches nothing, 
   t.is(watchers, 0);
 });
 
-test('a node that cannot tell the value refuses a stream as it refuses the value', async (t) => {
+test('a watch on an unavailable node returns 503, like a read', async (t) => {
   const reason = 'this node is not configured yet';
   const { port } = await serve(t, {
     watch(_name, watcher) {
@@ -203,7 +199,7 @@ test('a node that cannot tell the value refuses a stream as it refuses the value
   t.is(answer.headers['retry-after'], '1');
 });
 
-test('however many sums are asked for at once, the node reads a page at a time, and refuses too many', async (t) => {
+test('concurrent sums read one page per turn, and those beyond the limit are rejected', async (t) => {
   let round = 0;
   let immediate = setImmediate(function next() {
     round += 1;
@@ -219,16 +215,16 @@ test('however many sums are asked for at once, the node reads a page at a time, 
     },
   });
   const sums = Array.from({ length: MAX_CONCURRENT_LISTS + 1 }, () => ask(port, 'GET', '/counters?sum'));
-  const refused = await Promise.race(sums);
-  t.like(refused, { status: 503 });
-  t.is(refused.headers['retry-after'], '1');
+  const rejected = await Promise.race(sums);
+  t.like(rejected, { status: 503 });
+  t.is(rejected.headers['retry-after'], '1');
   isLast = true;
   const statuses = (await Promise.all(sums)).map(({ status }) => status);
   t.is(statuses.filter((status) => status === 200).length, MAX_CONCURRENT_LISTS);
   t.is(new Set(pages).size, pages.length);
 });
 
-test('each name is found with itself as the prefix, whatever its length and its last character', async (t) => {
+test('a counter matches its own name as a prefix, for any length and final character', async (t) => {
   const { port } = await serve(t);
   for (const name of ['😀', 'a😀', 'b\ue000', 'c\0', 'd\u{10000}', 'x'.repeat(512), 'é'.repeat(255)]) {
     const sent = encodeURIComponent(name);
@@ -237,7 +233,7 @@ test('each name is found with itself as the prefix, whatever its length and its 
   }
 });
 
-test('a bound in a line of JSON is refused, not ignored', async (t) => {
+test('a bound in a JSON line is rejected rather than ignored', async (t) => {
   const { port, service } = await serve(t);
   const { status, text } = await ask(port, 'POST', '/counters', { body: '{"name":"a","amount":5,"max":1}' });
   t.is(status, 400);
@@ -245,7 +241,7 @@ test('a bound in a line of JSON is refused, not ignored', async (t) => {
   t.deepEqual(service.calls, []);
 });
 
-test('Counter-Outcome tells what became of all lines', async (t) => {
+test('Counter-Outcome summarizes all lines of a batch', async (t) => {
   const { port } = await serve(t, {
     increment: (name, value, done) =>
       done(

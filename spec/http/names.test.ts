@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { decodeName } from '../../src/http/target.ts';
 import { ask, serve } from './harness.ts';
 
-test('a name is one segment of the path as it was sent, decoded once', async (t) => {
+test('a counter name is one raw path segment, decoded exactly once', async (t) => {
   const { port, service } = await serve(t);
   const names: readonly (readonly [string, string])[] = [
     ['plain', 'plain'],
@@ -36,7 +36,7 @@ test('a name is one segment of the path as it was sent, decoded once', async (t)
   }
 });
 
-test('any name that is percent-encoded arrives as it was', async (t) => {
+test('any percent-encoded name reaches the service unchanged', async (t) => {
   const { port, service } = await serve(t);
   const names = fc.string({ unit: 'binary', minLength: 1, maxLength: 100 });
   await fc.assert(
@@ -51,7 +51,7 @@ test('any name that is percent-encoded arrives as it was', async (t) => {
   );
 });
 
-test('a path may be sent whole, as through a proxy', async (t) => {
+test('absolute-form request targets, as sent to proxies, are accepted', async (t) => {
   const { port, service } = await serve(t);
   await ask(port, 'POST', 'http://quorate.example:80/counter/a%2Fb?', { body: '1' });
   await ask(port, 'GET', 'HTTP://[::1]/counter/c/consistent_value?nodes=all');
@@ -59,7 +59,7 @@ test('a path may be sent whole, as through a proxy', async (t) => {
   t.is((await ask(port, 'GET', 'http://quorate.example')).status, 404);
 });
 
-test('a name means the same however many others were asked for before it', (t) => {
+test('name decoding stays correct across many distinct names', (t) => {
   const names = Array.from({ length: 50_000 }, (_, index) => `${index % 2 === 0 ? 'counter-' : ''}${index}`);
   for (let round = 0; round < 2; round += 1) {
     const other = names.find((name) => decodeName(name) !== name);

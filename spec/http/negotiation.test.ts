@@ -20,7 +20,7 @@ for (const [accept, json] of [
   ['application/json, text/plain, */*', true],
   ['application/json, */*;q=0.1', true],
 ] as const) {
-  test(`Accept: ${accept} is answered with ${json ? 'JSON' : 'text'}`, async (t) => {
+  test(`Accept: ${accept} returns ${json ? 'JSON' : 'text'}`, async (t) => {
     const { port } = await serve(t);
     const headers = accept === undefined ? {} : { Accept: accept };
     const counted = await ask(port, 'POST', '/counter/c', { headers, body: '12345678901234567890' });

@@ -1,4 +1,4 @@
-/** The OpenAPI document is held against the answers of a node: neither may have what the other has not. */
+/** Checks the OpenAPI document against real responses, in both directions. */
 import { registerSchema, validate } from '@hyperjump/json-schema/openapi-3-1';
 import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
@@ -17,7 +17,7 @@ type Json = ReturnType<typeof JSON.parse>;
 const OPENAPI = 'https://spec.openapis.org/oas/3.1';
 const URI = 'https://quorate.test/openapi';
 
-/** As a client reads it, but an object may only have the fields that its schema names. */
+/** The document as clients see it, except that objects may not have undocumented properties. */
 const document: Json = JSON.parse(JSON.stringify(DOCUMENT), (_, value) =>
   value?.type === 'object' && value.properties !== undefined
     ? { ...value, additionalProperties: false }
@@ -43,14 +43,14 @@ const operations: readonly Operation[] = Object.entries<Json>(document.paths).fl
     }),
 );
 
-/** Does `value` fit the schema at this place of the document? */
-async function checkSchema(t: ExecutionContext, place: readonly string[], value: Json, what: string) {
-  const pointer = place.map((key) => encodeURIComponent(key.replaceAll('~', '~0').replaceAll('/', '~1')));
+/** Asserts that `value` matches the schema at the given path in the document. */
+async function checkSchema(t: ExecutionContext, location: readonly string[], value: Json, what: string) {
+  const pointer = location.map((key) => encodeURIComponent(key.replaceAll('~', '~0').replaceAll('/', '~1')));
   const result = await validate(`${URI}#/${pointer.join('/')}`, value, 'BASIC');
   t.true(result.valid, `${what}: ${JSON.stringify(value)} ${JSON.stringify(result)}`);
 }
 
-test('the document is valid OpenAPI 3.1, and served as it is', async (t) => {
+test('the document is valid OpenAPI 3.1 and is served unchanged', async (t) => {
   const { port } = await serve(t);
   const { headers, text } = await ask(port, 'GET', '/openapi.json');
   t.is(headers['content-type'], 'application/json');
@@ -61,21 +61,21 @@ test('the document is valid OpenAPI 3.1, and served as it is', async (t) => {
   t.is(new Set(ids).size, ids.length);
 });
 
-test('each example fits its schema', async (t) => {
+test('each example matches its schema', async (t) => {
   let count = 0;
-  const visit = async (value: Json, place: readonly string[]): Promise<void> => {
+  const visit = async (value: Json, location: readonly string[]): Promise<void> => {
     if (typeof value !== 'object' || value === null) return;
     if (value.schema !== undefined && value.example !== undefined) {
       count += 1;
-      await checkSchema(t, [...place, 'schema'], value.example, place.join(' '));
+      await checkSchema(t, [...location, 'schema'], value.example, location.join(' '));
     }
-    for (const [key, child] of Object.entries(value)) await visit(child, [...place, key]);
+    for (const [key, child] of Object.entries(value)) await visit(child, [...location, key]);
   };
   await visit(document, []);
   t.true(count > 100);
 });
 
-test('the document has each route of the app, and no other', (t) => {
+test('the document lists exactly the routes of the app', (t) => {
   const { middleware } = createApp({ ...apiOf(stubService()), onError: () => {} });
   const [router] = middleware.flatMap((one) => ('router' in one ? [one.router as Router] : []));
   const routes = (router?.stack ?? []).flatMap(({ methods, regexp }) =>
@@ -91,7 +91,7 @@ test('the document has each route of the app, and no other', (t) => {
     );
 });
 
-test('a refused parameter is told which ones there are: those of the document', async (t) => {
+test('the error for an unknown parameter lists the documented ones', async (t) => {
   const { port } = await serve(t);
   for (const [title, path] of [
     ['POST /counter/{name}', '/counter/c'],
@@ -100,25 +100,25 @@ test('a refused parameter is told which ones there are: those of the document', 
     const { parameters = [], method = '' } = operations.find((one) => one.title === title) ?? {};
     const names = parameters.flatMap((parameter) => (parameter.in === 'query' ? [parameter.name] : []));
     const { text } = await ask(port, method, `${path}?unknown=1`, { body: '1' });
-    t.is(/there are ([^;\n]*)/.exec(text)?.[1], names.join(', '));
+    t.is(/; expected ([^;\n]*)/.exec(text)?.[1], names.join(', '));
   }
 });
 
-test('each type of problem has a text', async (t) => {
+test('each error code has a description at /problems/CODE', async (t) => {
   const { port } = await serve(t);
   for (const [name, { description: text }] of Object.entries(ERRORS))
     t.like(await ask(port, 'GET', `/problems/${name}`), { status: 200, text: `${text}\n` });
 });
 
 interface Sent extends Ask {
-  /** Instead of the path in the document. */
+  /** Overrides the path from the document. */
   readonly path?: string;
   readonly query?: string;
   readonly service?: Partial<Handlers>;
   readonly authenticator?: Authenticator;
 }
 
-/** A service that answers each request about a counter like this. */
+/** A service that responds to every counter request with `outcome`. */
 function answering(outcome: Outcome): Sent {
   const service: Partial<Handlers> = {
     increment: (_name, _amount, done) => done(outcome),
@@ -178,7 +178,7 @@ const PAGE = {
   size: 3,
 } as const;
 
-/** Requests beside the examples of the document and the `DAMAGED` ones. */
+/** Requests to send in addition to the document's examples and the `DAMAGED` ones. */
 const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'POST /counter/{name}': [
     ...CHANGES,
@@ -258,7 +258,7 @@ const BROKEN = Object.fromEntries(Object.keys(stubService()).map((name) => [name
 
 const authenticator = new Authenticator(tokensOf(ALL));
 
-/** What can go wrong with each request. */
+/** Failures that apply to every route. */
 const DAMAGED: readonly Sent[] = [
   { query: 'x'.repeat(MAX_URL_BYTES) },
   { headers: { Expect: 'magic' } },
@@ -272,9 +272,10 @@ const DAMAGED_BODY: readonly Sent[] = [
   { headers: { 'Content-Encoding': 'gzip' } },
 ];
 
-/** The request that the examples of the document make, with the parameters that are optional or without. */
+/** Builds a request from the document's examples, with or without the optional parameters. */
 function exampleOf({ path, parameters, json }: Operation, isFull: boolean): Sent & { readonly path: string } {
-  const given = (place: string) => parameters.filter((one) => one.in === place && (isFull || one.required));
+  const given = (location: string) =>
+    parameters.filter((one) => one.in === location && (isFull || one.required));
   const query = given('query').flatMap(({ name, example }) =>
     [example].flat().map((value) => [name, String(value)]),
   );
@@ -289,7 +290,7 @@ function exampleOf({ path, parameters, json }: Operation, isFull: boolean): Sent
   };
 }
 
-/** Headers of HTTP itself. */
+/** Standard HTTP headers, which the document does not list. */
 const PLAIN =
   /^(?:cache-control|connection|content-length|content-type|date|keep-alive|transfer-encoding|x-accel-buffering)$/;
 
@@ -299,13 +300,13 @@ async function checkReply(t: ExecutionContext, { title, method, path, json }: Op
   const found = json.responses[status];
   if (found === undefined) return t.fail(`not in the document: ${what}`);
   const shared = found.$ref?.split('/').slice(1);
-  const place = shared ?? ['paths', path, method.toLowerCase(), 'responses', `${status}`];
+  const location = shared ?? ['paths', path, method.toLowerCase(), 'responses', `${status}`];
   const response = shared === undefined ? found : document.components.responses[shared.at(-1)];
 
   const type = String(headers['content-type']).split(';')[0] ?? '';
   if (response.content[type] === undefined) return t.fail(`${type} is not in the document: ${what}`);
   const body = type.endsWith('json') ? JSON.parse(text) : text;
-  await checkSchema(t, [...place, 'content', type, 'schema'], body, what);
+  await checkSchema(t, [...location, 'content', type, 'schema'], body, what);
 
   const documented = Object.entries<Json>(response.headers ?? {});
   const names = documented.map(([name]) => name.toLowerCase());
@@ -316,14 +317,14 @@ async function checkReply(t: ExecutionContext, { title, method, path, json }: Op
     if (value === undefined) t.false(required, `${name} is missing: ${what}`);
     else {
       const read = schema.type === 'integer' ? Number(value) : value;
-      await checkSchema(t, [...place, 'headers', name, 'schema'], read, `${name}: ${what}`);
+      await checkSchema(t, [...location, 'headers', name, 'schema'], read, `${name}: ${what}`);
     }
   }
 }
 
 for (const operation of operations) {
   const { title, method, json } = operation;
-  test(`${title} answers what the document says`, async (t) => {
+  test(`${title} responds as documented`, async (t) => {
     const seen = new Set<string>();
     const example = exampleOf(operation, false);
     const send = async ({ service = {}, authenticator = new Authenticator(NO_TOKENS), ...sent }: Sent) => {

@@ -3,7 +3,7 @@ import { RESET } from '../../src/counter/operation.ts';
 import { operationsText } from '../../src/trace/events.ts';
 import { ask, serve } from './harness.ts';
 
-test('an increment within bounds is 200 with the value, one beyond them 409 with the value that is left as it was', async (t) => {
+test('an increment within bounds returns 200, and one beyond them returns 409 and changes nothing', async (t) => {
   const { port } = await serve(t);
   const first = await ask(port, 'POST', '/counter/seats?max=10', { body: '8' });
   t.like(first, { status: 200, text: '8' });
@@ -16,7 +16,7 @@ test('an increment within bounds is 200 with the value, one beyond them 409 with
   t.is((await ask(port, 'GET', '/counter/seats')).text, '8');
 });
 
-test('as JSON a refusal is an RFC 9457 problem with a type of its own, the value and the bounds', async (t) => {
+test('a JSON rejection is an RFC 9457 problem that includes the value and the bounds', async (t) => {
   const { port } = await serve(t);
   const options = { body: '-1', headers: { Accept: 'application/json' } };
   const { status, text } = await ask(port, 'POST', '/counter/stock?min=0&max=5', options);
@@ -34,28 +34,28 @@ test('as JSON a refusal is an RFC 9457 problem with a type of its own, the value
   });
 });
 
-test('with saturate, the value moves to the bound, and the answer tells by how much', async (t) => {
+test('saturate clamps the value to the bound and reports the amount applied', async (t) => {
   const { port } = await serve(t);
   const { text, headers } = await ask(port, 'POST', '/counter/c?max=10&saturate', { body: '15' });
   t.is(text, '10');
   t.is(headers['counter-applied'], '10');
 });
 
-test('a quota in a window tells what is left of it, and when there is more', async (t) => {
+test('a windowed quota reports the remaining amount and the reset time', async (t) => {
   const { port } = await serve(t);
   const quota = '/counter/alice?max=2&window=60s';
   const { headers } = await ask(port, 'POST', quota, { body: '1' });
   t.is(headers['ratelimit-policy'], '"1m";q=2;w=60');
   t.regex(String(headers.ratelimit), /^"1m";r=1;t=\d+$/);
   await ask(port, 'POST', quota, { body: '1' });
-  const refused = await ask(port, 'POST', quota, { body: '1', headers: { Accept: 'application/json' } });
-  t.is(refused.status, 409);
-  t.regex(String(refused.headers['retry-after']), /^\d+$/);
-  t.regex(String(refused.headers.ratelimit), /^"1m";r=0;t=\d+$/);
-  t.is(JSON.parse(refused.text).type, 'https://iana.org/assignments/http-problem-types#quota-exceeded');
+  const rejected = await ask(port, 'POST', quota, { body: '1', headers: { Accept: 'application/json' } });
+  t.is(rejected.status, 409);
+  t.regex(String(rejected.headers['retry-after']), /^\d+$/);
+  t.regex(String(rejected.headers.ratelimit), /^"1m";r=0;t=\d+$/);
+  t.is(JSON.parse(rejected.text).type, 'https://iana.org/assignments/http-problem-types#quota-exceeded');
 });
 
-test('what no window has room for is refused without Retry-After', async (t) => {
+test('an amount that could never fit in a window is rejected without Retry-After', async (t) => {
   const { port } = await serve(t);
   for (const path of ['/counter/a?limit=2/1m', '/counter/b?max=2&window=1m']) {
     const waits = [];
@@ -65,13 +65,13 @@ test('what no window has room for is refused without Retry-After', async (t) => 
   }
 });
 
-test('a bound below 0 is no quota', async (t) => {
+test('a negative max is not reported as a quota', async (t) => {
   const { port } = await serve(t);
   const { status, headers } = await ask(port, 'POST', '/counter/a?min=-9&max=-1&window=1m', { body: '-3' });
   t.deepEqual([status, headers['ratelimit-policy']], [200, undefined]);
 });
 
-test('several limits, each in a window of its own', async (t) => {
+test('multiple limits each have their own window', async (t) => {
   const { port } = await serve(t);
   const limited = '/counter/bob?limit=100/60s&limit=2/1d';
   const { headers } = await ask(port, 'POST', limited, { body: '2' });
@@ -82,7 +82,7 @@ test('several limits, each in a window of its own', async (t) => {
   t.is(text, '2 of 2 in 1d are used, and this adds 1; nothing was changed\n');
 });
 
-test('DELETE sets a counter to 0, and answers its last value', async (t) => {
+test('DELETE resets a counter to 0 and returns its previous value', async (t) => {
   const { port, service } = await serve(t);
   await ask(port, 'POST', '/counter/c', { body: '7' });
   t.like(await ask(port, 'DELETE', '/counter/c'), { status: 200, text: '7' });
@@ -90,26 +90,26 @@ test('DELETE sets a counter to 0, and answers its last value', async (t) => {
   t.deepEqual(service.calls.slice(1), Array(2).fill(`step c ${operationsText([RESET])}`));
 });
 
-test('without a majority it is 503, and says that nothing was counted; an unknown outcome is 520', async (t) => {
+test('an operation returns 503 without a majority, and 520 if its outcome is unknown', async (t) => {
   const { port } = await serve(t, {
     step: (name, _step, _key, done) =>
       done(name === 'a' ? { type: 'unavailable', reason: 'no majority' } : { type: 'unknown' }),
   });
-  const refused = await ask(port, 'POST', '/counter/a?max=1', { body: '1' });
-  t.like(refused, { status: 503, text: 'no majority\n' });
-  t.is(refused.headers['counter-outcome'], 'not-counted');
+  const rejected = await ask(port, 'POST', '/counter/a?max=1', { body: '1' });
+  t.like(rejected, { status: 503, text: 'no majority\n' });
+  t.is(rejected.headers['counter-outcome'], 'not-counted');
   const unknown = await ask(port, 'POST', '/counter/b?max=1', { body: '1' });
   t.is(unknown.status, 520);
   t.is(unknown.headers['counter-outcome'], 'unknown');
 });
 
-test('a sign is no digit', async (t) => {
+test('the sign does not count toward the digit limit', async (t) => {
   const { port } = await serve(t);
   const body = `-${'9'.repeat(30)}`;
   t.like(await ask(port, 'POST', `/counter/c?min=${body}`, { body }), { status: 200, text: body });
 });
 
-test('each reason why a change fails has a type, whose text the node serves', async (t) => {
+test('each write error has a problem type that the node can describe', async (t) => {
   const { port } = await serve(t);
   const cut = await serve(t, {
     increment: (name, _amount, done) =>
@@ -152,11 +152,15 @@ for (const [query, body, says] of [
   ['limit=5', '1', /^the window of a limit must be a duration/],
   ['limit=x/1s', '1', /^limit must be an amount and a duration, like 100\/60s; got "x\/1s"/],
   ['limit=1/1s&limit=2/1000ms', '1', /^each limit must have a different window/],
-  ['limit=1/1s&limit=1/2s&limit=1/3s&limit=1/4s&limit=1/5s', '1', /^limit may be given 4 times; got 5/],
+  [
+    'limit=1/1s&limit=1/2s&limit=1/3s&limit=1/4s&limit=1/5s',
+    '1',
+    /^limit may be given at most 4 times; got 5/,
+  ],
   ['max=9&window=1m&limit=5/1d', '1', /^a limit must not be longer than window/],
   ['maximum=1', '1', /^unknown query parameter "maximum"; expected min, max, saturate, window, limit/],
 ] as const) {
-  test(`?${query.slice(0, 60)} with ${JSON.stringify(body)} is 400 and changes nothing`, async (t) => {
+  test(`?${query.slice(0, 60)} with ${JSON.stringify(body)} returns 400 and changes nothing`, async (t) => {
     const { port, service } = await serve(t);
     const { status, text, headers } = await ask(port, 'POST', `/counter/c?${query}`, { body });
     t.is(status, 400);

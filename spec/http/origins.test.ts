@@ -5,7 +5,7 @@ import { ask, serve } from './harness.ts';
 const SHOP = 'https://shop.example';
 const ALLOWED = 'access-control-allow-origin';
 
-test('a page of an allowed origin may send keys and tokens, and read answers and refusals', async (t) => {
+test('a page from an allowed origin may send keys and tokens, and read responses and errors', async (t) => {
   const { port } = await serve(t, { origins: [SHOP] });
   const headers = { Origin: SHOP };
   const asked = await ask(port, 'OPTIONS', '/counter/a?max=1', { headers });
@@ -18,13 +18,13 @@ test('a page of an allowed origin may send keys and tokens, and read answers and
   }
 });
 
-test('other origins, and paths that are not of counters, stay closed to pages', async (t) => {
+test('other origins and non-counter paths get no CORS headers', async (t) => {
   const { port } = await serve(t, { origins: [SHOP] });
   for (const [path, Origin] of Object.entries({ '/counter/a': `${SHOP}.evil`, '/config': SHOP }))
     t.is((await ask(port, 'GET', path, { headers: { Origin } })).headers[ALLOWED], undefined);
 });
 
-test('origins are written as browsers send them', (t) => {
+test('allowed origins must be written the way browsers send them', (t) => {
   t.deepEqual(parseOrigins(`${SHOP},http://localhost:3000`), [SHOP, 'http://localhost:3000']);
   for (const text of ['', '*', 'null', 'shop.example', `${SHOP}/cart`]) t.throws(() => parseOrigins(text));
 });

@@ -51,7 +51,7 @@ async function turns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn += 1) await setImmediate();
 }
 
-/** Like a real node, it keeps the order within each kind of request, but one kind can overtake another. */
+/** A service that, like a real node, keeps the order within each kind of request but not across kinds. */
 function slowService([increments, steps, keyed, reads]: readonly number[]): Partial<Handlers> {
   const real = stubService();
   const later = (count = 0, run: () => void) => void turns(count).then(run);
@@ -206,7 +206,7 @@ function largeResponses(bytes: number) {
 }
 
 test('a client that never reads holds one response, and its further input stays in the kernel', async (t) => {
-  // More than the kernel's buffers take.
+  // Larger than the kernel's socket buffers.
   const { peerRoutes, sockets, requested } = largeResponses(30_000_000);
   const { port } = await serve(t, { peerRoutes });
   (await connectDeaf(t, port)).write(get('/large').repeat(50_000));
@@ -239,11 +239,11 @@ test('when all connections together buffer too much, the one that has been stuck
 
 /** Counts calls of `note`, and keeps the highest count within one turn of the event loop. */
 function perTurn() {
-  const counts = { now: 0, most: 0 };
+  const counts = { now: 0, max: 0 };
   const note = () => {
     if (counts.now === 0) void setImmediate().then(() => (counts.now = 0));
     counts.now += 1;
-    counts.most = Math.max(counts.most, counts.now);
+    counts.max = Math.max(counts.max, counts.now);
   };
   return { counts, note };
 }
@@ -260,7 +260,7 @@ test('a long pipeline on the fast path yields to the event loop', async (t) => {
   client.write(get('/counter/c').repeat(3_000) + CLOSE);
   t.is(responsesIn(await client.closed()).length, 3_001);
   // Our turn and the connection's can be offset, so two of its shares can fall into one.
-  t.true(counts.most <= 2 * MAX_PIPELINED, `${counts.most} requests in one turn`);
+  t.true(counts.max <= 2 * MAX_PIPELINED, `${counts.max} requests in one turn`);
 });
 
 test('many connections that pipeline at the same moment share one budget per turn', async (t) => {
@@ -276,7 +276,7 @@ test('many connections that pipeline at the same moment share one budget per tur
   for (const client of clients) client.write(get('/counter/c').repeat(200) + CLOSE);
   await Promise.all(clients.map((client) => client.closed()));
   const budget = (MAX_PIPELINED * ALL_HTTP_BYTES_PER_TURN) / HTTP_BYTES_PER_TURN;
-  t.true(counts.most <= 2 * budget, `${counts.most} requests in one turn`);
+  t.true(counts.max <= 2 * budget, `${counts.max} requests in one turn`);
 });
 
 test('a pipeline of requests for node:http yields after each one', async (t) => {
@@ -290,5 +290,5 @@ test('a pipeline of requests for node:http yields after each one', async (t) => 
   const client = await connectRaw(t, port);
   client.write(get('/readyz').repeat(100) + CLOSE);
   t.is(responsesIn(await client.closed()).length, 101);
-  t.true(counts.most <= 2, `${counts.most} requests in one turn`);
+  t.true(counts.max <= 2, `${counts.max} requests in one turn`);
 });

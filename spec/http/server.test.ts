@@ -13,43 +13,43 @@ import {
   TO_NODE_HTTP,
 } from './harness.ts';
 
-/** Who serves the increments, and what makes it so. */
-const WAYS = [[''], [', by node:http', TO_NODE_HTTP]] as const;
+/** The two ways to serve an increment, with the header that selects each. */
+const SERVERS = [[''], [' (via node:http)', TO_NODE_HTTP]] as const;
 
 for (const [what, bytes, status, says] of [
-  ['no HTTP at all', 'hello\r\n\r\n', 400, /malformed HTTP: /],
+  ['input that is not HTTP', 'hello\r\n\r\n', 400, /malformed HTTP: /],
   ['a TLS handshake', '\x16\x03\x01\x02\x00\x01', 400, /malformed HTTP: /],
-  ['HTTP/2 at once', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 400, /malformed HTTP: /],
+  ['an HTTP/2 preface', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 400, /malformed HTTP: /],
   ['a space in the path', 'GET /counter/a b/value HTTP/1.1\r\nHost: a\r\n\r\n', 400, /malformed HTTP: /],
-  [
-    'bytes beyond ASCII in the path',
-    'GET /counter/\xc3\xa9/value HTTP/1.1\r\nHost: a\r\n\r\n',
-    400,
-    /percent-encode/,
-  ],
+  ['a non-ASCII path', 'GET /counter/\xc3\xa9/value HTTP/1.1\r\nHost: a\r\n\r\n', 400, /percent-encode/],
   [
     'a control character in a header',
     'GET /livez HTTP/1.1\r\nHost: a\r\nX: \x01\r\n\r\n',
     400,
     /malformed HTTP: /,
   ],
-  ['a tunnel', 'CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\n', 501, /CONNECT is not supported/],
+  ['a CONNECT request', 'CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\n', 501, /CONNECT is not supported/],
   ['no Host', 'GET /livez HTTP/1.1\r\n\r\n', 400, /must have a Host header/],
-  ['two lengths', post('c', '1', 'Content-Length: 2'), 400, /malformed HTTP: .*Content-Length/],
   [
-    'a length that is none',
+    'a duplicate Content-Length',
+    post('c', '1', 'Content-Length: 2'),
+    400,
+    /malformed HTTP: .*Content-Length/,
+  ],
+  [
+    'an invalid Content-Length',
     post('c', '1').replace('h: 1', 'h: one'),
     400,
     /malformed HTTP: .*Content-Length/,
   ],
   [
-    'length and chunks',
+    'Content-Length with chunked encoding',
     `${head(5, 'Transfer-Encoding: chunked')}0\r\n\r\n`,
     400,
     /malformed HTTP: .*Transfer-Encoding/,
   ],
   [
-    'a chunk size that is none',
+    'an invalid chunk size',
     `${head(0).replace('Content-Length: 0', 'Transfer-Encoding: chunked')}zz\r\n`,
     400,
     /malformed HTTP: /,
@@ -67,13 +67,13 @@ for (const [what, bytes, status, says] of [
     /request headers may have at most 16384 bytes/,
   ],
   [
-    'many headers',
+    'an oversized header block',
     `GET /livez HTTP/1.1\r\nHost: a\r\n${'X: y\r\n'.repeat(5_000)}\r\n`,
     431,
     /request headers may have at most/,
   ],
 ] as const) {
-  test(`${what} is answered ${status} and the connection closed`, async (t) => {
+  test(`${what} returns ${status} and closes the connection`, async (t) => {
     const { port, service, errors } = await serve(t);
     const client = await connectRaw(t, port);
     client.write(bytes);
@@ -90,7 +90,7 @@ for (const [what, bytes, status, says] of [
   });
 }
 
-test('408: a request that does not end', async (t) => {
+test('an incomplete request times out with 408', async (t) => {
   const { port, service } = await serve(t, { headTimeoutMs: 20 });
   for (const bytes of ['POST /counter/c HTTP/1.1\r\nHost: quo', head(2), `${head(2)}1`, 'GET /livez HT']) {
     const client = await connectRaw(t, port);
@@ -103,7 +103,7 @@ test('408: a request that does not end', async (t) => {
   t.deepEqual(service.calls, []);
 });
 
-test('408: a body that node:http reads and that does not end, by length or by chunks', async (t) => {
+test('an incomplete body on the node:http path times out with 408, chunked or not', async (t) => {
   const { port, service, errors } = await serve(t, { bodyTimeoutMs: 20 });
   const chunked = head(0).replace('Content-Length: 0', 'Transfer-Encoding: chunked');
   const whole = head(2, TO_NODE_HTTP);
@@ -122,18 +122,18 @@ test('408: a body that node:http reads and that does not end, by length or by ch
   t.deepEqual(errors, []);
 });
 
-test('413: a length that is too much is answered before the body', async (t) => {
+test('an excessive Content-Length returns 413 before the body is sent', async (t) => {
   const { port, service } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(head(2_049));
   const text = await client.received('may have at most 2048 bytes\n');
   t.regex(text, /^HTTP\/1\.1 413 Payload Too Large\r\n.*\r\nConnection: close\r\n/s);
   client.write('1'.repeat(2_049));
-  t.is(await client.closed(), text, 'nothing else is answered');
+  t.is(await client.closed(), text, 'there is no second response');
   t.deepEqual(service.calls, []);
 });
 
-test('413: an endless body without a length is cut off', async (t) => {
+test('an endless chunked body is aborted with 413', async (t) => {
   const { port, service } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(head(0).replace('Content-Length: 0', 'Transfer-Encoding: chunked'));
@@ -147,7 +147,7 @@ test('413: an endless body without a length is cut off', async (t) => {
   t.deepEqual(service.calls, []);
 });
 
-test('413: the answer is not lost to a reset, however much is on its way', async (t) => {
+test('a 413 is not lost to a TCP reset while a large body is still arriving', async (t) => {
   const { port } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(head(5_000_000) + '1'.repeat(5_000_000));
@@ -155,7 +155,7 @@ test('413: the answer is not lost to a reset, however much is on its way', async
   t.false(client.wasReset());
 });
 
-test('a body that is malformed is answered once, and its timeout is no error', async (t) => {
+test('a malformed body gets one response, and its timeout is not reported as an error', async (t) => {
   const { port, service, errors } = await serve(t, { bodyTimeoutMs: 20 });
   const client = await connectRaw(t, port);
   client.write(`${head(0).replace('Content-Length: 0', 'Transfer-Encoding: chunked')}1\r\n1\r\nzz\r\n`);
@@ -167,7 +167,7 @@ test('a body that is malformed is answered once, and its timeout is no error', a
   t.deepEqual(errors, []);
 });
 
-test('an answer that leaves before the body has come closes the connection, on any route', async (t) => {
+test('responding before the body has arrived closes the connection, on any route', async (t) => {
   const { port, service } = await serve(t);
   for (const [line, status] of [
     ['POST /nowhere', 404],
@@ -186,10 +186,10 @@ test('an answer that leaves before the body has come closes the connection, on a
     t.notRegex(await client.closed(), /HTTP\/1\.1.*HTTP\/1\.1/s);
     t.false(client.wasReset());
   }
-  t.deepEqual(service.calls, [], 'what follows on that connection is not served');
+  t.deepEqual(service.calls, [], 'later requests on the connection are not served');
 });
 
-test('requests in one packet are answered in order on one connection, a bad one among them', async (t) => {
+test('pipelined requests are answered in order, even if one of them is invalid', async (t) => {
   const { port, service } = await serve(t);
   const client = await connectRaw(t, port);
   const read = 'GET /counter/b/value HTTP/1.1\r\nHost: quorate\r\n\r\n';
@@ -209,8 +209,8 @@ test('requests in one packet are answered in order on one connection, a bad one 
   t.is(service.calls.length, 4);
 });
 
-for (const [by, ...fields] of WAYS) {
-  test(`malformed HTTP behind an increment under way does not take its answer${by}`, async (t) => {
+for (const [by, ...fields] of SERVERS) {
+  test(`an increment in flight is still answered if malformed HTTP follows it${by}`, async (t) => {
     const { increment, arrived, release } = heldIncrements();
     const { port } = await serve(t, { increment });
     const client = await connectRaw(t, port);
@@ -228,8 +228,8 @@ for (const [by, ...fields] of WAYS) {
   });
 }
 
-for (const [by, ...fields] of WAYS) {
-  test(`a tunnel asked for behind increments under way does not take their answers${by}`, async (t) => {
+for (const [by, ...fields] of SERVERS) {
+  test(`increments in flight are still answered if a CONNECT follows them${by}`, async (t) => {
     const { increment, arrived, release } = heldIncrements();
     const { port, stop } = await serve(t, { increment });
     const client = await connectRaw(t, port);
@@ -250,9 +250,9 @@ for (const [by, ...fields] of WAYS) {
 
 for (const [what, behind] of [
   ['', ''],
-  [', behind them a tunnel', 'CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\n'],
+  [' and a CONNECT', 'CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\n'],
 ] as const) {
-  test(`a client that is gone before its answers${what} keeps nothing waiting`, async (t) => {
+  test(`a client that disconnects after pipelining increments${what} does not delay shutdown`, async (t) => {
     const { increment, arrived } = heldIncrements();
     const { port, errors, stop } = await serve(t, { increment });
     const client = await connectRaw(t, port);
@@ -264,21 +264,21 @@ for (const [what, behind] of [
   });
 }
 
-test('a client that closes its half of the connection still gets its answer', async (t) => {
+test('a client that half-closes its connection still gets its response', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { port } = await serve(t, { increment });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
   client.endWriting();
   await arrived(1);
-  // Behind this, the end has been read too.
+  // Once this round trip completes, the server has seen the half-close.
   await ask(port, 'GET', '/livez');
   release({ type: 'counted', value: 1n, slot: 1 });
   t.regex(await client.closed(), /^HTTP\/1\.1 200 .*\r\n\r\n1$/s);
 });
 
 for (const how of ['reset', 'endWriting'] as const) {
-  test(`a client that is gone in the middle of its body (${how}) is no error`, async (t) => {
+  test(`a client that disconnects in the middle of its body (${how}) is not reported as an error`, async (t) => {
     const { port, service, errors } = await serve(t);
     const client = await connectRaw(t, port);
     client.write(`${head(10, 'Expect: 100-continue')}12345`);
@@ -292,7 +292,7 @@ for (const how of ['reset', 'endWriting'] as const) {
   });
 }
 
-test('a client that is gone before its answer is no error', async (t) => {
+test('a client that disconnects before its response is not reported as an error', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { port, errors, stop } = await serve(t, { increment });
   const client = await connectRaw(t, port);
@@ -305,7 +305,7 @@ test('a client that is gone before its answer is no error', async (t) => {
   t.deepEqual(errors, []);
 });
 
-test('a port that is taken is named', async (t) => {
+test('the error for a port that is in use names the address and port', async (t) => {
   const { port } = await serve(t);
   const onError = () => {};
   const second = createHttpServer(createHandler({ ...apiOf(stubService()), onError }), { onError });
@@ -315,10 +315,10 @@ test('a port that is taken is named', async (t) => {
   t.deepEqual(await second.stop(0), { cut: 0 });
 });
 
-test('who offers an upgrade is answered as without, on one connection', async (t) => {
+test('an h2c upgrade offer is ignored, and the connection stays open', async (t) => {
   const { port } = await serve(t);
   const client = await connectRaw(t, port);
-  // As curl --http2 asks.
+  // The headers that curl --http2 sends.
   const h2c = [
     'Connection: Upgrade, HTTP2-Settings',
     'Upgrade: h2c',

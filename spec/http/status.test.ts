@@ -9,7 +9,7 @@ import { ask, readOutcome, serve, stubService } from './harness.ts';
 
 const reference = readFileSync(join(import.meta.dirname, '../../docs/reference.md'), 'utf8');
 
-/** What the document says of each metric: its type and its labels. */
+/** The type and labels of each metric in docs/reference.md. */
 function documented(): Map<string, string> {
   const [, section = ''] = reference.split('\n## Metrics\n');
   const [table = ''] = section.split('\n## ');
@@ -21,7 +21,7 @@ function documented(): Map<string, string> {
   );
 }
 
-test('the reference has each metric that a node answers, and no other', async (t) => {
+test('the reference documents exactly the metrics that a node exports', async (t) => {
   const { port } = await serve(t, {
     certificateExpiry: () => new Date(1_800_000_000_000),
     configuration: () => ({
@@ -51,14 +51,14 @@ test('the reference has each metric that a node answers, and no other', async (t
   t.true(text.includes('quorate_link_changed_timestamp_seconds{peer="10.0.0.2"} 1796126401.5\n'));
 });
 
-test('only counters are named total, and times and sizes are in base units', (t) => {
+test('metric names follow the Prometheus conventions for _total and base units', (t) => {
   for (const { name, type } of metricsOf(stubService(), new Metrics())) {
     t.is(name.endsWith('_total'), type === 'counter', name);
     t.notRegex(name, /_(?:ms|milliseconds|kilobytes|percent)\b/);
   }
 });
 
-test('a histogram has the sum of all buckets up to each bound', (t) => {
+test('histogram buckets are cumulative', (t) => {
   const times = new Histogram();
   times.add(0.0001);
   times.add(0.0006, 3);
@@ -74,7 +74,7 @@ test('a histogram has the sum of all buckets up to each bound', (t) => {
   t.regex(text, /a_seconds_sum 99\.00\d*\na_seconds_count 5\n$/);
 });
 
-test('each outcome is counted once, and a request waits until then', (t) => {
+test('metrics count each outcome once and track requests in flight', (t) => {
   let answer: (outcome: Outcome) => void = () => {};
   const hold = (_name: string, _what: unknown, done: (outcome: Outcome) => void) => {
     answer = done;
@@ -91,14 +91,14 @@ test('each outcome is counted once, and a request waits until then', (t) => {
     { type: 'unknown' },
     { type: 'unavailable', reason: 'no majority' },
   ] as const;
-  const told: Outcome[] = [];
+  const results: Outcome[] = [];
   for (const outcome of outcomes) {
-    execute({ type: 'sum', counter: 'a', amount: 1n }, (one) => told.push(one));
+    execute({ type: 'sum', counter: 'a', amount: 1n }, (one) => results.push(one));
     t.is(metrics.waiting, 1);
     answer(outcome);
     t.is(metrics.waiting, 0);
   }
-  t.deepEqual(told, [...outcomes]);
+  t.deepEqual(results, [...outcomes]);
   t.deepEqual(metrics.changes, { counted: 1, recorded: 1, refused: 0, 'not-counted': 1, unknown: 1 });
   execute({ type: 'linearizable read', counter: 'a', all: false }, () => {});
   answer({ type: 'unavailable', reason: 'no majority' });

@@ -18,7 +18,7 @@ async function connectTls(t: ExecutionContext, port: number, options: { readonly
   return rawClient(t, socket);
 }
 
-test('requests are served by TLS as without, whatever serves them', async (t) => {
+test('both the fast path and node:http serve requests over TLS', async (t) => {
   const { port, service } = await serve(t, { security: securityOf({ own }) });
   const client = await connectTls(t, port);
   client.write(post('c', '1') + post('c', '2') + post('c', '3', TO_NODE_HTTP));
@@ -30,7 +30,7 @@ test('requests are served by TLS as without, whatever serves them', async (t) =>
   t.is(service.calls.length, 3);
 });
 
-test('a client that ends its half of the connection still gets the answer', async (t) => {
+test('a TLS client that half-closes its connection still gets the response', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { port } = await serve(t, { security: securityOf({ own }), increment });
   const client = await connectTls(t, port);
@@ -66,7 +66,7 @@ test('a client needs no certificate, although nodes do', async (t) => {
   t.regex(await client.received(/\r\n\r\n1$/), /^HTTP\/1\.1 200 /);
 });
 
-test('a client without TLS is told that it needs it', async (t) => {
+test('a plaintext request to a TLS port gets a clear error', async (t) => {
   const { port, service } = await serve(t, { security: securityOf({ own }) });
   const client = await connectRaw(t, port);
   client.write(post('c', '1'));
@@ -74,7 +74,7 @@ test('a client without TLS is told that it needs it', async (t) => {
   t.deepEqual(service.calls, []);
 });
 
-test('what is sent by a recorded connection, cut or spoilt, counts nothing and closes', async (t) => {
+test('replayed, truncated or corrupted TLS traffic changes nothing and is disconnected', async (t) => {
   const security = securityOf({ own });
   const { port, service, errors } = await serve(t, { security });
   const sent: Buffer[] = [];
@@ -94,11 +94,11 @@ test('what is sent by a recorded connection, cut or spoilt, counts nothing and c
   await client.received(/\r\n\r\n1$/);
   const recorded = Buffer.concat(sent).toString('latin1');
 
-  const spoilt = `${recorded.slice(0, 60)}${'\xff'.repeat(30)}${recorded.slice(90)}`;
+  const corrupted = `${recorded.slice(0, 60)}${'\xff'.repeat(30)}${recorded.slice(90)}`;
   const impatient = await serve(t, { security, headTimeoutMs: 50 });
   const wrong: readonly (readonly [string, number])[] = [
     [recorded, port],
-    [spoilt, port],
+    [corrupted, port],
     [`\x16${'x'.repeat(20_000)}`, port],
     [recorded.slice(0, 100), impatient.port],
     [recorded.slice(0, 1), impatient.port],
@@ -106,9 +106,9 @@ test('what is sent by a recorded connection, cut or spoilt, counts nothing and c
   ];
   await Promise.all(
     wrong.map(async ([bytes, to]) => {
-      const stranger = await connectRaw(t, to);
-      stranger.write(bytes);
-      await stranger.closed();
+      const attacker = await connectRaw(t, to);
+      attacker.write(bytes);
+      await attacker.closed();
     }),
   );
   t.deepEqual(service.calls, ['increment c 1']);
@@ -117,7 +117,7 @@ test('what is sent by a recorded connection, cut or spoilt, counts nothing and c
   await client.received(/\r\n\r\n2$/);
 });
 
-test('whoever leaves before the connection is secure takes no descriptor any more', async (t) => {
+test('a client that disconnects during the TLS handshake releases its socket', async (t) => {
   const { port } = await serve(t, { security: securityOf({ own }), headTimeoutMs: 600_000 });
   for (const bytes of ['', '\x16', `\x16\x03\x01\x02\x00\x01${'x'.repeat(100)}`]) {
     const client = await connectRaw(t, port);
@@ -127,16 +127,16 @@ test('whoever leaves before the connection is secure takes no descriptor any mor
   }
 });
 
-test('a connection counts as a client from its beginning', async (t) => {
-  let told = 0;
-  const clients = new ConnectionLimits({ limit: 2, full: () => (told += 1) });
+test('a connection counts toward the limit before its TLS handshake', async (t) => {
+  let warnings = 0;
+  const clients = new ConnectionLimits({ limit: 2, full: () => (warnings += 1) });
   const { port, stop } = await serve(t, { security: securityOf({ own }), clients });
   const silent = [await connectRaw(t, port), await connectRaw(t, port)];
   const client = await connectTls(t, port);
   client.write(post('c', '1'));
   await client.received(/^HTTP/);
-  t.is(told, 1);
-  // Those that have not begun do not hold up the end.
+  t.is(warnings, 1);
+  // Connections that never started a handshake must not delay shutdown.
   client.endWriting();
   t.deepEqual(await stop(60_000), { cut: 0 });
   await Promise.all(silent.map((one) => one.closed()));

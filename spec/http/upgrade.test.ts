@@ -1,12 +1,12 @@
 import test from 'ava';
 import { connectRaw, echo, heldIncrements, post, serve, TO_NODE_HTTP } from './harness.ts';
 
-test('a connection that is upgraded has the bytes that come with the head, and no limit of time', async (t) => {
+test('an upgraded connection keeps the bytes sent with its head and has no timeout', async (t) => {
   const { port } = await serve(t, { upgrades: echo, headTimeoutMs: 50 });
   const link = await connectRaw(t, port);
   link.write('GET /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\nearly');
   t.regex(await link.received('early'), /^HTTP\/1\.1 101 Switching Protocols\r\n.*\r\n\r\nearly$/s);
-  // By the time that this one is refused, the other would have been.
+  // By the time this connection times out, the upgraded one would have too.
   const late = await connectRaw(t, port);
   late.write('GET /echo HT');
   await late.received('HTTP/1.1 408');
@@ -15,10 +15,10 @@ test('a connection that is upgraded has the bytes that come with the head, and n
 });
 
 for (const [what, upgrades] of [
-  ['to what is not spoken', echo],
-  ['where nothing is upgraded', undefined],
+  ['to an unsupported protocol', echo],
+  ['on a server without upgrades', undefined],
 ] as const) {
-  test(`a request for an upgrade ${what} is answered as if it had not asked`, async (t) => {
+  test(`an upgrade request ${what} is served as a normal request`, async (t) => {
     const { port } = await serve(t, upgrades === undefined ? {} : { upgrades });
     const client = await connectRaw(t, port);
     const h2c =

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { connectRaw, echo, head, heldIncrements, post, serve } from './harness.ts';
 
-test('stop lets requests under way finish and closes idle connections', async (t) => {
+test('shutdown lets requests in flight finish and closes idle connections', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { port, service, stop } = await serve(t, { increment });
   const [idle, fresh, partial, busy, uploading] = await Promise.all(
@@ -30,7 +30,7 @@ test('stop lets requests under way finish and closes idle connections', async (t
   t.regex(
     await busy.received(/\r\n\r\n1/),
     /\r\nConnection: keep-alive\r\n/,
-    'another answer follows on this connection',
+    'another response follows on this connection',
   );
   release({ type: 'counted', value: 3n, slot: 2 });
   t.regex(await busy.closed(), /\r\nConnection: close\r\n.*\r\n3$/s);
@@ -42,7 +42,7 @@ test('stop lets requests under way finish and closes idle connections', async (t
   t.is(service.calls.length, 4);
 });
 
-test('stop answers a request that was on its way', async (t) => {
+test('shutdown serves a request that was already in transit', async (t) => {
   const { port, stop } = await serve(t);
   const client = await connectRaw(t, port);
   client.write(post('c', '2'));
@@ -53,7 +53,7 @@ test('stop answers a request that was on its way', async (t) => {
   t.regex(await client.closed(), /\r\nConnection: close\r\n.*\r\n5$/s);
 });
 
-test('stop cuts what is still under way after its bound', async (t) => {
+test('shutdown aborts the requests that are still in flight at its deadline', async (t) => {
   const { increment, arrived } = heldIncrements();
   const { port, errors, stop } = await serve(t, { increment });
   const client = await connectRaw(t, port);
@@ -64,7 +64,7 @@ test('stop cuts what is still under way after its bound', async (t) => {
   t.deepEqual(errors, []);
 });
 
-test('stop serves nothing that comes behind the last answer of a connection', async (t) => {
+test('during shutdown, no request is served after the final response of a connection', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { port, service, stop } = await serve(t, { increment });
   const first = await connectRaw(t, port);
@@ -84,7 +84,7 @@ test('stop serves nothing that comes behind the last answer of a connection', as
   t.deepEqual(service.calls, ['increment c 1', 'increment c 4']);
 });
 
-test('stop does not wait for what connections were upgraded to, but cuts it last', async (t) => {
+test('shutdown does not wait for upgraded connections, and closes them last', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { port, stop } = await serve(t, { increment, upgrades: echo });
   const link = await connectRaw(t, port);

@@ -1,4 +1,4 @@
-/** Connections on which nothing comes and goes, by a clock that moves by hand. */
+/** Idle and send timeouts, tested with a mock clock. */
 import { once } from 'node:events';
 import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net';
 import { mock } from 'node:test';
@@ -16,12 +16,12 @@ test.after.always(() => mock.timers.reset());
 
 const seconds = (count: number) => mock.timers.tick(count * 1_000);
 
-/** A server whose answers wait for the test. */
+/** A server that responds only when the test tells it to. */
 async function listen(t: ExecutionContext) {
   const asked: ((answer: Answer) => void)[] = [];
   const sockets: Socket[] = [];
   let arrived = () => {};
-  const plain = new HttpConnections({
+  const connections = new HttpConnections({
     answer(_, done) {
       asked.push(done);
       arrived();
@@ -34,13 +34,13 @@ async function listen(t: ExecutionContext) {
   });
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     sockets.push(socket);
-    plain.accept(socket);
+    connections.accept(socket);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
   return {
-    plain,
+    connections,
     port,
     sockets,
     async connect() {
@@ -51,7 +51,7 @@ async function listen(t: ExecutionContext) {
       if (socket === undefined) throw new Error('no connection was accepted');
       return { client, closed: once(socket, 'close'), isOpen: () => !socket.destroyed };
     },
-    /** Settles when a request waits, and answers it. */
+    /** Waits for a request, and returns a function that responds to it. */
     async asked() {
       if (asked.length === 0) await new Promise<void>((resolve) => (arrived = resolve));
       return (text: string) => asked.shift()?.({ status: 200, headers: {}, text, json: {} });
@@ -59,22 +59,19 @@ async function listen(t: ExecutionContext) {
   };
 }
 
-test.serial(
-  'a connection on which nothing is asked is told so, and closed, also when it is not the first',
-  async (t) => {
-    const { connect } = await listen(t);
-    for (const what of ['the first one', 'one more, when there was none']) {
-      const { client, closed, isOpen } = await connect();
-      seconds(10);
-      t.true(isOpen(), what);
-      seconds(1);
-      t.regex(await client.closed(), LATE, what);
-      await closed;
-    }
-  },
-);
+test.serial('a connection that sends no request gets 408 and is closed', async (t) => {
+  const { connect } = await listen(t);
+  for (const what of ['the first connection', 'a later connection']) {
+    const { client, closed, isOpen } = await connect();
+    seconds(10);
+    t.true(isOpen(), what);
+    seconds(1);
+    t.regex(await client.closed(), LATE, what);
+    await closed;
+  }
+});
 
-test.serial('who waits for an answer is not silent, however long that takes', async (t) => {
+test.serial('a client that is waiting for a response never times out as idle', async (t) => {
   const { connect, asked } = await listen(t);
   const { client, isOpen } = await connect();
   client.write(post('c', '1'));
@@ -85,7 +82,7 @@ test.serial('who waits for an answer is not silent, however long that takes', as
   await client.received(/\r\n\r\n1$/);
 });
 
-test.serial('who was answered is waited for as long as it was told, from the answer on', async (t) => {
+test.serial('the keep-alive timeout restarts with each response', async (t) => {
   const { connect, asked } = await listen(t);
   const { client, closed, isOpen } = await connect();
   for (const text of ['1', '2']) {
@@ -100,27 +97,30 @@ test.serial('who was answered is waited for as long as it was told, from the ans
   t.notRegex(await client.closed(), /408/);
 });
 
-test.serial('the last answer of a connection has as much time to be read', async (t) => {
-  const { plain, connect, asked } = await listen(t);
-  const { client, closed, isOpen } = await connect();
-  client.write(post('c', '1'));
-  const answer = await asked();
-  seconds(1_000);
-  plain.isStopping = true;
-  answer('1');
-  seconds(60);
-  t.true(isOpen());
-  t.regex(await client.received(/\r\n\r\n1$/), /Connection: close/);
-  client.endWriting();
-  await closed;
-});
+test.serial(
+  'the client gets the full timeout to read the final response before the connection is closed',
+  async (t) => {
+    const { connections, connect, asked } = await listen(t);
+    const { client, closed, isOpen } = await connect();
+    client.write(post('c', '1'));
+    const answer = await asked();
+    seconds(1_000);
+    connections.isStopping = true;
+    answer('1');
+    seconds(60);
+    t.true(isOpen());
+    t.regex(await client.received(/\r\n\r\n1$/), /Connection: close/);
+    client.endWriting();
+    await closed;
+  },
+);
 
 test.serial('a client that stops reading is disconnected after the send timeout', async (t) => {
   const { port, sockets, asked } = await listen(t);
   const client = connectSocket(port, '127.0.0.1').pause();
   t.teardown(() => client.destroy());
   client.on('error', () => {}).write(post('c', '1'));
-  // More than the kernel's buffers take.
+  // Larger than the kernel's socket buffers.
   (await asked())('x'.repeat(30_000_000));
   seconds(SEND_TIMEOUT_MS / 1_000);
   t.is(sockets[0]?.destroyed, false);
