@@ -53,7 +53,10 @@ test('a negative amount without a bound is refused, and not hidden in a sum', as
   const { urls, asked } = await StandIn.start(t);
   const quorate = patient(urls);
   const sum = quorate.add('seats', 5);
-  await t.throwsAsync(quorate.add('seats', -1), { instanceOf: NotCounted, message: /needs min/ });
+  await t.throwsAsync(quorate.add('seats', -1), {
+    instanceOf: NotCounted,
+    message: /requires a lower bound/,
+  });
   t.is((await sum).value, 5n);
   t.deepEqual(asked.map(sumOf), [5n]);
 });
