@@ -93,6 +93,6 @@ test('a place that is missing before others is damage: what comes behind would b
   t.is(error.key, 'nodes/1');
   t.regex(
     error.message,
-    /quorate\.mdb: the record nodes\/1 is damaged: a index before it is missing, or has the same node/,
+    /quorate\.mdb: the record nodes\/1 is damaged: a place before it is missing, or has the same node/,
   );
 });
