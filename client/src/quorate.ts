@@ -1,4 +1,15 @@
 /** The client of Quorate, a replicated database of counters. */
+
+import {
+  type AddOptions,
+  type Integer,
+  integerOf,
+  pathOf,
+  queryOf,
+  type SetOptions,
+  setQueryOf,
+  show,
+} from './arguments.ts';
 import type { Added } from './change.ts';
 import { Changes } from './changes.ts';
 import { QuorateError } from './errors.ts';
@@ -11,22 +22,12 @@ import {
 } from './limits.ts';
 import { Nodes } from './nodes.ts';
 import { type Counter, type Entry, type ListOptions, Reads } from './reads.ts';
-import {
-  type AddOptions,
-  type Integer,
-  integerOf,
-  pathOf,
-  queryOf,
-  type SetOptions,
-  setQueryOf,
-  show,
-} from './step.ts';
 import { type State, watch } from './watch.ts';
 
+export type { AddOptions, Duration, Integer, SetOptions } from './arguments.ts';
 export type { Added } from './change.ts';
 export { NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
 export type { Counter, Entry, ListOptions } from './reads.ts';
-export type { AddOptions, Duration, Integer, SetOptions } from './step.ts';
 export type { State } from './watch.ts';
 
 export interface QuorateOptions {

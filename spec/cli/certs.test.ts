@@ -3,7 +3,7 @@ import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { makeCertificates } from '../../src/cli/certs.ts';
+import { makeCertificates } from '../../src/cli/certificates.ts';
 
 test('certs makes an authority and certificates, adds some later, and renews them', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-'));

@@ -4,10 +4,10 @@ import * as z from 'zod';
 import { count, time } from '../../dashboard/format.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { explain } from '../observe/explain.ts';
-import { expect, token, urlOf } from './ask.ts';
-import { Failure } from './failure.ts';
+import { Failure } from './exit.ts';
 import { Client } from './load-client.ts';
-import { Progress } from './progress.ts';
+import { Progress } from './output.ts';
+import { expect, token, urlOf } from './request.ts';
 
 export interface BenchOptions {
   readonly node: Address;

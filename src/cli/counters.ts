@@ -4,10 +4,9 @@ import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { ERROR_HEADER, type ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
-import { fetchNode, token, urlOf } from './ask.ts';
-import { Failure } from './failure.ts';
-import { countersAre, Progress } from './progress.ts';
-import { endUnheard } from './run.ts';
+import { endUnheard, Failure } from './exit.ts';
+import { countersAre, Progress } from './output.ts';
+import { fetchNode, token, urlOf } from './request.ts';
 
 export interface AskOptions {
   readonly node: Address;

@@ -8,10 +8,10 @@ import * as z from 'zod';
 import { jsonLine, recordOf } from '../api/backup.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { syncDirectory } from '../store/directory.ts';
-import { expect, insist, type NodeResponse, UnavailableError } from './ask.ts';
 import { writeBackup } from './backup-file.ts';
 import { waitsForChange } from './members.ts';
-import { countersAre, Progress } from './progress.ts';
+import { countersAre, Progress } from './output.ts';
+import { expect, insist, type NodeResponse, UnavailableError } from './request.ts';
 
 export interface ExportOptions {
   readonly node: Address;

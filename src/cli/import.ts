@@ -9,10 +9,10 @@ import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
-import { ask, expectOk, NoAnswer, retrying } from './ask.ts';
 import { readBackup } from './backup-file.ts';
-import { Failure } from './failure.ts';
-import { Progress } from './progress.ts';
+import { Failure } from './exit.ts';
+import { Progress } from './output.ts';
+import { ask, expectOk, NoAnswer, retrying } from './request.ts';
 
 export interface ImportOptions {
   readonly node: Address;

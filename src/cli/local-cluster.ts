@@ -13,7 +13,7 @@ import { DEFAULT_PORT, hostAndPort, nodeEndpoint, normalizeNode } from '../clust
 import { NODE_FLAGS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { createPeerClient, type RequestPeer } from '../transport/peer-client.ts';
-import { onStop } from './signals.ts';
+import { onStop } from './run.ts';
 
 export interface ClusterOptions {
   readonly nodes: number;

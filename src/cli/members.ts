@@ -4,10 +4,9 @@ import * as z from 'zod';
 import { parseNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { majority } from '../paxos/environment.ts';
-import { ask, expect, jsonOf, NoAnswer } from './ask.ts';
-import { Failure } from './failure.ts';
-import { Progress } from './progress.ts';
-import { table } from './table.ts';
+import { Failure } from './exit.ts';
+import { Progress, table } from './output.ts';
+import { ask, expect, jsonOf, NoAnswer } from './request.ts';
 
 export interface MembersOptions {
   readonly node: Address;

@@ -1,48 +1,20 @@
 /** Runs one node as a process: V8 flags, signals and exit codes. */
+
+import { execFile } from 'node:child_process';
 import { flushCompileCache } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
-import type { Command } from 'commander';
 import { V8_FLAGS } from '../limits.ts';
+import type { RunningNode } from '../node/node.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import type { Settings } from '../settings.ts';
 import { FullDiskError, StoreError, StoreInUseError } from '../store/errors.ts';
-import { EXIT_CODES, Failure } from './failure.ts';
-import { onStop } from './signals.ts';
-import { tellSupervisor } from './supervisor.ts';
 
 const BUG_ADVICE =
   'This is a bug: please report this line, and keep a copy of the data. Then start this node again.';
 
 const SYSTEMD_ADVICE =
   'This node serves, but systemd will end it, as it waits for a word. Install systemd-notify, or set Type=exec.';
-
-/** A mistake in the command line is a failure like any other to a script. */
-export function tellMistake(text: string, write: (text: string) => void): void {
-  write(text);
-  if (process.argv.includes('--json'))
-    console.log(JSON.stringify({ outcome: 'not changed', error: text.replace('error: ', '').trim() }));
-}
-
-export function runProgram(program: Command): void {
-  let isJson = false;
-  program.hook('preAction', (_, command) => {
-    isJson = command.optsWithGlobals().json === true;
-  });
-  program.parseAsync().catch((error: unknown) => {
-    console.error(`${program.name()}: ${explain(error)}`);
-    const outcome = error instanceof Failure ? error.kind : 'not changed';
-    if (isJson) console.log(JSON.stringify({ outcome, error: explain(error) }));
-    process.exit(EXIT_CODES[outcome]);
-  });
-}
-
-/** The output cannot be written. A reader that has enough, like `head`, is no failure. */
-export function endUnheard(error: NodeJS.ErrnoException): never {
-  if (error.code === 'EPIPE') process.exit(0);
-  console.error(`quorate: the answer cannot be written: ${error.message}`);
-  process.exit(EXIT_CODES.unknown);
-}
 
 /** Resolves when the node serves. The process then runs until a signal or a failure ends it. */
 export async function runNode(settings: Settings): Promise<Log> {
@@ -69,6 +41,15 @@ export async function runNode(settings: Settings): Promise<Log> {
   });
   // Tells `quorate cluster` that this node listens. That process may have ended.
   if (process.connected) process.send?.('listening', () => {});
+  superviseNode(node, settings, log, diskAdvice);
+  // Logged only after the signal handlers are set: a reader of this line may send a signal at once.
+  log('info', 'started', node.started);
+  const untold = await tellSupervisor();
+  if (untold !== null) log('warn', 'systemd not told', { reason: untold, advice: SYSTEMD_ADVICE });
+  return log;
+}
+
+function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvice: string): void {
   let failure: unknown = null;
   let isStopping = false;
   const kill = () => process.kill(process.pid, 'SIGKILL');
@@ -102,9 +83,57 @@ export async function runNode(settings: Settings): Promise<Log> {
   });
   // A second Ctrl-C may kill the node: everything it has acknowledged is durable.
   onStop(stop, kill);
-  // Logged only after the signal handlers are set: a reader of this line may send a signal at once.
-  log('info', 'started', node.started);
-  const untold = await tellSupervisor();
-  if (untold !== null) log('warn', 'systemd not told', { reason: untold, advice: SYSTEMD_ADVICE });
-  return log;
+}
+
+/** Handles the signals that stop a process, whether a shell, a supervisor or npm started it. */
+
+/** SIGHUP: the terminal was closed. */
+const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
+/** Milliseconds in which one Ctrl-C can arrive twice: from the terminal, and passed on by npm. */
+const ECHO_MS = 500;
+/** Milliseconds between two checks that npm still runs. */
+const LOOK_EVERY_MS = 250;
+
+const { npm_package_name: packageName, npm_lifecycle_event: script = '' } = process.env;
+const isScript = packageName === 'quorate' && ['start', 'quorate', 'npx'].includes(script);
+const launcher = process.ppid;
+
+// Without a listener, Node.js opens a debugger port on this signal.
+process.on('SIGUSR1', () => {});
+
+/** Calls `stop` once, at the first signal. Calls `abort` at a later Ctrl-C. */
+export function onStop(stop: () => void, abort: () => void): void {
+  let stoppedAt: number | null = null;
+  const begin = () => {
+    if (stoppedAt !== null) return;
+    stoppedAt = performance.now();
+    stop();
+  };
+  for (const signal of SIGNALS) {
+    process.on(signal, () => {
+      if (signal === 'SIGINT' && stoppedAt !== null && performance.now() - stoppedAt > ECHO_MS) abort();
+      else begin();
+    });
+  }
+  // The parent process, `quorate cluster`, has ended.
+  process.on('disconnect', begin);
+  if (process.send !== undefined && !process.connected) begin();
+  // npm passes on only SIGTERM and SIGINT. Another signal ends npm and leaves this process running.
+  if (isScript) setInterval(() => process.ppid !== launcher && begin(), LOOK_EVERY_MS).unref();
+}
+
+/** Milliseconds. systemd may be slow to take the message. */
+const WITHIN_MS = 10_000;
+
+/**
+ * Tells systemd that this node is ready, if systemd waits for that (`Type=notify`). Node.js cannot write to its
+ * socket, so this runs `systemd-notify`. Resolves with null, or with the reason of a failure.
+ */
+function tellSupervisor(): Promise<string | null> {
+  if (process.env.NOTIFY_SOCKET === undefined) return Promise.resolve(null);
+  return new Promise((resolve) => {
+    execFile('systemd-notify', ['--ready'], { timeout: WITHIN_MS }, (error) =>
+      resolve(error?.message.trim().replaceAll('\n', ': ') ?? null),
+    );
+  });
 }

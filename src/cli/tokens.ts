@@ -2,7 +2,7 @@
 import { open, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { createSecret, formatTokens, hashOf, parseTokens, type Token } from '../auth/tokens.ts';
 import { explain } from '../observe/explain.ts';
-import { table } from './table.ts';
+import { table } from './output.ts';
 
 export type TokenGrant = Pick<Token, 'read' | 'add' | 'admin' | 'newCounters'>;
 

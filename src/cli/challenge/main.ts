@@ -7,7 +7,8 @@ import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { idArgument, type Settings, settingOptions } from '../../settings.ts';
 import { checkFileSystem } from '../../store/data-directory.ts';
-import { runNode, runProgram } from '../run.ts';
+import { runProgram } from '../exit.ts';
+import { runNode } from '../run.ts';
 import { choosePlace, extractionKey, places } from './data-directory.ts';
 
 interface Options extends Omit<Settings, 'id' | 'data'> {

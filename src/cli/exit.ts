@@ -1,0 +1,41 @@
+import type { Command } from 'commander';
+import { explain } from '../observe/explain.ts';
+
+/** How a command that asks a node can fail, for scripts: see "Exit codes" in docs/reference.md. */
+const EXIT_CODES = { 'not changed': 1, refused: 2, unknown: 3 } as const;
+
+export class Failure extends Error {
+  readonly kind: keyof typeof EXIT_CODES;
+
+  constructor(message: string, kind: keyof typeof EXIT_CODES) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
+/** A mistake in the command line is a failure like any other to a script. */
+export function tellMistake(text: string, write: (text: string) => void): void {
+  write(text);
+  if (process.argv.includes('--json'))
+    console.log(JSON.stringify({ outcome: 'not changed', error: text.replace('error: ', '').trim() }));
+}
+
+export function runProgram(program: Command): void {
+  let isJson = false;
+  program.hook('preAction', (_, command) => {
+    isJson = command.optsWithGlobals().json === true;
+  });
+  program.parseAsync().catch((error: unknown) => {
+    console.error(`${program.name()}: ${explain(error)}`);
+    const outcome = error instanceof Failure ? error.kind : 'not changed';
+    if (isJson) console.log(JSON.stringify({ outcome, error: explain(error) }));
+    process.exit(EXIT_CODES[outcome]);
+  });
+}
+
+/** The output cannot be written. A reader that has enough, like `head`, is no failure. */
+export function endUnheard(error: NodeJS.ErrnoException): never {
+  if (error.code === 'EPIPE') process.exit(0);
+  console.error(`quorate: the answer cannot be written: ${error.message}`);
+  process.exit(EXIT_CODES.unknown);
+}
