@@ -50,7 +50,7 @@ test.serial('--version and --help', async (t) => {
   }
 });
 
-const refusals: readonly [
+const rejected: readonly [
   args: readonly string[],
   environment: Readonly<Record<string, string>>,
   message: RegExp,
@@ -77,7 +77,7 @@ const refusals: readonly [
   [['stop'], {}, /unknown command 'stop'/],
 ];
 
-for (const [args, environment, message] of refusals) {
+for (const [args, environment, message] of rejected) {
   test.serial(`refuses: ${JSON.stringify(environment)} quorate ${args.join(' ')}`, async (t) => {
     const { code, output } = await run(args, environment);
     t.not(code, 0);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { nodeEndpoint, normalizeNode, parseNode } from '../src/cluster/addresses.ts';
 
-const NORMALISED: readonly (readonly [string, string, string, number])[] = [
+const NORMALIZED: readonly (readonly [string, string, string, number])[] = [
   ['10.0.0.1', '10.0.0.1', '10.0.0.1', 7777],
   ['10.0.0.1:7777', '10.0.0.1', '10.0.0.1', 7777],
   ['10.0.0.1:7778', '10.0.0.1:7778', '10.0.0.1', 7778],
@@ -22,7 +22,7 @@ const NORMALISED: readonly (readonly [string, string, string, number])[] = [
   ['64:ff9b::10.0.0.1', '64:ff9b::a00:1', '64:ff9b::a00:1', 7777],
 ];
 
-for (const [text, node, host, port] of NORMALISED) {
+for (const [text, node, host, port] of NORMALIZED) {
   test(`the node at ${text} is ${node}`, (t) => {
     t.deepEqual(parseNode(text), { kind: 'node', node, endpoint: { host, port } });
     t.is(normalizeNode({ host, port }), node);
@@ -31,7 +31,7 @@ for (const [text, node, host, port] of NORMALISED) {
   });
 }
 
-const REFUSED: readonly (readonly [string, RegExp])[] = [
+const INVALID: readonly (readonly [string, RegExp])[] = [
   ['a..b', /not an IP address or a host name/],
   ['-a.example.com', /not an IP address or a host name/],
   [`${'a'.repeat(64)}.example.com`, /not an IP address or a host name/],
@@ -76,7 +76,7 @@ const REFUSED: readonly (readonly [string, RegExp])[] = [
   ['fe80::1', /link-local/],
 ];
 
-for (const [text, reason] of REFUSED) {
+for (const [text, reason] of INVALID) {
   test(`${JSON.stringify(text)} is not a node's address`, (t) => {
     const parsed = parseNode(text);
     t.is(parsed.kind, 'invalid');

@@ -51,13 +51,13 @@ test.serial('quorate cluster prints what to try, serves, and leaves nothing behi
 });
 
 test.serial('what a cluster says to itself goes through no proxy', async (t) => {
-  const asked: (string | undefined)[] = [];
+  const proxied: (string | undefined)[] = [];
   const proxy = createServer((request, response) => {
-    asked.push(request.url);
+    proxied.push(request.url);
     response.writeHead(502).end();
   });
   proxy.on('connect', ({ url }, socket) => {
-    asked.push(url);
+    proxied.push(url);
     socket.destroy();
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
@@ -77,7 +77,7 @@ test.serial('what a cluster says to itself goes through no proxy', async (t) => 
   const { child } = await startCluster(t, [], environment);
   child.kill('SIGTERM');
   await once(child, 'exit');
-  t.deepEqual(asked, []);
+  t.deepEqual(proxied, []);
 });
 
 test.serial('it ends with an error when all its nodes have ended', async (t) => {

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
-import { type Answer, Client } from '../../src/cli/load-client.ts';
+import { Client, type LoadResponse } from '../../src/cli/load-client.ts';
 import { Durations } from '../load/histogram.ts';
 import { Sums } from '../load/sums.ts';
 import type { PeerClient } from '../peers/peer.ts';
@@ -50,7 +50,10 @@ class FailoverClient implements PeerClient {
   }
 
   /** Tries one node after another. Throws if the outcome is unknown and the request is not safe to retry. */
-  async #served(send: (client: Client) => Promise<Answer>, isRetryable: boolean): Promise<Answer> {
+  async #served(
+    send: (client: Client) => Promise<LoadResponse>,
+    isRetryable: boolean,
+  ): Promise<LoadResponse> {
     for (const since = performance.now(); ; ) {
       const answer = await send(this.#connected()).catch((error: NodeJS.ErrnoException) => error);
       const isError = answer instanceof Error;

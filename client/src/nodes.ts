@@ -1,12 +1,12 @@
 /** The nodes: which one is asked next, and one request to one of them. */
 import { QuorateError } from './errors.ts';
 import {
+  BACKOFF_MS,
+  COOLDOWN_MS,
   GRACE_MS,
   MAX_ATTEMPT_TIMEOUT_MS,
-  MAX_PAUSE_MS,
+  MAX_BACKOFF_MS,
   MIN_ATTEMPT_MS,
-  PAUSE_MS,
-  REST_MS,
 } from './limits.ts';
 
 export interface Request {
@@ -25,7 +25,7 @@ export interface Reply {
   readonly headers: Headers;
   readonly text: string;
   /** The members of the JSON object in `text`; empty if `text` is no JSON object. */
-  readonly members: Readonly<Record<string, unknown>>;
+  readonly json: Readonly<Record<string, unknown>>;
   /** The error code, if the request failed. */
   readonly code: string;
   /** For error messages: the node and its answer. */
@@ -33,7 +33,7 @@ export interface Reply {
 }
 
 /** One node for one attempt. */
-export interface Turn {
+export interface Attempt {
   readonly node: Node;
   readonly timeoutMs: number;
 }
@@ -41,7 +41,7 @@ export interface Turn {
 interface Node {
   readonly url: string;
   /** A node that failed is asked last until this time. 0 if the node answers. */
-  restsUntil: number;
+  cooldownUntil: number;
   /** A node that reported stale data is asked after the healthy ones until this time. */
   staleUntil: number;
 }
@@ -60,7 +60,9 @@ export class Nodes {
 
   constructor(urls: readonly string[], attemptTimeoutMs: number, fetcher: typeof fetch, token?: string) {
     // All clients have the same order, in whatever order they were told the nodes.
-    this.#nodes = [...new Set(urls.map(baseOf))].sort().map((url) => ({ url, restsUntil: 0, staleUntil: 0 }));
+    this.#nodes = [...new Set(urls.map(baseOf))]
+      .sort()
+      .map((url) => ({ url, cooldownUntil: 0, staleUntil: 0 }));
     this.#attemptTimeoutMs = attemptTimeoutMs;
     this.#fetch = fetcher;
     this.#headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
@@ -70,26 +72,26 @@ export class Nodes {
    * The nodes to ask about a counter, one after the other and round after round, until `deadline`. All clients begin with
    * the same node, which can then count their changes together. Other counters begin with other nodes.
    */
-  async *turns(name: string, deadline: number, signal?: AbortSignal): AsyncGenerator<Turn> {
+  async *attempts(name: string, deadline: number, signal?: AbortSignal): AsyncGenerator<Attempt> {
     const first = hash(name) % this.#nodes.length;
     const order = [...this.#nodes.slice(first), ...this.#nodes.slice(0, first)];
     for (let round = 0; ; round += 1) {
       const now = performance.now();
-      const rest = ({ restsUntil, staleUntil }: Node) =>
-        restsUntil > now ? restsUntil : Number(staleUntil > now);
-      for (const node of order.toSorted((one, other) => rest(one) - rest(other))) {
+      const penalty = ({ cooldownUntil, staleUntil }: Node) =>
+        cooldownUntil > now ? cooldownUntil : Number(staleUntil > now);
+      for (const node of order.toSorted((one, other) => penalty(one) - penalty(other))) {
         const left = deadline - performance.now();
         // An attempt without the time for an answer would only make the outcome unknown.
         if (left < MIN_ATTEMPT_MS || signal?.aborted) return;
         // One request tries a node that has rested. For all others it still rests.
-        if (node.restsUntil > 0) node.restsUntil = now + REST_MS;
+        if (node.cooldownUntil > 0) node.cooldownUntil = now + COOLDOWN_MS;
         // A cluster that is slow gets more time in each round, so that repeats do not make it slower.
         const timeoutMs = Math.min(left, this.#attemptTimeoutMs * 2 ** round, MAX_ATTEMPT_TIMEOUT_MS);
         yield { node, timeoutMs };
       }
       const left = deadline - performance.now();
       if (left < 2 * MIN_ATTEMPT_MS) return;
-      const pause = Math.min(PAUSE_MS * 2 ** round, MAX_PAUSE_MS) * (0.5 + Math.random() / 2);
+      const pause = Math.min(BACKOFF_MS * 2 ** round, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2);
       await sleep(Math.min(pause, left / 2), signal);
     }
   }
@@ -97,11 +99,11 @@ export class Nodes {
   /** Whether some node has neither failed nor reported stale data. */
   get hasHealthy(): boolean {
     const now = performance.now();
-    return this.#nodes.some(({ restsUntil, staleUntil }) => restsUntil === 0 && staleUntil <= now);
+    return this.#nodes.some(({ cooldownUntil, staleUntil }) => cooldownUntil === 0 && staleUntil <= now);
   }
 
   /** Never throws. */
-  async ask({ node, timeoutMs }: Turn, request: Request): Promise<Reply> {
+  async request({ node, timeoutMs }: Attempt, request: Request): Promise<Reply> {
     const controller = new AbortController();
     // After a long computation of this process, timers come before answers that are here already.
     let timer = setTimeout(() => {
@@ -111,14 +113,14 @@ export class Nodes {
       const response = await this.open(node, request, controller.signal);
       const text = await response.text();
       const { status, headers } = response;
-      const members = membersOf(text);
-      const detail = String(members.detail ?? text.slice(0, SHOWN)).trim();
+      const json = parseObject(text);
+      const detail = String(json.detail ?? text.slice(0, MAX_QUOTED_LENGTH)).trim();
       return {
         status,
         isSent: true,
         headers,
         text,
-        members,
+        json,
         code: codeOf(headers),
         reason: `${node.url} answered ${status}: ${detail}`,
       };
@@ -132,7 +134,7 @@ export class Nodes {
         isSent,
         headers: new Headers(),
         text: '',
-        members: {},
+        json: {},
         code: 'no-response',
         reason,
       };
@@ -147,11 +149,11 @@ export class Nodes {
       const headers = { ...request.headers, ...this.#headers };
       const init = { ...request, headers, redirect: 'manual', signal } as const;
       const response = await this.#fetch(`${node.url}${path}`, init);
-      node.restsUntil = response.status < 500 ? 0 : performance.now() + REST_MS;
-      if (isStale(response.headers)) node.staleUntil = performance.now() + REST_MS;
+      node.cooldownUntil = response.status < 500 ? 0 : performance.now() + COOLDOWN_MS;
+      if (isStale(response.headers)) node.staleUntil = performance.now() + COOLDOWN_MS;
       return response;
     } catch (error) {
-      node.restsUntil = performance.now() + REST_MS;
+      node.cooldownUntil = performance.now() + COOLDOWN_MS;
       throw error;
     }
   }
@@ -191,7 +193,7 @@ function causeOf(error: unknown): string {
 }
 
 /** Characters of an answer in an error. */
-const SHOWN = 200;
+const MAX_QUOTED_LENGTH = 200;
 
 /** The error code of a response. One that doesn't come from a node, such as a proxy's error page, has none. */
 export function codeOf(headers: Headers): string {
@@ -219,7 +221,7 @@ export function isFinal(status: number): boolean {
   return status >= 300 && status < 500 && status !== 408 && status !== 429;
 }
 
-function membersOf(text: string): Reply['members'] {
+function parseObject(text: string): Reply['json'] {
   try {
     const value: unknown = JSON.parse(text);
     return typeof value === 'object' && value !== null ? { ...value } : {};

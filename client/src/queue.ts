@@ -1,11 +1,11 @@
 /** Runs at most `most` tasks at a time, in the order in which they came. */
 export class Queue {
-  readonly #most: number;
+  readonly #concurrency: number;
   #running = 0;
   readonly #waiting: (() => void)[] = [];
 
-  constructor(most: number) {
-    this.#most = most;
+  constructor(concurrency: number) {
+    this.#concurrency = concurrency;
   }
 
   /** Tasks that run or wait. */
@@ -14,7 +14,7 @@ export class Queue {
   }
 
   async run<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#running < this.#most) this.#running += 1;
+    if (this.#running < this.#concurrency) this.#running += 1;
     // The task that ends leaves its place to this one.
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {

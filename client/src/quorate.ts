@@ -10,8 +10,6 @@ import {
   setQueryOf,
   show,
 } from './arguments.ts';
-import type { Added } from './change.ts';
-import { Changes } from './changes.ts';
 import { QuorateError } from './errors.ts';
 import {
   ATTEMPT_TIMEOUT_MS,
@@ -23,12 +21,14 @@ import {
 import { Nodes } from './nodes.ts';
 import { type Counter, type Entry, type ListOptions, Reads } from './reads.ts';
 import { type State, watch } from './watch.ts';
+import type { Added } from './write.ts';
+import { Writes } from './writes.ts';
 
 export type { AddOptions, Duration, Integer, SetOptions } from './arguments.ts';
-export type { Added } from './change.ts';
 export { NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
 export type { Counter, Entry, ListOptions } from './reads.ts';
 export type { State } from './watch.ts';
+export type { Added } from './write.ts';
 
 export interface QuorateOptions {
   /** URLs of the nodes, like `http://10.0.0.1:7777`. */
@@ -46,7 +46,7 @@ export interface QuorateOptions {
 export class Quorate {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
-  readonly #changes: Changes;
+  readonly #writes: Writes;
   readonly #reads: Reads;
 
   constructor({
@@ -72,7 +72,7 @@ export class Quorate {
     // A browser's `fetch` has to be called as a function of its window.
     const fetcher = (...request: Parameters<typeof fetch>) => (options.fetch ?? fetch)(...request);
     this.#nodes = new Nodes(nodes, attemptMs, fetcher, token);
-    this.#changes = new Changes(this.#nodes, this.#timeoutMs);
+    this.#writes = new Writes(this.#nodes, this.#timeoutMs);
     this.#reads = new Reads(this.#nodes, this.#timeoutMs);
   }
 
@@ -87,8 +87,8 @@ export class Quorate {
     const query = queryOf(options);
     const { window: _, ...bounds } = options;
     // The node refuses a negative amount without bounds. In a sum it would not notice.
-    if (queryOf(bounds) === '' && integer >= 0n) return this.#changes.sum(name, path, query, integer);
-    return this.#changes.one(name, path, 'POST', query, integer);
+    if (queryOf(bounds) === '' && integer >= 0n) return this.#writes.sum(name, path, query, integer);
+    return this.#writes.one(name, path, 'POST', query, integer);
   }
 
   /**
@@ -98,7 +98,7 @@ export class Quorate {
    */
   async set(name: string, value: Integer, options: SetOptions = {}): Promise<Entry> {
     const integer = integerOf('the value', value);
-    const written = await this.#changes.one(name, pathOf(name), 'PUT', setQueryOf(options), integer);
+    const written = await this.#writes.one(name, pathOf(name), 'PUT', setQueryOf(options), integer);
     return { value: written.value, ttlMs: written.ttlMs };
   }
 
@@ -119,13 +119,13 @@ export class Quorate {
 
   /** Sets the counter to 0, and returns its last value. */
   async reset(name: string): Promise<bigint> {
-    const { value } = await this.#changes.one(name, pathOf(name), 'DELETE', '', 0n);
+    const { value } = await this.#writes.one(name, pathOf(name), 'DELETE', '', 0n);
     return value;
   }
 
   /** Like `reset`, but returns whether the counter existed. */
   async delete(name: string): Promise<boolean> {
-    const { wasMissing = false } = await this.#changes.one(name, pathOf(name), 'DELETE', '', 0n);
+    const { wasMissing = false } = await this.#writes.one(name, pathOf(name), 'DELETE', '', 0n);
     return !wasMissing;
   }
 
@@ -140,10 +140,10 @@ export class Quorate {
   }
 }
 
-function timeOf(name: string, milliseconds: number, least: number, most: number): number {
-  if (milliseconds >= least && milliseconds <= most) return milliseconds;
+function timeOf(name: string, milliseconds: number, min: number, max: number): number {
+  if (milliseconds >= min && milliseconds <= max) return milliseconds;
   throw new QuorateError(
     'invalid-argument',
-    `${name} must be ${least} to ${most} milliseconds; got ${show(milliseconds)}`,
+    `${name} must be ${min} to ${max} milliseconds; got ${show(milliseconds)}`,
   );
 }

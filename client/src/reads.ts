@@ -1,6 +1,6 @@
 /** Reads, each from one node after the other until one answers. */
 import { QuorateError } from './errors.ts';
-import { MAX_CALLS, MAX_REQUESTS, PAGE } from './limits.ts';
+import { MAX_CALLS, MAX_REQUESTS, PAGE_SIZE } from './limits.ts';
 import { isFinal, isMissing, isStale, type Nodes, type Reply, ttlOf } from './nodes.ts';
 import { Queue } from './queue.ts';
 
@@ -36,15 +36,15 @@ export class Reads {
 
   /** Null if the counter doesn't exist. */
   async entry(name: string, path: string): Promise<Entry | null> {
-    const { headers, members, reason } = await this.#get(name, path, 'application/json');
-    const value = integerIn(String(members.value), reason);
+    const { headers, json, reason } = await this.#get(name, path, 'application/json');
+    const value = integerIn(String(json.value), reason);
     return isMissing(headers) ? null : { value, ttlMs: ttlOf(headers) };
   }
 
   async *list({ prefix, after, limit = Number.POSITIVE_INFINITY }: ListOptions): AsyncGenerator<Counter> {
     if (!(limit >= 1))
       throw new QuorateError('invalid-argument', `the limit of a list must be 1 or more; got ${limit}`);
-    const query = new URLSearchParams({ limit: String(Math.min(PAGE, limit)) });
+    const query = new URLSearchParams({ limit: String(Math.min(PAGE_SIZE, limit)) });
     if (prefix !== undefined) query.set('prefix', prefix);
     if (after !== undefined) query.set('after', after);
     let left = limit;
@@ -64,15 +64,15 @@ export class Reads {
     if (this.#queue.size >= MAX_CALLS)
       throw new QuorateError('too-many-calls', `${MAX_CALLS} reads wait for an answer already`);
     const deadline = performance.now() + this.#timeoutMs;
-    return this.#queue.run(() => this.#repeat(name, path, accept, deadline));
+    return this.#queue.run(() => this.#retry(name, path, accept, deadline));
   }
 
-  async #repeat(name: string, path: string, accept: string, deadline: number): Promise<Reply> {
+  async #retry(name: string, path: string, accept: string, deadline: number): Promise<Reply> {
     let reason = 'the client waited for other reads';
     let code = 'no-response';
     let stale: Reply | null = null;
-    for await (const turn of this.#nodes.turns(name, deadline)) {
-      const reply = await this.#nodes.ask(turn, { method: 'GET', path, headers: { Accept: accept } });
+    for await (const attempt of this.#nodes.attempts(name, deadline)) {
+      const reply = await this.#nodes.request(attempt, { method: 'GET', path, headers: { Accept: accept } });
       if (reply.status === 200 && !isStale(reply.headers)) return reply;
       if (reply.status === 200) stale = reply;
       if (stale !== null && !this.#nodes.hasHealthy) return stale;

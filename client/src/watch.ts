@@ -1,7 +1,7 @@
 /** The states of one counter as they come, from one node after the other. */
 import { QuorateError } from './errors.ts';
-import { MAX_EVENT, PAUSE_MS, SILENCE_MS } from './limits.ts';
-import { codeOf, isFinal, type Nodes, sleep, type Turn } from './nodes.ts';
+import { BACKOFF_MS, MAX_EVENT_LENGTH, WATCH_IDLE_TIMEOUT_MS } from './limits.ts';
+import { type Attempt, codeOf, isFinal, type Nodes, sleep } from './nodes.ts';
 
 export interface State {
   readonly value: bigint;
@@ -21,25 +21,25 @@ export async function* watch(
   timeoutMs: number,
   signal?: AbortSignal,
 ): AsyncGenerator<State, void, void> {
-  for (let last: State = { slot: -1, value: 0n }; !signal?.aborted; await sleep(PAUSE_MS, signal)) {
-    let isHeard = false;
+  for (let last: State = { slot: -1, value: 0n }; !signal?.aborted; await sleep(BACKOFF_MS, signal)) {
+    let hasReceived = false;
     let reason = '';
-    for await (const turn of nodes.turns(name, performance.now() + timeoutMs, signal)) {
+    for await (const attempt of nodes.attempts(name, performance.now() + timeoutMs, signal)) {
       try {
-        for await (const event of states(nodes, turn, `${path}/value`, signal)) {
-          const state = follows(event, last) ? event : await latest(nodes, turn, path);
-          isHeard = true;
+        for await (const event of states(nodes, attempt, `${path}/value`, signal)) {
+          const state = follows(event, last) ? event : await latest(nodes, attempt, path);
+          hasReceived = true;
           if (signal?.aborted || (state.slot === last.slot && state.value === last.value)) continue;
           last = state;
           yield state;
         }
       } catch (error) {
         if (error instanceof QuorateError) throw error;
-        reason = `${turn.node.url} failed: ${(error as Error).message}`;
+        reason = `${attempt.node.url} failed: ${(error as Error).message}`;
       }
-      if (isHeard) break;
+      if (hasReceived) break;
     }
-    if (!isHeard && !signal?.aborted)
+    if (!hasReceived && !signal?.aborted)
       throw new QuorateError('no-response', `no node answered within ${timeoutMs} ms: ${reason}`);
   }
 }
@@ -50,21 +50,21 @@ function follows(state: State, last: State): boolean {
   return state.value === last.value || state.value === 0n;
 }
 
-async function latest(nodes: Nodes, turn: Turn, path: string): Promise<State> {
+async function latest(nodes: Nodes, attempt: Attempt, path: string): Promise<State> {
   const headers = { Accept: 'application/json' };
-  const { status, members, reason } = await nodes.ask(turn, {
+  const { status, json, reason } = await nodes.request(attempt, {
     method: 'GET',
     path: `${path}/consistent_value`,
     headers,
   });
   if (status !== 200) throw new Error(reason);
-  return { value: BigInt(String(members.value)), slot: Number(members.slot) };
+  return { value: BigInt(String(json.value)), slot: Number(json.slot) };
 }
 
 /** The states that one node sends, until the connection ends or the node is silent for too long. */
 async function* states(
   nodes: Nodes,
-  { node, timeoutMs }: Turn,
+  { node, timeoutMs }: Attempt,
   path: string,
   signal?: AbortSignal,
 ): AsyncGenerator<State> {
@@ -89,10 +89,11 @@ async function* states(
       const { done, value } = await reader.read();
       if (done) return;
       clearTimeout(timer);
-      timer = setTimeout(end, SILENCE_MS);
+      timer = setTimeout(end, WATCH_IDLE_TIMEOUT_MS);
       const events = `${text}${value}`.replaceAll('\r\n', '\n').split('\n\n');
       text = events.pop() ?? '';
-      if (text.length > MAX_EVENT) throw new Error(`an event had more than ${MAX_EVENT} characters`);
+      if (text.length > MAX_EVENT_LENGTH)
+        throw new Error(`an event had more than ${MAX_EVENT_LENGTH} characters`);
       yield* events.flatMap(stateOf);
     }
   } finally {

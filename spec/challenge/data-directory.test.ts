@@ -2,7 +2,11 @@ import { chmod, copyFile, lstat, mkdir, mkdtemp, rename, rm, symlink, writeFile 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { choosePlace, extractionKey, places } from '../../src/cli/challenge/data-directory.ts';
+import {
+  candidateDirectories,
+  chooseDirectory,
+  extractionKey,
+} from '../../src/cli/challenge/data-directory.ts';
 
 const uid = process.getuid?.() ?? 0;
 
@@ -20,12 +24,12 @@ async function given(t: ExecutionContext, failing: readonly string[] = []) {
   const attempt = async (place: string) => {
     if (failing.some((name) => place.endsWith(name))) throw new Error('no space left');
   };
-  return { first, second, choice: { places: [first, second], id: '1', uid, attempt } };
+  return { first, second, choice: { candidates: [first, second], id: '1', uid, attempt } };
 }
 
 test('candidates: the extracted directory first, then fixed paths, then paths that can change between starts', (t) => {
   const environment = { TMPDIR: '/with space', HOME: '/home/me' };
-  t.deepEqual(places({ folder: '/x/challenge', key: 'k', uid: 7, environment, cwd: '/x' }), [
+  t.deepEqual(candidateDirectories({ folder: '/x/challenge', key: 'k', uid: 7, environment, cwd: '/x' }), [
     '/x/challenge/quorate-7-k',
     '/var/tmp/quorate-7-k',
     '/tmp/quorate-7-k',
@@ -37,54 +41,57 @@ test('candidates: the extracted directory first, then fixed paths, then paths th
 
 test('candidates: duplicates and relative paths are dropped', (t) => {
   const environment = { TMPDIR: '/tmp', HOME: 'me' };
-  t.deepEqual(places({ folder: '/f', key: 'k', uid: 7, environment, cwd: null }), [
+  t.deepEqual(candidateDirectories({ folder: '/f', key: 'k', uid: 7, environment, cwd: null }), [
     '/f/quorate-7-k',
     '/var/tmp/quorate-7-k',
     '/tmp/quorate-7-k',
   ]);
-  t.is(places({ folder: '/f', key: 'k', uid: 7, environment: { TMPDIR: '' }, cwd: '/tmp' }).length, 3);
+  t.is(
+    candidateDirectories({ folder: '/f', key: 'k', uid: 7, environment: { TMPDIR: '' }, cwd: '/tmp' }).length,
+    3,
+  );
 });
 
 test('the first usable candidate is chosen and created with mode 0700', async (t) => {
   const { first, choice } = await given(t);
-  t.is(await choosePlace(choice), first);
+  t.is(await chooseDirectory(choice), first);
   const { mode, uid: owner } = await lstat(first);
   t.deepEqual([mode & 0o777, owner], [0o700, uid]);
-  t.is(await choosePlace(choice), first, 'a second start chooses the same one');
+  t.is(await chooseDirectory(choice), first, 'a second start chooses the same one');
 });
 
 test('a candidate that cannot hold a store is skipped', async (t) => {
   const { second, choice } = await given(t, ['first']);
-  t.is(await choosePlace(choice), second);
+  t.is(await chooseDirectory(choice), second);
 });
 
 test("a candidate that already has this node's data wins, without a write check", async (t) => {
   const { first, second, choice } = await given(t, ['second']);
   await mkdir(join(second, '1'), { recursive: true });
-  t.is(await choosePlace(choice), second);
-  t.is(await choosePlace({ ...choice, id: '2' }), first, "another node's data does not count");
+  t.is(await chooseDirectory(choice), second);
+  t.is(await chooseDirectory({ ...choice, id: '2' }), first, "another node's data does not count");
 });
 
 test('a candidate that is a symlink, a file or owned by another user is skipped, even if it has data', async (t) => {
   const { first, second, choice } = await given(t);
   await mkdir(join(first, '1'), { recursive: true });
-  const other = { ...choice, places: [first], uid: uid + 1 };
-  const error = await t.throwsAsync(choosePlace(other));
+  const other = { ...choice, candidates: [first], uid: uid + 1 };
+  const error = await t.throwsAsync(chooseDirectory(other));
   t.regex(error.message, new RegExp(`${first}: expected a directory of user ${uid + 1}`));
 
   await rename(first, join(first, '../target'));
   await symlink(join(first, '../target'), first);
-  t.is(await choosePlace(choice), second);
+  t.is(await chooseDirectory(choice), second);
   await rm(first);
   await rm(second, { recursive: true });
   await writeFile(first, '');
-  t.is(await choosePlace(choice), second);
+  t.is(await chooseDirectory(choice), second);
 });
 
 test('if no candidate works, the error lists each one with the reason', async (t) => {
   const { first, second, choice } = await given(t, ['second']);
   const gone = join(first, 'gone');
-  const error = await t.throwsAsync(choosePlace({ ...choice, places: [gone, second] }));
+  const error = await t.throwsAsync(chooseDirectory({ ...choice, candidates: [gone, second] }));
   t.true(error.message.includes(`\n  ${gone}: ENOENT`), error.message);
   t.true(error.message.includes(`\n  ${second}: no space left`), error.message);
   t.true(error.message.includes('QUORATE_DATA'));

@@ -47,9 +47,9 @@ test.serial('set replaces the value and the TTL', async (t) => {
 });
 
 test.serial('the exit code tells whether an increment was counted', async (t) => {
-  const [refused, refusedCode] = await run('add', 'stock', '-1', '--min', '0', '--json');
-  t.is(refusedCode, 2, refused);
-  t.like(JSON.parse(refused), { outcome: 'refused' });
+  const [rejected, rejectedCode] = await run('add', 'stock', '-1', '--min', '0', '--json');
+  t.is(rejectedCode, 2, rejected);
+  t.like(JSON.parse(rejected), { outcome: 'refused' });
   const [malformed, malformedCode] = await run('add', 'stock', 'many', '--json');
   t.regex(JSON.parse(malformed).error, /Expected an integer of at most 30 digits, like 5/);
   t.is(malformedCode, 1);
@@ -115,10 +115,10 @@ test.serial('status --watch prints JSON, too', async (t) => {
 });
 
 test.serial('bench counts what it measures', async (t) => {
-  const [told, code] = await run('bench', '--seconds', '1', '--clients', '4', '--counters', '3');
-  t.is(code, 0, told);
+  const [output, code] = await run('bench', '--seconds', '1', '--clients', '4', '--counters', '3');
+  t.is(code, 0, output);
   t.regex(
-    told,
+    output,
     /^[\d,]+ increments a second, of 4 clients on 1 nodes?\.\n.*\nAll [\d,]+ increments, with those/,
   );
 });

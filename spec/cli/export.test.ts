@@ -12,11 +12,11 @@ import { quorate } from './quorate.ts';
 const record = (name: string, value: string) => ({ name, value });
 
 test('an export goes on page by page, also after a refusal, and names the nodes that were not heard', async (t) => {
-  const refused = new Set<string | null>();
+  const rejected = new Set<string | null>();
   const { port, service } = await serve(t, {
     page({ after }, done) {
-      if (after === 'a' && !refused.has(after)) {
-        refused.add(after);
+      if (after === 'a' && !rejected.has(after)) {
+        rejected.add(after);
         done({ type: 'unavailable', reason: 'no majority' });
       } else if (after === null)
         done({ type: 'page', values: [['a', plain(1n)]], next: 'a', size: 2, unheard: [] });

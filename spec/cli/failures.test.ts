@@ -8,15 +8,15 @@ import { add } from '../../src/cli/counters.ts';
 import { slowTest } from '../extent.ts';
 import { quorate } from './quorate.ts';
 
-async function nodeThat(t: ExecutionContext, answers: RequestListener): Promise<string> {
-  const server = createServer(answers).listen(0, '127.0.0.1');
+async function fakeNode(t: ExecutionContext, handler: RequestListener): Promise<string> {
+  const server = createServer(handler).listen(0, '127.0.0.1');
   t.teardown(() => server.close().closeAllConnections());
   await once(server, 'listening');
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
 test('a bench whose node ends does not claim that nothing was changed', async (t) => {
-  const node = await nodeThat(t, ({ method, url, headers, socket }, response) => {
+  const node = await fakeNode(t, ({ method, url, headers, socket }, response) => {
     if (method === 'POST') socket.destroy();
     else response.end(url === '/config' ? JSON.stringify({ nodes: [{ address: headers.host }] }) : '0');
   });
@@ -30,7 +30,7 @@ test('hints for the command line depend on the error code, not on the message', 
     ['min-required', 400, /--min 0.$/],
     ['token-needed', 401, /Set QUORATE_TOKEN/],
   ] as const) {
-    const node = await nodeThat(t, (_, response) =>
+    const node = await fakeNode(t, (_, response) =>
       response.writeHead(status, { 'Quorate-Error': code }).end('any text'),
     );
     await t.throwsAsync(add('a', 1n, { node, timeout: status === 503 ? 100 : 60_000 }), { message });
@@ -38,13 +38,13 @@ test('hints for the command line depend on the error code, not on the message', 
 });
 
 slowTest('a node that hangs does not hang who looks at it', async (t) => {
-  const node = await nodeThat(t, () => {});
+  const node = await fakeNode(t, () => {});
   const began = performance.now();
   const [status, welcome] = await Promise.all([
     quorate('status', '--node', node),
     quorate('welcome', '--node', node),
   ]);
   t.regex(status.errors, /does not answer \(ETIMEDOUT\)/);
-  t.regex(welcome.output, /No node answers/);
+  t.regex(welcome.output, /No node handler/);
   t.true(performance.now() - began < 50_000);
 });

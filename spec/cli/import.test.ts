@@ -145,9 +145,9 @@ async function balancer(t: ExecutionContext, nodes: readonly string[]): Promise<
     requests += 1;
     const url = `http://${nodes[requests % nodes.length]}${request.url}`;
     const headers = { accept: `${request.headers.accept}` };
-    const answer = await fetch(url, { method: 'POST', headers, body: await text(request) });
+    const upstream = await fetch(url, { method: 'POST', headers, body: await text(request) });
     if (requests === 1) response.writeHead(502, { 'Content-Type': 'text/html' }).end('<html>');
-    else response.writeHead(answer.status).end(await answer.text());
+    else response.writeHead(upstream.status).end(await upstream.text());
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close().closeAllConnections());
@@ -191,11 +191,11 @@ test.serial('after a partial failure, only the counters without an outcome are s
 test.serial(
   'an import that fails after its first write does not claim that nothing was changed',
   async (t) => {
-    const answers = [
+    const responses = [
       [520, '{"counters":[{"name":"a","outcome":"created"},{"name":"b","outcome":"unavailable"}]}'],
     ] as [number, string][];
     const server = createServer((_, response) => {
-      const [status, body] = answers.shift() ?? [403, 'not allowed'];
+      const [status, body] = responses.shift() ?? [403, 'not allowed'];
       response.writeHead(status).end(body);
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

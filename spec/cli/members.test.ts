@@ -75,12 +75,12 @@ test.serial('what can not be done is said in a sentence, with exit code 1', asyn
   const { first, members } = await clusterOf(t, 1);
   const [port = 0] = await freePorts(1);
   const nowhere = `127.0.0.1:${port}`;
-  const refusals: readonly (readonly [readonly string[], string])[] = [
+  const failures: readonly (readonly [readonly string[], string])[] = [
     [['add', nowhere], `${nowhere} does not answer: start a node there first; nothing was changed`],
     [['remove', nowhere], `${nowhere} is no node of this cluster. Its nodes are ${first.node}.`],
     [['forget', nowhere], `${nowhere} is no removed node. There is none.`],
   ];
-  for (const [args, reason] of refusals) {
+  for (const [args, reason] of failures) {
     t.deepEqual(await members(...args), { code: 1, output: '', errors: `quorate: ${reason}\n` });
   }
   const { code, errors } = await quorate('members', '--node', nowhere);

@@ -9,12 +9,12 @@ import { type RateLimiterAbstract, RateLimiterMemory, RateLimiterRes } from 'rat
 import { QuorateStore } from '../../client/src/express-rate-limit.ts';
 import { Quorate } from '../../client/src/quorate.ts';
 import { RateLimiterQuorate } from '../../client/src/rate-limiter-flexible.ts';
-import { StandIn } from './stand-in.ts';
+import { FakeCluster } from './fake-cluster.ts';
 
 const clientOf = (nodes: readonly string[]) => new Quorate({ nodes, timeout: 60_000, attemptTimeout: 5_000 });
 
 test('express-rate-limit: two processes at different nodes let through exactly the limit', async (t) => {
-  const { urls } = await StandIn.start(t);
+  const { urls } = await FakeCluster.start(t);
   const sites = await Promise.all(
     urls.slice(0, 2).map(async (url) => {
       const app = express();
@@ -39,7 +39,7 @@ test('express-rate-limit: two processes at different nodes let through exactly t
 });
 
 test('express-rate-limit: hits are taken back, looked up and reset', async (t) => {
-  const { urls } = await StandIn.start(t, 1);
+  const { urls } = await FakeCluster.start(t, 1);
   const store = new QuorateStore(clientOf(urls), { prefix: 'login/' });
   store.init({ windowMs: 60_000 });
   t.is(await store.get('me'), undefined);
@@ -58,7 +58,7 @@ test('express-rate-limit: hits are taken back, looked up and reset', async (t) =
 });
 
 test('rate-limiter-flexible: two processes at different nodes consume exactly the points', async (t) => {
-  const { urls } = await StandIn.start(t);
+  const { urls } = await FakeCluster.start(t);
   const limiters = urls.slice(0, 2).map((url) => {
     return new RateLimiterQuorate({ storeClient: clientOf([url]), points: 5, duration: 60 });
   });
@@ -69,15 +69,15 @@ test('rate-limiter-flexible: two processes at different nodes consume exactly th
   );
   t.deepEqual(left.sort(), [0, 1, 2, 3, 4]);
   for (const result of results) {
-    const answer = result.status === 'fulfilled' ? result.value : result.reason;
-    t.true(answer instanceof RateLimiterRes, String(answer));
-    t.true(answer.msBeforeNext > 50_000 && answer.msBeforeNext <= 60_000);
-    t.is(answer.isFirstInDuration, answer.consumedPoints === 1);
+    const response = result.status === 'fulfilled' ? result.value : result.reason;
+    t.true(response instanceof RateLimiterRes, String(response));
+    t.true(response.msBeforeNext > 50_000 && response.msBeforeNext <= 60_000);
+    t.is(response.isFirstInDuration, response.consumedPoints === 1);
   }
 });
 
 test('rate-limiter-flexible: all other operations', async (t) => {
-  const { urls } = await StandIn.start(t, 1);
+  const { urls } = await FakeCluster.start(t, 1);
   const limiter = new RateLimiterQuorate({
     storeClient: clientOf(urls),
     points: 5,
@@ -104,7 +104,7 @@ test('rate-limiter-flexible: all other operations', async (t) => {
 });
 
 test('rate-limiter-flexible: concurrent attempts cannot slip through while a key is being blocked', async (t) => {
-  const cluster = await StandIn.start(t);
+  const cluster = await FakeCluster.start(t);
   const options = { points: 5, duration: 60, blockDuration: 600 };
   const limiters = cluster.urls.map(
     (url) => new RateLimiterQuorate({ storeClient: clientOf([url]), ...options }),
@@ -121,7 +121,7 @@ test('rate-limiter-flexible: concurrent attempts cannot slip through while a key
 });
 
 test('a burst on one key is sent as one request, so it cannot delay the block', async (t) => {
-  const cluster = await StandIn.start(t, 1);
+  const cluster = await FakeCluster.start(t, 1);
   const options = { points: 5, duration: 60, blockDuration: 600 };
   const limiter = new RateLimiterQuorate({ storeClient: clientOf(cluster.urls), ...options });
   const outcomes = await Promise.all(Array.from({ length: 100 }, () => outcomeOf(limiter.consume('me'))));
@@ -138,7 +138,7 @@ test('a burst on one key is sent as one request, so it cannot delay the block', 
 const HOUR = 3_600;
 
 test('rate-limiter-flexible: any sequence of calls has the same results as RateLimiterMemory', async (t) => {
-  const storeClient = clientOf((await StandIn.start(t)).urls);
+  const storeClient = clientOf((await FakeCluster.start(t)).urls);
   const points = fc.nat(4);
   const seconds = fc.constantFrom(0, 2 * HOUR, 3 * HOUR);
   type Call = (limiter: RateLimiterAbstract) => Promise<RateLimiterRes | boolean | null>;
@@ -196,7 +196,7 @@ test('rate-limiter-flexible: any sequence of calls has the same results as RateL
 });
 
 test('both adapters report exact milliseconds, whatever the client clock says', async (t) => {
-  const cluster = await StandIn.start(t, 1);
+  const cluster = await FakeCluster.start(t, 1);
   cluster.frozenAt = Date.now() + 3_600_000;
   const storeClient = clientOf(cluster.urls);
   // 1.1 * 1000 is not an integer in floating point.
@@ -216,7 +216,7 @@ test('both adapters report exact milliseconds, whatever the client clock says', 
 });
 
 test('a retry counts once and reports the time that is left when it is answered', async (t) => {
-  const cluster = await StandIn.start(t, 1);
+  const cluster = await FakeCluster.start(t, 1);
   const start = Date.now();
   cluster.frozenAt = start;
   const loseFirstResponse: typeof fetch = async (...request) => {
@@ -248,7 +248,7 @@ const KEYS = [
 for (const prefix of ['', 'login']) {
   test(`both adapters give every key its own counter, with the prefix "${prefix}"`, async (t) => {
     for (const adapter of ['express-rate-limit', 'rate-limiter-flexible']) {
-      const cluster = await StandIn.start(t, 1);
+      const cluster = await FakeCluster.start(t, 1);
       const storeClient = clientOf(cluster.urls);
       const store = new QuorateStore(storeClient, { prefix });
       const limiter = new RateLimiterQuorate({ storeClient, points: 5, duration: 60, keyPrefix: prefix });
@@ -267,7 +267,7 @@ for (const prefix of ['', 'login']) {
 }
 
 test('a key that spells out the hashed name of another key gets its own counter', async (t) => {
-  const cluster = await StandIn.start(t, 1);
+  const cluster = await FakeCluster.start(t, 1);
   const store = new QuorateStore(clientOf(cluster.urls), { prefix: '' });
   await store.increment(LONG);
   t.is((await store.increment(cluster.asked[0]?.name ?? '')).totalHits, 1);

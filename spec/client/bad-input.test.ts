@@ -1,10 +1,10 @@
 import test from 'ava';
 import { NotCounted, Quorate, QuorateError, type QuorateOptions } from '../../client/src/quorate.ts';
-import { StandIn } from './stand-in.ts';
+import { FakeCluster } from './fake-cluster.ts';
 
 const nodes = ['http://127.0.0.1:1'];
 
-for (const [what, options, says] of [
+for (const [what, options, message] of [
   ['no nodes', { nodes: [] }, /^nodes must be a list of the nodes' URLs, like /],
   ['an address', { nodes: ['10.0.0.1:7777'] }, /^a node must be a URL like http:.*; got "10.0.0.1:7777"$/],
   ['another protocol', { nodes: ['ftp://a'] }, /^a node must be a URL/],
@@ -15,11 +15,11 @@ for (const [what, options, says] of [
   ['long attempts', { nodes, attemptTimeout: 9_000 }, /^attemptTimeout must be 1 to 5000 .*; got 9000$/],
 ] satisfies [string, QuorateOptions, RegExp][]) {
   test(`a client with ${what} is refused`, (t) => {
-    t.throws(() => new Quorate(options), { instanceOf: QuorateError, message: says });
+    t.throws(() => new Quorate(options), { instanceOf: QuorateError, message: message });
   });
 }
 
-for (const [what, call, says] of [
+for (const [what, call, message] of [
   ['an empty name', (q) => q.add(''), /^a counter's name must have 1 to 512 bytes; this one has 0$/],
   ['a long name', (q) => q.add('ä'.repeat(257)), /; this one has 514$/],
   ['a name that URLs do not have', (q) => q.add('..'), /^a counter's name cannot be "\.\." in a URL$/],
@@ -35,23 +35,23 @@ for (const [what, call, says] of [
   ],
 ] satisfies [string, (quorate: Quorate) => Promise<unknown>, RegExp][]) {
   test(`a change with ${what} is refused, and says what is expected`, async (t) => {
-    await t.throwsAsync(call(new Quorate({ nodes })), { instanceOf: NotCounted, message: says });
+    await t.throwsAsync(call(new Quorate({ nodes })), { instanceOf: NotCounted, message: message });
   });
 }
 
-for (const [what, call, says] of [
+for (const [what, call, message] of [
   ['a negative amount without min', (q) => q.add('a', -1), /a negative amount requires a lower bound/],
   ['a window that is none', (q) => q.add('a', 1, { max: 5, window: '1 hour' }), /window must be a duration/],
 ] satisfies [string, (quorate: Quorate) => Promise<unknown>, RegExp][]) {
   test(`${what} is refused by the node, whose reason the error has`, async (t) => {
-    const { urls, asked } = await StandIn.start(t, 1);
-    await t.throwsAsync(call(new Quorate({ nodes: urls })), { instanceOf: NotCounted, message: says });
+    const { urls, asked } = await FakeCluster.start(t, 1);
+    await t.throwsAsync(call(new Quorate({ nodes: urls })), { instanceOf: NotCounted, message: message });
     t.deepEqual(asked, []);
   });
 }
 
 test('names with any other characters reach the node as they are', async (t) => {
-  const { urls, asked } = await StandIn.start(t, 1);
+  const { urls, asked } = await FakeCluster.start(t, 1);
   const quorate = new Quorate({ nodes: [`${urls[0]}/`] });
   const names = ['a/b', 'a b', '%2e%2e', '?x=1#y', 'größe', '"', '...'];
   for (const name of names) await quorate.add(name);

@@ -17,24 +17,24 @@ test('a node is killed while many callers add: the counters have what was answer
     return fetch(url, options);
   };
   const clients = [0, 1].map(() => new Quorate({ nodes, timeout: 60_000, fetch: spy }));
-  let answered = 0;
+  let acknowledged = 0;
   let killed: Promise<number | null> = Promise.resolve(0);
   const values: bigint[] = [];
-  const tally = { seats: 0n, refused: 0, unknown: 0 };
+  const tally = { seats: 0n, rejected: 0, unknown: 0 };
   const callers = Array.from({ length: CALLERS }, async (_, caller) => {
     const quorate = clients[caller % clients.length] as Quorate;
     for (let call = 0; call < CALLS_EACH; call += 1) {
       values.push((await quorate.add('clicks', 1)).value);
-      answered += 1;
+      acknowledged += 1;
       // The node that the clients ask first.
-      if (answered === (CALLERS * CALLS_EACH) / 4)
+      if (acknowledged === (CALLERS * CALLS_EACH) / 4)
         killed = cluster.nodes.find(({ url }) => asked.startsWith(`${url}/`))?.stop('SIGKILL') ?? killed;
       await quorate.add('seats', 1, { max: SEATS }).then(
         ({ applied }) => {
           tally.seats += applied;
         },
         (error: unknown) => {
-          if (error instanceof OutOfBounds) tally.refused += 1;
+          if (error instanceof OutOfBounds) tally.rejected += 1;
           else if (error instanceof Unknown) tally.unknown += 1;
           else throw error;
         },
@@ -51,7 +51,7 @@ test('a node is killed while many callers add: the counters have what was answer
   );
   const [quorate] = clients as [Quorate];
   t.is(await quorate.consistentValue('clicks'), BigInt(all));
-  t.deepEqual(tally, { seats: BigInt(SEATS), refused: all - SEATS, unknown: 0 });
+  t.deepEqual(tally, { seats: BigInt(SEATS), rejected: all - SEATS, unknown: 0 });
   t.is(await quorate.consistentValue('seats'), BigInt(SEATS));
   const seen = await watching;
   t.deepEqual(

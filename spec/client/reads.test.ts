@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { Quorate, QuorateError } from '../../client/src/quorate.ts';
 import { slowTest } from '../extent.ts';
-import { StandIn } from './stand-in.ts';
+import { FakeCluster } from './fake-cluster.ts';
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
@@ -26,7 +26,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
 }
 
 test('both kinds of value', async (t) => {
-  const { urls } = await StandIn.start(t);
+  const { urls } = await FakeCluster.start(t);
   const quorate = new Quorate({ nodes: urls, timeout: 60_000 });
   t.is(await quorate.value('seats'), 0n);
   await quorate.add('seats', 10n ** 20n);
@@ -46,7 +46,7 @@ test('a read goes on at another node if one has failed, and ends at once if all 
   const quorate = await clientOf(t, missing);
   await t.throwsAsync(quorate.value('seats'), {
     instanceOf: QuorateError,
-    message: /answered 404: no such path$/,
+    message: /acknowledged 404: no such path$/,
   });
   const odd = await clientOf(t, (_, response) => response.end('hello'));
   await t.throwsAsync(odd.value('seats'), {
@@ -56,19 +56,19 @@ test('a read goes on at another node if one has failed, and ends at once if all 
 });
 
 slowTest('reads have a bounded number of requests under way, and of calls that wait', async (t) => {
-  let [underWay, most] = [0, 0];
+  let [inFlight, peak] = [0, 0];
   const quorate = await clientOf(t, (_, response) => {
-    underWay += 1;
-    most = Math.max(most, underWay);
+    inFlight += 1;
+    peak = Math.max(peak, inFlight);
     setImmediate(() => {
-      underWay -= 1;
+      inFlight -= 1;
       response.end('{"value":"5"}');
     });
   });
   const reads = Array.from({ length: 10_000 }, () => quorate.value('seats'));
   await t.throwsAsync(quorate.value('seats'), { instanceOf: QuorateError, message: /^10000 reads wait/ });
   t.is(new Set(await Promise.all(reads)).size, 1);
-  t.true(most > 1 && most <= 128, `${most}`);
+  t.true(peak > 1 && peak <= 128, `${peak}`);
 });
 
 /** Some 2,500 counters in byte order, as GET /counters lists them. */
@@ -105,7 +105,7 @@ test('a list begins after a name, and ends at its limit', async (t) => {
 });
 
 /** Tells these states, and then ends the connection or keeps it. */
-const telling =
+const streaming =
   (end: 'ends' | 'stays', ...texts: string[]): Handler =>
   (request, response) => {
     if (request.headers.accept !== 'text/event-stream') return response.writeHead(406).end();
@@ -125,12 +125,12 @@ const scripted =
 
 test('a watch follows a counter that was restored into a new cluster, where slots start over', async (t) => {
   const streams = [
-    telling('ends', 'id: 40\ndata: 45\n\n'),
+    streaming('ends', 'id: 40\ndata: 45\n\n'),
     // This node cannot confirm its state, so the client moves on.
-    telling('stays', 'id: 0\ndata: 0\n\n'),
-    telling('ends', 'id: 1\ndata: 42\n\n', 'id: 2\ndata: 43\n\n'),
+    streaming('stays', 'id: 0\ndata: 0\n\n'),
+    streaming('ends', 'id: 1\ndata: 42\n\n', 'id: 2\ndata: 43\n\n'),
     // Another restore, which happens to have the same slot.
-    telling('stays', 'id: 2\ndata: 7\n\n', 'id: 41\ndata: 8\n\n'),
+    streaming('stays', 'id: 2\ndata: 7\n\n', 'id: 41\ndata: 8\n\n'),
   ];
   const next = scripted(streams, [null, { slot: 1, value: '42' }, { slot: 2, value: '7' }]);
   const values: bigint[] = [];
@@ -143,14 +143,14 @@ test('a watch follows a counter that was restored into a new cluster, where slot
 
 test('a watch tells each state, goes on after a cut, and never goes back to an older one', async (t) => {
   const connections = [
-    telling('ends', 'id: 3\nda', 'ta: 30\n\n', ':\n\n', 'id: 5\r\ndata: 50\r\n\r\nid: 6\ndata: 6'),
-    telling('stays', 'id: 4\ndata: 40\n\n', 'id: 5\ndata: 50\n\n', 'id: 9\ndata: 0\n\n'),
+    streaming('ends', 'id: 3\nda', 'ta: 30\n\n', ':\n\n', 'id: 5\r\ndata: 50\r\n\r\nid: 6\ndata: 6'),
+    streaming('stays', 'id: 4\ndata: 40\n\n', 'id: 5\ndata: 50\n\n', 'id: 9\ndata: 0\n\n'),
   ];
   const next = scripted(connections, [{ slot: 5, value: '50' }]);
   const quorate = await clientOf(t, next, next);
   const states = quorate.watch('seats');
-  const told = [await states.next(), await states.next(), await states.next()].map(({ value }) => value);
-  t.deepEqual(told, [
+  const received = [await states.next(), await states.next(), await states.next()].map(({ value }) => value);
+  t.deepEqual(received, [
     { slot: 3, value: 30n },
     { slot: 5, value: 50n },
     { slot: 9, value: 0n },
@@ -162,7 +162,7 @@ test('a watch ends with its signal, and when its loop is left; then the node see
   const closed: Promise<unknown>[] = [];
   const quorate = await clientOf(t, (request, response) => {
     closed.push(once(response, 'close'));
-    telling('stays', 'id: 1\ndata: 1\n\n')(request, response);
+    streaming('stays', 'id: 1\ndata: 1\n\n')(request, response);
   });
   const controller = new AbortController();
   for await (const { value } of quorate.watch('seats', { signal: controller.signal })) {
@@ -177,13 +177,13 @@ test('a watch ends with its signal, and when its loop is left; then the node see
 
 test('a watch of a node that knows no events says so', async (t) => {
   const quorate = await clientOf(t, (_, response) => response.end('5'));
-  const message = /answered 200 and no events: 5$/;
+  const message = /acknowledged 200 and no events: 5$/;
   await t.throwsAsync(quorate.watch('seats').next(), { instanceOf: QuorateError, message });
 });
 
 test('a watch tells the end of a window, which has no slot of its own, once', async (t) => {
   const events = ['1\ndata: 5', '1\ndata: 0', '1\ndata: 5', '1\ndata: 0', '2\ndata: 1'];
-  const stream = telling('stays', ...events.map((event) => `id: ${event}\n\n`));
+  const stream = streaming('stays', ...events.map((event) => `id: ${event}\n\n`));
   const quorate = await clientOf(t, scripted([stream], [{ slot: 1, value: '0' }]));
   const values: bigint[] = [];
   for await (const { value, slot } of quorate.watch('calls')) {

@@ -1,9 +1,9 @@
 /** What depends on time, with a clock that stands still while anything can happen. */
 import { mock } from 'node:test';
 import test from 'ava';
-import { Change } from '../../client/src/change.ts';
 import { NotCounted, Unknown } from '../../client/src/quorate.ts';
-import { type Answer, counted, failed, refused, scripted, silent } from './scripted.ts';
+import { Write } from '../../client/src/write.ts';
+import { counted, failed, type Responder, rejected, scripted, silent } from './scripted.ts';
 
 let now = 0;
 mock.timers.enable({ apis: ['setTimeout'] });
@@ -18,7 +18,7 @@ async function later<T>(promise: Promise<T>): Promise<T> {
   };
   promise.then(settled, settled);
   for (;;) {
-    for (let turn = 0; turn < 5; turn += 1) await new Promise(setImmediate);
+    for (let attempt = 0; attempt < 5; attempt += 1) await new Promise(setImmediate);
     if (isSettled) return promise;
     pass(1);
   }
@@ -34,16 +34,16 @@ const hostOf = ({ url }: { readonly url: string }) => new URL(url).host;
 test.serial(
   'a change that no node answers is Unknown when its time is up, and its key is given up',
   async (t) => {
-    const answers = { now: silent };
-    const { quorate, sent } = scripted((one) => answers.now(one), { timeout: 2_000 });
+    const responses = { now: silent };
+    const { quorate, sent } = scripted((one) => responses.now(one), { timeout: 2_000 });
     const from = now;
     const message =
-      /^the write may or may not be applied; last attempt: http:.* did not answer within [0-9]+ ms/;
+      /^the write may or may not be applied; last attempt: http:.* did not response within [0-9]+ ms/;
     await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: Unknown, message });
     t.true(now - from > 1_900 && now - from <= 2_000, `${now - from}`);
     t.is(new Set(sent.slice(0, 3).map(hostOf)).size, 3);
     t.is(new Set(sent.map(({ id, number }) => `${id}/${number}`)).size, 1);
-    answers.now = counted;
+    responses.now = counted;
     await later(quorate.add('seats', 2));
     t.not(sent.at(-1)?.id, sent[0]?.id);
     t.is(sent.at(-1)?.number, 1);
@@ -51,14 +51,14 @@ test.serial(
 );
 
 test.serial('a change that all nodes refuse is NotCounted, and its key is used again', async (t) => {
-  const answers = { now: refused };
-  const { quorate, sent } = scripted((one) => answers.now(one));
+  const responses = { now: rejected };
+  const { quorate, sent } = scripted((one) => responses.now(one));
   await t.throwsAsync(later(quorate.add('seats', 2)), {
     instanceOf: NotCounted,
-    message: /^the write was not applied: http:.* answered 503: no majority/,
+    message: /^the write was not applied: http:.* acknowledged 503: no majority/,
   });
   t.true(sent.length > 10 && sent.length < 50, `${sent.length} requests in 5 s`);
-  answers.now = counted;
+  responses.now = counted;
   await later(quorate.add('seats', 2));
   t.deepEqual([sent.at(-1)?.id, sent.at(-1)?.number], [sent[0]?.id, 2]);
 });
@@ -68,7 +68,7 @@ for (const [what, first] of [
   ['cut off', failed('ECONNRESET')],
 ] as const) {
   test.serial(`one node that was ${what} makes it Unknown, although all others refuse`, async (t) => {
-    const { quorate, sent } = scripted((one) => (sent.length === 1 ? first : refused)(one));
+    const { quorate, sent } = scripted((one) => (sent.length === 1 ? first : rejected)(one));
     await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: Unknown });
   });
 }
@@ -79,13 +79,13 @@ test.serial('a key that is refused at first leaves no doubt', async (t) => {
       { time: new Date().toISOString() },
       { status: 409, headers: { 'Counter-Outcome': 'unknown', 'Quorate-Error': 'key-too-old' } },
     );
-  const { quorate, sent } = scripted((one) => (sent.length === 1 ? tooOld : refused)(one));
+  const { quorate, sent } = scripted((one) => (sent.length === 1 ? tooOld : rejected)(one));
   await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: NotCounted });
   t.is(new Set(sent.map(({ id }) => id)).size, 2);
 });
 
 test.serial('a slow cluster gets more time with each round', async (t) => {
-  const slow: Answer = (one) => new Promise((resolve) => setTimeout(() => resolve(counted(one)), 800));
+  const slow: Responder = (one) => new Promise((resolve) => setTimeout(() => resolve(counted(one)), 800));
   const { quorate, sent } = scripted(slow);
   await later(quorate.add('seats', 2));
   t.is(sent.length, 4);
@@ -137,17 +137,17 @@ test.serial('a change that never left is NotCounted', async (t) => {
 });
 
 test.serial('an amount whose call gives up before the request leaves is not in it', async (t) => {
-  const change = new Change('POST', '', 20);
-  await t.throwsAsync(later(change.join(5n)), { instanceOf: NotCounted });
-  const answer = change.join(10n);
-  t.true(change.leave());
-  t.is(change.sum, 10n);
-  change.counted({ value: 12n, applied: 10n, slot: 1, ttlMs: null });
-  t.is((await answer).value, 12n);
+  const write = new Write('POST', '', 20);
+  await t.throwsAsync(later(write.join(5n)), { instanceOf: NotCounted });
+  const response = write.join(10n);
+  t.true(write.seal());
+  t.is(write.sum, 10n);
+  write.counted({ value: 12n, applied: 10n, slot: 1, ttlMs: null });
+  t.is((await response).value, 12n);
 });
 
 test.serial('a read that no node answers says so when its time is up', async (t) => {
   const { quorate } = scripted(silent, { timeout: 1_000 });
-  const message = /^no node answered within 1000 ms: http:.* did not answer within/;
+  const message = /^no node acknowledged within 1000 ms: http:.* did not response within/;
   await t.throwsAsync(later(quorate.value('seats')), { instanceOf: Error, message });
 });

@@ -3,12 +3,12 @@ import { Nodes } from '../../client/src/nodes.ts';
 import { NotCounted, Quorate, QuorateError, Unknown } from '../../client/src/quorate.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { tokensOf } from '../auth/access.ts';
-import { StandIn } from './stand-in.ts';
+import { FakeCluster } from './fake-cluster.ts';
 
 const RIGHTS = { shop: { read: ['shop/'], add: ['shop/'] } };
 
 test('the client shows its token with each request', async (t) => {
-  const { urls: nodes } = await StandIn.start(t, 2, new Authenticator(tokensOf(RIGHTS)));
+  const { urls: nodes } = await FakeCluster.start(t, 2, new Authenticator(tokensOf(RIGHTS)));
   const quorate = new Quorate({ nodes, token: 'shop' });
   t.is((await quorate.add('shop/a', 5)).value, 5n);
   t.is(await quorate.value('shop/a'), 5n);
@@ -16,15 +16,15 @@ test('the client shows its token with each request', async (t) => {
     t.is(value, 5n);
     break;
   }
-  await t.throwsAsync(quorate.add('a'), { instanceOf: NotCounted, message: /may not change "a", only/ });
-  const stranger = new Quorate({ nodes });
-  await t.throwsAsync(stranger.add('shop/a'), { instanceOf: NotCounted, message: /asks for a token/ });
-  await t.throwsAsync(stranger.value('shop/a'), { instanceOf: QuorateError, message: /asks for a token/ });
+  await t.throwsAsync(quorate.add('a'), { instanceOf: NotCounted, message: /may not write "a", only/ });
+  const anonymous = new Quorate({ nodes });
+  await t.throwsAsync(anonymous.add('shop/a'), { instanceOf: NotCounted, message: /asks for a token/ });
+  await t.throwsAsync(anonymous.value('shop/a'), { instanceOf: QuorateError, message: /asks for a token/ });
 });
 
 test('a change is in doubt if the token is taken back before its repeat', async (t) => {
   const tokens = tokensOf(RIGHTS);
-  const cluster = await StandIn.start(t, 2, new Authenticator(tokens));
+  const cluster = await FakeCluster.start(t, 2, new Authenticator(tokens));
   cluster.fault = () => {
     tokens.replace([]);
     return 'answer lost';
@@ -50,7 +50,7 @@ test('a change is not in doubt if no connection was made, or the certificate was
   ] as const;
   for (const [cause, isSent] of cases) {
     const nodes = new Nodes([], 1_000, () => Promise.reject(new TypeError('fetch failed', { cause })));
-    const turn = { node: { url: 'https://a', restsUntil: 0, staleUntil: 0 }, timeoutMs: 1_000 };
-    t.like(await nodes.ask(turn, { method: 'POST', path: '/', headers: {} }), { isSent }, cause.code);
+    const attempt = { node: { url: 'https://a', cooldownUntil: 0, staleUntil: 0 }, timeoutMs: 1_000 };
+    t.like(await nodes.request(attempt, { method: 'POST', path: '/', headers: {} }), { isSent }, cause.code);
   }
 });

@@ -7,7 +7,7 @@ import { explain } from '../observe/explain.ts';
 import { Failure } from './exit.ts';
 import { Client } from './load-client.ts';
 import { Progress } from './output.ts';
-import { expect, token, urlOf } from './request.ts';
+import { requestOk, token, urlOf } from './request.ts';
 
 export interface BenchOptions {
   readonly node: Address;
@@ -22,33 +22,33 @@ const Report = z.object({
 });
 
 /** Seconds of load that do not count: connections and leaders have to be there first. */
-const WARM_UP = 1;
+const WARMUP_SECONDS = 1;
 
 export async function bench(options: BenchOptions): Promise<void> {
   const { seconds, clients, counters, json } = options;
   const names = Array.from({ length: counters }, (_, index) => `bench/${index}`);
-  const { nodes } = Report.parse(JSON.parse((await expect(options.node, '/config')).body));
-  const reached = nodes.filter(({ unreachableSince }) => unreachableSince === undefined);
-  if (reached.length === 0)
+  const { nodes } = Report.parse(JSON.parse((await requestOk(options.node, '/config')).body));
+  const reachable = nodes.filter(({ unreachableSince }) => unreachableSince === undefined);
+  if (reachable.length === 0)
     throw new Error(`${options.node} belongs to no cluster yet, so it counts nothing`);
   const progress = new Progress();
-  progress.show(`Adding to ${counters} counters for ${seconds + WARM_UP} seconds`);
+  progress.show(`Adding to ${counters} counters for ${seconds + WARMUP_SECONDS} seconds`);
   const connected = await Promise.all(
     Array.from({ length: clients }, (_, index) =>
-      Client.open(urlOf(reached[index % reached.length]?.address ?? options.node)),
+      Client.open(urlOf(reachable[index % reachable.length]?.address ?? options.node)),
     ),
   );
-  let hasBegun = false;
+  let hasStarted = false;
   try {
     const before = await sumOf(connected, names);
-    hasBegun = true;
-    const { counted, operations, took, median, p99 } = await generateLoad(connected, names, seconds);
+    hasStarted = true;
+    const { counted, operations, elapsed, median, p99 } = await generateLoad(connected, names, seconds);
     const added = (await sumOf(connected, names)) - before;
     progress.end();
-    if (json) console.log(JSON.stringify({ increments: operations, seconds: took, median, p99 }));
+    if (json) console.log(JSON.stringify({ increments: operations, seconds: elapsed, median, p99 }));
     else
       console.log(
-        `${count(operations / took)} increments a second, of ${clients} clients on ${reached.length} ${reached.length === 1 ? 'node' : 'nodes'}.\n` +
+        `${count(operations / elapsed)} increments a second, of ${clients} clients on ${reachable.length} ${reachable.length === 1 ? 'node' : 'nodes'}.\n` +
           `Half of them took up to ${time(median).join(' ')}, 99 % up to ${time(p99).join(' ')}.`,
       );
     if (added !== BigInt(counted))
@@ -60,7 +60,7 @@ export async function bench(options: BenchOptions): Promise<void> {
         `All ${count(counted)} increments, with those of the first second, are in the counters bench/….`,
       );
   } catch (error) {
-    throw hasBegun ? new Failure(`the bench has failed: ${explain(error)}`, 'unknown') : error;
+    throw hasStarted ? new Failure(`the bench has failed: ${explain(error)}`, 'unknown') : error;
   } finally {
     progress.end();
     for (const client of connected) client.close();
@@ -70,13 +70,13 @@ export async function bench(options: BenchOptions): Promise<void> {
 /** Each client sends one increment at a time. `counted` includes the warm-up; `took`, `median` and `p99` are in seconds. */
 async function generateLoad(clients: readonly Client[], names: readonly string[], seconds: number) {
   const nanoseconds = createHistogram();
-  const start = performance.now() + WARM_UP * 1_000;
+  const start = performance.now() + WARMUP_SECONDS * 1_000;
   let end = start + seconds * 1_000;
   let counted = 0;
   const loops = clients.map(async (client, first) => {
     for (let next = first, now = performance.now(); now < end; next += 1) {
       const sentAt = now;
-      await ask(client.post(pathOf(names[next % names.length] ?? ''), '1', FIELDS));
+      await bodyOf(client.post(pathOf(names[next % names.length] ?? ''), '1', HEADERS));
       now = performance.now();
       counted += 1;
       if (now >= start) nanoseconds.record(Math.ceil((now - sentAt) * 1e6) || 1);
@@ -90,7 +90,7 @@ async function generateLoad(clients: readonly Client[], names: readonly string[]
   return {
     counted,
     operations: nanoseconds.count,
-    took: (performance.now() - start) / 1_000,
+    elapsed: (performance.now() - start) / 1_000,
     median: nanoseconds.percentile(50) / 1e9,
     p99: nanoseconds.percentile(99) / 1e9,
   };
@@ -100,19 +100,19 @@ async function sumOf(clients: readonly Client[], names: readonly string[]): Prom
   const sums = clients.map(async (client, first) => {
     let sum = 0n;
     for (let index = first; index < names.length; index += clients.length)
-      sum += BigInt(await ask(client.get(`${pathOf(names[index] ?? '')}/consistent_value`, FIELDS)));
+      sum += BigInt(await bodyOf(client.get(`${pathOf(names[index] ?? '')}/consistent_value`, HEADERS)));
     return sum;
   });
   return (await Promise.all(sums)).reduce((total, sum) => total + sum, 0n);
 }
 
-const FIELDS = token === undefined ? '' : `Authorization: Bearer ${token}\r\n`;
+const HEADERS = token === undefined ? '' : `Authorization: Bearer ${token}\r\n`;
 
 const pathOf = (name: string) => `/counter/${encodeURIComponent(name)}`;
 
 /** The body of a 200. A 202 counts later, which would not be in the sum. */
-async function ask(answer: ReturnType<Client['get']>): Promise<string> {
-  const { status, body } = await answer;
+async function bodyOf(response: ReturnType<Client['get']>): Promise<string> {
+  const { status, body } = await response;
   if (status === 200) return body;
   throw new Error(`an increment was answered ${status}: ${body.trim()}`);
 }

@@ -94,11 +94,11 @@ export interface CertsOptions {
 }
 
 /** 20 years. Before another authority takes over, each node and each client has to know it. */
-const AUTHORITY_DAYS = 7_300;
+const CA_DAYS = 7_300;
 /** Two years. Apple's systems refuse certificates for more than 825 days. */
 const NODE_DAYS = 730;
 /** For commands and health checks on the machine of the node. */
-const THIS_MACHINE = ['localhost', '127.0.0.1', '::1'];
+const LOOPBACK_HOSTS = ['localhost', '127.0.0.1', '::1'];
 
 /** Each of `nodes` is a list of addresses of one node. The first one names its files. */
 export async function makeCertificates(
@@ -118,30 +118,30 @@ export async function makeCertificates(
     const advice = `quorate certs ${renew ? '' : '--renew '}${address}`;
     throw new Error(`${key} is ${renew ? 'missing' : 'there already'}: ${advice}`);
   }
-  const authority = await authorityIn(dir, json ? console.error : console.log);
+  const ca = await loadOrCreateCa(dir, json ? console.error : console.log);
   for (const { address, hosts, certificate, key } of wanted) {
     if (!renew) await writeFile(key, newKey(), { flag: 'wx', mode: 0o600 });
-    const former = await readFile(certificate, 'utf8').then(hostsOf, () => []);
-    const names = [...new Set([...hosts, ...former, ...THIS_MACHINE])];
-    const made = await certify(await readFile(key, 'utf8'), names, authority, NODE_DAYS);
+    const previous = await readFile(certificate, 'utf8').then(hostsOf, () => []);
+    const names = [...new Set([...hosts, ...previous, ...LOOPBACK_HOSTS])];
+    const issued = await certify(await readFile(key, 'utf8'), names, ca, NODE_DAYS);
     // A running node may look at the file at any moment.
-    await writeFile(`${certificate}.new`, made);
+    await writeFile(`${certificate}.new`, issued);
     await rename(`${certificate}.new`, certificate);
-    const until = endOf(made);
+    const until = expiryOf(issued);
     if (json) console.log(JSON.stringify({ address, certificate, key, ca: join(dir, 'ca.pem'), until }));
     else console.log(`${certificate}, ${key}: for ${address}, until ${until}`);
   }
 }
 
-async function authorityIn(dir: string, tell: (line: string) => void): Promise<Identity> {
+async function loadOrCreateCa(dir: string, print: (line: string) => void): Promise<Identity> {
   const [certificate, key] = [join(dir, 'ca.pem'), join(dir, 'ca-key.pem')];
   if (!existsSync(certificate) && !existsSync(key)) {
-    const made = await newAuthority(AUTHORITY_DAYS);
+    const issued = await newAuthority(CA_DAYS);
     await mkdir(dir, { recursive: true, mode: 0o700 });
-    await writeFile(key, made.key, { flag: 'wx', mode: 0o600 });
-    await writeFile(certificate, made.certificate, { flag: 'wx' });
-    tell(`${certificate}: the authority, for all nodes and clients, until ${endOf(made.certificate)}`);
-    tell(`${key}: its key, for no node. Keep it safe: it makes nodes`);
+    await writeFile(key, issued.key, { flag: 'wx', mode: 0o600 });
+    await writeFile(certificate, issued.certificate, { flag: 'wx' });
+    print(`${certificate}: the authority, for all nodes and clients, until ${expiryOf(issued.certificate)}`);
+    print(`${key}: its key, for no node. Keep it safe: it makes nodes`);
   }
   return { certificate: await readFile(certificate, 'utf8'), key: await readFile(key, 'utf8') };
 }
@@ -152,6 +152,6 @@ function hostsOf(certificate: string): string[] {
   return hosts.map((host) => canonicalHost(host) ?? host);
 }
 
-function endOf(certificate: string): string {
+function expiryOf(certificate: string): string {
   return new X509Certificate(certificate).validToDate.toISOString().slice(0, 10);
 }

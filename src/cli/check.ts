@@ -23,26 +23,26 @@ export async function checkData(id: string, options: CheckOptions): Promise<numb
     throw new Error(`${error.directory}: the node runs. Stop it first, or ask it: quorate members`);
   });
   const isSound = checked.damages.length === 0;
-  const advice = isSound ? adviceForSound(id, options, checked) : adviceForDamaged(id, options, checked);
+  const advice = isSound ? adviceForIntact(id, options, checked) : adviceForDamaged(id, options, checked);
   if (options.json) console.log(JSON.stringify(report(checked, advice)));
-  else console.log(inWords(checked, advice));
+  else console.log(formatResult(checked, advice));
   return isSound ? 0 : 1;
 }
 
-function adviceForSound(id: string, { data }: CheckOptions, { contents, lack }: Checked): Advice {
+function adviceForIntact(id: string, { data }: CheckOptions, { contents, lack }: Checked): Advice {
   const refusal = contents?.identification.rejection ?? null;
   if (contents?.membership?.hasLeft) {
     return [['This node was removed from its cluster, and all its increments are counted. Delete its data.']];
   }
   if (refusal !== null) return [[`The cluster does not take this node: ${refusal.reason}`]];
-  return [...roomFirst(lack), ['Start the node:', `quorate start ${id} --data ${data}`]];
+  return [...freeSpaceAdvice(lack), ['Start the node:', `quorate start ${id} --data ${data}`]];
 }
 
 function adviceForDamaged(id: string, { data }: CheckOptions, { contents, lack }: Checked): Advice {
   const home = join(data, id);
   const kept = `${home}.damaged`;
-  const { self, others } = placesOf(contents);
-  const keep: Advice = [...roomFirst(lack), ['Keep the damaged data for now:', `mv ${home} ${kept}`]];
+  const { self, others } = addressesOf(contents);
+  const keep: Advice = [...freeSpaceAdvice(lack), ['Keep the damaged data for now:', `mv ${home} ${kept}`]];
   const save = `quorate export --data ${kept} --output left.ndjson`;
   if (others?.length === 0) {
     return [
@@ -65,11 +65,11 @@ function adviceForDamaged(id: string, { data }: CheckOptions, { contents, lack }
   ];
 }
 
-function roomFirst(lack: Checked['lack']): Advice {
+function freeSpaceAdvice(lack: Checked['lack']): Advice {
   return lack === null ? [] : [[`Free some space first. ${lack.message}`]];
 }
 
-function placesOf(contents: StoreContents | null) {
+function addressesOf(contents: StoreContents | null) {
   const membership = contents?.membership ?? null;
   if (membership === null) return { self: 'ITS-ADDRESS', others: null };
   const { address: self } = membership;
@@ -96,7 +96,7 @@ function report({ directory, lastWritten, contents, ...checked }: Checked, advic
   };
 }
 
-function inWords(checked: Checked, advice: Advice): string {
+function formatResult(checked: Checked, advice: Advice): string {
   const { directory, damages, moreDamages } = checked;
   const more = moreDamages === 0 ? [] : [`  and ${moreDamages} more`];
   const verdict =
@@ -108,10 +108,10 @@ function inWords(checked: Checked, advice: Advice): string {
           ...more,
         ];
   const steps = advice.map(([sentence, command]) => (command ? `${sentence}\n  ${command}` : sentence));
-  return [verdict.join('\n'), facts(checked), ...steps].filter((part) => part !== '').join('\n\n');
+  return [verdict.join('\n'), formatDetails(checked), ...steps].filter((part) => part !== '').join('\n\n');
 }
 
-function facts({ lastWritten, contents }: Checked): string {
+function formatDetails({ lastWritten, contents }: Checked): string {
   const { counters, pending, membership } = contents ?? {};
   const { counters: some = 0, sum } = pending ?? {};
   const waiting = some === 0 ? 'none' : `${sum} in ${some} counter${some === 1 ? '' : 's'}, answered 202`;

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 
 /** The commands whose first argument is the name of a counter. */
-const OF_COUNTERS = ['add', 'set', 'get', 'reset', 'watch'];
+const COUNTER_COMMANDS = ['add', 'set', 'get', 'reset', 'watch'];
 
 export function completion(program: Command, shell: 'bash' | 'zsh'): string {
   const commands = all(program, '');
@@ -27,7 +27,7 @@ ${commands.map(([path, command]) => `    '${path}') words='${wordsOf(command).jo
   esac
   case "$command \${COMP_WORDS[COMP_CWORD - 1]}" in
 ${[...new Set(choices)].join('\n')}
-    ${OF_COUNTERS.map((name) => `' ${name} ${name}'`).join(' | ')})
+    ${COUNTER_COMMANDS.map((name) => `' ${name} ${name}'`).join(' | ')})
       if [[ $word != -* ]]; then
         # Names come from clients. compgen would run the commands in them.
         COMPREPLY=()

@@ -4,29 +4,29 @@ import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { ERROR_HEADER, type ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
-import { endUnheard, Failure } from './exit.ts';
+import { exitOnOutputError, Failure } from './exit.ts';
 import { countersAre, Progress } from './output.ts';
 import { fetchNode, token, urlOf } from './request.ts';
 
-export interface AskOptions {
+export interface RequestOptions {
   readonly node: Address;
   /** Milliseconds in which the command is repeated. */
   readonly timeout: number;
   readonly json?: true;
 }
 
-export interface AddOptions extends AskOptions {
+export interface AddOptions extends RequestOptions {
   readonly min?: bigint;
   readonly max?: bigint;
   readonly saturate?: true;
   readonly window?: string;
 }
 
-export interface SetOptions extends AskOptions {
+export interface SetOptions extends RequestOptions {
   readonly ttl?: string;
 }
 
-export interface ListOptions extends AskOptions {
+export interface ListOptions extends RequestOptions {
   readonly limit?: number;
   readonly sum?: true;
 }
@@ -35,7 +35,7 @@ export interface ListOptions extends AskOptions {
 const SHOW_WAITING_AFTER_MS = 500;
 
 export function add(name: string, amount: bigint, options: AddOptions): Promise<void> {
-  return ask(options, async (quorate, print) => {
+  return withClient(options, async (quorate, print) => {
     const { min, max, saturate, window } = options;
     const { value, applied } = await quorate.add(name, amount, { min, max, saturate, window });
     print(`${value}`, { name, value: `${value}`, applied: `${applied}` });
@@ -43,21 +43,21 @@ export function add(name: string, amount: bigint, options: AddOptions): Promise<
 }
 
 export function set(name: string, value: bigint, options: SetOptions): Promise<void> {
-  return ask(options, async (quorate, print) => {
+  return withClient(options, async (quorate, print) => {
     await quorate.set(name, value, { ttl: options.ttl });
     print(`${value}`, { name, value: `${value}` });
   });
 }
 
-export function get(name: string, options: AskOptions & { readonly local?: true }): Promise<void> {
-  return ask(options, async (quorate, print) => {
+export function get(name: string, options: RequestOptions & { readonly local?: true }): Promise<void> {
+  return withClient(options, async (quorate, print) => {
     const value = await (options.local ? quorate.value(name) : quorate.consistentValue(name));
     print(`${value}`, { name, value: `${value}` });
   });
 }
 
-export function reset(name: string, options: AskOptions): Promise<void> {
-  return ask(options, async (quorate, print) => {
+export function reset(name: string, options: RequestOptions): Promise<void> {
+  return withClient(options, async (quorate, print) => {
     const value = await quorate.reset(name);
     print(`${value}`, { name, value: `${value}` });
   });
@@ -65,13 +65,13 @@ export function reset(name: string, options: AskOptions): Promise<void> {
 
 /** Without `limit`, lists all counters, so that a script never misses one. */
 export function list(prefix: string, options: ListOptions): Promise<void> {
-  return ask(options, async (quorate, print) => {
+  return withClient(options, async (quorate, print) => {
     let [counters, sum] = [0, 0n];
     for await (const { name, value } of quorate.list({ prefix, limit: options.limit })) {
       counters += 1;
       sum += value;
       if (!options.sum)
-        print(`${`${value}`.padStart(VALUE_WIDTH)}  ${shown(name)}`, { name, value: `${value}` });
+        print(`${`${value}`.padStart(VALUE_WIDTH)}  ${escapeName(name)}`, { name, value: `${value}` });
     }
     if (options.sum) print(`${sum}`, { sum: `${sum}`, counters });
     else if (counters === 0 && process.stderr.isTTY) console.error(`${countersAre(0)} there.`);
@@ -82,8 +82,8 @@ export function list(prefix: string, options: ListOptions): Promise<void> {
 const VALUE_WIDTH = 12;
 
 /** Runs until a signal ends the process. */
-export function watch(name: string, options: AskOptions): Promise<void> {
-  return ask(options, async (quorate, print) => {
+export function watch(name: string, options: RequestOptions): Promise<void> {
+  return withClient(options, async (quorate, print) => {
     for await (const { value } of quorate.watch(name)) {
       const at = new Date();
       const time = process.stdout.isTTY ? `${at.toLocaleTimeString('en-GB')}  ` : '';
@@ -93,7 +93,7 @@ export function watch(name: string, options: AskOptions): Promise<void> {
 }
 
 /** Names come from clients, and could have codes for the terminal in them. */
-function shown(name: string): string {
+function escapeName(name: string): string {
   return name.replace(/\p{C}/gu, (character) => quote(character).slice(1, -1));
 }
 
@@ -135,26 +135,26 @@ async function failureOf(error: unknown, node: Address): Promise<Failure> {
 
 type Print = (text: string, content: object) => void;
 
-async function ask(
-  { node, timeout, json }: AskOptions,
+async function withClient(
+  { node, timeout, json }: RequestOptions,
   use: (quorate: Quorate, print: Print) => Promise<void>,
 ): Promise<void> {
-  process.stdout.on('error', endUnheard);
+  process.stdout.on('error', exitOnOutputError);
   const progress = new Progress();
   const timer = setTimeout(() => progress.show(`Waiting for ${node}`), SHOW_WAITING_AFTER_MS);
-  const answered = () => {
+  const clearProgress = () => {
     clearTimeout(timer);
     progress.end();
   };
   try {
     await use(new Quorate({ fetch: fetchNode, nodes: [urlOf(node)], timeout, token }), (text, content) => {
-      answered();
+      clearProgress();
       // `console` would ignore that the disk is full.
       process.stdout.write(`${json ? JSON.stringify(content) : text}\n`);
     });
   } catch (error) {
     throw await failureOf(error, node);
   } finally {
-    answered();
+    clearProgress();
   }
 }

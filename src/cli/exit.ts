@@ -14,7 +14,7 @@ export class Failure extends Error {
 }
 
 /** A mistake in the command line is a failure like any other to a script. */
-export function tellMistake(text: string, write: (text: string) => void): void {
+export function reportUsageError(text: string, write: (text: string) => void): void {
   write(text);
   if (process.argv.includes('--json'))
     console.log(JSON.stringify({ outcome: 'not changed', error: text.replace('error: ', '').trim() }));
@@ -34,7 +34,7 @@ export function runProgram(program: Command): void {
 }
 
 /** The output cannot be written. A reader that has enough, like `head`, is no failure. */
-export function endUnheard(error: NodeJS.ErrnoException): never {
+export function exitOnOutputError(error: NodeJS.ErrnoException): never {
   if (error.code === 'EPIPE') process.exit(0);
   console.error(`quorate: the answer cannot be written: ${error.message}`);
   process.exit(EXIT_CODES.unknown);

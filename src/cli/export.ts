@@ -9,9 +9,9 @@ import { jsonLine, recordOf } from '../api/backup.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { syncDirectory } from '../store/directory.ts';
 import { writeBackup } from './backup-file.ts';
-import { waitsForChange } from './members.ts';
+import { waitForTransfer } from './members.ts';
 import { countersAre, Progress } from './output.ts';
-import { expect, insist, type NodeResponse, UnavailableError } from './request.ts';
+import { type NodeResponse, requestOk, requestWithRetries, UnavailableError } from './request.ts';
 
 export interface ExportOptions {
   readonly node: Address;
@@ -29,7 +29,7 @@ interface Page {
   /** About how many counters there are in all. */
   readonly size: number;
   /** Nodes that were not heard. */
-  readonly unheard: readonly Address[];
+  readonly unreachable: readonly Address[];
 }
 
 /** The last line of a page. */
@@ -37,20 +37,20 @@ const End = z.object({ next: z.string().nullable(), size: z.int() });
 
 export async function exportCounters(options: ExportOptions): Promise<void> {
   const { output, node, data } = options;
-  const isAlone = options.local === true || data !== undefined;
+  const isLocal = options.local === true || data !== undefined;
   const progress = new Progress();
-  const unheard = new Set<Address>();
+  const unreachable = new Set<Address>();
   let counters = 0;
   async function* pages() {
     for await (const page of data === undefined ? pagesOf(options) : pagesIn(data)) {
       counters += page.counters;
-      for (const one of page.unheard) unheard.add(one);
+      for (const one of page.unreachable) unreachable.add(one);
       progress.show(`${counters} counters`, Math.min(1, counters / Math.max(1, page.size)));
       yield page;
     }
   }
   const backup = writeBackup(
-    { consistency: isAlone ? 'local' : 'linearizable', source: data ?? node },
+    { consistency: isLocal ? 'local' : 'linearizable', source: data ?? node },
     pages(),
   );
   try {
@@ -60,11 +60,11 @@ export async function exportCounters(options: ExportOptions): Promise<void> {
     progress.end();
   }
   if (options.json && output !== undefined)
-    console.log(JSON.stringify({ counters, output, unreachable: [...unheard] }));
+    console.log(JSON.stringify({ counters, output, unreachable: [...unreachable] }));
   console.error(`${countersAre(counters)} exported.`);
-  if (isAlone) console.error(`They are what ${data ?? node} alone knows, and may be old.`);
-  if (unheard.size > 0)
-    console.error(`The export may lack increments that were answered 202 by ${[...unheard].join(', ')}.`);
+  if (isLocal) console.error(`They are what ${data ?? node} alone knows, and may be old.`);
+  if (unreachable.size > 0)
+    console.error(`The export may lack increments that were answered 202 by ${[...unreachable].join(', ')}.`);
 }
 
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
@@ -104,18 +104,19 @@ async function* pagesOf({ node, local }: ExportOptions): AsyncGenerator<Page> {
   const path = (after: string) =>
     `/export?${new URLSearchParams({ after, ...(local ? { consistency: 'local' } : {}) })}`;
   // Only nodes that hold all counters answer for a page of them.
-  const pageAfter = (after: string, ask: typeof expect) =>
+  const pageAfter = (after: string, ask: typeof requestOk) =>
     ask(node, path(after)).catch(async (error: unknown) => {
-      if (error instanceof UnavailableError && (await waitsForChange(node))) return insist(node, path(after));
+      if (error instanceof UnavailableError && (await waitForTransfer(node)))
+        return requestWithRetries(node, path(after));
       throw error;
     });
-  let answer = await pageAfter('', expect);
+  let answer = await pageAfter('', requestOk);
   for (;;) {
     const { page, next } = parsePage(answer);
     yield page;
     if (next === null) return;
     // A failover, a restart or a change of the nodes does not end an export that has begun.
-    answer = await pageAfter(next, insist);
+    answer = await pageAfter(next, requestWithRetries);
   }
 }
 
@@ -123,9 +124,9 @@ function parsePage({ body, headers }: NodeResponse): { readonly page: Page; read
   const end = body.lastIndexOf('\n', body.length - 2) + 1;
   const { next, size } = End.parse(JSON.parse(body.slice(end)));
   const lines = body.slice(0, end);
-  const unheard = String(headers['counter-unreachable'] ?? '').split(', ');
+  const unreachable = String(headers['counter-unreachable'] ?? '').split(', ');
   return {
-    page: { lines, counters: lines.split('\n').length - 1, size, unheard: unheard.filter(Boolean) },
+    page: { lines, counters: lines.split('\n').length - 1, size, unreachable: unreachable.filter(Boolean) },
     next,
   };
 }
@@ -135,6 +136,6 @@ async function* pagesIn(directory: string): AsyncGenerator<Page> {
   const damaged = ({ message }: Error) => console.error(`Left out: ${message}`);
   for await (const { values, size } of storedValues(directory, damaged)) {
     const lines = values.map(([name, value]) => jsonLine(recordOf(name, value)));
-    yield { lines: lines.join(''), counters: values.length, size, unheard: [] };
+    yield { lines: lines.join(''), counters: values.length, size, unreachable: [] };
   }
 }

@@ -12,7 +12,7 @@ import { explain } from '../observe/explain.ts';
 import { readBackup } from './backup-file.ts';
 import { Failure } from './exit.ts';
 import { Progress } from './output.ts';
-import { ask, expectOk, NoAnswer, retrying } from './request.ts';
+import { expectOk, NoResponseError, requestNode, withRetries } from './request.ts';
 
 export interface ImportOptions {
   readonly node: Address;
@@ -153,15 +153,15 @@ class Restore {
   }
 
   async send(records: readonly CounterRecord[]): Promise<void> {
-    for (let left = records; left.length > 0; ) left = await retrying(() => this.#attempt(left));
+    for (let left = records; left.length > 0; ) left = await withRetries(() => this.#attempt(left));
   }
 
   /** Returns the records that have to be sent again. Rejects if it settled none. */
   async #attempt(records: readonly CounterRecord[]): Promise<CounterRecord[]> {
     const { node, overwrite = false } = this.#options;
     const body = { counters: records, overwrite };
-    const response = await ask(node, '/import', body, 'application/json').catch((error: unknown) => {
-      this.#hasLostResults ||= error instanceof NoAnswer && error.mayHaveArrived;
+    const response = await requestNode(node, '/import', body, 'application/json').catch((error: unknown) => {
+      this.#hasLostResults ||= error instanceof NoResponseError && error.mayHaveArrived;
       throw error;
     });
     const results = resultsIn(response.body, records.length);

@@ -1,13 +1,13 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 
-export interface Answer {
+export interface LoadResponse {
   readonly status: number;
   readonly body: string;
 }
 
 interface Waiting {
-  readonly resolve: (answer: Answer) => void;
+  readonly resolve: (response: LoadResponse) => void;
   readonly reject: (error: Error) => void;
 }
 
@@ -19,8 +19,8 @@ export class Client {
   readonly #hostname: string;
   readonly #port: number;
   /** The headers that every request carries. */
-  readonly #fields: string;
-  readonly #isSecured: boolean;
+  readonly #headers: string;
+  readonly #usesTls: boolean;
   #socket: Socket | null = null;
   #received = '';
   #waiting: Waiting | null = null;
@@ -28,10 +28,10 @@ export class Client {
   /** Connects lazily, on the first request. */
   constructor(url: string, token?: string) {
     const { hostname, port, host, protocol } = new URL(url);
-    this.#isSecured = protocol === 'https:';
+    this.#usesTls = protocol === 'https:';
     this.#hostname = hostname;
     this.#port = Number(port);
-    this.#fields = `Host: ${host}\r\n${token === undefined ? '' : `Authorization: Bearer ${token}\r\n`}`;
+    this.#headers = `Host: ${host}\r\n${token === undefined ? '' : `Authorization: Bearer ${token}\r\n`}`;
   }
 
   static async open(url: string, token?: string): Promise<Client> {
@@ -40,15 +40,15 @@ export class Client {
     return client;
   }
 
-  /** `fields` holds additional header lines, each ending in CRLF. */
-  post(path: string, body: string, fields = ''): Promise<Answer> {
+  /** `headers` holds additional header lines, each ending in CRLF. */
+  post(path: string, body: string, headers = ''): Promise<LoadResponse> {
     return this.#send(
-      `POST ${path} HTTP/1.1\r\n${this.#fields}${fields}Content-Length: ${body.length}\r\n\r\n${body}`,
+      `POST ${path} HTTP/1.1\r\n${this.#headers}${headers}Content-Length: ${body.length}\r\n\r\n${body}`,
     );
   }
 
-  get(path: string, fields = ''): Promise<Answer> {
-    return this.#send(`GET ${path} HTTP/1.1\r\n${this.#fields}${fields}\r\n`);
+  get(path: string, headers = ''): Promise<LoadResponse> {
+    return this.#send(`GET ${path} HTTP/1.1\r\n${this.#headers}${headers}\r\n`);
   }
 
   /** Rejects the request in flight, if any. */
@@ -56,7 +56,7 @@ export class Client {
     this.#socket?.destroy();
   }
 
-  async #send(request: string): Promise<Answer> {
+  async #send(request: string): Promise<LoadResponse> {
     const socket = this.#socket ?? (await this.#connect());
     this.#socket = socket;
     return new Promise((resolve, reject) => {
@@ -68,7 +68,7 @@ export class Client {
   #connect(): Promise<Socket> {
     return new Promise((resolve, reject) => {
       const to = { host: this.#hostname, port: this.#port, noDelay: true };
-      const socket = this.#isSecured ? connectTls({ ...to, rejectUnauthorized: false }) : connect(to);
+      const socket = this.#usesTls ? connectTls({ ...to, rejectUnauthorized: false }) : connect(to);
       let reason = new Error('the connection was closed');
       socket.setEncoding('latin1');
       socket.once('connect', () => resolve(socket));
@@ -96,13 +96,13 @@ export class Client {
     const length = Number(/\r\ncontent-length: *(\d+)/i.exec(this.#received)?.[1] ?? 0);
     const end = headEnd + 4 + length;
     if (this.#received.length < end) return;
-    const answer = {
+    const response = {
       status: Number(this.#received.slice(9, 12)),
       body: this.#received.slice(headEnd + 4, end),
     };
     this.#received = this.#received.slice(end);
     const waiting = this.#waiting;
     this.#waiting = null;
-    waiting?.resolve(answer);
+    waiting?.resolve(response);
   }
 }

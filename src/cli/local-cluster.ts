@@ -7,7 +7,7 @@ import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { count as inDigits } from '../../dashboard/format.ts';
+import { count as formatCount } from '../../dashboard/format.ts';
 import { Model } from '../../dashboard/model.ts';
 import { DEFAULT_PORT, hostAndPort, nodeEndpoint, normalizeNode } from '../cluster/addresses.ts';
 import { NODE_FLAGS } from '../limits.ts';
@@ -26,28 +26,28 @@ interface Member {
   readonly node: NodeId;
   readonly url: string;
   readonly process: ChildProcess;
-  readonly ended: Promise<unknown>;
+  readonly exited: Promise<unknown>;
   stage: 'starting' | 'listening' | 'configured';
 }
 
 /** Returns the state of each member in a word or two. */
-type Look = () => Promise<readonly string[]>;
+type Poll = () => Promise<readonly string[]>;
 
 const HOST = '127.0.0.1';
 const READY = 'ready';
-const START_EVERY_MS = 50;
-const STATUS_EVERY_MS = 1_000;
+const STARTUP_POLL_INTERVAL_MS = 50;
+const STATUS_INTERVAL_MS = 1_000;
 /** Limit without any progress. A slow machine may need minutes for one step. */
-const GIVE_UP_AFTER_MS = 300_000;
+const STARTUP_TIMEOUT_MS = 300_000;
 
 /** Runs until a signal stops it. Resolves with the exit code. */
 export async function runCluster({ nodes: count, data }: ClusterOptions): Promise<number> {
   const members: Member[] = [];
-  const inquiries = createPeerClient();
+  const peers = createPeerClient();
   const stopping = new AbortController();
   const stop = () => {
     stopping.abort();
-    void inquiries.close();
+    void peers.close();
   };
   onStop(stop, () => kill(members, 'SIGKILL'));
   // The terminal may be gone. The members must still be stopped.
@@ -57,15 +57,15 @@ export async function runCluster({ nodes: count, data }: ClusterOptions): Promis
     const nodes = await addresses(count, data);
     for (const [index, node] of nodes.entries())
       members.push(spawnMember(String(index + 1), node, directory));
-    const look = () => Promise.all(members.map((member) => stateOf(member, nodes, inquiries.requestPeer)));
-    await untilReady(members, look, stopping.signal);
+    const poll = () => Promise.all(members.map((member) => stateOf(member, nodes, peers.requestPeer)));
+    await untilReady(members, poll, stopping.signal);
     if (!stopping.signal.aborted) console.log(introduction(members, data));
-    const rates = ratesOf(members, inquiries.requestPeer);
-    await showStatus(members, { look, rates }, stopping.signal);
+    const rates = ratesOf(members, peers.requestPeer);
+    await showStatus(members, { poll, rates }, stopping.signal);
     return 0;
   } finally {
     kill(members, 'SIGTERM');
-    await Promise.all(members.map(({ ended }) => ended));
+    await Promise.all(members.map(({ exited }) => exited));
     if (data === undefined) await rm(directory, { recursive: true, force: true });
   }
 }
@@ -136,7 +136,7 @@ function spawnMember(id: string, name: NodeId, data: string): Member {
     node: name,
     url: `http://${address}`,
     process: child,
-    ended: once(child, 'exit'),
+    exited: once(child, 'exit'),
     stage: 'starting',
   };
   child.once('message', () => {
@@ -148,40 +148,40 @@ function spawnMember(id: string, name: NodeId, data: string): Member {
 /** Also sends the config to a member that listens but has none. */
 async function stateOf(member: Member, nodes: readonly NodeId[], requestPeer: RequestPeer): Promise<string> {
   if (member.stage === 'listening') {
-    const told = await requestPeer(member.node, '/config', { json: { actors: nodes } });
-    if (told?.status === 200) member.stage = 'configured';
-    else if (told !== null) throw new Error(`node ${member.id} refused the config: ${told.body}`);
+    const result = await requestPeer(member.node, '/config', { json: { actors: nodes } });
+    if (result?.status === 200) member.stage = 'configured';
+    else if (result !== null) throw new Error(`node ${member.id} refused the config: ${result.body}`);
   }
-  const answer = member.stage === 'configured' ? await requestPeer(member.node, '/readyz') : null;
-  if (hasEnded(member)) return 'ended';
+  const response = member.stage === 'configured' ? await requestPeer(member.node, '/readyz') : null;
+  if (hasExited(member)) return 'ended';
   if (member.stage !== 'configured') return member.stage;
-  if (answer === null) return 'does not answer';
-  return answer.status === 200 ? READY : 'not ready';
+  if (response === null) return 'does not answer';
+  return response.status === 200 ? READY : 'not ready';
 }
 
-function hasEnded({ process: { exitCode, signalCode } }: Member): boolean {
+function hasExited({ process: { exitCode, signalCode } }: Member): boolean {
   return exitCode !== null || signalCode !== null;
 }
 
 /** Returns when all members are ready, or on `stopping`. Rejects if one ends or none makes progress. */
-async function untilReady(members: readonly Member[], look: Look, stopping: AbortSignal): Promise<void> {
+async function untilReady(members: readonly Member[], poll: Poll, stopping: AbortSignal): Promise<void> {
   const status = new StatusLine(members);
-  let former = '';
+  let previous = '';
   let changedAt = performance.now();
   try {
     while (!stopping.aborted) {
-      const states = await look();
+      const states = await poll();
       if (stopping.aborted) return;
-      if (former !== `${states}`) changedAt = performance.now();
-      former = `${states}`;
+      if (previous !== `${states}`) changedAt = performance.now();
+      previous = `${states}`;
       const idleMs = performance.now() - changedAt;
       status.show(states, idleMs < 1_000 ? '' : ` (for ${Math.floor(idleMs / 1_000)} s)`);
       if (states.every((state) => state === READY)) return;
-      const ended = members.find(hasEnded);
-      if (ended !== undefined) throw new Error(`node ${ended.id} failed to start, see its error above`);
-      if (idleMs > GIVE_UP_AFTER_MS)
-        throw new Error(`the nodes made no progress for ${GIVE_UP_AFTER_MS / 60_000} minutes`);
-      await wait(START_EVERY_MS, stopping);
+      const exited = members.find(hasExited);
+      if (exited !== undefined) throw new Error(`node ${exited.id} failed to start, see its error above`);
+      if (idleMs > STARTUP_TIMEOUT_MS)
+        throw new Error(`the nodes made no progress for ${STARTUP_TIMEOUT_MS / 60_000} minutes`);
+      await wait(STARTUP_POLL_INTERVAL_MS, stopping);
     }
   } finally {
     status.end();
@@ -192,31 +192,31 @@ async function untilReady(members: readonly Member[], look: Look, stopping: Abor
 function ratesOf(members: readonly Member[], requestPeer: RequestPeer): () => Promise<string> {
   const model = new Model();
   return async () => {
-    const member = members.find((one) => !hasEnded(one));
-    const answer = member === undefined ? null : await requestPeer(member.node, '/dashboard/nodes');
-    if (answer?.status !== 200) return '';
-    const latest = model.take(JSON.parse(answer.body), performance.now()).points.at(-1);
+    const member = members.find((one) => !hasExited(one));
+    const response = member === undefined ? null : await requestPeer(member.node, '/dashboard/nodes');
+    if (response?.status !== 200) return '';
+    const latest = model.take(JSON.parse(response.body), performance.now()).points.at(-1);
     return latest === undefined
       ? ''
-      : ` · ${inDigits(latest.increments)} increments/s · ${inDigits(latest.reads)} reads/s`;
+      : ` · ${formatCount(latest.increments)} increments/s · ${formatCount(latest.reads)} reads/s`;
   };
 }
 
 async function showStatus(
   members: readonly Member[],
-  { look, rates }: { readonly look: Look; readonly rates: () => Promise<string> },
+  { poll, rates }: { readonly poll: Poll; readonly rates: () => Promise<string> },
   stopping: AbortSignal,
 ): Promise<void> {
   const status = new StatusLine(members);
   while (!stopping.aborted) {
-    const states = await look();
+    const states = await poll();
     const latest = process.stdout.isTTY ? await rates() : '';
     if (!stopping.aborted) status.show(states, latest);
-    if (!stopping.aborted && members.every(hasEnded)) {
+    if (!stopping.aborted && members.every(hasExited)) {
       status.end();
       throw new Error('all nodes have ended, see their errors above');
     }
-    await wait(STATUS_EVERY_MS, stopping);
+    await wait(STATUS_INTERVAL_MS, stopping);
   }
   status.end();
 }
@@ -269,5 +269,5 @@ function introduction(members: readonly Member[], data: string | undefined): str
 }
 
 function kill(members: readonly Member[], signal: 'SIGTERM' | 'SIGKILL'): void {
-  for (const member of members) if (!hasEnded(member)) member.process.kill(signal);
+  for (const member of members) if (!hasExited(member)) member.process.kill(signal);
 }

@@ -6,7 +6,7 @@ import type { Address } from '../cluster/configuration.ts';
 import { majority } from '../paxos/environment.ts';
 import { Failure } from './exit.ts';
 import { Progress, table } from './output.ts';
-import { ask, expect, jsonOf, NoAnswer } from './request.ts';
+import { jsonOf, NoResponseError, requestNode, requestOk } from './request.ts';
 
 export interface MembersOptions {
   readonly node: Address;
@@ -24,7 +24,7 @@ const Report = z.object({
   leavers: z.array(z.object({ ...member, drained: z.boolean() })),
 });
 type Report = z.infer<typeof Report>;
-type Leaver = Report['leavers'][number];
+type DepartingNode = Report['leavers'][number];
 
 /** The body of POST /config. */
 interface Change {
@@ -34,7 +34,7 @@ interface Change {
 
 const POLL_MS = 200;
 /** Milliseconds for which a person waits to see that all nodes of a new cluster are there. */
-const MEET_MS = 3_000;
+const CONNECT_WAIT_MS = 3_000;
 /** Characters of an id that people see. */
 const SHORT_ID = 8;
 
@@ -54,13 +54,17 @@ export function removeMembers(addresses: readonly Address[], options: MembersOpt
 }
 
 /** `next` may be `former`: then the node there has lost its disk. */
-export async function replaceMember(former: Address, next: Address, options: MembersOptions): Promise<void> {
+export async function replaceMember(
+  previous: Address,
+  next: Address,
+  options: MembersOptions,
+): Promise<void> {
   // A node that lost its data doesn't know its cluster, but it knows which member rejected it.
-  const { rejectedBy } = jsonOf(await ask(options.node, '/readyz', undefined, 'application/json'));
+  const { rejectedBy } = jsonOf(await requestNode(options.node, '/readyz', undefined, 'application/json'));
   const node = typeof rejectedBy === 'string' ? rejectedBy : options.node;
   return change({ ...options, node }, (report) => {
-    expectMember(report, former);
-    return { actors: [...report.actors.filter((actor) => actor !== former && actor !== next), next] };
+    expectMember(report, previous);
+    return { actors: [...report.actors.filter((actor) => actor !== previous && actor !== next), next] };
   });
 }
 
@@ -70,9 +74,9 @@ export function forgetMembers(names: readonly string[], options: MembersOptions)
     const forget = names.flatMap((name) => {
       const parsed = parseNode(name);
       const wanted = parsed.kind === 'node' ? parsed.node : name;
-      const named = leavers.filter(({ address, id }) => [address, id, shortened(id)].includes(wanted));
+      const named = leavers.filter(({ address, id }) => [address, id, shortId(id)].includes(wanted));
       if (named.length > 0) return named.map(({ id }) => id);
-      const known = leavers.map(({ address, id }) => `${address} (${shortened(id)})`).join(', ');
+      const known = leavers.map(({ address, id }) => `${address} (${shortId(id)})`).join(', ');
       throw new Error(
         `${name} is no removed node. ${known === '' ? 'There is none.' : `Removed are ${known}.`}`,
       );
@@ -89,7 +93,7 @@ function expectMember({ actors, leavers }: Report, address: Address): void {
 }
 
 async function reportOf(node: Address): Promise<Report> {
-  const { body } = await expect(node, '/config');
+  const { body } = await requestOk(node, '/config');
   return Report.parse(JSON.parse(body));
 }
 
@@ -97,15 +101,15 @@ async function reportOf(node: Address): Promise<Report> {
 const STALLED_MS = 30_000;
 
 /** Waits until the nodes have taken over all counters. False if they had them already, make no progress, or do not tell. */
-export async function waitsForChange(node: Address): Promise<boolean> {
+export async function waitForTransfer(node: Address): Promise<boolean> {
   let [shares, deadline] = ['', Infinity];
   while (performance.now() < deadline) {
     const report = await reportOf(node).catch(() => null);
     if (report === null) break;
-    if (reached(report).every((share) => share >= 1)) return shares !== '';
+    if (transferProgress(report).every((share) => share >= 1)) return shares !== '';
     if (shares === '') console.error('Waiting: the nodes were changed, and still carry the counters over');
-    if (reached(report).join() !== shares) deadline = performance.now() + STALLED_MS;
-    shares = reached(report).join();
+    if (transferProgress(report).join() !== shares) deadline = performance.now() + STALLED_MS;
+    shares = transferProgress(report).join();
     await pause(POLL_MS);
   }
   return false;
@@ -121,9 +125,7 @@ async function change(options: MembersOptions, plan: (report: Report) => Change)
   print(after, options);
   if (options.json) return;
   for (const id of wanted.forget ?? [])
-    console.log(
-      `\n${shortened(id)} is forgotten. The increments that only it had (answered 202) are given up.`,
-    );
+    console.log(`\n${shortId(id)} is forgotten. The increments that only it had (posted 202) are given up.`);
   // The node that was asked may be a removed one.
   const [node = options.node] = after.actors.includes(options.node) ? [] : after.actors;
   for (const leaver of after.leavers) console.log(`\n${advice(leaver, after, node)}`);
@@ -142,7 +144,7 @@ function expectMajorityRemains({ actors }: Report, wanted: Change): void {
 async function follow(node: Address, before: Report, wanted: Change): Promise<Report> {
   const progress = new Progress();
   // A first config is answered before the nodes have met.
-  const meetUntil = before.epoch === 0 ? performance.now() + MEET_MS : 0;
+  const meetUntil = before.epoch === 0 ? performance.now() + CONNECT_WAIT_MS : 0;
   let latest = before;
   let status: number | null = null;
   const answered = post(node, wanted).then((answer) => {
@@ -154,9 +156,9 @@ async function follow(node: Address, before: Report, wanted: Change): Promise<Re
       const hasAnswered = status !== null;
       latest = await latestOf([node, ...latest.actors, ...wanted.actors], latest);
       const isDone =
-        status === 200 ? performance.now() > meetUntil || haveMet(latest) : isTransferred(latest);
+        status === 200 ? performance.now() > meetUntil || areConnected(latest) : isTransferred(latest);
       if (hasAnswered && isDone) return latest;
-      progress.show('The nodes carry the counters over.', Math.min(...reached(latest)));
+      progress.show('The nodes carry the counters over.', Math.min(...transferProgress(latest)));
       if (hasAnswered) await pause(POLL_MS);
     }
   } finally {
@@ -166,9 +168,9 @@ async function follow(node: Address, before: Report, wanted: Change): Promise<Re
 
 /** Resolves with the status if the change is decided: 200 when it is done, 202 when it is not. */
 async function post(node: Address, wanted: Change): Promise<number> {
-  const { status, body } = await ask(node, '/config', wanted).catch((error: unknown) => {
+  const { status, body } = await requestNode(node, '/config', wanted).catch((error: unknown) => {
     const hint = 'The change may have happened or not: `quorate members` tells.';
-    throw error instanceof NoAnswer ? new Failure(`${error.message}. ${hint}`, 'unknown') : error;
+    throw error instanceof NoResponseError ? new Failure(`${error.message}. ${hint}`, 'unknown') : error;
   });
   if (status === 200 || status === 202) return status;
   throw status === 520 ? new Failure(body.trim(), 'unknown') : new Error(body.trim());
@@ -184,23 +186,23 @@ async function latestOf(nodes: readonly Address[], known: Report): Promise<Repor
 }
 
 /** The share of the counters that each reachable node holds. */
-function reached({ nodes }: Report): number[] {
+function transferProgress({ nodes }: Report): number[] {
   return nodes.flatMap(({ carriedOver, unreachableSince }) =>
     unreachableSince === undefined ? [carriedOver] : [],
   );
 }
 
-function haveMet({ nodes }: Report): boolean {
+function areConnected({ nodes }: Report): boolean {
   return nodes.every(({ unreachableSince }) => unreachableSince === undefined);
 }
 
 function isTransferred(report: Report): boolean {
-  const shares = reached(report);
+  const shares = transferProgress(report);
   return 2 * shares.length > report.nodes.length && shares.every((share) => share === 1);
 }
 
-function advice({ address, id, drained }: Leaver, { actors }: Report, node: Address): string {
-  const name = `${address} (${shortened(id)})`;
+function advice({ address, id, drained }: DepartingNode, { actors }: Report, node: Address): string {
+  const name = `${address} (${shortId(id)})`;
   if (drained) return `${name} is removed, and all its increments are counted. It ends by itself.`;
   return [
     actors.includes(address)
@@ -222,7 +224,7 @@ function print(report: Report, { node, json }: MembersOptions): void {
   }
   const nodes = report.nodes.map(({ address, id, carriedOver, unreachableSince }) => [
     address,
-    shortened(id),
+    shortId(id),
     unreachableSince === undefined ? 'yes' : `not since ${unreachableSince}`,
     `${Math.floor(100 * carriedOver)} %`,
   ]);
@@ -230,12 +232,12 @@ function print(report: Report, { node, json }: MembersOptions): void {
   if (report.leavers.length === 0) return;
   const leavers = report.leavers.map(({ address, id, drained }) => [
     address,
-    shortened(id),
+    shortId(id),
     drained ? 'all counted' : 'may have some to count',
   ]);
   console.log(`\n${table([['REMOVED', 'ID', 'INCREMENTS'], ...leavers])}`);
 }
 
-function shortened(id: string): string {
+function shortId(id: string): string {
   return z.uuid().safeParse(id).success ? id.slice(0, SHORT_ID) : id;
 }

@@ -17,8 +17,8 @@ import {
 import type { BenchOptions } from './bench.ts';
 import type { CertsOptions } from './certificates.ts';
 import type { CheckOptions } from './check.ts';
-import type { AddOptions, AskOptions, ListOptions, SetOptions } from './counters.ts';
-import { tellMistake } from './exit.ts';
+import type { AddOptions, ListOptions, RequestOptions, SetOptions } from './counters.ts';
+import { reportUsageError } from './exit.ts';
 import type { ExportOptions } from './export.ts';
 import type { ImportOptions } from './import.ts';
 import type { ClusterOptions } from './local-cluster.ts';
@@ -30,7 +30,7 @@ import type { TokenGrant } from './tokens.ts';
 const JSON_FLAG = ['--json', 'for scripts: print JSON'] as const;
 
 /** With the options of all commands that ask a node. */
-const asking = (command: Command) =>
+const withNodeOptions = (command: Command) =>
   command
     .addOption(
       new Option('--node <address>', 'the node to ask')
@@ -39,12 +39,12 @@ const asking = (command: Command) =>
         .argParser(parseAddress),
     )
     .addOption(tlsCaOption('ask by TLS: certificate of the authority that the certificate of the node is by'))
-    .hook('preAction', async (asked) => {
-      const { tlsCa } = asked.opts<{ readonly tlsCa?: string }>();
+    .hook('preAction', async (target) => {
+      const { tlsCa } = target.opts<{ readonly tlsCa?: string }>();
       if (tlsCa !== undefined) await (await import('./request.ts')).useTls(tlsCa);
     });
 
-const TO_CLOSE =
+const OPEN_NODE_ADVICE =
   'Other machines can read and change all counters. Start the node with --tokens FILE, which `quorate tokens add` makes, ' +
   'and with --secret FILE or --tls-ca FILE. Or let a firewall close the port.';
 
@@ -55,11 +55,11 @@ function addNodeCommands(program: Command): void {
     .addArgument(idArgument)
     .action(async (id: string, options: Omit<Settings, 'id'>) => {
       const log = await runNode({ ...options, id });
-      if (isOpen(options)) log('warn', 'open to everybody', { advice: TO_CLOSE });
+      if (isOpen(options)) log('warn', 'open to everybody', { advice: OPEN_NODE_ADVICE });
     });
   for (const option of settingOptions('quorate-data')) start.addOption(option);
 
-  const checking = program
+  const check = program
     .command('check')
     .description('Verify the data of a node that does not run, and say what to do. Changes nothing.')
     .addArgument(idArgument)
@@ -68,7 +68,7 @@ function addNodeCommands(program: Command): void {
       process.exitCode = await (await import('./check.ts')).checkData(id, options);
     });
   for (const option of settingOptions('quorate-data')) {
-    if (option.attributeName() === 'data') checking.addOption(option);
+    if (option.attributeName() === 'data') check.addOption(option);
   }
 
   program
@@ -85,7 +85,7 @@ function addNodeCommands(program: Command): void {
 const NAME = 'of the counter, like shop/apples';
 
 function addCounterCommands(program: Command): void {
-  repeating(program.command('add'))
+  withRetryOptions(program.command('add'))
     .description('Add to a counter, once, also if the command has to repeat it. Prints the new value.')
     .argument('<name>', NAME)
     // Without a description of the default, Commander prints it as JSON, which has no BigInt.
@@ -99,7 +99,7 @@ function addCounterCommands(program: Command): void {
     .action(async (name: string, amount: bigint, options: AddOptions) =>
       (await import('./counters.ts')).add(name, amount, options),
     );
-  repeating(program.command('set'))
+  withRetryOptions(program.command('set'))
     .description("Set a counter's value and TTL in one operation. Prints the new value.")
     .argument('<name>', NAME)
     .argument('<value>', 'an integer, which may be negative', parseInteger)
@@ -107,20 +107,20 @@ function addCounterCommands(program: Command): void {
     .action(async (name: string, value: bigint, options: SetOptions) =>
       (await import('./counters.ts')).set(name, value, options),
     );
-  repeating(program.command('get'))
+  withRetryOptions(program.command('get'))
     .description('Print the value of a counter, with all that was answered before.')
     .argument('<name>', NAME)
     .option('--local', 'what the node knows itself: faster, and served without a majority, but may be old')
-    .action(async (name: string, options: AskOptions & { local?: true }) =>
+    .action(async (name: string, options: RequestOptions & { local?: true }) =>
       (await import('./counters.ts')).get(name, options),
     );
-  repeating(program.command('reset'))
+  withRetryOptions(program.command('reset'))
     .description('Set a counter to 0. Prints its last value.')
     .argument('<name>', NAME)
-    .action(async (name: string, options: AskOptions) =>
+    .action(async (name: string, options: RequestOptions) =>
       (await import('./counters.ts')).reset(name, options),
     );
-  repeating(program.command('ls'))
+  withRetryOptions(program.command('ls'))
     .description('List counters in the order of their names, as the node knows them.')
     .argument('[prefix]', 'only names that begin with it', '')
     .option('--limit <count>', 'the most that are listed', parseCount(1_000_000_000))
@@ -128,31 +128,32 @@ function addCounterCommands(program: Command): void {
     .action(async (prefix: string, options: ListOptions) =>
       (await import('./counters.ts')).list(prefix, options),
     );
-  repeating(program.command('watch'))
+  withRetryOptions(program.command('watch'))
     .description('Print the value of a counter now, and whenever it changes.')
     .argument('<name>', NAME)
-    .action(async (name: string, options: AskOptions) =>
+    .action(async (name: string, options: RequestOptions) =>
       (await import('./counters.ts')).watch(name, options),
     );
 }
 
 function addInspectionCommands(program: Command): void {
-  asking(program.command('status'))
+  withNodeOptions(program.command('status'))
     .description('Show the nodes of a cluster, which of them are reachable, and their load.')
     .option('--watch', 'show it again twice a second')
     .option(...JSON_FLAG)
     .action(async (options: StatusOptions) => {
       process.exitCode = await (await import('./status.ts')).showStatus(options);
     });
-  asking(program.command('bench'))
+  withNodeOptions(program.command('bench'))
     .description('Measure increments a second. It adds to counters that begin with bench/.')
     .option('--seconds <count>', 'how long', parseCount(3_600), 10)
     .option('--clients <count>', 'connections, over all nodes', parseCount(1_000), 64)
     .option('--counters <count>', 'how many', parseCount(100_000), 100)
     .option(...JSON_FLAG)
     .action(async (options: BenchOptions) => (await import('./bench.ts')).bench(options));
-  asking(program.command('welcome', { hidden: true })).action(async ({ node }: Pick<AskOptions, 'node'>) =>
-    (await import('./status.ts')).welcome(node, program.version() ?? ''),
+  withNodeOptions(program.command('welcome', { hidden: true })).action(
+    async ({ node }: Pick<RequestOptions, 'node'>) =>
+      (await import('./status.ts')).welcome(node, program.version() ?? ''),
   );
   program
     .command('completion')
@@ -164,8 +165,8 @@ function addInspectionCommands(program: Command): void {
     );
 }
 
-function repeating(command: Command): Command {
-  return asking(command)
+function withRetryOptions(command: Command): Command {
+  return withNodeOptions(command)
     .addOption(
       new Option('--timeout <duration>', 'how long the command repeats a request without an answer')
         .default(5_000, '5s')
@@ -189,11 +190,11 @@ const FORCE_FLAG = [
   'confirm a change that keeps less than a majority of the current nodes',
 ] as const;
 
-const parseAddresses = (text: string, earlier: Address[] = []) => [...earlier, parseAddress(text)];
+const parseAddresses = (text: string, previous: Address[] = []) => [...previous, parseAddress(text)];
 
 /** The names of one node have commas between them. */
-const parseNodes = (text: string, earlier: Address[][] = []) => [
-  ...earlier,
+const parseNodes = (text: string, previous: Address[][] = []) => [
+  ...previous,
   text.split(',').map(parseAddress),
 ];
 
@@ -207,7 +208,7 @@ Keep clients away until the restore has finished. A counter that a client create
 discards what the client wrote.`;
 
 function addMemberCommands(program: Command): void {
-  const members = asking(program.command('members'))
+  const members = withNodeOptions(program.command('members'))
     .helpCommand(true)
     .description('Show the nodes of a cluster, or change them while clients count.')
     .option('--json', 'for scripts: print what GET /config answers')
@@ -232,8 +233,8 @@ function addMemberCommands(program: Command): void {
     .argument('<old>', 'address of the node that goes', parseAddress)
     .argument('<new>', 'address of the node that comes', parseAddress)
     .option(...FORCE_FLAG)
-    .action(async (former: Address, next: Address, own: { force?: true }) =>
-      (await import('./members.ts')).replaceMember(former, next, { ...options(), ...own }),
+    .action(async (previous: Address, next: Address, own: { force?: true }) =>
+      (await import('./members.ts')).replaceMember(previous, next, { ...options(), ...own }),
     );
   members
     .command('forget')
@@ -243,7 +244,7 @@ function addMemberCommands(program: Command): void {
 }
 
 function addBackupCommands(program: Command): void {
-  asking(program.command('export'))
+  withNodeOptions(program.command('export'))
     .description('Back up all counters, with their TTLs and rate limit windows.')
     .option('--output <file>', 'replace this file once the backup is complete (default: stdout)')
     .option('--local', 'without a majority: what this node alone knows, which may be old')
@@ -251,7 +252,7 @@ function addBackupCommands(program: Command): void {
     .option('--json', 'for scripts: with --output, print the result as JSON')
     .addHelpText('after', RECOVERY_HELP)
     .action(async (options: ExportOptions) => (await import('./export.ts')).exportCounters(options));
-  asking(program.command('import'))
+  withNodeOptions(program.command('import'))
     .description('Restore a backup. Existing counters are skipped, so it is safe to retry at any node.')
     .argument('<file>', 'a backup written by `quorate export`, or - for stdin')
     .option('--overwrite', 'replace existing counters instead of skipping them')
@@ -294,7 +295,7 @@ const fileOption = () =>
     .default('quorate-tokens.json')
     .argParser(parsePath('file'));
 
-const gather = (text: string, earlier: string[]) => [...earlier, text];
+const collect = (text: string, previous: string[]) => [...previous, text];
 
 function addTokenCommands(program: Command): void {
   const tokens = program
@@ -309,17 +310,17 @@ function addTokenCommands(program: Command): void {
     .option(
       '--read <beginning>',
       'reads the counters whose names begin so; "*": all. Can be repeated',
-      gather,
+      collect,
       [],
     )
     .option(
       '--add <beginning>',
       'changes the counters whose names begin so; "*": all. Can be repeated',
-      gather,
+      collect,
       [],
     )
     .option('--admin', 'may do everything', false)
-    .option('--new-counters <count>', 'begins at most so many counters in a minute, at each node', parseMost)
+    .option('--new-counters <count>', 'begins at most so many counters in a minute, at each node', parseQuota)
     .addOption(fileOption())
     .option(...JSON_FLAG)
     .action(async (name: string, { file, json, ...rights }: TokenOptions & TokenGrant) =>
@@ -342,7 +343,7 @@ function addTokenCommands(program: Command): void {
     );
 }
 
-function parseMost(text: string): number {
+function parseQuota(text: string): number {
   if (/^\d{1,7}$/.test(text)) return Number(text);
   throw new InvalidArgumentError('Expected a number from 0 to 9999999.');
 }
@@ -352,7 +353,7 @@ export const program = new Command('quorate')
   .version(manifest.version, '--version', 'print the version')
   .helpCommand(false)
   .showHelpAfterError('(more with --help)')
-  .configureOutput({ outputError: tellMistake })
+  .configureOutput({ outputError: reportUsageError })
   .configureHelp({ showGlobalOptions: true });
 
 addNodeCommands(program);

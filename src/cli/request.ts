@@ -14,23 +14,23 @@ import { peerUrl } from '../transport/peer-client.ts';
 /** Milliseconds. A change of the nodes may be answered after 15 seconds. */
 const TIMEOUT = { connect: 5_000, request: 60_000 };
 /** A node answers these from its memory. If it takes longer, it hangs. */
-const AT_ONCE = { paths: ['/config', '/readyz', '/dashboard/nodes'], timeout: { request: 5_000 } };
+const FAST = { paths: ['/config', '/readyz', '/dashboard/nodes'], timeout: { request: 5_000 } };
 
 let agent = OPEN.agent({ keepAlive: true });
 
-let isByTls = false;
+let usesTls = false;
 
 /** From now on, a node is asked by TLS, and has to have a certificate by the authority in that file. */
 export async function useTls(tlsCa: string): Promise<void> {
   const security = new Security(checkCredentials(await readCredentials({ tlsCa })));
   agent = security.agent({ keepAlive: true });
-  isByTls = true;
+  usesTls = true;
 }
 
 /** The URL of a node for people, browsers and `fetchNode`. */
 export function urlOf(node: Address, path = ''): string {
   const url = peerUrl(node, path);
-  return isByTls ? url.replace('http:', 'https:') : url;
+  return usesTls ? url.replace('http:', 'https:') : url;
 }
 
 /**
@@ -38,7 +38,7 @@ export function urlOf(node: Address, path = ''): string {
  * can't use an intermediate CA as a trust anchor.
  */
 export const fetchNode: typeof fetch = async (url, init = {}) => {
-  if (!isByTls) return fetch(url, init);
+  if (!usesTls) return fetch(url, init);
   const { method, signal } = init;
   const headers = Object.fromEntries(new Headers(init.headers));
   const options = { method, headers, signal: signal ?? undefined, agent };
@@ -58,7 +58,7 @@ export interface NodeResponse extends HttpResponse {
 }
 
 /** The node did not answer. A change that it was asked for may have happened. */
-export class NoAnswer extends Error {
+export class NoResponseError extends Error {
   override readonly name = 'NoAnswer';
   /** False if no connection was made, so the node cannot have acted on the request. */
   readonly mayHaveArrived: boolean;
@@ -71,10 +71,10 @@ export class NoAnswer extends Error {
 
 /** The token of the operator. It is no option, because every user of this machine can read the list of processes. */
 export const token = process.env.QUORATE_TOKEN?.trim() || undefined;
-const AUTHORIZED = token === undefined ? {} : { Authorization: `Bearer ${token}` };
+const AUTHORIZATION = token === undefined ? {} : { Authorization: `Bearer ${token}` };
 
 /** With `json` the request is a POST. Rejects with a NoAnswer, or if the authority has not certified the node. */
-export async function ask(
+export async function requestNode(
   node: Address,
   path: string,
   json?: unknown,
@@ -84,15 +84,15 @@ export async function ask(
     const response = await httpRequest(peerUrl(node, path), {
       agent,
       json,
-      headers: { ...AUTHORIZED, accept },
-      timeout: json === undefined && AT_ONCE.paths.includes(path) ? AT_ONCE.timeout : TIMEOUT,
+      headers: { ...AUTHORIZATION, accept },
+      timeout: json === undefined && FAST.paths.includes(path) ? FAST.timeout : TIMEOUT,
     });
     const code = response.headers[ERROR_HEADER.toLowerCase()];
     return { ...response, code: isErrorCode(code) ? code : undefined };
   } catch (error) {
     if (error instanceof PeerAuthError)
       throw new Error(`${node} cannot prove to be a node: ${error.message}`);
-    throw new NoAnswer(node, (error as NodeJS.ErrnoException).code ?? String(error));
+    throw new NoResponseError(node, (error as NodeJS.ErrnoException).code ?? String(error));
   }
 }
 
@@ -102,19 +102,20 @@ export class UnavailableError extends Error {
 }
 
 /** Resolves with an answer of status 200. Any other answer becomes an error with the node's message. */
-export async function expect(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
-  return expectOk(node, await ask(node, path, json));
+export async function requestOk(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
+  return expectOk(node, await requestNode(node, path, json));
 }
 
 /** A node answers 503, and a proxy in front of it the others. */
 const TRANSIENT = [408, 429, 502, 503, 504, 520];
 
 /** Throws an UnavailableError if a retry may succeed. */
-export function expectOk(node: Address, answer: NodeResponse): NodeResponse {
-  if (answer.status === 200) return answer;
-  if (answer.status === 401) throw new Error(`${node} needs a token: set QUORATE_TOKEN to one that it knows`);
-  const reason = reasonIn(answer) || `${node} answered ${answer.status}`;
-  throw TRANSIENT.includes(answer.status) ? new UnavailableError(reason) : new Error(reason);
+export function expectOk(node: Address, response: NodeResponse): NodeResponse {
+  if (response.status === 200) return response;
+  if (response.status === 401)
+    throw new Error(`${node} needs a token: set QUORATE_TOKEN to one that it knows`);
+  const reason = reasonIn(response) || `${node} answered ${response.status}`;
+  throw TRANSIENT.includes(response.status) ? new UnavailableError(reason) : new Error(reason);
 }
 
 /** The fields of a JSON body. Empty for any other body. */
@@ -134,26 +135,26 @@ function reasonIn({ body, headers }: NodeResponse): string {
 }
 
 /** Attempts of `insist`, and milliseconds between two. A node takes seconds to restart, or to join. */
-const TRIES = 30;
-const PAUSE_MS = 1_000;
+const MAX_ATTEMPTS = 30;
+const RETRY_DELAY_MS = 1_000;
 
 /** Like `expect`, for requests that are safe to repeat. Waits for a node that restarts or has no majority, and says so. */
-export function insist(node: Address, path: string): Promise<NodeResponse> {
-  return retrying(() => expect(node, path));
+export function requestWithRetries(node: Address, path: string): Promise<NodeResponse> {
+  return withRetries(() => requestOk(node, path));
 }
 
 /** Retries `attempt` while it rejects with a NoAnswer or an UnavailableError, up to TRIES times. */
-export async function retrying<T>(attempt: () => Promise<T>): Promise<T> {
-  let told = '';
-  for (let tries = 1; ; tries += 1) {
+export async function withRetries<T>(attempt: () => Promise<T>): Promise<T> {
+  let lastMessage = '';
+  for (let attempts = 1; ; attempts += 1) {
     try {
       return await attempt();
     } catch (error) {
-      const isTransient = error instanceof NoAnswer || error instanceof UnavailableError;
-      if (!isTransient || tries === TRIES) throw error;
-      if (error.message !== told) console.error(`Waiting: ${error.message}`);
-      told = error.message;
+      const isTransient = error instanceof NoResponseError || error instanceof UnavailableError;
+      if (!isTransient || attempts === MAX_ATTEMPTS) throw error;
+      if (error.message !== lastMessage) console.error(`Waiting: ${error.message}`);
+      lastMessage = error.message;
     }
-    await pause(PAUSE_MS);
+    await pause(RETRY_DELAY_MS);
   }
 }

@@ -44,8 +44,8 @@ export async function runNode(settings: Settings): Promise<Log> {
   superviseNode(node, settings, log, diskAdvice);
   // Logged only after the signal handlers are set: a reader of this line may send a signal at once.
   log('info', 'started', node.started);
-  const untold = await tellSupervisor();
-  if (untold !== null) log('warn', 'systemd not told', { reason: untold, advice: SYSTEMD_ADVICE });
+  const notifyError = await notifySystemd();
+  if (notifyError !== null) log('warn', 'systemd not told', { reason: notifyError, advice: SYSTEMD_ADVICE });
   return log;
 }
 
@@ -90,9 +90,9 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvi
 /** SIGHUP: the terminal was closed. */
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
 /** Milliseconds in which one Ctrl-C can arrive twice: from the terminal, and passed on by npm. */
-const ECHO_MS = 500;
+const DUPLICATE_SIGNAL_MS = 500;
 /** Milliseconds between two checks that npm still runs. */
-const LOOK_EVERY_MS = 250;
+const PARENT_CHECK_INTERVAL_MS = 250;
 
 const { npm_package_name: packageName, npm_lifecycle_event: script = '' } = process.env;
 const isScript = packageName === 'quorate' && ['start', 'quorate', 'npx'].includes(script);
@@ -111,7 +111,8 @@ export function onStop(stop: () => void, abort: () => void): void {
   };
   for (const signal of SIGNALS) {
     process.on(signal, () => {
-      if (signal === 'SIGINT' && stoppedAt !== null && performance.now() - stoppedAt > ECHO_MS) abort();
+      if (signal === 'SIGINT' && stoppedAt !== null && performance.now() - stoppedAt > DUPLICATE_SIGNAL_MS)
+        abort();
       else begin();
     });
   }
@@ -119,20 +120,20 @@ export function onStop(stop: () => void, abort: () => void): void {
   process.on('disconnect', begin);
   if (process.send !== undefined && !process.connected) begin();
   // npm passes on only SIGTERM and SIGINT. Another signal ends npm and leaves this process running.
-  if (isScript) setInterval(() => process.ppid !== launcher && begin(), LOOK_EVERY_MS).unref();
+  if (isScript) setInterval(() => process.ppid !== launcher && begin(), PARENT_CHECK_INTERVAL_MS).unref();
 }
 
 /** Milliseconds. systemd may be slow to take the message. */
-const WITHIN_MS = 10_000;
+const NOTIFY_TIMEOUT_MS = 10_000;
 
 /**
  * Tells systemd that this node is ready, if systemd waits for that (`Type=notify`). Node.js cannot write to its
  * socket, so this runs `systemd-notify`. Resolves with null, or with the reason of a failure.
  */
-function tellSupervisor(): Promise<string | null> {
+function notifySystemd(): Promise<string | null> {
   if (process.env.NOTIFY_SOCKET === undefined) return Promise.resolve(null);
   return new Promise((resolve) => {
-    execFile('systemd-notify', ['--ready'], { timeout: WITHIN_MS }, (error) =>
+    execFile('systemd-notify', ['--ready'], { timeout: NOTIFY_TIMEOUT_MS }, (error) =>
       resolve(error?.message.trim().replaceAll('\n', ': ') ?? null),
     );
   });

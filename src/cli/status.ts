@@ -3,9 +3,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ago, count, time } from '../../dashboard/format.ts';
 import { Model, type NodeView, type Told, type View, verdictOn } from '../../dashboard/model.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { endUnheard } from './exit.ts';
+import { exitOnOutputError } from './exit.ts';
 import { table } from './output.ts';
-import { ask, expect, jsonOf, NoAnswer, type NodeResponse, urlOf } from './request.ts';
+import { jsonOf, type NodeResponse, NoResponseError, requestNode, requestOk, urlOf } from './request.ts';
 
 export interface StatusOptions {
   readonly node: Address;
@@ -15,32 +15,32 @@ export interface StatusOptions {
 }
 
 /** Milliseconds between two polls. Rates are computed from the first and the last poll of a second. */
-const LOOK_MS = 500;
-const LOOKS = 3;
+const POLL_INTERVAL_MS = 500;
+const POLLS = 3;
 
 /** Resolves with the exit code: 1 if the node counts nothing now. */
 export async function showStatus({ node, json, watch }: StatusOptions): Promise<number> {
-  process.stdout.on('error', endUnheard);
+  process.stdout.on('error', exitOnOutputError);
   const model = new Model();
-  const look = async () => {
-    const { body } = await expect(node, '/dashboard/nodes');
+  const poll = async () => {
+    const { body } = await requestOk(node, '/dashboard/nodes');
     const told: Told = JSON.parse(body);
     return model.take(told, performance.now());
   };
-  for (let looks = 1; ; looks += 1) {
-    const view = await look().catch((error: unknown) => {
-      if (watch && error instanceof NoAnswer) return null;
+  for (let polls = 1; ; polls += 1) {
+    const view = await poll().catch((error: unknown) => {
+      if (watch && error instanceof NoResponseError) return null;
       throw error;
     });
-    const isLast = json || view?.nodes.length === 0 || looks >= LOOKS;
+    const isLast = json || view?.nodes.length === 0 || polls >= POLLS;
     if (view !== null && !watch && isLast) {
-      console.log(json ? JSON.stringify(view.told) : inWords(view, node));
+      console.log(json ? JSON.stringify(view.told) : formatStatus(view, node));
       return view.told.own.ready ? 0 : 1;
     }
     if (json) console.log(JSON.stringify(view?.told ?? { error: `${node} does not answer` }));
-    else if (watch && looks >= LOOKS)
-      redraw(view === null ? `${node} does not answer.` : inWords(view, node));
-    await pause(LOOK_MS);
+    else if (watch && polls >= POLLS)
+      redraw(view === null ? `${node} does not answer.` : formatStatus(view, node));
+    await pause(POLL_INTERVAL_MS);
   }
 }
 
@@ -49,7 +49,7 @@ function redraw(text: string): void {
   console.log(process.stdout.isTTY ? `\x1b[H\x1b[J${text}` : `${text}\n`);
 }
 
-function inWords(view: View, node: Address): string {
+function formatStatus(view: View, node: Address): string {
   const { headline, detail } = verdictOn(view);
   if (view.nodes.length === 0)
     return `${headline}. Tell it the nodes of the cluster: quorate members add ADDRESS… --node ${node}`;
@@ -72,28 +72,28 @@ function inWords(view: View, node: Address): string {
 /** `quorate` without a command: suggests the next steps. */
 
 export async function welcome(node: Address, version: string): Promise<void> {
-  const answer = await ask(node, '/config').catch(() => null);
-  const next = stepsAfter(answer, node);
+  const response = await requestNode(node, '/config').catch(() => null);
+  const next = nextSteps(response, node);
   console.log(
     [
       `Quorate ${version}, a replicated database of counters.`,
-      answer === null ? `No node answers at ${node}.` : `A node answers at ${node}.`,
+      response === null ? `No node answers at ${node}.` : `A node answers at ${node}.`,
       '',
       table([...next, ['quorate --help', 'lists all commands']].map((row) => ['', ...row])),
     ].join('\n'),
   );
 }
 
-function stepsAfter(answer: NodeResponse | null, node: Address): string[][] {
-  if (answer === null)
+function nextSteps(response: NodeResponse | null, node: Address): string[][] {
+  if (response === null)
     return [
       ['quorate cluster', 'runs three nodes on this machine, to try things out'],
       ['quorate start 1', 'runs one node, and keeps its data'],
     ];
-  if (answer.code === 'token-needed')
+  if (response.code === 'token-needed')
     return [['export QUORATE_TOKEN=…', 'the node asks for a token that it knows']];
-  if (answer.code === 'tls-required') return [['export QUORATE_TLS_CA=ca.pem', 'the node speaks TLS only']];
-  if (jsonOf(answer).epoch === 0)
+  if (response.code === 'tls-required') return [['export QUORATE_TLS_CA=ca.pem', 'the node speaks TLS only']];
+  if (jsonOf(response).epoch === 0)
     return [
       [`quorate members add ${node}`, 'makes it a cluster of one node'],
       ['quorate members add ADDRESS…', 'makes a cluster of several nodes that run'],

@@ -27,7 +27,7 @@ export interface Extraction {
 }
 
 /** Candidates, the best first. Those that may differ at the next start come last. */
-export function places({ folder, key, uid, environment, cwd }: Extraction): string[] {
+export function candidateDirectories({ folder, key, uid, environment, cwd }: Extraction): string[] {
   const { TMPDIR, HOME } = environment;
   const parents = [folder, '/var/tmp', '/tmp', TMPDIR, HOME, cwd].filter((parent) => parent != null);
   const absolute = new Set(parents.filter(isAbsolute));
@@ -35,7 +35,7 @@ export function places({ folder, key, uid, environment, cwd }: Extraction): stri
 }
 
 export interface Choice {
-  readonly places: readonly string[];
+  readonly candidates: readonly string[];
   readonly id: string;
   readonly uid: number;
   /** Rejects if a store cannot work in this directory. */
@@ -43,32 +43,33 @@ export interface Choice {
 }
 
 /** The first candidate that has data of `id`, otherwise the first where a store works. */
-export async function choosePlace({ places, id, uid, attempt }: Choice): Promise<string> {
-  for (const place of places) {
-    if ((await isOwn(place, uid)) && (await isOwn(join(place, id), uid))) return place;
+export async function chooseDirectory({ candidates, id, uid, attempt }: Choice): Promise<string> {
+  for (const directory of candidates) {
+    if ((await isOwn(directory, uid)) && (await isOwn(join(directory, id), uid))) return directory;
   }
-  const refused: string[] = [];
-  for (const place of places) {
+  const failures: string[] = [];
+  for (const directory of candidates) {
     try {
-      await prepare(place, uid);
-      await attempt(place);
-      return place;
+      await prepare(directory, uid);
+      await attempt(directory);
+      return directory;
     } catch (error) {
-      refused.push(`\n  ${place}: ${explain(error)}`);
+      failures.push(`\n  ${directory}: ${explain(error)}`);
     }
   }
   throw new Error(
-    `no directory works for the data; set QUORATE_DATA to one that does. Tried:${refused.join('')}`,
+    `no directory works for the data; set QUORATE_DATA to one that does. Tried:${failures.join('')}`,
   );
 }
 
-async function prepare(place: string, uid: number): Promise<void> {
+async function prepare(directory: string, uid: number): Promise<void> {
   try {
-    await mkdir(place, { mode: 0o700 });
-    await syncDirectory(dirname(place));
+    await mkdir(directory, { mode: 0o700 });
+    await syncDirectory(dirname(directory));
   } catch (error) {
     if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST')) throw error;
-    if (!(await isOwn(place, uid))) throw new Error(`expected a directory of user ${uid}`, { cause: error });
+    if (!(await isOwn(directory, uid)))
+      throw new Error(`expected a directory of user ${uid}`, { cause: error });
   }
 }
 

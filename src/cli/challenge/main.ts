@@ -9,7 +9,7 @@ import { idArgument, type Settings, settingOptions } from '../../settings.ts';
 import { checkFileSystem } from '../../store/data-directory.ts';
 import { runProgram } from '../exit.ts';
 import { runNode } from '../run.ts';
-import { choosePlace, extractionKey, places } from './data-directory.ts';
+import { candidateDirectories, chooseDirectory, extractionKey } from './data-directory.ts';
 
 interface Options extends Omit<Settings, 'id' | 'data'> {
   readonly data?: string;
@@ -32,21 +32,21 @@ in /var/tmp, /tmp, $TMPDIR, $HOME or the working directory. Each id has its own
 data, and so has each extraction of the program.`,
   )
   .action(async (id: string, options: Options) => {
-    await runNode({ ...options, id, data: options.data ?? (await findPlace(id)) });
+    await runNode({ ...options, id, data: options.data ?? (await findDirectory(id)) });
   });
 for (const option of settingOptions()) program.addOption(option);
 
-async function findPlace(id: string): Promise<string> {
+async function findDirectory(id: string): Promise<string> {
   const uid = process.getuid?.() ?? 0;
   const file = fileURLToPath(import.meta.url);
-  const candidates = places({
+  const candidates = candidateDirectories({
     folder: dirname(dirname(file)),
     key: await extractionKey(file),
     uid,
     environment: process.env,
     cwd: workingDirectory(),
   });
-  return choosePlace({ places: candidates, id, uid, attempt: checkFileSystem });
+  return chooseDirectory({ candidates, id, uid, attempt: checkFileSystem });
 }
 
 function workingDirectory(): string | null {

@@ -9,7 +9,7 @@ import { Authenticator } from '../../src/http/authenticator.ts';
 import type { Outcome } from '../http/harness.ts';
 import { serve } from '../http/harness.ts';
 
-export interface Asked {
+export interface Received {
   /** Which node. */
   readonly node: number;
   readonly name: string;
@@ -26,14 +26,14 @@ interface Counter {
   slot: number;
 }
 
-export class StandIn {
+export class FakeCluster {
   readonly urls: string[] = [];
-  readonly asked: Asked[] = [];
+  readonly asked: Received[] = [];
   readonly #counters = new Map<string, Counter>();
   /** Chooses the fault of a request; null for none. */
-  fault: (asked: Asked) => Fault | null = () => null;
+  fault: (asked: Received) => Fault | null = () => null;
   /** Is called with each request before it is answered. */
-  arrived: (asked: Asked) => Promise<void> | void = () => {};
+  arrived: (asked: Received) => Promise<void> | void = () => {};
 
   /** Stops the cluster's clock at this time, in milliseconds since 1970. */
   frozenAt: number | null = null;
@@ -46,8 +46,8 @@ export class StandIn {
     t: ExecutionContext,
     size = 3,
     authenticator = new Authenticator(NO_TOKENS),
-  ): Promise<StandIn> {
-    const cluster = new StandIn();
+  ): Promise<FakeCluster> {
+    const cluster = new FakeCluster();
     for (let node = 0; node < size; node += 1) {
       const { port } = await serve(t, {
         authenticator,
@@ -60,7 +60,7 @@ export class StandIn {
           await cluster.arrived(asked);
           if (fault === 'refused') done({ type: 'unavailable', reason: 'no majority' });
           if (fault === 'refused' || fault === 'lost') return;
-          const outcome = cluster.#take(asked);
+          const outcome = cluster.#apply(asked);
           if (fault === null) done(outcome);
         },
         value: (name, done) => done(cluster.#read(name)),
@@ -86,7 +86,7 @@ export class StandIn {
     };
   }
 
-  #take({ name, step, key }: Asked) {
+  #apply({ name, step, key }: Received) {
     const counter = this.#counters.get(name) ?? {
       keys: NO_KEYS,
       value: NOTHING,

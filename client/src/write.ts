@@ -23,7 +23,7 @@ interface Call {
   readonly settle: (outcome: Written | Error) => void;
 }
 
-export class Change {
+export class Write {
   readonly method: 'POST' | 'PUT' | 'DELETE';
   /** The query with its question mark, or an empty text. */
   readonly query: string;
@@ -41,7 +41,7 @@ export class Change {
   /** The error code of the latest attempt. */
   code = 'no-response';
 
-  constructor(method: Change['method'], query: string, timeoutMs: number) {
+  constructor(method: Write['method'], query: string, timeoutMs: number) {
     this.method = method;
     this.query = query;
     this.#timeoutMs = timeoutMs;
@@ -65,7 +65,7 @@ export class Change {
   }
 
   /** Fixes the calls of the request, since each repeat has to be the same. Returns false if all calls have given up. */
-  leave(): boolean {
+  seal(): boolean {
     this.#sent = [...this.#calls];
     return this.#sent.length > 0;
   }

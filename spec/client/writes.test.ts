@@ -5,29 +5,29 @@ import test from 'ava';
 import { Nodes } from '../../client/src/nodes.ts';
 import { NotCounted, OutOfBounds, Quorate } from '../../client/src/quorate.ts';
 import { freePorts } from '../cluster/processes.ts';
+import { FakeCluster, type Received } from './fake-cluster.ts';
 import { counted, type Sent, scripted } from './scripted.ts';
-import { type Asked, StandIn } from './stand-in.ts';
 
 /** For tests that count requests: a busy machine causes no repeats. */
 const patient = (nodes: string[]) => new Quorate({ nodes, timeout: 60_000, attemptTimeout: 5_000 });
-const keyOf = ({ key }: Asked) => `${key.id}/${key.number}`;
-const sumOf = ({ step }: Asked) => (step.type === 'add' ? step.amount : null);
+const keyOf = ({ key }: Received) => `${key.id}/${key.number}`;
+const sumOf = ({ step }: Received) => (step.type === 'add' ? step.amount : null);
 
 test('amounts that are added at the same time travel as one request, and each call gets its own value', async (t) => {
-  const { urls, asked } = await StandIn.start(t);
+  const { urls, asked } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const amounts = Array.from({ length: 100 }, (_, index) => index);
-  const answers = await Promise.all(amounts.map((amount) => quorate.add('seats', amount)));
+  const responses = await Promise.all(amounts.map((amount) => quorate.add('seats', amount)));
   t.deepEqual(asked.map(sumOf), [4_950n]);
   let sum = 0n;
-  for (const [index, { value, applied, slot }] of answers.entries()) {
+  for (const [index, { value, applied, slot }] of responses.entries()) {
     sum += BigInt(index);
     t.deepEqual([value, applied, slot], [sum, BigInt(index), 1]);
   }
 });
 
 test('amounts that come while a request is under way gather for the next one, which has the next number', async (t) => {
-  const cluster = await StandIn.start(t);
+  const cluster = await FakeCluster.start(t);
   const quorate = patient(cluster.urls);
   const later: Promise<unknown>[] = [];
   cluster.arrived = () => {
@@ -42,7 +42,7 @@ test('amounts that come while a request is under way gather for the next one, wh
 });
 
 test('a sum has no more digits than a node takes', async (t) => {
-  const { urls, asked } = await StandIn.start(t);
+  const { urls, asked } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const large = 9n * 10n ** 29n;
   await Promise.all([quorate.add('seats', large), quorate.add('seats', large)]);
@@ -50,7 +50,7 @@ test('a sum has no more digits than a node takes', async (t) => {
 });
 
 test('a negative amount without a bound is refused, and not hidden in a sum', async (t) => {
-  const { urls, asked } = await StandIn.start(t);
+  const { urls, asked } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const sum = quorate.add('seats', 5);
   await t.throwsAsync(quorate.add('seats', -1), {
@@ -62,7 +62,7 @@ test('a negative amount without a bound is refused, and not hidden in a sum', as
 });
 
 test('a change whose answer is lost is repeated at another node with its key, and counts once', async (t) => {
-  const cluster = await StandIn.start(t);
+  const cluster = await FakeCluster.start(t);
   cluster.fault = () => (cluster.asked.length === 1 ? 'answer lost' : null);
   const quorate = new Quorate({ nodes: cluster.urls, timeout: 60_000, attemptTimeout: 300 });
   t.is((await quorate.add('seats', 2)).value, 2n);
@@ -76,7 +76,7 @@ test('a change whose answer is lost is repeated at another node with its key, an
 });
 
 test('a change within bounds is a request of its own; beyond them it is OutOfBounds, with the value', async (t) => {
-  const { urls, asked } = await StandIn.start(t);
+  const { urls, asked } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const calls = Array.from({ length: 5 }, () => quorate.add('seats', 2, { max: 7 }));
   const results = await Promise.allSettled(calls);
@@ -94,7 +94,7 @@ test('a change within bounds is a request of its own; beyond them it is OutOfBou
 });
 
 test('a set whose response is lost is retried without overwriting a later write', async (t) => {
-  const cluster = await StandIn.start(t, 1);
+  const cluster = await FakeCluster.start(t, 1);
   let isFirst = true;
   const loseFirstResponse: typeof fetch = async (...request) => {
     const response = await fetch(...request);
@@ -109,14 +109,14 @@ test('a set whose response is lost is retried without overwriting a later write'
 });
 
 test('set rejects options that would silently drop the TTL', async (t) => {
-  const cluster = await StandIn.start(t, 1);
+  const cluster = await FakeCluster.start(t, 1);
   for (const options of [60, { window: '60s' }, { ttl: 0 }, { ttl: null }, { ttl: '' }])
     await t.throwsAsync(patient(cluster.urls).set('c', 1, options as never), { name: 'NotCounted' });
   t.deepEqual(cluster.asked, []);
 });
 
 test('windows and limits: the answers tell how many seconds are left', async (t) => {
-  const { urls } = await StandIn.start(t);
+  const { urls } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const { ttlMs } = await quorate.add('alice', 1, { max: 1, window: '60s' });
   t.true(ttlMs !== null && ttlMs > 50_000 && ttlMs <= 60_000);
@@ -136,26 +136,26 @@ test('windows and limits: the answers tell how many seconds are left', async (t)
 });
 
 test('a counter has a bounded number of requests under way', async (t) => {
-  const cluster = await StandIn.start(t);
+  const cluster = await FakeCluster.start(t);
   const quorate = patient(cluster.urls);
-  let [underWay, most] = [0, 0];
+  let [inFlight, peak] = [0, 0];
   const later: Promise<unknown>[] = [];
   cluster.arrived = async () => {
     if (later.length < 100) later.push(quorate.add('seats', 1, { max: 1_000 }));
-    underWay += 1;
-    most = Math.max(most, underWay);
+    inFlight += 1;
+    peak = Math.max(peak, inFlight);
     await new Promise(setImmediate);
-    underWay -= 1;
+    inFlight -= 1;
   };
   await Promise.all(Array.from({ length: 100 }, () => quorate.add('seats', 1, { max: 1_000 })));
   await Promise.all(later);
-  t.true(most <= 16, `${most}`);
+  t.true(peak <= 16, `${peak}`);
   t.is(new Set(cluster.asked.map(({ key }) => key.id)).size, 16);
   t.is(cluster.value('seats'), 200n);
 });
 
 test('calls beyond the bound are refused', async (t) => {
-  const { urls } = await StandIn.start(t);
+  const { urls } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const calls = Array.from({ length: 10_000 }, () => quorate.add('seats'));
   await t.throwsAsync(quorate.add('seats'), { instanceOf: NotCounted, message: /10000 calls wait/ });
@@ -166,8 +166,13 @@ test('calls beyond the bound are refused', async (t) => {
 test('a request that found nobody listening was surely not sent', async (t) => {
   const [port] = await freePorts(1);
   const nodes = new Nodes([`http://127.0.0.1:${port}`], 5_000, fetch);
-  for await (const turn of nodes.turns('seats', performance.now() + 60_000)) {
-    const reply = await nodes.ask(turn, { method: 'POST', path: '/counter/seats', headers: {}, body: '1' });
+  for await (const attempt of nodes.attempts('seats', performance.now() + 60_000)) {
+    const reply = await nodes.request(attempt, {
+      method: 'POST',
+      path: '/counter/seats',
+      headers: {},
+      body: '1',
+    });
     t.like(reply, { status: 0, isSent: false });
     t.regex(reply.reason, /could not be reached: ECONNREFUSED$/);
     break;
