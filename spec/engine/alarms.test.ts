@@ -35,8 +35,8 @@ test('who is forgotten is not woken', (t) => {
   const [a, b] = [sleeper('a'), sleeper('b')];
   alarms.set(a, 5);
   alarms.set(b, 5);
-  alarms.forget(a);
-  alarms.forget(a);
+  alarms.cancel(a);
+  alarms.cancel(a);
   t.is(a.alarmAt, null);
   t.deepEqual(names(alarms.due(5)), ['b']);
 });

@@ -10,15 +10,15 @@ test('each is told its own answer once, however many come and go while one waits
   const first = requests.add(() => told.push(0));
   const others = Array.from({ length: 1_000 }, (_, index) => {
     const request = requests.add(() => told.push(index + 1));
-    requests.answer(request, UNKNOWN);
+    requests.resolve(request, UNKNOWN);
     return request;
   });
   t.is(new Set([first, ...others]).size, 1_001, 'no number is given twice');
   t.deepEqual(told, [], 'not before the end of the turn');
   requests.deliver();
   for (let count = 0; count < 20; count += 1) requests.add(() => told.push(-1));
-  for (const request of others) requests.answer(request, UNKNOWN);
-  requests.answer(first, UNKNOWN);
+  for (const request of others) requests.resolve(request, UNKNOWN);
+  requests.resolve(first, UNKNOWN);
   requests.deliver();
   requests.deliver();
   t.deepEqual(told, [...others.map((_, index) => index + 1), 0]);
@@ -36,7 +36,7 @@ test('as many wait as are allowed, each is told its own answer', (t) => {
   t.false(requests.admits(1));
   t.true(requests.hasConcurrent);
   const order = [...numbers.keys()].sort((a, b) => (a % 7) - (b % 7));
-  for (const index of order) requests.answer(numbers[index] ?? 0, UNKNOWN);
+  for (const index of order) requests.resolve(numbers[index] ?? 0, UNKNOWN);
   requests.deliver();
   t.deepEqual(told, order);
   t.true(requests.admits(1));
@@ -47,10 +47,10 @@ test('whoever waits is told of a failure, and nothing after it', (t) => {
   const requests = new Requests();
   const told: string[] = [];
   const numbers = ['a', 'b', 'c'].map((name) => requests.add(({ type }) => told.push(`${name} ${type}`)));
-  requests.answer(numbers[1] ?? 0, UNKNOWN);
+  requests.resolve(numbers[1] ?? 0, UNKNOWN);
   requests.interrupt(new Error('the disk is full'));
   t.deepEqual(told.sort(), ['a interrupted', 'b overloaded', 'c interrupted']);
-  for (const number of numbers) requests.answer(number, UNKNOWN);
+  for (const number of numbers) requests.resolve(number, UNKNOWN);
   requests.deliver();
   t.is(told.length, 3);
 });

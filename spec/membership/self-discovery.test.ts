@@ -18,7 +18,7 @@ const MATCHES: readonly (readonly [listen: string, node: string, isSelf: boolean
 
 for (const [listen, node, isSelf] of MATCHES) {
   test(`who listens on ${listen} is ${isSelf ? '' : 'not '}${node}`, async (t) => {
-    const options = { advertise: null, listen: parseListen(listen), ask: async () => [] };
+    const options = { advertise: null, listen: parseListen(listen), findSelf: async () => [] };
     const { type } = await identify([node], options);
     t.is(type, isSelf ? 'self' : 'unidentified');
   });
@@ -27,7 +27,7 @@ for (const [listen, node, isSelf] of MATCHES) {
 test('a node keeps its host name while that still leads to its former IP address', async (t) => {
   const membership = firstMembership('id', 'pod-1', ['127.0.0.2', 'pod-1']);
   const at = (listen: string) =>
-    locate(membership, { advertise: null, listen: parseListen(listen), ask: async () => [] });
+    locate(membership, { advertise: null, listen: parseListen(listen), findSelf: async () => [] });
   t.is(await at('0.0.0.0:7777'), 'pod-1');
   t.is(await at('0.0.0.0:7778'), '127.0.0.1:7778');
 });

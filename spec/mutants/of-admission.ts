@@ -14,7 +14,7 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
   {
     name: 'admission: a node that has moved is not looked for at its new address',
     file: 'membership/admission.ts',
-    from: 'id !== present?.self) moved(hello);',
+    from: 'id !== current?.self) moved(hello);',
     to: 'false) moved(hello);',
     test: ['cluster/moves.test.ts', 'a node that restarts with a new address'],
   },
@@ -28,7 +28,7 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
   {
     name: 'admission: an earlier start of a store is heard',
     file: 'cluster/instance.ts',
-    from: 'if (isSame || said.incarnation > known.incarnation)',
+    from: 'if (isSame || claimed.incarnation > known.incarnation)',
     to: 'if (true)',
     test: ['membership/changes.test.ts', 'once a copy has taken over'],
   },
@@ -42,15 +42,15 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
   {
     name: 'admission: a refused node takes part',
     file: 'node/cluster-node.ts',
-    from: 'else if (this.admission.refusal === null) this.#join',
+    from: 'else if (this.admission.rejection === null) this.#join',
     to: 'else this.#join',
     test: ['membership/rejection.test.ts', 'a node that is refused while it stores its config'],
   },
   {
     name: 'admission: an emptied node does not believe a peer that knew another store',
     file: 'cluster/instance.ts',
-    from: 'if (known.identity !== said.identity) {',
-    to: 'if (known.identity !== said.identity) return null;\n  if (false) {',
+    from: 'if (known.identity !== claimed.identity) {',
+    to: 'if (known.identity !== claimed.identity) return null;\n  if (false) {',
     test: ['membership/changes.test.ts', 'a refused store that holds votes'],
   },
   {

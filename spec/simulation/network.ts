@@ -1,5 +1,5 @@
 import type { ClockMessage } from '../../src/cluster/clocks.ts';
-import { type Instance, objection } from '../../src/cluster/instance.ts';
+import { checkInstance, type Instance } from '../../src/cluster/instance.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../history/random.ts';
@@ -155,7 +155,7 @@ export class Network {
   #admit(way: Direction): boolean {
     return this.#both(way).every(({ from, to }) => {
       const known = from.life?.core.instanceOf(to.node) ?? null;
-      return objection(known, instanceOf(to)) === null;
+      return checkInstance(known, instanceOf(to)) === null;
     });
   }
 

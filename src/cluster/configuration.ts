@@ -85,9 +85,9 @@ export interface NodeChange {
 }
 
 /** A listed node that was removed before. Its increments may be counted already, so it never comes back. */
-export function formerNode(present: Configuration, { voters }: NodeChange): Member | null {
+export function formerNode(current: Configuration, { voters }: NodeChange): Member | null {
   const isFormer = ({ id }: Member) =>
-    id !== null && (present.gone.includes(id) || present.leavers.some((leaver) => leaver.id === id));
+    id !== null && (current.gone.includes(id) || current.leavers.some((leaver) => leaver.id === id));
   return voters.find(isFormer) ?? null;
 }
 
@@ -97,22 +97,22 @@ export function formerNode(present: Configuration, { voters }: NodeChange): Memb
  * voters of the first epoch keep no id, since other nodes may know of a second node at the same address.
  */
 export function nextConfiguration(
-  present: Configuration,
+  current: Configuration,
   stores: Stores,
   { voters, drained }: NodeChange,
 ): Configuration {
-  const former = [...present.leavers, ...present.voters].flatMap((member) => knownAt(member, stores));
+  const former = [...current.leavers, ...current.voters].flatMap((member) => knownAt(member, stores));
   const isListed = ({ address, id }: Member) =>
     voters.some((voter) => (id === null ? voter.address === address : voter.id === id));
   const removed = former.filter((member) => !isListed(member));
   const isGone = ({ id, address }: Member) => drained.includes(id ?? address);
   const gone = removed.filter(isGone).flatMap(({ id }) => (id === null ? [] : [id]));
   return {
-    epoch: present.epoch + 1,
+    epoch: current.epoch + 1,
     voters: voters.toSorted((a, b) => (a.address < b.address ? -1 : 1)),
     leavers: removed.filter((member) => !isGone(member)),
-    gone: [...present.gone, ...gone],
-    before: present.voters,
+    gone: [...current.gone, ...gone],
+    before: current.voters,
   };
 }
 

@@ -43,7 +43,7 @@ export class NodeEnvironment implements Environment, Minority {
   inFlight = 0;
   readonly #adaptiveTimeout = new AdaptiveTimeout();
   readonly #options: NodeEnvironmentOptions;
-  readonly #restUntil = new Map<NodeId, number>();
+  readonly #avoidUntil = new Map<NodeId, number>();
   readonly #lateUntil = new Map<NodeId, number>();
   /** All nodes that this node has a link to, whatever their role in the present epoch. */
   readonly #linked = new Set<NodeId>();
@@ -98,24 +98,24 @@ export class NodeEnvironment implements Environment, Minority {
     this.isVoter = index >= 0;
     this.#others = [...view.nodes.slice(index + 1), ...view.nodes.slice(0, Math.max(0, index))];
     this.#usualQuorum = this.#quorumOf(new Map());
-    this.#review();
+    this.#updateAlive();
   }
 
   linkUp(node: NodeId): void {
     this.#linked.add(node);
-    this.#review();
+    this.#updateAlive();
   }
 
   linkDown(node: NodeId): void {
     this.#linked.delete(node);
-    this.#review();
+    this.#updateAlive();
   }
 
   isLinked(node: NodeId): boolean {
     return node === this.self || this.#linked.has(node);
   }
 
-  #review(): void {
+  #updateAlive(): void {
     this.alive.clear();
     for (const node of this.nodes) if (this.isLinked(node)) this.alive.add(node);
   }
@@ -157,8 +157,9 @@ export class NodeEnvironment implements Environment, Minority {
    */
   get preferredLeader(): NodeId {
     if (!this.hasConcurrentRequests && this.isVoter) return this.self;
-    const isAwake = (node: NodeId) => this.alive.has(node) && (this.#restUntil.get(node) ?? 0) <= this.now;
-    return this.nodes.find(isAwake) ?? (this.isVoter ? this.self : (this.nodes[0] ?? this.self));
+    const isEligible = (node: NodeId) =>
+      this.alive.has(node) && (this.#avoidUntil.get(node) ?? 0) <= this.now;
+    return this.nodes.find(isEligible) ?? (this.isVoter ? this.self : (this.nodes[0] ?? this.self));
   }
 
   observed(observation: Observation): void {
@@ -167,7 +168,7 @@ export class NodeEnvironment implements Environment, Minority {
         for (const node of observation.nodes) this.#lateUntil.set(node, this.now + SLOW_VOTER_COOLDOWN_TICKS);
         break;
       case 'unanswered':
-        this.#restUntil.set(observation.leader, this.now + PREFERRED_LEADER_COOLDOWN_TICKS);
+        this.#avoidUntil.set(observation.leader, this.now + PREFERRED_LEADER_COOLDOWN_TICKS);
         break;
       case 'settled':
         this.#adaptiveTimeout.settled(observation.ticks);
@@ -183,8 +184,8 @@ export class NodeEnvironment implements Environment, Minority {
 
   #quorumOf(late: ReadonlyMap<NodeId, number>): readonly NodeId[] {
     const others = this.#others.toSorted((a, b) => Number(late.has(a)) - Number(late.has(b)));
-    const most = majority(this.nodes.length) - (late.has(this.self) ? 0 : 1);
-    return [this.self, ...others.slice(0, most)];
+    const count = majority(this.nodes.length) - (late.has(this.self) ? 0 : 1);
+    return [this.self, ...others.slice(0, count)];
   }
 
   nextSequence(): number {
@@ -194,27 +195,27 @@ export class NodeEnvironment implements Environment, Minority {
 }
 
 /** The usual time is a moving average over about this many batches. */
-const MEMORY = 16;
+const AVERAGE_WINDOW = 16;
 
 /** The time to wait for an answer before trying something else: a few times the usual time of a batch. */
 export class AdaptiveTimeout {
-  #usual = 0;
+  #average = 0;
 
   /** Ticks. */
   get ticks(): number {
     return Math.min(
       MAX_ADAPTIVE_TIMEOUT_TICKS,
-      Math.max(MIN_ADAPTIVE_TIMEOUT_TICKS, Math.ceil(ADAPTIVE_TIMEOUT_FACTOR * this.#usual)),
+      Math.max(MIN_ADAPTIVE_TIMEOUT_TICKS, Math.ceil(ADAPTIVE_TIMEOUT_FACTOR * this.#average)),
     );
   }
 
   /** Ticks after which an accept also goes to the nodes outside the quorum. */
   get hedge(): number {
-    return Math.min(this.ticks, Math.max(MIN_HEDGE_TICKS, Math.ceil(HEDGE_FACTOR * this.#usual)));
+    return Math.min(this.ticks, Math.max(MIN_HEDGE_TICKS, Math.ceil(HEDGE_FACTOR * this.#average)));
   }
 
   /** Notes that a batch took so many ticks. */
   settled(ticks: number): void {
-    this.#usual += (ticks - this.#usual) / MEMORY;
+    this.#average += (ticks - this.#average) / AVERAGE_WINDOW;
   }
 }

@@ -36,23 +36,23 @@ export function staleness({ since }: RememberedInstance, changes: number): strin
  * Why a node that runs as `said` must not act as the node that its peers remember as `known`. Null if it may.
  * The reason continues a sentence that begins with the node.
  */
-export function objection(
+export function checkInstance(
   known: (Instance & Pick<RememberedInstance, 'twin'>) | null,
-  said: Instance,
+  claimed: Instance,
 ): string | null {
   if (known === null) return null;
-  if (known.identity !== said.identity) {
+  if (known.identity !== claimed.identity) {
     return (
       'has lost its store: its data directory was emptied or replaced ' +
-      `(it had store ${known.identity}, now it has ${said.identity})`
+      `(it had store ${known.identity}, now it has ${claimed.identity})`
     );
   }
-  if (known.twin === said.boot)
-    return `runs on a copy of the data of a node that is running (store ${said.identity})`;
-  const isSame = known.incarnation === said.incarnation && known.boot === said.boot;
-  if (isSame || said.incarnation > known.incarnation) return null;
+  if (known.twin === claimed.boot)
+    return `runs on a copy of the data of a node that is running (store ${claimed.identity})`;
+  const isSame = known.incarnation === claimed.incarnation && known.boot === claimed.boot;
+  if (isSame || claimed.incarnation > known.incarnation) return null;
   return (
     'runs on an old copy of its data, or another node runs on a copy ' +
-    `(this is start ${said.incarnation} of store ${said.identity}, after start ${known.incarnation})`
+    `(this is start ${claimed.incarnation} of store ${claimed.identity}, after start ${known.incarnation})`
   );
 }

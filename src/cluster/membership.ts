@@ -148,9 +148,9 @@ export function isOwnCluster({ self, initialAddress, cluster }: Membership, stat
 }
 
 /** Whether a node never knew a majority of its first list. Then no increment was counted with its help. */
-export function isUnmet({ configuration, stores }: Membership): boolean {
-  const heard = Object.values(stores).filter((ids) => ids.length > 0).length;
-  return configuration.epoch === 1 && 2 * heard <= configuration.voters.length;
+export function neverHadMajority({ configuration, stores }: Membership): boolean {
+  const met = Object.values(stores).filter((ids) => ids.length > 0).length;
+  return configuration.epoch === 1 && 2 * met <= configuration.voters.length;
 }
 
 /** Facts that nodes exchange beside the configuration. Facts are only ever added, and hold in every epoch. */
@@ -182,7 +182,7 @@ export const REMOVED =
   'was removed from the cluster; to use this machine again, start it with an empty data directory';
 
 /** A node as it introduces itself. */
-interface Speaker {
+interface PeerIdentity {
   readonly id: NodeId;
   /** Where it is reached. */
   readonly from: Address;
@@ -197,7 +197,7 @@ interface Speaker {
  */
 export function checkMembership(
   membership: Membership,
-  { id, from, initialAddress }: Speaker,
+  { id, from, initialAddress }: PeerIdentity,
 ): string | null {
   const { configuration, stores } = membership;
   if (configuration.epoch === 1) {

@@ -222,8 +222,8 @@ export class Cache {
     this.#adopting = adopted.map(({ counter, register, former }) => {
       const { change: previousChange, pending } = former;
       // Peers have heard of the earlier chosen vote. The counters that a new node is given are no news to them.
-      const isNews = previousChange > 0 && compareVotes(register.chosen, former.register.chosen) > 0;
-      const change = isNews ? groupCommit.nextChange() : previousChange;
+      const isChange = previousChange > 0 && compareVotes(register.chosen, former.register.chosen) > 0;
+      const change = isChange ? groupCommit.nextChange() : previousChange;
       const write = { counter, register, change, previousChange, pending };
       (former === EMPTY ? unknown : known).push(write);
       return write;
@@ -263,7 +263,7 @@ export class Cache {
     if (entry !== null) entry.isConfirmed = true;
   }
 
-  doubtAll(): void {
+  unconfirmAll(): void {
     for (const entry of this.#entries.values()) entry.isConfirmed = false;
   }
 
@@ -275,21 +275,21 @@ export class Cache {
    * Evicts idle counters. One that was used since the last look has a second chance (Corbató, A Paging
    * Experiment with the Multics System, 1968). An unwritten one is flushed first, and goes next time.
    */
-  evict(alarms: { forget(entry: Entry): void }, groupCommit: { flushNow(entry: Entry): void }): void {
-    let looks = Math.min(
+  evict(alarms: { cancel(entry: Entry): void }, groupCommit: { flushNow(entry: Entry): void }): void {
+    let budget = Math.min(
       EVICTIONS_PER_TURN + 2 * Math.min(this.#loaded, INPUTS_PER_TURN),
       this.#entries.size - this.#capacity,
     );
     this.#loaded = 0;
-    if (looks <= 0) return;
+    if (budget <= 0) return;
     for (const [name, entry] of this.#entries) {
-      if (looks-- <= 0) return;
+      if (budget-- <= 0) return;
       this.#entries.delete(name);
       const stays = entry.isHot || entry.isFlushing || entry.queued > 0 || entry.counter.isPinned;
       entry.isHot = false;
       if (!stays) groupCommit.flushNow(entry);
       if (!stays && entry.unwritten === 'nothing') {
-        alarms.forget(entry);
+        alarms.cancel(entry);
         this.setInFlight(entry, false);
         this.#unstored.delete(entry);
       } else this.#entries.set(name, entry);

@@ -196,9 +196,9 @@ export class Engine {
   }
 
   #adaptBudget(milliseconds: number): void {
-    const most = this.#options.inputsPerTurn ?? INPUTS_PER_TURN;
+    const max = this.#options.inputsPerTurn ?? INPUTS_PER_TURN;
     const next = milliseconds > SLOW_TURN_MS ? this.#budget >> 1 : this.#budget + MIN_INPUTS_PER_TURN;
-    this.#budget = Math.min(most, Math.max(MIN_INPUTS_PER_TURN, next));
+    this.#budget = Math.min(max, Math.max(MIN_INPUTS_PER_TURN, next));
   }
 
   /**
@@ -260,7 +260,7 @@ export class Engine {
     const { environment, requests, tracing } = this.#options;
     tracing?.left(entry, effect);
     if (effect.type === 'reply') {
-      requests.answer(effect.request, effect.reply);
+      requests.resolve(effect.request, effect.reply);
     } else if (effect.to === environment.self) {
       this.put(entry, { type: 'message', from: effect.to, message: effect.message });
     } else {
@@ -298,29 +298,29 @@ export class Engine {
 
 /** Wakes counters at a tick. A stale alarm does no harm: the counter finds nothing to do. */
 export class Alarms<T extends { alarmAt: number | null }> {
-  readonly #sleepers = new Map<number, Set<T>>();
+  readonly #byTick = new Map<number, Set<T>>();
 
   /** Wakes `sleeper` at `tick`, or earlier if it was set to earlier before. */
-  set(sleeper: T, tick: number): void {
-    if (sleeper.alarmAt !== null && sleeper.alarmAt <= tick) return;
-    if (sleeper.alarmAt !== null) this.#sleepers.get(sleeper.alarmAt)?.delete(sleeper);
-    sleeper.alarmAt = tick;
-    const sleepers = this.#sleepers.get(tick);
-    if (sleepers === undefined) this.#sleepers.set(tick, new Set([sleeper]));
-    else sleepers.add(sleeper);
+  set(item: T, tick: number): void {
+    if (item.alarmAt !== null && item.alarmAt <= tick) return;
+    if (item.alarmAt !== null) this.#byTick.get(item.alarmAt)?.delete(item);
+    item.alarmAt = tick;
+    const items = this.#byTick.get(tick);
+    if (items === undefined) this.#byTick.set(tick, new Set([item]));
+    else items.add(item);
   }
 
-  forget(sleeper: T): void {
-    if (sleeper.alarmAt !== null) this.#sleepers.get(sleeper.alarmAt)?.delete(sleeper);
-    sleeper.alarmAt = null;
+  cancel(item: T): void {
+    if (item.alarmAt !== null) this.#byTick.get(item.alarmAt)?.delete(item);
+    item.alarmAt = null;
   }
 
   /** Removes and returns the sleepers of `tick`. Call it once per tick. */
   due(tick: number): T[] {
-    const sleepers = [...(this.#sleepers.get(tick) ?? [])];
-    this.#sleepers.delete(tick);
-    for (const sleeper of sleepers) sleeper.alarmAt = null;
-    return sleepers;
+    const items = [...(this.#byTick.get(tick) ?? [])];
+    this.#byTick.delete(tick);
+    for (const item of items) item.alarmAt = null;
+    return items;
   }
 }
 

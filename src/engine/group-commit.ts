@@ -236,7 +236,7 @@ export class GroupCommit {
     if (flush === this.#bulk) {
       this.#bulk = null;
       this.#run(flush, { ...this.#write(flush), isBulk: true });
-    } else if (flush.isNeeded && !this.#gathers(flush)) {
+    } else if (flush.isNeeded && !this.#shouldDelay(flush)) {
       this.#lastSize = flush.entries.length;
       this.#next = emptyFlush();
       this.#run(flush, this.#write(flush));
@@ -265,7 +265,7 @@ export class GroupCommit {
   }
 
   /** Whether to wait for more counters (Helland et al., Group Commit Timers, 1987). */
-  #gathers(flush: Flush): boolean {
+  #shouldDelay(flush: Flush): boolean {
     const { flushGroup } = this.#options;
     const isWorthIt = this.#lastSize >= flushGroup && flush.entries.length < flushGroup;
     if (!isWorthIt || flush.gathering === 'done') return false;

@@ -30,7 +30,7 @@ export class Requests {
   #waiting: (PendingRequest | null)[] = new Array<null>(64).fill(null);
   #count = 0;
   #last = 0;
-  #answered: { readonly done: Done; readonly reply: CoreReply }[] = [];
+  #resolved: { readonly done: Done; readonly reply: CoreReply }[] = [];
 
   /** Whether `count` more requests stay within MAX_WAITING. */
   admits(count: number): boolean {
@@ -52,26 +52,26 @@ export class Requests {
     return this.#last;
   }
 
-  answer(request: number, reply: CoreReply): void {
+  resolve(request: number, reply: CoreReply): void {
     const index = this.#indexOf(request);
     const waiting = this.#waiting[index];
     if (waiting?.request !== request) return;
     this.#waiting[index] = null;
     this.#count -= 1;
-    this.#answered.push({ done: waiting.done, reply });
+    this.#resolved.push({ done: waiting.done, reply });
   }
 
   /** Delivers the answers at the end of a turn, after the messages for other nodes have left. */
   deliver(): void {
-    if (this.#answered.length === 0) return;
-    const answered = this.#answered;
-    this.#answered = [];
-    for (const { done, reply } of answered) done(reply);
+    if (this.#resolved.length === 0) return;
+    const resolved = this.#resolved;
+    this.#resolved = [];
+    for (const { done, reply } of resolved) done(reply);
   }
 
   interrupt(error: Error): void {
     for (const waiting of this.#waiting) {
-      if (waiting !== null) this.answer(waiting.request, { type: 'interrupted', error });
+      if (waiting !== null) this.resolve(waiting.request, { type: 'interrupted', error });
     }
     this.deliver();
   }
@@ -81,9 +81,9 @@ export class Requests {
   }
 
   #grow(): void {
-    const former = this.#waiting;
-    this.#waiting = new Array<null>(2 * former.length).fill(null);
-    for (const waiting of former) {
+    const previous = this.#waiting;
+    this.#waiting = new Array<null>(2 * previous.length).fill(null);
+    for (const waiting of previous) {
       if (waiting !== null) this.#waiting[this.#indexOf(waiting.request)] = waiting;
     }
   }

@@ -9,14 +9,14 @@ import type { Done } from './requests.ts';
 export class Values {
   readonly #engine: Engine;
   readonly #clock: ClusterTime;
-  readonly #read: (counter: string, done: Done) => void;
+  readonly #readConsistent: (counter: string, done: Done) => void;
   #repairsInFlight = 0;
 
   /** `read` performs a linearizable read. */
   constructor(engine: Engine, clock: ClusterTime, read: (counter: string, done: Done) => void) {
     this.#engine = engine;
     this.#clock = clock;
-    this.#read = read;
+    this.#readConsistent = read;
   }
 
   /**
@@ -24,7 +24,7 @@ export class Values {
    * first, so that a client sees the increment for which it got a 200. If the chosen vote may be old, a read
    * round refreshes it for later clients.
    */
-  show(counter: string, done: Done): void {
+  read(counter: string, done: Done): void {
     const engine = this.#engine;
     const { environment } = engine;
     // A removed node hears of no increments any more. The read refuses, and names the voters.
@@ -33,18 +33,20 @@ export class Values {
       (!environment.isVoter || engine.attempt(() => this.#isUnknown(counter)) === true)
     ) {
       // The vote that the read has found is flushed first, too.
-      this.#read(counter, (reply) => (reply.type === 'read' ? this.#showKnown(counter, done) : done(reply)));
-    } else this.#showKnown(counter, done);
+      this.#readConsistent(counter, (reply) =>
+        reply.type === 'read' ? this.#readDurable(counter, done) : done(reply),
+      );
+    } else this.#readDurable(counter, done);
   }
 
-  #showKnown(counter: string, done: Done): void {
+  #readDurable(counter: string, done: Done): void {
     const engine = this.#engine;
     const { cache, tracing } = engine;
     // Taken before any wait for a flush, during which the TTL may be renewed.
     const { now: time, isSet } = this.#clock;
     const respond = (vote: Vote<CounterState> | null) => {
       // Right after a start there is only the local wall clock, which may be wrong.
-      if (!isSet && hasTtl(vote?.state)) return this.#read(counter, done);
+      if (!isSet && hasTtl(vote?.state)) return this.#readConsistent(counter, done);
       tracing?.shown(counter, vote);
       done({ type: 'read', vote, time, isSynchronized: isSet, unheard: [], began: null });
     };
@@ -60,7 +62,7 @@ export class Values {
       return;
     }
     this.#repair(counter);
-    const show = () => {
+    const read = () => {
       const { chosen } = entry.durable.register;
       const isLost = engine.failure !== null && chosen === null && entry.counter.chosen !== null;
       // The store failed before it had the first chosen vote. To answer 0 would be wrong.
@@ -69,7 +71,7 @@ export class Values {
     };
     const isDurable = engine.failure !== null || entry.counter.chosen === entry.durable.register.chosen;
     if (!isDurable) engine.groupCommit.flushNow(entry);
-    if (isDurable || !engine.groupCommit.hold(entry, { show })) show();
+    if (isDurable || !engine.groupCommit.hold(entry, { show: read })) read();
     else engine.schedule();
   }
 
@@ -78,7 +80,7 @@ export class Values {
     const { cache } = this.#engine;
     if (this.#repairsInFlight >= MAX_CONCURRENT_REPAIRS || !cache.isInDoubt(counter)) return;
     this.#repairsInFlight += 1;
-    this.#read(counter, ({ type }) => {
+    this.#readConsistent(counter, ({ type }) => {
       this.#repairsInFlight -= 1;
       if (type === 'read') cache.confirm(cache.peek(counter));
     });

@@ -1,7 +1,7 @@
 /** Decides whether this node may take part in the cluster, and which peers may connect to it. */
 
 import type { Address } from '../cluster/configuration.ts';
-import { type Instance, objection, staleness } from '../cluster/instance.ts';
+import { checkInstance, type Instance, staleness } from '../cluster/instance.ts';
 import {
   addressesOf,
   checkMembership,
@@ -40,15 +40,15 @@ interface AdmissionOptions {
   /** A node of the cluster says hello from another address than before. */
   readonly moved: (hello: Hello) => void;
   /** The cluster has refused this node, which must stop taking part. */
-  readonly refused: (reason: string) => void;
+  readonly rejected: (reason: string) => void;
 }
 
 export class Admission {
   /** Whether a refusal was lifted. The config from before it counts no more. */
-  isForgiven = false;
+  wasRejectionCleared = false;
   readonly claims: Claims;
   readonly #options: AdmissionOptions;
-  #refusal: StoreRejection | null;
+  #rejection: StoreRejection | null;
   #isLossLogged = false;
   /** The list that is being taken: nodes there, or with that first list, can refuse this one. Null: any can. */
   #addresses: readonly Address[] | null = null;
@@ -56,13 +56,13 @@ export class Admission {
   constructor(options: AdmissionOptions) {
     this.#options = options;
     this.claims = new Claims(options.log);
-    this.#refusal = options.store.rejection;
-    if (this.#refusal !== null) options.log('error', 'refused', { reason: this.#refusal.reason });
+    this.#rejection = options.store.rejection;
+    if (this.#rejection !== null) options.log('error', 'refused', { reason: this.#rejection.reason });
   }
 
   /** The node that keeps this one out of the cluster, and why; null if it may take part. */
-  get refusal(): StoreRejection | null {
-    return this.#refusal;
+  get rejection(): StoreRejection | null {
+    return this.#rejection;
   }
 
   /**
@@ -71,62 +71,62 @@ export class Admission {
    */
   async begin(addresses: readonly Address[]): Promise<void> {
     this.#addresses = addresses;
-    const refusal = this.#refusal;
-    if (refusal === null || addresses.includes(refusal.by)) return;
-    if (!refusal.isOldCopy && !holdsVotes(this.#options.store)) await this.forgive();
+    const rejection = this.#rejection;
+    if (rejection === null || addresses.includes(rejection.by)) return;
+    if (!rejection.isOldCopy && !holdsVotes(this.#options.store)) await this.clearRejection();
   }
 
   /** Stops voting under the present list, since `by` is about to add this node to its cluster. */
   async reserve(by: Address): Promise<void> {
     const reason = `${by} adds this node to its cluster. If that has failed, POST the list to ${by} again`;
-    this.#refusal = { by, reason };
-    this.#options.refused(reason);
-    await this.#options.store.setRejection(this.#refusal);
+    this.#rejection = { by, reason };
+    this.#options.rejected(reason);
+    await this.#options.store.setRejection(this.#rejection);
   }
 
   /** The cluster takes this node in after all, as a new one. */
-  async forgive(): Promise<void> {
-    if (this.#refusal === null) return;
+  async clearRejection(): Promise<void> {
+    if (this.#rejection === null) return;
     await this.#options.store.setRejection(null);
-    this.#refusal = null;
-    this.isForgiven = true;
+    this.#rejection = null;
+    this.wasRejectionCleared = true;
   }
 
   /**
    * Checks the peer against this node's knowledge of the cluster, and this node against the peer's memory. A node that
    * has lost its store or runs on an old copy has forgotten promises. If it voted, counted increments could vanish.
    */
-  judge(hello: Hello): Rejection | null {
-    if (this.#refusal !== null) return { status: GONE, reason: this.#refusal.reason };
+  check(hello: Hello): Rejection | null {
+    if (this.#rejection !== null) return { status: GONE, reason: this.#rejection.reason };
     const { cloneDetector, instance, membership, moved, removed, store } = this.#options;
     const { from, id } = hello;
-    const present = membership();
-    const isOther = present !== null && hello.cluster !== clusterOf(present.cluster);
+    const current = membership();
+    const isOther = current !== null && hello.cluster !== clusterOf(current.cluster);
     if (isOther) this.claims.note(hello);
     if (isOther && holdsVotes(store)) {
-      const nodes = membersOf(present).voters.map(({ address }) => address);
-      const reason = `${present.address} holds counters of another cluster, of ${nodes.join(', ')}`;
+      const nodes = membersOf(current).voters.map(({ address }) => address);
+      const reason = `${current.address} holds counters of another cluster, of ${nodes.join(', ')}`;
       return { status: FOREIGN, reason };
     }
-    const mismatch = present === null ? null : checkMembership(present, hello);
-    const peer = present === null ? null : memberNamed(present, id);
-    const listed = present === null ? this.#addresses : addressesOf(present);
+    const mismatch = current === null ? null : checkMembership(current, hello);
+    const peer = current === null ? null : memberNamed(current, id);
+    const listed = current === null ? this.#addresses : addressesOf(current);
     // The cluster may have grown since its first list. A start script still posts that one.
-    const isSameList = hello.cluster === clusterOf(this.#addresses ?? present?.cluster ?? []);
+    const isSameList = hello.cluster === clusterOf(this.#addresses ?? current?.cluster ?? []);
     if (mismatch === null && peer === null && listed?.includes(from) === false && !isSameList) return null;
     if (mismatch === REMOVED) removed(hello);
-    const theirs = mismatch ?? objection(cloneDetector.known(id), hello);
+    const theirs = mismatch ?? checkInstance(cloneDetector.known(id), hello);
     if (theirs !== null) return { status: GONE, reason: `${from} ${theirs}` };
     const ours = this.#isAboutAnother(hello)
       ? null
-      : (objection(hello.known, instance) ?? this.#staleness(hello));
-    if (ours !== null) return { status: GONE, reason: this.#refuse(hello, ours) };
+      : (checkInstance(hello.known, instance) ?? this.#staleness(hello));
+    if (ours !== null) return { status: GONE, reason: this.#rejectSelf(hello, ours) };
     if (!cloneDetector.isAlone(hello))
       return {
         status: TOO_EARLY,
         reason: `another process with the store of ${from} may still be connected`,
       };
-    if (peer !== null && peer.address !== from && id !== present?.self) moved(hello);
+    if (peer !== null && peer.address !== from && id !== current?.self) moved(hello);
     return null;
   }
 
@@ -135,12 +135,12 @@ export class Admission {
    * have replaced it by this one since the peer last heard of them.
    */
   #isAboutAnother({ id: peer, known, to }: Hello): boolean {
-    const present = this.#options.membership();
-    if (present === null || known === null || known.id === present.self) return false;
-    const { epoch, voters, leavers } = present.configuration;
-    const isListed = [...voters, ...leavers].some(({ id }) => id === present.self);
+    const current = this.#options.membership();
+    if (current === null || known === null || known.id === current.self) return false;
+    const { epoch, voters, leavers } = current.configuration;
+    const isListed = [...voters, ...leavers].some(({ id }) => id === current.self);
     const haveMet = this.#options.cloneDetector.known(peer) !== null;
-    return present.initialAddress !== to || haveMet || (epoch > 1 && isListed);
+    return current.initialAddress !== to || haveMet || (epoch > 1 && isListed);
   }
 
   #staleness({ from, known }: Hello): string | null {
@@ -155,8 +155,8 @@ export class Admission {
     return null;
   }
 
-  #refuse({ from: by, to, known }: Hello, cause: string): string {
-    const { store, log, refused, membership } = this.#options;
+  #rejectSelf({ from: by, to, known }: Hello, cause: string): string {
+    const { store, log, rejected, membership } = this.#options;
     const isOldCopy = known?.identity === store.identity;
     const empty = isOldCopy ? 'start it without data, and ' : '';
     // Both nodes log it.
@@ -164,13 +164,13 @@ export class Admission {
       `${to} ${cause}. So ${by} refuses it, and it takes no part in the cluster. ` +
       `If its latest data still exist, start it on them. If they are lost, ${empty}` +
       `run: quorate members replace ${to} ${to} --node ${by}`;
-    this.#refusal = { by, reason, isOldCopy };
+    this.#rejection = { by, reason, isOldCopy };
     log('error', 'refused', { reason });
-    store.setRejection(this.#refusal).catch((error: unknown) => {
+    store.setRejection(this.#rejection).catch((error: unknown) => {
       log('error', 'refusal not stored', { reason: explain(error), advice: DISK_ADVICE });
     });
-    refused(reason);
-    if (isOldCopy) logGivenUp(store, membership()?.self ?? store.identity, log);
+    rejected(reason);
+    if (isOldCopy) logAbandoned(store, membership()?.self ?? store.identity, log);
     return reason;
   }
 }
@@ -179,19 +179,19 @@ export class Admission {
  * Why the cluster may never count the increments that this node records alone. It continues a sentence, and is empty if
  * there is no doubt. Only the peers can know that a node's data directory was emptied.
  */
-export function doubts(
+export function admissionWarnings(
   { configuration, peers }: Membership,
   greetings: ReadonlyMap<Address, HelloResult>,
 ): string {
-  const refusals = [...greetings].flatMap(([peer, greeting]) =>
+  const rejections = [...greetings].flatMap(([peer, greeting]) =>
     typeof greeting === 'object' ? [`; the link to ${peer} is refused: ${greeting.reason}`] : [],
   );
-  if (refusals.length > 0) return refusals.join('');
-  const isHeard = greetings.size > 0 || Object.keys(peers).length > 0 || configuration.voters.length === 1;
-  return isHeard ? '' : '; no peer has answered since this node was created';
+  if (rejections.length > 0) return rejections.join('');
+  const hasMetPeer = greetings.size > 0 || Object.keys(peers).length > 0 || configuration.voters.length === 1;
+  return hasMetPeer ? '' : '; no peer has answered since this node was created';
 }
 
-const GIVEN_UP_ADVICE =
+const ABANDONED_ADVICE =
   'This node answered them 202, and will not send them any more. The cluster may have counted them before.';
 
 /** Whether an increment may have been counted with the help of this store. Promises and pending increments are no help. */
@@ -206,7 +206,7 @@ export function holdsVotes(store: Store): boolean {
 }
 
 /** Logs the pending increments of a node that is out for good, per counter. */
-export function logGivenUp(store: Store, self: NodeId, log: Log): void {
+export function logAbandoned(store: Store, self: NodeId, log: Log): void {
   for (let page = store.allPending(null, COUNTERS_PER_PAGE); page.length > 0; ) {
     for (const counter of page) {
       const { pending, register } = store.load(counter) ?? {};
@@ -215,7 +215,7 @@ export function logGivenUp(store: Store, self: NodeId, log: Log): void {
       for (const batch of [pending?.sealed, pending?.open])
         if (batch != null && !counts(state, self, batch.number)) amount += batch.amount;
       if (amount !== 0n)
-        log('warn', 'increments given up', { counter, amount: `${amount}`, advice: GIVEN_UP_ADVICE });
+        log('warn', 'increments given up', { counter, amount: `${amount}`, advice: ABANDONED_ADVICE });
     }
     page = store.allPending(page.at(-1) ?? null, COUNTERS_PER_PAGE);
   }

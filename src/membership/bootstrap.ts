@@ -8,9 +8,9 @@ import {
   firstMembership,
   invited,
   isOwnCluster,
-  isUnmet,
   type Membership,
   membersOf,
+  neverHadMajority,
   REMOVED,
 } from '../cluster/membership.ts';
 import { DECISION_TIMEOUT_MS } from '../limits.ts';
@@ -64,13 +64,13 @@ export class Bootstrap {
 
   /** Takes the list as the first one, or changes the nodes of the cluster to it. */
   async configure(request: ConfigRequest): Promise<ConfigResult> {
-    const asked = { ...request, addresses: [...request.addresses].sort() };
-    let outcome = await this.#inTurn(() => this.#configure(asked));
+    const sorted = { ...request, addresses: [...request.addresses].sort() };
+    let outcome = await this.#enqueue(() => this.#configure(sorted));
     const node = this.#node;
-    const { refusal } = node.admission;
+    const { rejection } = node.admission;
     // The relay runs outside the queue: the other node is going to invite this one, and the invitation needs the queue.
-    if (refusal !== null && outcome.type === 'conflict')
-      outcome = await relay(node.links.requestPeer, refusal.by, asked, outcome);
+    if (rejection !== null && outcome.type === 'conflict')
+      outcome = await relay(node.links.requestPeer, rejection.by, sorted, outcome);
     return outcome.type === 'configured'
       ? { ...outcome, self: node.membership?.address ?? outcome.self }
       : outcome;
@@ -78,15 +78,15 @@ export class Bootstrap {
 
   /** Finds out where this node is reached. Lists and invitations wait for that. */
   locate(): Promise<void> {
-    return this.#inTurn(() => this.#node.locate());
+    return this.#enqueue(() => this.#node.locate());
   }
 
   /** Why this node has a config but takes no part, though no peer refuses it. Null if that is not so. */
-  get dormancy(): string | null {
+  get inactiveReason(): string | null {
     const { core, membership, admission } = this.#node;
-    if (core !== null || membership === null || admission.refusal !== null) return null;
+    if (core !== null || membership === null || admission.rejection !== null) return null;
     if (membership.hasLeft) return `this node ${REMOVED}`;
-    return admission.isForgiven ? null : 'this node is starting, and finds out its address';
+    return admission.wasRejectionCleared ? null : 'this node is starting, and finds out its address';
   }
 
   /** Resolves when the requests so far have their outcomes. */
@@ -98,7 +98,7 @@ export class Bootstrap {
   async invited(invitation: Invitation): Promise<Rejection> {
     const { core, id } = this.#node;
     if (core === null || !isOwnCluster(core.members.membership, invitation))
-      return this.#inTurn(() => this.#invited(invitation));
+      return this.#enqueue(() => this.#invited(invitation));
     const { configuration, stores, moves, drained } = invitation;
     if (configuration.epoch > core.members.membership.configuration.epoch)
       core.receive(id, [{ type: 'configuration', configuration, stores, moves, drained }]);
@@ -115,21 +115,21 @@ export class Bootstrap {
     }
     const address = core?.members.membership.address ?? null;
     const epoch = core?.members.membership.configuration.epoch ?? 0;
-    return { address, obstacle, isOldCopy: admission.refusal?.isOldCopy === true, epoch };
+    return { address, obstacle, isOldCopy: admission.rejection?.isOldCopy === true, epoch };
   }
 
   /** Why this store cannot be a newcomer. Its votes would be taken for those of the cluster. */
   #obstacle(): string | null {
     const { core, admission } = this.#node;
-    if (admission.refusal?.isOldCopy) return 'runs on an old copy of its data';
-    if (core !== null && !isUnmet(core.members.membership)) {
+    if (admission.rejection?.isOldCopy) return 'runs on an old copy of its data';
+    if (core !== null && !neverHadMajority(core.members.membership)) {
       const nodes = membersOf(core.members.membership).voters.map(({ address }) => address);
       return `belongs to another cluster, of ${nodes.join(', ')}`;
     }
     return holdsVotes(this.#store) ? 'holds counters that were counted outside this cluster' : null;
   }
 
-  #inTurn<T>(act: () => Promise<T>): Promise<T> {
+  #enqueue<T>(act: () => Promise<T>): Promise<T> {
     const result = this.#last.then(act);
     this.#last = result.catch(() => {});
     return result;
@@ -139,24 +139,24 @@ export class Bootstrap {
     const node = this.#node;
     const { addresses } = request;
     if (node.failure !== null) return unavailable(storeFailed(node.failure));
-    if (this.dormancy !== null) return unavailable(this.dormancy);
-    if (!this.#isFree(addresses)) return this.#change(request);
-    const refusers = node.admission.refusal === null ? [] : [node.admission.refusal.by];
+    if (this.inactiveReason !== null) return unavailable(this.inactiveReason);
+    if (!this.#canBootstrap(addresses)) return this.#change(request);
+    const rejectedBy = node.admission.rejection === null ? [] : [node.admission.rejection.by];
     await node.admission.begin(addresses);
-    if (node.admission.refusal !== null) return refused(node);
+    if (node.admission.rejection !== null) return rejected(node);
     const { settings, listening } = this.#options;
     const identified = await identify(addresses, {
       advertise: settings.advertise ?? null,
       listen: listening(),
-      ask: (asked) => node.links.whoAmI(asked),
+      findSelf: (sorted) => node.links.whoAmI(sorted),
     });
     if (identified.type === 'unidentified') return identified;
     const { self: address } = identified;
     const membership = firstMembership(node.id, address, addresses);
     // If the peers know this address with another store, this node was emptied and must not start anew.
     const others = addresses.filter((other) => other !== address);
-    await node.greet(membership, [...new Set([...others, ...refusers])]);
-    if (node.admission.refusal !== null) return refused(node);
+    await node.greet(membership, [...new Set([...others, ...rejectedBy])]);
+    if (node.admission.rejection !== null) return rejected(node);
     const foreign = foreignNode(node, others);
     if (foreign !== null) return { type: 'conflict', reason: foreign };
     if (this.#reserved !== null && performance.now() < this.#reserved.until) {
@@ -164,18 +164,18 @@ export class Bootstrap {
       return { type: 'conflict', reason, isPassing: true };
     }
     // Counters may have arrived during the questions to other nodes.
-    return this.#isFree(addresses) ? this.#take(membership) : this.#change(request);
+    return this.#canBootstrap(addresses) ? this.#install(membership) : this.#change(request);
   }
 
   /**
    * Whether this node may take that list as its first one: it has none yet, or nothing was ever counted with its help.
    * Then it holds no vote, and never had a majority of its list.
    */
-  #isFree(addresses: readonly Address[]): boolean {
+  #canBootstrap(addresses: readonly Address[]): boolean {
     const { core } = this.#node;
     if (core === null) return true;
     const { membership } = core.members;
-    return !isSame(membership.cluster, addresses) && isUnmet(membership) && !holdsVotes(this.#store);
+    return !isSame(membership.cluster, addresses) && neverHadMajority(membership) && !holdsVotes(this.#store);
   }
 
   #change(request: ConfigRequest): Promise<ConfigResult> {
@@ -193,28 +193,29 @@ export class Bootstrap {
   async #invited({ address, ...state }: Invitation): Promise<Rejection> {
     const node = this.#node;
     const { epoch, voters } = state.configuration;
-    if (this.dormancy !== null) return HAS_CONFIG;
-    if (node.core !== null && (epoch === 1 || !isUnmet(node.core.members.membership))) return HAS_CONFIG;
+    if (this.inactiveReason !== null) return HAS_CONFIG;
+    if (node.core !== null && (epoch === 1 || !neverHadMajority(node.core.members.membership)))
+      return HAS_CONFIG;
     if (epoch > 1 && !voters.some(({ id }) => id === this.#store.identity))
       return { status: 409, reason: `${address} is another node in that config` };
-    const { refusal } = node.admission;
-    if (refusal?.isOldCopy) return { status: 409, reason: refusal.reason };
+    const { rejection } = node.admission;
+    if (rejection?.isOldCopy) return { status: 409, reason: rejection.reason };
     const obstacle = epoch === 1 || wasMember(node.membership, state) ? null : this.#obstacle();
     if (obstacle !== null) return { status: 409, reason: `${address} ${obstacle}` };
-    if (epoch > 1) await node.admission.forgive();
+    if (epoch > 1) await node.admission.clearRejection();
     const outcome =
       epoch === 1
         ? await this.#configure({ addresses: state.cluster, forget: [], epoch: null })
-        : await this.#take(invited(this.#store.identity, address, state));
+        : await this.#install(invited(this.#store.identity, address, state));
     if (outcome.type === 'configured') return { status: 200, reason: 'configured' };
     return { status: outcome.type === 'unavailable' ? 503 : 409, reason: outcome.reason };
   }
 
-  async #take(membership: Membership): Promise<ConfigResult> {
+  async #install(membership: Membership): Promise<ConfigResult> {
     const node = this.#node;
     const error = await node.replace(membership);
     if (error !== null) return unavailable(storeFailed(error));
-    if (node.admission.refusal !== null) return refused(node);
+    if (node.admission.rejection !== null) return rejected(node);
     return { type: 'configured', self: membership.address, changed: true };
   }
 }
@@ -228,17 +229,17 @@ function wasMember(membership: Membership | null, state: ClusterState): boolean 
   );
 }
 
-function refused({ admission }: Host): ConfigResult {
-  return { type: 'conflict', reason: admission.refusal?.reason ?? 'the cluster refuses this node' };
+function rejected({ admission }: Host): ConfigResult {
+  return { type: 'conflict', reason: admission.rejection?.reason ?? 'the cluster refuses this node' };
 }
 
 /** Why this node may not start with a list: it would begin a second database beside one that has counters. */
 function foreignNode({ links }: Host, addresses: readonly Address[]): string | null {
   for (const address of addresses) {
-    const answer = links.helloResults.get(address);
-    if (typeof answer !== 'object' || answer.status !== FOREIGN) continue;
+    const response = links.helloResults.get(address);
+    if (typeof response !== 'object' || response.status !== FOREIGN) continue;
     const advice = `to add this node to that cluster, POST its new list to ${address}; else stop that node`;
-    return `${answer.reason}; ${advice}; nothing was changed`;
+    return `${response.reason}; ${advice}; nothing was changed`;
   }
   return null;
 }

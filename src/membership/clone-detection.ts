@@ -87,12 +87,12 @@ export class CloneDetector {
         links().drop(id, 'a later process of this node has taken over');
     }
     if (!this.#hasOtherLink(id, instance.boot)) return { known: this.known(id), other: 'none' };
-    const answer = await links().requestPeer(addressOf(id), NONCE_PATH, {
+    const response = await links().requestPeer(addressOf(id), NONCE_PATH, {
       timeoutMs: CLONE_CHECK_TIMEOUT_MS / 2,
     });
     const known = this.known(id);
     if (!this.#hasOtherLink(id, instance.boot)) return { known, other: 'none' };
-    return { known, other: answer?.body === remembered(id)?.boot ? 'running' : 'linked' };
+    return { known, other: response?.body === remembered(id)?.boot ? 'running' : 'linked' };
   }
 
   async #check(check: Check): Promise<void> {
@@ -104,22 +104,22 @@ export class CloneDetector {
       this.#askPeers(hello, false),
     ]);
     for (const { known } of others) if (known !== null) this.#learn(id, known);
-    const said = [own, ...others].map(({ other }) => other);
-    check.result = (['running', 'linked'] as const).find((other) => said.includes(other)) ?? 'none';
+    const findings = [own, ...others].map(({ other }) => other);
+    check.result = (['running', 'linked'] as const).find((other) => findings.includes(other)) ?? 'none';
     if (check.result === 'none') this.#options.cleared(check.hello);
   }
 
   async #askPeers({ id, identity, incarnation, boot }: Hello, isLinked: boolean): Promise<CloneReport[]> {
     const { links, addressOf } = this.#options;
     const instance: Instance = { identity, incarnation, boot };
-    const question = { type: 'cloneCheck', id, instance, isLinked } as const;
+    const query = { type: 'cloneCheck', id, instance, isLinked } as const;
     const peers = [...links().alive()].filter((peer) => peer !== id).slice(0, MAX_CLONE_CHECK_PEERS);
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       peers.map((peer) =>
-        queryPeer(links().requestPeer, addressOf(peer), question, cloneReportSchema, CLONE_CHECK_TIMEOUT_MS),
+        queryPeer(links().requestPeer, addressOf(peer), query, cloneReportSchema, CLONE_CHECK_TIMEOUT_MS),
       ),
     );
-    return answers.filter((answer) => answer !== null);
+    return responses.filter((response) => response !== null);
   }
 
   #hasOtherLink(id: NodeId, boot: string): boolean {

@@ -31,7 +31,7 @@ interface MembersOptions {
 
 /** The part of a running node that bootstrap, reconfiguration and status reports use. `Core` implements it. */
 export interface LocalNode {
-  readonly members: Pick<Members, 'membership' | 'carriedOver' | 'isCaughtUp' | 'giveUp' | 'moved'>;
+  readonly members: Pick<Members, 'membership' | 'carriedOver' | 'isCaughtUp' | 'stopProposing' | 'moved'>;
   /** The reachable voters, including this node if it is one. */
   readonly alive: ReadonlySet<NodeId>;
   readonly hasMajority: boolean;
@@ -116,15 +116,15 @@ export class Members {
     this.#next.propose(nextConfiguration(configuration, stores, all));
   }
 
-  giveUp(): void {
-    this.#next.giveUp();
+  stopProposing(): void {
+    this.#next.stopProposing();
   }
 
   /** `place`: the address at which `node` was listed first. */
   linkUp(node: NodeId, initialAddress: Address): void {
     const { configuration, stores } = this.#membership;
     if (isAwaited(configuration, stores, initialAddress))
-      this.#know({ ...NO_GOSSIP, stores: { [initialAddress]: [node] } });
+      this.#learn({ ...NO_GOSSIP, stores: { [initialAddress]: [node] } });
     this.#engine.send(node, this.#gossip);
     this.#statusDueAt = 0;
     this.#transfer.linkUp();
@@ -133,7 +133,7 @@ export class Members {
 
   /** `node` is reached at another address since its start with that `incarnation`. */
   moved(node: NodeId, address: Address, incarnation: number): void {
-    this.#know({ ...NO_GOSSIP, moves: { [node]: { address, incarnation } } });
+    this.#learn({ ...NO_GOSSIP, moves: { [node]: { address, incarnation } } });
   }
 
   linkDown(): void {
@@ -143,7 +143,7 @@ export class Members {
   receive(from: NodeId, message: MemberMessage): void {
     switch (message.type) {
       case 'configuration':
-        this.#hear(message);
+        this.#receiveGossip(message);
         if (message.drained.includes(this.#membership.self)) this.#confirmed.add(from);
         if (message.configuration.epoch < this.#engine.environment.epoch)
           this.#engine.send(from, this.#gossip);
@@ -171,7 +171,7 @@ export class Members {
     if (environment.epoch === 1 || environment.now < this.#statusDueAt) return;
     this.#statusDueAt = environment.now + STATUS_INTERVAL_TICKS;
     const { self, epoch } = environment;
-    this.#toAll({ type: 'status', epoch, carriedOver: this.carriedOver(self) });
+    this.#broadcast({ type: 'status', epoch, carriedOver: this.carriedOver(self) });
     this.#drain();
   }
 
@@ -189,12 +189,12 @@ export class Members {
     const { self, nodes, leavers, gone, before } = environment;
     const isLeaver = leavers.includes(self);
     if (isLeaver ? this.#hasPending() : !gone.includes(self)) return;
-    if (isLeaver && !this.#membership.drained.includes(self)) this.#know({ ...NO_GOSSIP, drained: [self] });
+    if (isLeaver && !this.#membership.drained.includes(self)) this.#learn({ ...NO_GOSSIP, drained: [self] });
     const unaware = isLeaver ? nodes.filter((node) => !this.#confirmed.has(node)) : [];
     for (const node of unaware) this.#engine.send(node, this.#gossip);
     const isNeeded = isLeaver || before.includes(self);
     const caughtUp = nodes.filter((node) => this.carriedOver(node) === 1 && !unaware.includes(node));
-    if (!isNeeded || caughtUp.length >= majority(nodes.length)) this.#end();
+    if (!isNeeded || caughtUp.length >= majority(nodes.length)) this.#leave();
   }
 
   /** Whether this node has increments that are not known to be committed. */
@@ -203,19 +203,19 @@ export class Members {
     return store.allPending(null, 1).length > 0 || cache.all().some(({ counter }) => counter.isCounting);
   }
 
-  #end(): void {
+  #leave(): void {
     if (this.#membership.hasLeft) return;
     this.#update({ hasLeft: true }, 'now');
     this.#engine.whenDurable(() => this.#options.left());
   }
 
-  #hear({ configuration, ...gossip }: MemberMessage & { readonly type: 'configuration' }): void {
+  #receiveGossip({ configuration, ...gossip }: MemberMessage & { readonly type: 'configuration' }): void {
     if (configuration.epoch > this.#membership.configuration.epoch) this.#enter(configuration, gossip);
-    else this.#know(gossip);
+    else this.#learn(gossip);
   }
 
   /** Stores the facts that another node has sent, and passes new ones on. */
-  #know(received: GossipState): void {
+  #learn(received: GossipState): void {
     const merged = mergeGossip(this.#membership, received);
     if (merged === null) return;
     this.#update(merged, 'now');
@@ -225,14 +225,14 @@ export class Members {
     }
     this.#engine.whenDurable(() => {
       this.#drained = merged.drained;
-      this.#toAll(this.#gossip);
+      this.#broadcast(this.#gossip);
     });
   }
 
   /** Closes the present epoch: no ballot of it is accepted any more once `configuration` is durable. */
   #enter(configuration: Configuration, gossip: GossipState): void {
     this.#isClosing = true;
-    this.#know(gossip);
+    this.#learn(gossip);
     this.#update({ configuration, next: EMPTY_REGISTER, cursor: '' }, 'now');
     this.#engine.whenDurable(() => {
       if (this.#membership.configuration !== configuration) return;
@@ -245,7 +245,7 @@ export class Members {
       this.#engine.environment.enter(this.#view);
       this.#next = this.#newNextConfiguration();
       this.#transfer = this.#newTransfer();
-      this.#toAll(this.#gossip);
+      this.#broadcast(this.#gossip);
       this.#options.entered(true);
     });
   }
@@ -255,7 +255,7 @@ export class Members {
     return viewOf(self, configuration, stores, drained);
   }
 
-  #toAll(message: MemberMessage): void {
+  #broadcast(message: MemberMessage): void {
     const { self, nodes, leavers, before } = this.#engine.environment;
     for (const node of new Set([...nodes, ...leavers, ...before]))
       if (node !== self) this.#engine.send(node, message);

@@ -48,7 +48,7 @@ export class NextConfiguration {
   }
 
   /** Stops proposing. The proposal may be decided all the same. */
-  giveUp(): void {
+  stopProposing(): void {
     this.#proposed = null;
   }
 
@@ -56,17 +56,17 @@ export class NextConfiguration {
     const isVote = message.type === 'prepare' || message.type === 'accept';
     if (isVote && !this.#options.isCaughtUp()) return;
     if (message.type !== 'counted' && message.type !== 'flushPending')
-      this.#carryOut(this.#replica.receive(from, message));
+      this.#execute(this.#replica.receive(from, message));
   }
 
   livenessChanged(): void {
-    this.#carryOut(this.#replica.liveness());
+    this.#execute(this.#replica.liveness());
   }
 
   tick(): void {
     const { now, random } = this.#options.environment;
     const { alarm } = this.#replica;
-    if (alarm !== null && alarm <= now) this.#carryOut(this.#replica.tick());
+    if (alarm !== null && alarm <= now) this.#execute(this.#replica.tick());
     const { vote, chosen } = this.#replica.register;
     const isLeftBehind = !this.#isDecided && compareVotes(vote, chosen) > 0;
     if (this.#wakeAt === Infinity && isLeftBehind)
@@ -78,7 +78,7 @@ export class NextConfiguration {
       // A read carries the proposal on if it is not known to be chosen.
       const deadline = now + RECONFIGURATION_TAKEOVER_TICKS;
       this.#replica.step({ type: 'read', request: 0, all: false, deadline });
-      this.#carryOut(this.#replica.step({ type: 'turn' }));
+      this.#execute(this.#replica.step({ type: 'turn' }));
     }
   }
 
@@ -92,27 +92,27 @@ export class NextConfiguration {
   }
 
   /** All effects of a step wait until the register is durable. A change is rare, and need not be fast. */
-  #carryOut(effects: readonly Effect<ConfigurationTypes, ReadReply<ConfigurationTypes>>[]): void {
-    const leave = () => {
+  #execute(effects: readonly Effect<ConfigurationTypes, ReadReply<ConfigurationTypes>>[]): void {
+    const send = () => {
       for (const effect of effects) {
         if (effect.type !== 'send') continue;
         if (effect.to === this.#options.environment.self) this.receive(effect.to, effect.message);
         else this.#options.send(effect.to, effect.message);
       }
-      this.#review();
+      this.#checkDecision();
     };
     if (!effects.some(({ type }) => type === 'persist')) {
-      leave();
+      send();
       return;
     }
     const { register } = this.#replica;
     this.#options.persist(register, () => {
       this.#durable = register;
-      leave();
+      send();
     });
   }
 
-  #review(): void {
+  #checkDecision(): void {
     const decided = this.#replica.chosen?.state ?? null;
     if (decided === null || this.#isDecided) return;
     this.#isDecided = true;

@@ -36,7 +36,7 @@ interface ReconfigurationOptions {
 const CHANGING =
   'the nodes are decided, and are carrying the counters over: let removed nodes run until GET /config says 1 for all';
 
-const MISSED =
+const MISSED_CHANGE =
   'this node has missed a change of the nodes: see GET /config at another node; nothing was changed';
 
 export class Reconfiguration {
@@ -58,7 +58,7 @@ export class Reconfiguration {
     if (!isVoter || !core.members.isCaughtUp) {
       const reached = voters.filter(({ name }) => core.alive.has(name));
       const to = caughtUpVoters(core)[0] ?? (isVoter ? undefined : reached[0]);
-      if (to !== undefined) return handOn(this.#options.links.requestPeer, to.address, request);
+      if (to !== undefined) return forward(this.#options.links.requestPeer, to.address, request);
       if (!isVoter) return unavailable(`this node was removed from the cluster; ask ${listOf(voters)}`);
     }
     const found = await probe(this.#options, core, request.addresses);
@@ -69,25 +69,25 @@ export class Reconfiguration {
     const forgotten = [...leavers, ...voters.filter((voter) => !isListed(voter))].filter(
       ({ name, address }) => forget.includes(name) || forget.includes(address),
     );
-    const note = forget.length === 0 ? undefined : noteOn(forgotten);
-    const changed = !found.isPresent || forgotten.length > 0;
+    const note = forget.length === 0 ? undefined : forgetNote(forgotten);
+    const changed = !found.isUnchanged || forgotten.length > 0;
     if (changed) {
       const remaining = voters.filter(isListed).length;
       if (request.epoch === null && remaining < majority(voters.length))
         return unconfirmed(remaining, voters.length, epoch);
       const drained = forgotten.map(({ name }) => name);
-      const refusal = await this.#decide(core, epoch, found, { voters: found.members, drained });
-      if (refusal !== null) return refusal;
+      const rejection = await this.#decide(core, epoch, found, { voters: found.members, drained });
+      if (rejection !== null) return rejection;
     } else if ((await latestEpoch(this.#options, core, found)) > epoch)
-      return { type: 'conflict', reason: MISSED, isPassing: true };
+      return { type: 'conflict', reason: MISSED_CHANGE, isPassing: true };
     const isFirst = epoch === 1 && !changed && !found.hasMoved;
-    if (isFirst || (await this.#transfer(core, found)))
+    if (isFirst || (await this.#awaitTransfer(core, found)))
       return { type: 'configured', self: membership.address, changed, note };
     return { type: 'changing', reason: note === undefined ? CHANGING : `${CHANGING}; ${note}` };
   }
 
   /** Whether the awaited nodes hold all counters in time, and all others that can be reached. */
-  async #transfer(core: LocalNode, { awaited }: ProbeResult): Promise<boolean> {
+  async #awaitTransfer(core: LocalNode, { awaited }: ProbeResult): Promise<boolean> {
     const missing = () => awaited.filter((address) => !isAlive(core, address));
     const isDone = () => isTransferred(core) && missing().length === 0;
     for (let waited = 0; waited < TRANSFER_TIMEOUT_MS; waited += GOSSIP_INTERVAL_MS) {
@@ -99,22 +99,22 @@ export class Reconfiguration {
   }
 
   /** Why there cannot be a change now; null if there can. */
-  #refusal(core: LocalNode, { members, heard }: ProbeResult): ConfigResult | null {
+  #checkPreconditions(core: LocalNode, { members, responded }: ProbeResult): ConfigResult | null {
     const { membership } = core.members;
     if (core.alive.size < majority(membership.configuration.voters.length))
       return unavailable(
         `no majority of the present nodes can be reached; nothing was changed; ${SEE_RECOVERY}`,
       );
-    if (heard < majority(members.length))
+    if (responded < majority(members.length))
       return unavailable('no majority of the listed nodes answers; nothing was changed');
     const { voters } = membersOf(membership);
     if (core.members.isCaughtUp && caughtUpVoters(core).length >= majority(voters.length)) return null;
-    const shares = voters.map(
+    const progress = voters.map(
       ({ name, address }) => `${address} ${Math.floor(100 * core.members.carriedOver(name))} %`,
     );
     return {
       type: 'conflict',
-      reason: `the nodes are still carrying the counters over after the last change (${shares.join(', ')}); nothing was changed`,
+      reason: `the nodes are still carrying the counters over after the last change (${progress.join(', ')}); nothing was changed`,
       isPassing: true,
     };
   }
@@ -130,12 +130,13 @@ export class Reconfiguration {
     const isDecided = () => core.members.membership.configuration.epoch > epoch;
     const { address } = core.members.membership;
     if (!isDecided()) {
-      const refusal = this.#refusal(core, found) ?? (await reserve(this.#options, found.newcomers, address));
-      if (refusal !== null && !isDecided()) return refusal;
+      const rejection =
+        this.#checkPreconditions(core, found) ?? (await reserve(this.#options, found.joining, address));
+      if (rejection !== null && !isDecided()) return rejection;
     }
     if (!isDecided()) core.propose(change);
     if (!(await until(isDecided, DECISION_TIMEOUT_MS))) {
-      core.members.giveUp();
+      core.members.stopProposing();
       const reason = 'the present nodes did not decide in time; the change may still happen, or not';
       return { type: 'undecided', reason: `${reason}: GET /config tells` };
     }
@@ -154,7 +155,7 @@ function unconfirmed(remaining: number, size: number, epoch: number): ConfigResu
   return { type: 'unconfirmed', reason };
 }
 
-function noteOn(forgotten: readonly KnownNode[]): string {
+function forgetNote(forgotten: readonly KnownNode[]): string {
   if (forgotten.length === 0)
     return '"forget" names no removed node, or only nodes that are forgotten already';
   return `the increments that only ${listOf(forgotten)} had (answered 202) are given up`;
@@ -189,8 +190,8 @@ function idsOf(members: readonly Member[]): string[] {
   return members.map(({ address, id }) => id ?? address);
 }
 
-async function until(isTrue: () => boolean, within: number): Promise<boolean> {
-  const end = performance.now() + within;
+async function until(isTrue: () => boolean, timeoutMs: number): Promise<boolean> {
+  const end = performance.now() + timeoutMs;
   while (!isTrue()) {
     if (performance.now() > end) return false;
     await pause(RECONFIGURATION_POLL_INTERVAL_MS);
@@ -202,13 +203,13 @@ async function until(isTrue: () => boolean, within: number): Promise<boolean> {
 interface ProbeResult {
   readonly members: readonly Member[];
   /** How many of the nodes answered. */
-  readonly heard: number;
+  readonly responded: number;
   /** The listed addresses where a node answered that had no link yet. */
   readonly awaited: readonly Address[];
   /** The addresses of the nodes that are not in the cluster yet. */
-  readonly newcomers: readonly Address[];
+  readonly joining: readonly Address[];
   /** Whether these are the present voters. */
-  readonly isPresent: boolean;
+  readonly isUnchanged: boolean;
   /** Whether some of the present voters are listed at new addresses. */
   readonly hasMoved: boolean;
 }
@@ -222,18 +223,19 @@ async function probe(
   const { membership } = core.members;
   const { self, address: own } = membership;
   const { voters } = membersOf(membership);
-  const present = new Map(voters.map((voter) => [voter.address, voter]));
-  const isKnown = (address: Address) => address === own || core.alive.has(present.get(address)?.name ?? '');
+  const current = new Map(voters.map((voter) => [voter.address, voter]));
+  const isKnown = (address: Address) => address === own || core.alive.has(current.get(address)?.name ?? '');
   const others = addresses.filter((address) => !isKnown(address));
   const [ids] = await Promise.all([links.identify(others), greet(others)]);
-  const isSameList = isSame([...present.keys()], addresses);
+  const isSameList = isSame([...current.keys()], addresses);
   const members: Member[] = [];
-  const newcomers: Address[] = [];
+  const joining: Address[] = [];
   for (const address of addresses) {
-    const voter = present.get(address);
+    const voter = current.get(address);
     const id = address === own ? self : (ids.get(address) ?? voter?.id ?? null);
-    const said = links.helloResults.get(address);
-    if (id === null && !isSameList) return unavailable(`${silence(address, said)}; nothing was changed`);
+    const handshake = links.helloResults.get(address);
+    if (id === null && !isSameList)
+      return unavailable(`${unreachableReason(address, handshake)}; nothing was changed`);
     const same = members.find((member) => id !== null && member.id === id);
     if (same !== undefined) {
       const reason = `${same.address} and ${address} are the same node; list only one of them`;
@@ -241,29 +243,29 @@ async function probe(
     }
     members.push({ address, id });
     if (id === null || !ids.has(address)) continue;
-    if (isRemoved(membership, id)) return unfit(address, 'was removed from this cluster before');
+    if (isRemoved(membership, id)) return needsEmptyStore(address, 'was removed from this cluster before');
     const isVoter = voters.some(({ name }) => name === id);
     // In the first epoch nodes may be listed that were never heard of.
-    if (said === 'admitted' && (isVoter || voter?.id === null)) continue;
-    if (!isVoter) newcomers.push(address);
-    if (said === 'unconfigured' || (isSameList && voter?.id === null)) continue;
+    if (handshake === 'admitted' && (isVoter || voter?.id === null)) continue;
+    if (!isVoter) joining.push(address);
+    if (handshake === 'unconfigured' || (isSameList && voter?.id === null)) continue;
     const status = await queryPeer(
       links.requestPeer,
       address,
       { type: 'joinStatus', reservedBy: null },
       joinStatusSchema,
     );
-    const refusal = isVoter ? againstVoter(address, status) : againstNewcomer(address, status);
-    if (refusal !== null) return refusal;
+    const rejection = isVoter ? checkVoter(address, status) : checkJoiningNode(address, status);
+    if (rejection !== null) return rejection;
   }
   const awaited = others.filter((address) => ids.has(address));
-  const heard = addresses.length - others.length + awaited.length;
-  const isPresent =
+  const responded = addresses.length - others.length + awaited.length;
+  const isUnchanged =
     members.length === voters.length &&
     voters.every(({ id, address }) =>
       members.some((member) => (id === null ? member.address === address : member.id === id)),
     );
-  return { members, heard, awaited, newcomers, isPresent, hasMoved: !isSameList };
+  return { members, responded, awaited, joining, isUnchanged, hasMoved: !isSameList };
 }
 
 /** The latest epoch among this node and some of the listed ones. A node that was away hears of a change only on a link. */
@@ -274,14 +276,14 @@ async function latestEpoch(
 ): Promise<number> {
   const { self } = members.membership;
   const linked = membersOf(members.membership).voters.filter(({ name }) => name !== self && alive.has(name));
-  const asked = [...new Set([...linked.map(({ address }) => address), ...awaited])].slice(
+  const queried = [...new Set([...linked.map(({ address }) => address), ...awaited])].slice(
     0,
     MAX_CLONE_CHECK_PEERS,
   );
-  const question = { type: 'joinStatus', reservedBy: null } as const;
+  const query = { type: 'joinStatus', reservedBy: null } as const;
   const statuses = await Promise.all(
-    asked.map((address) =>
-      queryPeer(links.requestPeer, address, question, joinStatusSchema, CLONE_CHECK_TIMEOUT_MS),
+    queried.map((address) =>
+      queryPeer(links.requestPeer, address, query, joinStatusSchema, CLONE_CHECK_TIMEOUT_MS),
     ),
   );
   return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
@@ -290,21 +292,21 @@ async function latestEpoch(
 /** Keeps the newcomers from voting under another list (spec/tla/membership, JoiningNode.tla). Null if all can join. */
 async function reserve(
   { links }: ReconfigurationOptions,
-  newcomers: readonly Address[],
+  joining: readonly Address[],
   reservedBy: Address,
 ): Promise<ConfigResult | null> {
-  const refusals = await Promise.all(
-    newcomers.map(async (address) => {
+  const rejections = await Promise.all(
+    joining.map(async (address) => {
       const status = await queryPeer(
         links.requestPeer,
         address,
         { type: 'joinStatus', reservedBy },
         joinStatusSchema,
       );
-      return againstNewcomer(address, status);
+      return checkJoiningNode(address, status);
     }),
   );
-  return refusals.find((refusal) => refusal !== null) ?? null;
+  return rejections.find((rejection) => rejection !== null) ?? null;
 }
 
 function isRemoved(membership: Membership, id: NodeId): boolean {
@@ -313,25 +315,25 @@ function isRemoved(membership: Membership, id: NodeId): boolean {
   );
 }
 
-function silence(address: Address, said: HelloResult | undefined): string {
-  if (typeof said === 'object' && said.status === FORBIDDEN) return said.reason;
+function unreachableReason(address: Address, handshake: HelloResult | undefined): string {
+  if (typeof handshake === 'object' && handshake.status === FORBIDDEN) return handshake.reason;
   return `${address} does not answer: start a node there first`;
 }
 
-function againstVoter(address: Address, status: JoinStatus | null): ConfigResult | null {
-  if (status?.isOldCopy) return unfit(address, 'runs on an old copy of its data');
+function checkVoter(address: Address, status: JoinStatus | null): ConfigResult | null {
+  if (status?.isOldCopy) return needsEmptyStore(address, 'runs on an old copy of its data');
   const own = status?.address ?? address;
   if (own === address) return null;
   const advice = `list it so, or restart it with --advertise ${address}`;
   return conflict(`${address} is the node that goes by ${own}: ${advice}; nothing was changed`);
 }
 
-function againstNewcomer(address: Address, status: JoinStatus | null): ConfigResult | null {
-  if (status !== null) return status.obstacle === null ? null : unfit(address, status.obstacle);
+function checkJoiningNode(address: Address, status: JoinStatus | null): ConfigResult | null {
+  if (status !== null) return status.obstacle === null ? null : needsEmptyStore(address, status.obstacle);
   return unavailable(`${address} did not respond; nothing was changed`);
 }
 
-function unfit(address: Address, reason: string): ConfigResult {
+function needsEmptyStore(address: Address, reason: string): ConfigResult {
   return conflict(`${address} ${reason}: start it with an empty data directory; nothing was changed`);
 }
 
@@ -364,39 +366,39 @@ export async function relay(
   requestPeer: RequestPeer,
   to: Address,
   request: ConfigRequest,
-  refusal: ConfigResult,
+  rejection: ConfigResult,
 ): Promise<ConfigResult> {
   const { addresses, authorization } = request;
   // The token goes only to a node that the operator has named.
-  if (!addresses.includes(to)) return refusal;
-  const present = parse(report, (await requestPeer(to, '/config', { authorization }))?.body);
-  const isInForce =
-    present?.actors.length === addresses.length && present.actors.every((one) => addresses.includes(one));
-  if (present === null || !isInForce) return refusal;
-  return handOn(requestPeer, to, { ...request, epoch: request.epoch ?? present.epoch });
+  if (!addresses.includes(to)) return rejection;
+  const current = parse(report, (await requestPeer(to, '/config', { authorization }))?.body);
+  const isCurrent =
+    current?.actors.length === addresses.length && current.actors.every((one) => addresses.includes(one));
+  if (current === null || !isCurrent) return rejection;
+  return forward(requestPeer, to, { ...request, epoch: request.epoch ?? current.epoch });
 }
 
 /** Posts the request to `to`, and converts its response back into an outcome. */
-async function handOn(requestPeer: RequestPeer, to: Address, request: ConfigRequest): Promise<ConfigResult> {
+async function forward(requestPeer: RequestPeer, to: Address, request: ConfigRequest): Promise<ConfigResult> {
   const { addresses: actors, forget, epoch, authorization } = request;
   const json = { actors, forget, epoch };
-  const answer = await requestPeer(to, '/config', {
+  const response = await requestPeer(to, '/config', {
     json,
     authorization,
     accept: 'application/json',
     timeoutMs: FORWARDED_CHANGE_TIMEOUT_MS,
   });
-  if (answer === null)
+  if (response === null)
     return { type: 'undecided', reason: `${to} did not respond; outcome unknown, check GET /config` };
   const {
     changed = true,
     note,
     code,
     detail,
-    reason = detail ?? answer.body.trim(),
-  } = parse(result, answer.body) ?? {};
-  if (answer.status === 200) return { type: 'configured', self: to, changed, note };
-  if (answer.status === 202) return { type: 'changing', reason };
+    reason = detail ?? response.body.trim(),
+  } = parse(result, response.body) ?? {};
+  if (response.status === 200) return { type: 'configured', self: to, changed, note };
+  if (response.status === 202) return { type: 'changing', reason };
   switch (code) {
     case 'bad-request':
     case 'address-mismatch':

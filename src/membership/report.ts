@@ -60,7 +60,7 @@ export function reportOf(
 
 const CATCHING_UP = 'this node is catching up on changes that it may have missed';
 
-export function readinessOf({ members, alive, freshness }: LocalNode, doubts: string): Readiness {
+export function readinessOf({ members, alive, freshness }: LocalNode, warnings: string): Readiness {
   const { self } = members.membership;
   const { voters, before } = membersOf(members.membership);
   if (!voters.some(({ name }) => name === self)) {
@@ -69,15 +69,15 @@ export function readinessOf({ members, alive, freshness }: LocalNode, doubts: st
   }
   const reached = `${alive.size} of ${voters.length} nodes can be reached`;
   if (alive.size < majority(voters.length))
-    return { ready: false, reason: `no majority, ${reached}${doubts}; ${SEE_RECOVERY}` };
+    return { ready: false, reason: `no majority, ${reached}${warnings}; ${SEE_RECOVERY}` };
   // A `recovering` node is ready: if a whole cluster restarts, clients must be sent somewhere.
   if (freshness === 'behind') return { ready: false, reason: CATCHING_UP };
   if (members.isCaughtUp) return { ready: true, reason: `ready, ${reached}` };
   // All nodes carry counters over then. If each said that it is not ready, clients would be sent to none.
   if (before.some(({ name }) => name === self))
     return { ready: true, reason: `ready, ${reached}; the nodes change` };
-  const share = Math.floor(100 * members.carriedOver(self));
-  return { ready: false, reason: `this node has taken over ${share} % of the counters; ${reached}` };
+  const percent = Math.floor(100 * members.carriedOver(self));
+  return { ready: false, reason: `this node has taken over ${percent} % of the counters; ${reached}` };
 }
 
 /** Why a list of this node's counters could lack some of them, or have old values. Null if there is no such reason. */

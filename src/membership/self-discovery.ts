@@ -19,7 +19,7 @@ interface IdentityOptions {
   /** The address that the server is bound to, with its real port. */
   readonly listen: ListenAddress;
   /** Asks `nodes` for the nonce of their process, and returns those that have this one's. */
-  readonly ask: (nodes: readonly Address[]) => Promise<readonly Address[]>;
+  readonly findSelf: (nodes: readonly Address[]) => Promise<readonly Address[]>;
 }
 
 /**
@@ -27,13 +27,13 @@ interface IdentityOptions {
  * interfaces. If neither helps, it asks the nodes.
  */
 export async function identify(nodes: readonly Address[], options: IdentityOptions): Promise<Identified> {
-  const { advertise, listen, ask } = options;
+  const { advertise, listen, findSelf } = options;
   if (advertise !== null) {
     if (nodes.includes(advertise)) return { type: 'self', self: advertise };
     return { type: 'unidentified', reason: `the advertised address ${advertise} is not among the nodes` };
   }
   const local = nodes.filter((node) => isHere(node, listen));
-  const found = local.length > 0 ? local : await ask(nodes);
+  const found = local.length > 0 ? local : await findSelf(nodes);
   const [self, ...others] = found;
   if (self === undefined) {
     const reason =
@@ -64,14 +64,14 @@ function interfaceAddresses(): string[] {
 /** The address of a node that has a config, and may have moved. */
 export async function locate(
   membership: Membership,
-  { advertise, listen, ask }: IdentityOptions,
+  { advertise, listen, findSelf }: IdentityOptions,
 ): Promise<Address> {
   if (advertise !== null) return advertise;
   // A host name follows its machine, but the name server may be late.
   const own = nodeEndpoint(membership.address);
   if (isIP(own.host) === 0 && own.port === listen.port) return membership.address;
   // Behind a port mapping, the address is none of this machine.
-  const found = await ask([membership.address]);
+  const found = await findSelf([membership.address]);
   if (found.length > 0) return membership.address;
   for (const peer of addressesOf(membership)) {
     const host = peer === membership.address ? null : await addressTowards(peer);

@@ -14,7 +14,7 @@ import {
   relocated,
 } from '../cluster/membership.ts';
 import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE, ticks } from '../limits.ts';
-import { Admission, doubts, logGivenUp } from '../membership/admission.ts';
+import { Admission, admissionWarnings, logAbandoned } from '../membership/admission.ts';
 import { Bootstrap } from '../membership/bootstrap.ts';
 import { CloneDetector } from '../membership/clone-detection.ts';
 import { Reachability, readinessOf } from '../membership/report.ts';
@@ -86,7 +86,7 @@ export class ClusterNode {
       links: () => this.links,
       remembered: (peer) => this.#core?.instanceOf(peer) ?? this.#membership?.peers[peer] ?? null,
       addressOf: (peer) => this.addressOf(peer),
-      cleared: (hello) => this.#isStopping || this.admission.judge(hello),
+      cleared: (hello) => this.#isStopping || this.admission.check(hello),
     });
     this.admission = new Admission({
       ...options,
@@ -97,7 +97,7 @@ export class ClusterNode {
       removed: ({ from }) =>
         void this.links.requestPeer(from, INVITATION_PATH, { json: { ...clusterState(), address: from } }),
       moved: (hello) => void this.#moved(hello),
-      refused: (reason) => this.#leave(reason),
+      rejected: (reason) => this.#leave(reason),
     });
     this.bootstrap = new Bootstrap(this, options);
     this.clock = this.#createClock();
@@ -116,7 +116,7 @@ export class ClusterNode {
       },
       receive: (from, messages) => this.#core?.receive(from, messages),
       receiveClock: (from, message) => this.clock.receive(from, message),
-      admit: (hello) => this.admission.judge(hello),
+      admit: (hello) => this.admission.check(hello),
       known: (address, id) => {
         const name = this.#membership === null ? null : nameAt(this.#membership, address, id);
         return name === null ? null : this.cloneDetector.known(name);
@@ -149,21 +149,21 @@ export class ClusterNode {
   }
 
   /** Why the cluster may never count the increments that this node records alone. Empty if there is no doubt. */
-  get doubts(): string {
-    return this.#membership === null ? '' : doubts(this.#membership, this.links.helloResults);
+  get admissionWarnings(): string {
+    return this.#membership === null ? '' : admissionWarnings(this.#membership, this.links.helloResults);
   }
 
   /** Null if this node has no loop. */
   get readiness(): Readiness | null {
     if (this.#isStopping) return { ready: false, reason: 'this node is stopping' };
-    return this.#core === null ? null : readinessOf(this.#core, this.doubts);
+    return this.#core === null ? null : readinessOf(this.#core, this.admissionWarnings);
   }
 
   /** Takes part again if the store has a config. Rejects if another process serves as this node. */
   async resume(): Promise<void> {
     const { membership } = this.#options.store;
     this.#membership = membership;
-    if (membership === null || this.admission.refusal !== null) return;
+    if (membership === null || this.admission.rejection !== null) return;
     if (membership.hasLeft) {
       this.#left();
       return;
@@ -171,15 +171,15 @@ export class ClusterNode {
     const { self, address } = membership;
     const answered = await this.greet(membership, addressesOf(membership));
     // This node does not listen yet. Another node may have its address now.
-    const there = answered.includes(address) ? await this.links.identify([address]) : null;
-    if (there !== null && (there.get(address) ?? self) === self) {
+    const occupant = answered.includes(address) ? await this.links.identify([address]) : null;
+    if (occupant !== null && (occupant.get(address) ?? self) === self) {
       throw new Error(
         `another process serves as ${address}, the node of these data: stop one, and keep the original data`,
       );
     }
     const { advertise = address } = this.#options.settings;
     const hasStayed = advertise === address && isHere(address, this.#options.listening());
-    if (hasStayed && this.admission.refusal === null) this.#join(membership);
+    if (hasStayed && this.admission.rejection === null) this.#join(membership);
   }
 
   /** Finds this node's address and takes part again, if the address was not known before the node listened. */
@@ -188,8 +188,8 @@ export class ClusterNode {
     if (membership === null || this.#core !== null || membership.hasLeft) return;
     const { log, settings, listening } = this.#options;
     const { advertise = null } = settings;
-    const address = await locate(membership, { advertise, listen: listening(), ask: this.links.whoAmI });
-    if (this.admission.refusal !== null || this.#isStopping) return;
+    const address = await locate(membership, { advertise, listen: listening(), findSelf: this.links.whoAmI });
+    if (this.admission.rejection !== null || this.#isStopping) return;
     if (address !== membership.address) log('info', 'moved', { from: membership.address, to: address });
     this.#join(relocated(membership, address, this.#instance.incarnation));
   }
@@ -201,16 +201,16 @@ export class ClusterNode {
 
   /** Takes part with another membership. Resolves with an error if the store fails. */
   async replace(membership: Membership): Promise<Error | null> {
-    const former = this.#core;
+    const previous = this.#core;
     this.#core = null;
-    if (former !== null) await new Promise<void>((resolve) => former.settle(resolve));
-    former?.abandon(LIST_CHANGED);
-    this.#lastSequence = former?.lastSequence ?? this.#lastSequence;
+    if (previous !== null) await new Promise<void>((resolve) => previous.settle(resolve));
+    previous?.abandon(LIST_CHANGED);
+    this.#lastSequence = previous?.lastSequence ?? this.#lastSequence;
     const write = { counters: [], allPending: [], membership };
     const error = await new Promise<Error | null>((resolve) => this.#options.store.write(write, resolve));
     if (error !== null) this.#fail(error);
     // A peer may have refused this node during the write.
-    else if (this.admission.refusal === null) this.#join(membership);
+    else if (this.admission.rejection === null) this.#join(membership);
     return error;
   }
 
@@ -273,7 +273,7 @@ export class ClusterNode {
       // Without flushes there is nothing to share.
       flushGroup: settings.durability === 'disk' ? GROUP_COMMIT_SIZE : Infinity,
       minority: settings.minority,
-      isAdmitted: () => this.doubts === '',
+      isAdmitted: () => this.admissionWarnings === '',
       commitTimeout: ticks(settings.commitTimeout),
       readTimeout: ticks(settings.readTimeout),
       entered: (changed) => this.#entered(changed, false),
@@ -290,13 +290,13 @@ export class ClusterNode {
   #entered(membership: Membership, isFirst: boolean): void {
     const { epoch } = membership.configuration;
     const { voters } = membersOf(membership);
-    const isNews = isFirst || epoch !== this.#membership?.configuration.epoch;
+    const isNewEpoch = isFirst || epoch !== this.#membership?.configuration.epoch;
     this.#membership = membership;
     const linkSettings = this.#settingsOf(membership);
     this.links.configure(linkSettings);
     this.clock.peersChanged();
     this.reachability.servesRedis(membership.self, linkSettings.redis);
-    if (!isNews) return;
+    if (!isNewEpoch) return;
     this.links.invite();
     const nodes = voters.map(({ address }) => address).join(' ');
     const { self: id, address: self } = membership;
@@ -322,7 +322,7 @@ export class ClusterNode {
 
   #left(): void {
     const { store, log, left } = this.#options;
-    logGivenUp(store, this.id, log);
+    logAbandoned(store, this.id, log);
     // The operator may still be waiting for this node's response to the change that removed it.
     void this.bootstrap.idle.then(left);
   }

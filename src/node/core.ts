@@ -226,7 +226,7 @@ export class Core implements LocalNode {
   }
 
   value(counter: string, done: Done): void {
-    this.#values.show(counter, done);
+    this.#values.read(counter, done);
   }
 
   receive(from: NodeId, messages: readonly PeerMessage[]): void {

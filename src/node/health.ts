@@ -3,9 +3,9 @@ import { LOW_DISK_SPACE_BYTES, ticks } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 
 /** Ticks between two checks. */
-const EVERY = ticks(1_000);
+const CHECK_INTERVAL_TICKS = ticks(1_000);
 /** Checks after which a node that is not ready logs a warning. A restart or a short cut needs no operator. */
-const LOOKS_UNTIL_WARNING = 3;
+const CHECKS_BEFORE_WARNING = 3;
 
 /** Logs that this node does not serve, and why, and that it serves again. */
 export class HealthLog {
@@ -14,7 +14,7 @@ export class HealthLog {
   #ticks = 0;
   #found: Readiness | null = null;
   /** Checks in a row with the same result. */
-  #looks = 0;
+  #streak = 0;
   /** The readiness that was logged last. */
   #logged: Readiness | null = null;
 
@@ -25,13 +25,13 @@ export class HealthLog {
 
   tick(): void {
     this.#ticks += 1;
-    if (this.#ticks % EVERY !== 0) return;
+    if (this.#ticks % CHECK_INTERVAL_TICKS !== 0) return;
     const { ready, reason } = this.#readiness();
     const isSame = this.#found?.ready === ready && (ready || this.#found.reason === reason);
-    this.#looks = isSame ? this.#looks + 1 : 1;
+    this.#streak = isSame ? this.#streak + 1 : 1;
     this.#found = { ready, reason };
     const isLogged = this.#logged?.ready === ready && (ready || this.#logged.reason === reason);
-    if (isLogged || (!ready && this.#looks < LOOKS_UNTIL_WARNING)) return;
+    if (isLogged || (!ready && this.#streak < CHECKS_BEFORE_WARNING)) return;
     this.#logged = this.#found;
     if (ready) this.#log('info', 'ready', { reason });
     else

@@ -71,8 +71,8 @@ export class Service implements NodeService {
     this.#health = new HealthLog(options.log, () => this.readiness());
     this.#reasons = {
       addressOf: (node) => this.#node.addressOf(node),
-      doubts: () => this.#node.doubts,
-      refusal: () => this.#node.admission.refusal?.reason ?? null,
+      doubts: () => this.#node.admissionWarnings,
+      refusal: () => this.#node.admission.rejection?.reason ?? null,
     };
   }
 
@@ -114,7 +114,7 @@ export class Service implements NodeService {
     const respond = done as (result: Result) => void;
     const { core } = this.#node;
     if (request.type === 'page' && request.isLocal) respond(this.#storedPage(request));
-    else if (core === null) respond(isolated(this.#absence));
+    else if (core === null) respond(isolated(this.#unavailableReason));
     else if (request.type !== 'page') submit(core, request, this.#reasons, respond);
     else
       core.readPage(request.after, request.limit, (reply) =>
@@ -128,7 +128,7 @@ export class Service implements NodeService {
 
   list(after: string | null, limit: number, prefix = '', allowsStale = false): Listing | Unavailable {
     const { core } = this.#node;
-    if (core === null) return isolated(this.#absence);
+    if (core === null) return isolated(this.#unavailableReason);
     const staleness = allowsStale ? null : stalenessOf(core);
     if (staleness !== null) return core.hasMajority ? unavailable(staleness) : isolated(staleness);
     return scanned(() => {
@@ -167,10 +167,10 @@ export class Service implements NodeService {
     const { failure, readiness } = this.#node;
     if (failure !== null) return { ready: false, reason: storeFailed(failure) };
     if (readiness === null) {
-      const absent = { ready: false, reason: this.#absence };
-      const { refusal } = this.#node.admission;
-      if (refusal !== null) return { ...absent, code: 'node-rejected', rejectedBy: refusal.by };
-      return this.#node.bootstrap.dormancy === null ? { ...absent, code: 'not-configured' } : absent;
+      const absent = { ready: false, reason: this.#unavailableReason };
+      const { rejection } = this.#node.admission;
+      if (rejection !== null) return { ...absent, code: 'node-rejected', rejectedBy: rejection.by };
+      return this.#node.bootstrap.inactiveReason === null ? { ...absent, code: 'not-configured' } : absent;
     }
     const claimedBy = this.#node.admission.claims.claimant;
     if (claimedBy === null) return readiness;
@@ -201,8 +201,8 @@ export class Service implements NodeService {
   }
 
   /** Why this node has no core. */
-  get #absence(): string {
-    return this.#node.admission.refusal?.reason ?? this.#node.bootstrap.dormancy ?? UNCONFIGURED;
+  get #unavailableReason(): string {
+    return this.#node.admission.rejection?.reason ?? this.#node.bootstrap.inactiveReason ?? UNCONFIGURED;
   }
 
   /** Makes the readiness check fail, so that load balancers send no more clients. */

@@ -23,14 +23,14 @@ export class Watches {
     const watchers = this.#watched.get(counter) ?? new Set();
     this.#watched.set(counter, watchers.add(watcher));
     this.#count += 1;
-    this.#show(counter, [watcher]);
+    this.#poll(counter, [watcher]);
     return () => this.#remove(counter, watcher);
   }
 
   tick(): void {
     this.#ticks += 1;
     if (this.#ticks % WATCH_POLL_INTERVAL_TICKS !== 0) return;
-    for (const [counter, watchers] of this.#watched) this.#show(counter, watchers);
+    for (const [counter, watchers] of this.#watched) this.#poll(counter, watchers);
   }
 
   end(): void {
@@ -45,7 +45,7 @@ export class Watches {
     if (watchers.size === 0) this.#watched.delete(counter);
   }
 
-  #show(counter: string, watchers: Iterable<Watcher>): void {
+  #poll(counter: string, watchers: Iterable<Watcher>): void {
     this.#value(counter, (outcome) => this.#notify(counter, watchers, outcome));
   }
 

@@ -130,14 +130,14 @@ export class CatchUp {
     } else if (known.boot !== boot) {
       this.#remember(node, { ...known, incarnation, boot }, 'later');
     }
-    this.#ask(node);
+    this.#request(node);
   }
 
   /** `hadMajority`: whether this node had a majority until now. */
   linkDown(node: NodeId, hadMajority: boolean): void {
     if (hadMajority && this.#engine.environment.alive.size < this.#majority)
       this.#gap = { missed: this.#gap?.missed ?? 0, peersBehind: new Set() };
-    this.#giveUp(node);
+    this.#abandonPage(node);
     this.#unfinished.delete(node);
     this.#mayHaveMissed = true;
     // Other nodes may miss messages of the lost peer, and will ask this node for them. So its chosen votes
@@ -153,12 +153,12 @@ export class CatchUp {
     const since = message.identity === this.#engine.store.identity ? message.since : 0;
     // The first question on a new link gets all changes. Later ones get those that are durable.
     if (!this.#returned.delete(from)) {
-      this.#answer(from, since);
+      this.#respond(from, since);
       return;
     }
     this.#engine.whenDurable(() => {
       this.#horizons.set(from, this.#engine.store.lastChange());
-      this.#answer(from, since);
+      this.#respond(from, since);
     });
   }
 
@@ -169,8 +169,8 @@ export class CatchUp {
       page.pause -= 1;
       if (page.ticksLeft > 0) this.#review(node, page);
       else {
-        this.#giveUp(node);
-        this.#ask(node);
+        this.#abandonPage(node);
+        this.#request(node);
       }
     }
     if (this.#flushIn > 0 && --this.#flushIn === 0) this.#engine.groupCommit.flushAllNow();
@@ -178,7 +178,7 @@ export class CatchUp {
     if (this.#ticksSinceAsked < this.#pause) return;
     this.#ticksSinceAsked = 0;
     const next = this.#next();
-    if (next !== undefined && !this.#pages.has(next)) this.#ask(next);
+    if (next !== undefined && !this.#pages.has(next)) this.#request(next);
   }
 
   /** Whether all nodes can be reached. Then each has got the chosen votes, unless messages were lost. */
@@ -209,7 +209,7 @@ export class CatchUp {
     return others[this.#asked % others.length];
   }
 
-  #ask(node: NodeId): void {
+  #request(node: NodeId): void {
     const memory = this.#peers.get(node);
     if (memory === undefined) return;
     const { identity, since } = memory;
@@ -218,7 +218,7 @@ export class CatchUp {
       this.#engine.send(node, { type: 'changes', identity, since });
   }
 
-  #answer(to: NodeId, since: number): void {
+  #respond(to: NodeId, since: number): void {
     const { store } = this.#engine;
     const page = store.changes(since, CHANGES_PER_PAGE);
     const until = page.at(-1)?.number ?? since;
@@ -230,8 +230,8 @@ export class CatchUp {
       const chosen = this.#engine.cache.chosen(counter);
       return chosen === null ? [] : [{ counter, chosen: { ballot: chosen.ballot, slot: chosen.slot } }];
     });
-    const answer = { identity: store.identity, since, until, more, changes };
-    this.#engine.send(to, { type: 'changed', ...answer, ...(this.#gap !== null && { isBehind: true }) });
+    const response = { identity: store.identity, since, until, more, changes };
+    this.#engine.send(to, { type: 'changed', ...response, ...(this.#gap !== null && { isBehind: true }) });
   }
 
   #changed(from: NodeId, { identity, since, until, more, changes, isBehind }: Changed): void {
@@ -251,7 +251,7 @@ export class CatchUp {
       this.#gap.missed += missing.size;
       if (isBehind && this.#engine.environment.alive.has(from)) this.#gap.peersBehind.add(from);
     }
-    const pause = more && missing.size === 0 ? this.#putOff() : 0;
+    const pause = more && missing.size === 0 ? this.#pauseAfterKnownPage() : 0;
     const page = { identity, until, more, missing, pause, ticksLeft: CATCH_UP_TIMEOUT_TICKS };
     this.#pages.set(from, page);
     this.#review(from, page);
@@ -261,9 +261,9 @@ export class CatchUp {
    * The pause after a page without news. A peer may have a million such changes before the ones that this node has
    * missed. To read them at full speed would take most of the time from clients.
    */
-  #putOff(): number {
+  #pauseAfterKnownPage(): number {
     if (!this.#engine.isInUse) return 0;
-    if (this.#mayHaveMissed) this.#engine.cache.doubtAll();
+    if (this.#mayHaveMissed) this.#engine.cache.unconfirmAll();
     this.#mayHaveMissed = false;
     // The node is out of service until it is done, and a rolling update waits for it.
     if (this.freshness === 'behind') return 0;
@@ -277,7 +277,7 @@ export class CatchUp {
   }
 
   /** The states from `node` do not arrive. Asks the other peers that told of them. */
-  #giveUp(node: NodeId): void {
+  #abandonPage(node: NodeId): void {
     const lost = this.#pages.get(node);
     if (lost === undefined) return;
     this.#pages.delete(node);
@@ -300,7 +300,7 @@ export class CatchUp {
       this.#remember(from, { ...memory, since: page.until }, 'later');
     }
     if (!page.more) this.#unreported.delete(from);
-    else if (this.#unreported.has(from) || !this.#allPeersUp) this.#ask(from);
+    else if (this.#unreported.has(from) || !this.#allPeersUp) this.#request(from);
     else this.#unfinished.add(from);
     this.#closeGap();
   }

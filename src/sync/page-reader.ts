@@ -34,7 +34,7 @@ interface PageReaderOptions {
   readonly readTimeout: number;
 }
 
-interface Heard {
+interface NodeAnswer {
   readonly node: NodeId;
   readonly answer: CounterAnswer;
 }
@@ -105,7 +105,7 @@ export class PageReader {
         this.#evaluate(sequence, round);
         if (!this.#rounds.has(sequence)) continue;
         round.wakeAt = now + adaptiveTimeout;
-        this.#ask(sequence, round);
+        this.#request(sequence, round);
       }
     }
   }
@@ -135,10 +135,10 @@ export class PageReader {
     };
     this.#last += 1;
     this.#rounds.set(this.#last, round);
-    this.#ask(this.#last, round);
+    this.#request(this.#last, round);
   }
 
-  #ask(sequence: number, round: Round): void {
+  #request(sequence: number, round: Round): void {
     const { environment } = this.#engine;
     const { incarnation, self, epoch } = environment;
     const { after, limit } = round;
@@ -187,11 +187,11 @@ export class PageReader {
   #settle(round: Round, own: Page<Stored>): void {
     const { answers, done, time } = round;
     const until = earliest([...answers.values()].map((page) => page.until));
-    const heard = new Map<string, Heard[]>();
+    const received = new Map<string, NodeAnswer[]>();
     for (const [node, { counters }] of answers) {
       for (const answer of counters) {
-        const others = heard.get(answer.counter);
-        if (others === undefined) heard.set(answer.counter, [{ node, answer }]);
+        const others = received.get(answer.counter);
+        if (others === undefined) received.set(answer.counter, [{ node, answer }]);
         else others.push({ node, answer });
       }
     }
@@ -199,9 +199,9 @@ export class PageReader {
     const keepsExpired = this.#options.clock.hasFailed;
     const values = new Map<string, Value>();
     const open: string[] = [];
-    for (const name of [...heard.keys()].sort(compareNames)) {
+    for (const name of [...received.keys()].sort(compareNames)) {
       if (until !== null && compareNames(name, until) > 0) break;
-      const found = this.#stateOf(heard.get(name) ?? [], own.counters.get(name));
+      const found = this.#stateOf(received.get(name) ?? [], own.counters.get(name));
       const state = found !== null && !keepsExpired && isExpiryUncertain(found, round) ? null : found;
       values.set(name, exported(state, keepsExpired ? null : time));
       if (state === null) open.push(name);
@@ -217,15 +217,15 @@ export class PageReader {
   }
 
   /** The state that a read of this counter alone would answer. Null if only such a read can tell. */
-  #stateOf(heard: readonly Heard[], own: Stored | undefined): CounterState | null {
+  #stateOf(received: readonly NodeAnswer[], own: Stored | undefined): CounterState | null {
     const { nodes, epoch } = this.#engine.environment;
-    const votes = heard.filter(({ node }) => nodes.includes(node)).map(({ answer }) => answer);
+    const votes = received.filter(({ node }) => nodes.includes(node)).map(({ answer }) => answer);
     const verdict = judge(votes, nodes.length, epoch);
     if (verdict.type === 'open' || verdict.vote === null || own === undefined) return null;
     const { vote, chosen } = own.register;
     const known = compareVotes(vote, verdict.vote) === 0 ? vote : chosen;
     if (known === null || compareVotes(known, verdict.vote) !== 0) return null;
-    const includesAll = heard.every(
+    const includesAll = received.every(
       ({ node, answer: { chosen, watermark } }) =>
         compareVotes(known, chosen) >= 0 && (watermark === null || counts(known.state, node, watermark)),
     );

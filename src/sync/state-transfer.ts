@@ -99,13 +99,13 @@ export class StateTransfer {
 
   receive(from: NodeId, message: TransferMessage): void {
     if (message.epoch !== this.#engine.environment.epoch) return;
-    if (message.type === 'transferRequest') this.#answer(from, message);
+    if (message.type === 'transferRequest') this.#respond(from, message);
     else if (message.after === this.#cursor && this.#until === undefined) {
       this.#pages.set(from, message);
       if (from === this.#ahead && !message.isTransferred) {
         this.#ahead = null;
         this.#isAsked = false;
-        this.#ask();
+        this.#request();
       } else this.#merge();
     }
   }
@@ -119,10 +119,10 @@ export class StateTransfer {
     const { isVoter, now } = this.#engine.environment;
     if (this.isDone || !isVoter) return;
     if (this.#until !== undefined) this.#review();
-    else if (now >= this.#askAgainAt) this.#ask();
+    else if (now >= this.#askAgainAt) this.#request();
   }
 
-  #ask(): void {
+  #request(): void {
     const { environment } = this.#engine;
     const { self, before, nodes, now, epoch } = environment;
     this.#askAgainAt = now + TRANSFER_RETRY_TICKS;
@@ -134,8 +134,13 @@ export class StateTransfer {
     const removed = before.filter((node) => !nodes.includes(node));
     const staying = nodes.filter((node) => before.includes(node));
     const old = [...removed, ...staying.toReversed()];
-    const inTurn = [this.#ahead ?? self, ...old.filter((node) => !this.#behind.has(node)), ...old, ...nodes];
-    const others = new Set(inTurn.filter((node) => node !== self));
+    const byPreference = [
+      this.#ahead ?? self,
+      ...old.filter((node) => !this.#behind.has(node)),
+      ...old,
+      ...nodes,
+    ];
+    const others = new Set(byPreference.filter((node) => node !== self));
     this.#isAskedAgain = this.#isAsked;
     this.#isAsked = true;
     let withStates = this.#lacksStates && (this.#isAskedAgain || !this.#hasStates);
@@ -154,17 +159,17 @@ export class StateTransfer {
     this.#merge();
   }
 
-  #answer(to: NodeId, question: TransferMessage & { readonly type: 'transferRequest' }): void {
+  #respond(to: NodeId, request: TransferMessage & { readonly type: 'transferRequest' }): void {
     if (!this.#isClosed) {
       // Pages are read from the store. This node may have voted for its own proposal while it closed the last epoch.
       this.#engine.whenDurable(() => {
         this.#isClosed = true;
-        this.receive(to, question);
+        this.receive(to, request);
       });
       return;
     }
     const { self, before, isVoter } = this.#engine.environment;
-    const page = this.#page(to, question.after, question.withStates);
+    const page = this.#page(to, request.after, request.withStates);
     if (before.includes(self) || (isVoter && page.isTransferred)) this.#engine.send(to, page);
   }
 
@@ -207,13 +212,13 @@ export class StateTransfer {
     this.#pages = new Map();
     this.#until = until;
     this.#ahead = before.includes(ahead ?? '') ? ahead : null;
-    this.#take(highest.slice(0, end), own, until);
+    this.#adopt(highest.slice(0, end), own, until);
     if (this.#missing.length > end / 2) this.#behind.add(this.#askedForStates);
     this.#review();
   }
 
   /** `held`: votes that this node has, in the same order. Most are the highest, and need not be read again. */
-  #take(
+  #adopt(
     highest: readonly TransferredCounter[],
     held: readonly TransferredCounter[],
     until: string | null,
@@ -244,10 +249,10 @@ export class StateTransfer {
         engine.put(engine.load(counter), { type: 'transfer' });
         continue;
       }
-      const taken = { ballot: vote.ballot, slot: vote.slot, state };
-      const chosen = isChosen && compareVotes(vote, own.chosen) > 0 ? taken : own.chosen;
+      const adoptedVote = { ballot: vote.ballot, slot: vote.slot, state };
+      const chosen = isChosen && compareVotes(vote, own.chosen) > 0 ? adoptedVote : own.chosen;
       const promise = compareBallots(vote.ballot, start) > 0 ? vote.ballot : start;
-      adopted.push({ counter, former, register: { promise, vote: taken, chosen } });
+      adopted.push({ counter, former, register: { promise, vote: adoptedVote, chosen } });
     }
     if (adopted.length > 0) cache.adopt(adopted, engine.groupCommit, this.#storing());
   }
