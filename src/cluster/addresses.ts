@@ -1,33 +1,33 @@
-/** Parses and normalises the addresses of nodes, as POST /config lists them. */
+/** Parses and normalizes the node addresses in POST /config. */
 import { isIPv6 } from 'node:net';
 import ipaddr from 'ipaddr.js';
 import type { Address } from './configuration.ts';
 
-/** The port of an address that names none. */
+/** The port of an address that doesn't specify one. */
 export const DEFAULT_PORT = 7777;
 
 interface Endpoint {
-  /** An IPv4 or IPv6 address in canonical form, without brackets, or the name of a host in lower case. */
+  /** A canonical IPv4 or IPv6 address without brackets, or a lowercase hostname. */
   readonly host: string;
   readonly port: number;
 }
 
 type ParsedNode =
   | { readonly kind: 'node'; readonly node: Address; readonly endpoint: Endpoint }
-  /** `reason` continues a sentence that begins with the address: "1.2.3 is not an IP address …". */
+  /** `reason` is a predicate whose subject is the address, as in "1.2.3 is not an IP address …". */
   | { readonly kind: 'invalid'; readonly reason: string };
 
 const FORMS = 'like 10.0.0.1, 10.0.0.1:7778, [::1]:7778 or node-1.example.com';
-/** Matches an IPv6 address in brackets, or a text with at most one colon, and then an optional port. */
+/** Matches a bracketed IPv6 address or a host without colons, followed by an optional port. */
 const WITH_PORT = /^(?:\[([^\]]*)\]|([^:[\]]*))(?::([^:]*))?$/;
-/** RFC 1123, section 2.1; also with `_`, as container networks have it. */
+/** RFC 1123, section 2.1, plus underscores, which container networks use. */
 const HOST_NAME =
   /^(?=.{1,253}$)(?:[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9_])?\.)*[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9_])?$/;
-/** Such a text is an IPv4 address or a mistake (WHATWG, URL, section 3.5, "ends in a number"). */
+/** A host like this is either an IPv4 address or a typo (WHATWG URL Standard, section 3.5, "ends in a number"). */
 const ENDS_IN_NUMBER = /(?:^|\.)(?:[0-9]+|0x[0-9a-f]*)$/;
 const PORT = /^[1-9][0-9]{0,4}$/;
 const MAX_PORT = 65_535;
-/** ipaddr.js takes the deprecated `::10.0.0.1` for `::ffff:10.0.0.1`, which is another address. */
+/** ipaddr.js parses the deprecated `::10.0.0.1` as `::ffff:10.0.0.1`, which is a different address. */
 const IPV4_COMPATIBLE = /^::[0-9]+\./;
 
 export function parseNode(text: string): ParsedNode {
@@ -47,7 +47,7 @@ export function parseNode(text: string): ParsedNode {
   return nodeAt({ host, port: Number(portText) });
 }
 
-/** The normalised address of an endpoint: without the port if that is the default. */
+/** Formats an endpoint as a normalized address, which omits the default port. */
 export function normalizeNode({ host, port }: Endpoint): Address {
   return port === DEFAULT_PORT ? host : hostAndPort({ host, port });
 }
@@ -57,7 +57,7 @@ export function hostAndPort({ host, port }: Endpoint): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** The endpoint of a normalised address. */
+/** Parses a normalized address. Throws a TypeError if it is invalid. */
 export function nodeEndpoint(node: Address): Endpoint {
   const parsed = parseNode(node);
   if (parsed.kind === 'invalid') throw new TypeError(`${JSON.stringify(node)} ${parsed.reason}`);
@@ -72,7 +72,7 @@ function invalid(reason: string): ParsedNode {
   return { kind: 'invalid', reason };
 }
 
-/** The canonical form of an IP address; null if `text` is none. */
+/** The canonical form of an IP address, or null if `text` isn't one. */
 export function canonicalHost(text: string): string | null {
   if (ipaddr.IPv4.isValidFourPartDecimal(text)) return text;
   return canonicalIPv6(text);
@@ -84,7 +84,7 @@ function hostName(text: string): string | null {
 }
 
 function canonicalIPv6(text: string): string | null {
-  // ipaddr.js accepts more than the standard allows. A zone (%eth0) means something on one machine only.
+  // ipaddr.js accepts more than the standard allows. A zone (%eth0) is only meaningful on one machine.
   if (!isIPv6(text) || text.includes('%') || IPV4_COMPATIBLE.test(text)) return null;
   const address = ipaddr.IPv6.parse(text);
   return address.isIPv4MappedAddress() ? address.toIPv4Address().toString() : address.toRFC5952String();

@@ -12,7 +12,7 @@ import { CLOCK_PROBE_INTERVAL_MS, CLOCK_STEP_MS, MAX_CLOCK_SKEW_MS, UNSCALED_NOD
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 
-/** Times are whole milliseconds since 1970. */
+/** Times are whole milliseconds since the Unix epoch. */
 export type ClockMessage =
   | { readonly type: 'probe'; readonly round: number }
   | {
@@ -21,12 +21,12 @@ export type ClockMessage =
       readonly wall: number;
       /** The sender's cluster time, or null if it has never been synchronized. */
       readonly time: number | null;
-      /** The sender may have been suspended since `time` was last confirmed, so nobody may adopt it. */
+      /** The sender may have been suspended since `time` was last confirmed, so other nodes must not adopt it. */
       readonly isSuspect: boolean;
     };
 
 export interface ClusterClockOptions {
-  /** This machine's wall clock, in whole milliseconds since 1970. */
+  /** This machine's wall clock, in whole milliseconds since the Unix epoch. */
   readonly wall: () => number;
   /** Milliseconds since an arbitrary origin. It never steps, but may stop while the machine is suspended. */
   readonly monotonic: () => number;
@@ -44,7 +44,7 @@ export interface ClusterClockOptions {
   readonly wrong: (wallOffset: number) => void;
 }
 
-/** The range in which some clock minus the local monotonic clock lies, in milliseconds. */
+/** Bounds on the difference between some clock and the local monotonic clock, in milliseconds. */
 interface Interval {
   readonly low: number;
   readonly high: number;
@@ -59,7 +59,7 @@ interface Sample {
 /** One probe of all voters. Only samples of the same round are compared, so they describe nearly the same moment. */
 interface Round {
   readonly number: number;
-  /** By the monotonic clock. */
+  /** On the monotonic clock. */
   readonly startedAt: number;
   /** Milliseconds after which a reply is too imprecise to use. */
   readonly timeout: number;
@@ -71,11 +71,11 @@ interface Round {
   readonly samples: Map<NodeId, Sample>;
 }
 
-/** What the loop needs of the clock. */
+/** The part of the clock that the core uses. */
 export type ClusterTime = Pick<ClusterClock, 'now' | 'isSet' | 'isSynchronized' | 'hasFailed'>;
 
 const UNBOUNDED: Interval = { low: -Infinity, high: Infinity };
-/** A majority's step takes two rounds to follow, so only a longer outage is reported. */
+/** Following a step of a majority's clocks takes two rounds, so only a longer outage is reported. */
 const FAILS_AFTER_ROUNDS = 2;
 /** A round is replaced after two timeouts at most, so one that is twice as old has missed many ticks. */
 const STALE_AFTER_TIMEOUTS = 4;
@@ -85,7 +85,7 @@ export class ClusterClock {
   /** Cluster time minus the monotonic clock. Null until the first synchronization. */
   #offset: number | null = null;
   #isSynchronized = false;
-  /** The wall clock has jumped against the monotonic clock since the last confirmation. */
+  /** Whether the wall clock has jumped relative to the monotonic clock since the last confirmation. */
   #isSuspect = false;
   #round: Round | null = null;
   /** The wall clock minus the monotonic clock, at the start of the last round or after the last jump. */
@@ -102,7 +102,7 @@ export class ClusterClock {
     this.#lastWall = options.wall() - options.monotonic();
   }
 
-  /** Cluster time in whole milliseconds since 1970. Until `isSet`, the local wall clock. */
+  /** Cluster time in whole milliseconds since the Unix epoch. Until `isSet`, this is the local wall clock. */
   get now(): number {
     const { wall, monotonic } = this.#options;
     return this.#offset === null ? wall() : Math.floor(monotonic() + this.#offset);
@@ -119,7 +119,7 @@ export class ClusterClock {
     return this.#isSynchronized;
   }
 
-  /** Whether a majority is reachable but has repeatedly not confirmed `now`, so that waiting for it is pointless. */
+  /** Whether a majority is reachable but has repeatedly failed to confirm `now`, so that waiting is pointless. */
   get hasFailed(): boolean {
     return this.#failures >= FAILS_AFTER_ROUNDS;
   }
@@ -295,7 +295,7 @@ export class ClusterClock {
   #confirm(): void {
     const { wallOffset } = this;
     const wasWrong = this.#isWrong;
-    // Two thresholds, or a clock right at the limit would be reported over and over.
+    // Use hysteresis, or a clock right at the limit would be reported over and over.
     this.#isWrong = Math.abs(wallOffset) > MAX_CLOCK_SKEW_MS / (wasWrong ? 2 : 1);
     if (this.#isWrong && !wasWrong) this.#options.wrong(wallOffset);
     this.#failures = 0;

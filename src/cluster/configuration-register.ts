@@ -2,13 +2,13 @@ import type { NodeId } from '../paxos/ballot.ts';
 import type { Machine } from '../paxos/environment.ts';
 import type { Configuration } from './configuration.ts';
 
-/** The next configuration of a cluster as a replicated register. It is written once. */
+/** The types of the write-once register that holds a cluster's next configuration. */
 export interface ConfigurationTypes {
   /** Null until a configuration is proposed. */
   readonly state: Configuration | null;
   readonly command: Proposal;
   readonly outcome: Configuration;
-  /** Nothing is pending here. */
+  /** This register has no pending commands. */
   readonly watermark: null;
 }
 
@@ -17,7 +17,7 @@ export interface Proposal {
   readonly configuration: Configuration;
 }
 
-/** The first proposal stays. A proposer that finds a vote proposes that configuration, not its own. */
+/** The first proposal wins. A proposer that finds an existing vote proposes that configuration instead of its own. */
 export const configurationMachine: Machine<ConfigurationTypes> = {
   zero: null,
   apply: (state, { configuration }) => state ?? configuration,

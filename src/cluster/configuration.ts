@@ -1,36 +1,36 @@
 /** The numbered configurations of a cluster (docs/protocol.md, "Changing the nodes"). */
 import { interned, type NodeId } from '../paxos/ballot.ts';
 
-/** Where a node is reached, as POST /config lists it: `10.0.0.1` or `10.0.0.1:7778`. */
+/** A node's network address, as listed in POST /config: `10.0.0.1` or `10.0.0.1:7778`. */
 export type Address = string;
 
-/** A node of a configuration. */
+/** A node in a configuration. */
 export interface Member {
   readonly address: Address;
-  /** Null in the first configuration, whose addresses are posted before any node has been heard there. */
+  /** Null in the first configuration, which is a list of addresses posted before any IDs are known. */
   readonly id: NodeId | null;
 }
 
-/** The nodes of one epoch. The voters of each epoch decide on the next configuration, once. */
+/** The nodes of one epoch. Each epoch's voters choose exactly one next configuration. */
 export interface Configuration {
   readonly epoch: number;
-  /** The nodes that promise and vote, by address. */
+  /** The acceptors, sorted by address. */
   readonly voters: readonly Member[];
   /** Removed nodes that may still have pending increments. */
   readonly leavers: readonly Member[];
-  /** Removed nodes whose increments are all counted, or given up. */
+  /** Removed nodes whose increments have all been committed, or that the operator has told the cluster to forget. */
   readonly gone: readonly NodeId[];
-  /** The voters of the epoch before. */
+  /** The voters of the previous epoch. */
   readonly before: readonly Member[];
 }
 
-/** The ids of all nodes that have taken the first list at each of its addresses, as far as this node has heard. */
+/** For each address in the bootstrap list, the IDs of all nodes known to have bootstrapped there. */
 export type Stores = Readonly<Record<Address, readonly NodeId[]>>;
 
-/** Where nodes are reached that have moved since they were listed. The report of the latest start counts. */
+/** The current addresses of nodes that have moved since they were listed. The highest incarnation wins. */
 export type Moves = Readonly<Record<NodeId, { readonly address: Address; readonly incarnation: number }>>;
 
-/** A configuration as the roles see it: nodes by name. */
+/** A configuration as the Paxos roles see it, with IDs instead of addresses. */
 export interface View {
   readonly epoch: number;
   readonly self: NodeId;
@@ -46,13 +46,16 @@ export function firstConfiguration(addresses: readonly Address[]): Configuration
   return { epoch: 1, voters, leavers: [], gone: [], before: [] };
 }
 
-/** The id of a member: its own, or that of the one node that was heard of at its address. Null if there is none. */
+/** A member's ID: the configured one, or else that of the only node known at its address. Null if there is neither. */
 export function idOf({ address, id }: Member, stores: Stores): NodeId | null {
   const [store, ...others] = stores[address] ?? [];
   return id ?? (store === undefined || others.length > 0 ? null : store);
 }
 
-/** The id of a member. If it has none, its address stands for it: no node has that name, so nothing counts. */
+/**
+ * Like `idOf`, but falls back to the address as a placeholder. No node has that ID, so it never counts toward a
+ * quorum.
+ */
 export function nameOf(member: Member, stores: Stores): NodeId {
   return idOf(member, stores) ?? member.address;
 }
@@ -76,15 +79,15 @@ export function viewOf(
   };
 }
 
-/** The change that a driver proposes. */
+/** A proposed membership change. */
 export interface NodeChange {
-  /** By address, with the ids of the nodes that were found there. */
+  /** The listed addresses, with the IDs of the nodes that were found there. */
   readonly voters: readonly Member[];
-  /** Nodes whose pending increments are all counted, and nodes that the operator gives up. */
+  /** Nodes whose pending increments are all committed, and nodes that the operator wants to forget. */
   readonly drained: readonly NodeId[];
 }
 
-/** A listed node that was removed before. Its increments may be counted already, so it never comes back. */
+/** Finds a listed node that was removed earlier. It can never rejoin, because its increments could be applied twice. */
 export function formerNode(current: Configuration, { voters }: NodeChange): Member | null {
   const isFormer = ({ id }: Member) =>
     id !== null && (current.gone.includes(id) || current.leavers.some((leaver) => leaver.id === id));
@@ -92,9 +95,10 @@ export function formerNode(current: Configuration, { voters }: NodeChange): Memb
 }
 
 /**
- * The configuration after `present`. Former voters become leavers, unless they are listed or have drained. A voter that
- * the driver has not met has no id yet: the first node that comes from its address takes its place. In `before`, the
- * voters of the first epoch keep no id, since other nodes may know of a second node at the same address.
+ * The configuration that follows `current`. Voters that are no longer listed become departing nodes (`leavers`),
+ * unless they have drained. A voter that the coordinator has never met has no ID yet, and the first node to connect
+ * from its address fills that slot. In `before`, the first epoch's voters keep their null IDs, because other nodes
+ * may know of a second node at the same address.
  */
 export function nextConfiguration(
   current: Configuration,
@@ -122,7 +126,7 @@ function knownAt(member: Member, stores: Stores): readonly Member[] {
   return known?.map((store) => ({ address, id: store })) ?? [member];
 }
 
-/** Whether the first node that comes from `address` is a member that no node has met yet. */
+/** Whether a node that connects from `address` may be a member whose ID isn't known yet. */
 export function isAwaited(
   { epoch, leavers, before }: Configuration,
   stores: Stores,
@@ -132,7 +136,7 @@ export function isAwaited(
   return epoch === 1 || (stores[address] === undefined && [...leavers, ...before].some(isUnknown));
 }
 
-/** Returns `stores` with the node `id` at `address`; null if `stores` has it already. */
+/** Returns `stores` with `id` added at `address`, or null if it is already there. */
 export function withStore(stores: Stores, address: Address, id: NodeId): Stores | null {
   const known = stores[address] ?? [];
   return known.includes(id) ? null : { ...stores, [address]: [...known, id].sort() };

@@ -18,18 +18,18 @@ import type { View } from './configuration.ts';
 export interface NodeEnvironmentOptions extends Minority {
   readonly view: View;
   readonly incarnation: number;
-  /** The last result of `nextSequence` in this incarnation: this node may have left the cluster and come back. */
+  /** The last result of `nextSequence` in this incarnation, in case this node has left the cluster and rejoined. */
   readonly lastSequence?: number;
   readonly random: Random;
   readonly clock: ClusterTime;
   readonly isTraced: boolean;
-  /** False if the cluster may never count what this node records. Then `minority` is `reject`. */
+  /** Returns false if the cluster may never commit what this node accepts alone. That forces `minority` to `reject`. */
   readonly isAdmitted?: () => boolean;
-  /** Whether several requests wait at this node. */
+  /** Whether more than one client request is in flight at this node. */
   readonly hasConcurrentRequests: () => boolean;
 }
 
-/** The environment that all roles at one node share. */
+/** The environment shared by all Paxos roles on one node. */
 export class NodeEnvironment implements Environment, Minority {
   readonly self: NodeId;
   readonly incarnation: number;
@@ -39,16 +39,16 @@ export class NodeEnvironment implements Environment, Minority {
   readonly alive = new Set<NodeId>();
   now = 0;
   isVoter = false;
-  /** How many counters have work in flight. The loop updates it every turn. */
+  /** The number of counters with work in flight. The engine updates it every turn. */
   inFlight = 0;
   readonly #adaptiveTimeout = new AdaptiveTimeout();
   readonly #options: NodeEnvironmentOptions;
   readonly #avoidUntil = new Map<NodeId, number>();
   readonly #lateUntil = new Map<NodeId, number>();
-  /** All nodes that this node has a link to, whatever their role in the present epoch. */
+  /** All connected peers, regardless of their role in the current epoch. */
   readonly #linked = new Set<NodeId>();
   #view: View;
-  /** The other voters, starting after this one in the list. So different leaders ask different nodes. */
+  /** The other voters, rotated to start after this one, so that different leaders use different quorums. */
   #others: readonly NodeId[] = [];
   /** The quorum while no node is late. */
   #usualQuorum: readonly NodeId[] = [];
@@ -91,7 +91,7 @@ export class NodeEnvironment implements Environment, Minority {
     return this.#view.gone;
   }
 
-  /** Takes the nodes of another epoch, or names that were not known before. */
+  /** Switches to a new epoch's view, or to one in which more IDs are known. */
   enter(view: View): void {
     this.#view = view;
     const index = view.nodes.indexOf(this.self);
@@ -146,7 +146,6 @@ export class NodeEnvironment implements Environment, Minority {
     return this.#adaptiveTimeout.hedge;
   }
 
-  /** Whether several requests wait for an answer here. */
   get hasConcurrentRequests(): boolean {
     return this.#options.hasConcurrentRequests();
   }
@@ -175,7 +174,10 @@ export class NodeEnvironment implements Environment, Minority {
     }
   }
 
-  /** All nodes while one is suspected. One more than a majority if this node's own disk is late. */
+  /**
+   * The nodes that an accept goes to first: normally a majority, one more if this node's own disk is slow, and all
+   * nodes while any is unreachable.
+   */
   get quorum(): readonly NodeId[] {
     if (this.alive.size < this.nodes.length) return this.nodes;
     for (const [node, until] of this.#lateUntil) if (until <= this.now) this.#lateUntil.delete(node);
@@ -194,14 +196,13 @@ export class NodeEnvironment implements Environment, Minority {
   }
 }
 
-/** The usual time is a moving average over about this many batches. */
+/** The moving average of the latency covers about this many batches. */
 const AVERAGE_WINDOW = 16;
 
-/** The time to wait for an answer before trying something else: a few times the usual time of a batch. */
+/** How long to wait for a response before retrying: a small multiple of the average batch latency. */
 export class AdaptiveTimeout {
   #average = 0;
 
-  /** Ticks. */
   get ticks(): number {
     return Math.min(
       MAX_ADAPTIVE_TIMEOUT_TICKS,
@@ -214,7 +215,7 @@ export class AdaptiveTimeout {
     return Math.min(this.ticks, Math.max(MIN_HEDGE_TICKS, Math.ceil(HEDGE_FACTOR * this.#average)));
   }
 
-  /** Notes that a batch took so many ticks. */
+  /** Records the latency of a batch. */
   settled(ticks: number): void {
     this.#average += (ticks - this.#average) / AVERAGE_WINDOW;
   }

@@ -1,31 +1,31 @@
 import type { NodeId } from '../paxos/ballot.ts';
 
-/** Identifies a node's store and process. Peers remember it, to notice that a node has lost its promises. */
+/** Identifies a node's store and process. Peers remember it, so that they notice if the node loses its promises. */
 export interface Instance {
-  /** Random, drawn when the store was created. */
+  /** A random ID, generated when the store was created. */
   readonly identity: string;
-  /** How many times the store has been opened, this time included. */
+  /** How many times the store has been opened, including this time. */
   readonly incarnation: number;
-  /** Random, drawn at the start of the process: it tells two copies of a store apart. */
+  /** A random ID, generated when the process starts. It distinguishes two copies of one store. */
   readonly boot: string;
 }
 
-/** An instance with the id of its node. */
+/** An instance together with its node's ID. */
 export interface NodeInstance extends Instance {
   readonly id: NodeId;
 }
 
 /** An instance as a peer remembers it. */
 export interface RememberedInstance extends NodeInstance {
-  /** The peer knows the changes of the node's chosen votes up to this number. They were durable there. */
+  /** The peer has read the node's change log up to this number, so those changes were durable on the node. */
   readonly since: number;
-  /** The `boot` of a second process that said hello while this one was running. */
+  /** The `boot` of a clone: a second process that tried to connect while this one was running. */
   readonly twin?: string | undefined;
 }
 
 /**
- * The reason to refuse a node whose data end with change `changes`, while a peer knows a later one; null if there is
- * none. The number of starts alone does not reveal an old copy, since a copy can be started more often.
+ * Returns a reason to reject a node whose change log ends at `changes` although a peer has seen a later change, or
+ * null. The incarnation alone doesn't reveal an old copy, because the copy may have been restarted more often.
  */
 export function staleness({ since }: RememberedInstance, changes: number): string | null {
   if (since <= changes) return null;
@@ -33,8 +33,8 @@ export function staleness({ since }: RememberedInstance, changes: number): strin
 }
 
 /**
- * Why a node that runs as `said` must not act as the node that its peers remember as `known`. Null if it may.
- * The reason continues a sentence that begins with the node.
+ * Returns why the instance `claimed` must not act as the node that its peers remember as `known`, or null if it may.
+ * The caller prefixes the reason with the node's address.
  */
 export function checkInstance(
   known: (Instance & Pick<RememberedInstance, 'twin'>) | null,

@@ -14,32 +14,32 @@ import {
 import type { ConfigurationTypes } from './configuration-register.ts';
 import type { Instance } from './instance.ts';
 
-/** What this node remembers of a peer. */
+/** What this node remembers about a peer. */
 export interface PeerMemory extends Instance {
-  /** This node knows all changes of the peer's chosen votes up to this number. */
+  /** This node has caught up with the peer's change log up to this number. */
   readonly since: number;
 }
 
-/** The durable data of a node that belong to no counter. */
+/** A node's durable state, other than its counters. */
 export interface Membership extends GossipState {
   readonly self: NodeId;
-  /** Where this node is reached now. */
+  /** This node's current address. */
   readonly address: Address;
-  /** The address at which this node was listed first. Peers tell by it whether another store was there before. */
+  /** The address under which this node first joined. Peers use it to detect that a different store was there before. */
   readonly initialAddress: Address;
-  /** The first list of the cluster. It tells clusters apart. */
+  /** The node list that the cluster was bootstrapped with. It serves as the cluster's ID. */
   readonly cluster: readonly Address[];
   readonly configuration: Configuration;
-  /** The register in which the voters of this epoch decide on the next configuration. */
+  /** The register in which this epoch's voters choose the next configuration. */
   readonly next: Register<ConfigurationTypes>;
-  /** This node has carried over all counters up to this name, in byte order. Null: all of them. */
+  /** The state transfer has covered all counters up to this name, in byte order. Null once it is complete. */
   readonly cursor: string | null;
   readonly peers: Readonly<Record<NodeId, PeerMemory>>;
-  /** This node was removed, and all its increments are counted. It has nothing to do any more. */
+  /** Whether this node has been removed and is no longer needed. */
   readonly hasLeft: boolean;
 }
 
-/** The membership of a node that was just given its first list. */
+/** The membership of a node that has just been bootstrapped. */
 export function firstMembership(self: NodeId, address: Address, addresses: readonly Address[]): Membership {
   const configuration = firstConfiguration(addresses);
   return {
@@ -57,10 +57,10 @@ export function firstMembership(self: NodeId, address: Address, addresses: reado
   };
 }
 
-/** The state of the cluster, as its nodes tell it to a new node. */
+/** What the members send to a joining node. */
 export type ClusterState = GossipState & Pick<Membership, 'cluster' | 'configuration'>;
 
-/** The membership of a node that another one has told of the cluster. It has no counters yet. */
+/** The membership of a node that has been invited to a cluster and has no counters yet. */
 export function invited(self: NodeId, address: Address, state: ClusterState): Membership {
   const { cluster, configuration, stores, moves, drained } = state;
   const cursor = configuration.epoch === 1 ? null : '';
@@ -80,25 +80,25 @@ export function invited(self: NodeId, address: Address, state: ClusterState): Me
   };
 }
 
-/** The membership of a node that is reached at `address` since its start with that `incarnation`. */
+/** Records that this node has been at `address` since it started as `incarnation`. */
 export function relocated(membership: Membership, address: Address, incarnation: number): Membership {
   if (membership.address === address) return membership;
   const moves = { ...membership.moves, [membership.self]: { address, incarnation } };
   return { ...membership, address, moves };
 }
 
-/** A member of the present configuration as it is known now. */
+/** A member of the current configuration, combined with the gossip about it. */
 export interface KnownNode {
   readonly name: NodeId;
-  /** Null if no node was heard of at its address, or more than one. */
+  /** Null unless exactly one node is known at its address. */
   readonly id: NodeId | null;
-  /** Where it is reached. */
+  /** Its current address. */
   readonly address: Address;
-  /** Where it was listed. */
+  /** Its address in the configuration. */
   readonly listed: Address;
 }
 
-/** The members of the present configuration, each where it is reached now. */
+/** The members of the current configuration, with their current addresses. */
 export function membersOf({
   configuration,
   stores,
@@ -118,15 +118,15 @@ export function memberNamed(membership: Membership, name: NodeId): KnownNode | n
   return [...voters, ...leavers, ...before].find((member) => member.name === name) ?? null;
 }
 
-/** The addresses that a node keeps links to: voters, leavers, and the voters of the epoch before. */
+/** The addresses that a node keeps links to: voters, departing nodes, and the previous epoch's voters. */
 export function addressesOf(membership: Membership): readonly Address[] {
   const { voters, leavers, before } = membersOf(membership);
   return [...new Set([...voters, ...leavers, ...before].map(({ address }) => address))];
 }
 
 /**
- * The name of the node that a hello to `address` is about: `id`, if the cluster knows that id. Returns null if `id` is
- * null and several nodes belong to the address, because the first one lost its disk.
+ * The ID of the node that a handshake with `address` refers to, which is `id` if the cluster knows it. Returns null
+ * if `id` is null and the address is ambiguous, as it is after a node that lost its disk has been replaced.
  */
 export function nameAt(membership: Membership, address: Address, id: NodeId | null): NodeId | null {
   if (id !== null && (memberNamed(membership, id) !== null || membership.configuration.gone.includes(id)))
@@ -137,7 +137,10 @@ export function nameAt(membership: Membership, address: Address, id: NodeId | nu
   return id === null && names.size > 1 ? null : ([...names].at(-1) ?? address);
 }
 
-/** Whether `news` is of the cluster of this node: it has the same first list, and knows this node or awaits it. */
+/**
+ * Whether `state` describes this node's cluster: it has the same bootstrap list, and it includes or expects this
+ * node.
+ */
 export function isOwnCluster({ self, initialAddress, cluster }: Membership, state: ClusterState): boolean {
   if (cluster.length !== state.cluster.length || !cluster.every((one) => state.cluster.includes(one)))
     return false;
@@ -147,23 +150,23 @@ export function isOwnCluster({ self, initialAddress, cluster }: Membership, stat
   return [...names, ...state.configuration.gone].some((name) => name === self || isAwaited(name));
 }
 
-/** Whether a node never knew a majority of its first list. Then no increment was counted with its help. */
+/** Whether this node has never seen a majority of its bootstrap list, so that nothing was committed with its help. */
 export function neverHadMajority({ configuration, stores }: Membership): boolean {
   const met = Object.values(stores).filter((ids) => ids.length > 0).length;
   return configuration.epoch === 1 && 2 * met <= configuration.voters.length;
 }
 
-/** Facts that nodes exchange beside the configuration. Facts are only ever added, and hold in every epoch. */
+/** Facts that nodes gossip along with the configuration. They are never retracted, and remain valid across epochs. */
 export interface GossipState {
   readonly stores: Stores;
   readonly moves: Moves;
-  /** Removed nodes that have said that all their increments are counted. */
+  /** Removed nodes that have reported that all their increments are committed. */
   readonly drained: readonly NodeId[];
 }
 
 export const NO_GOSSIP: GossipState = { stores: {}, moves: {}, drained: [] };
 
-/** Merges `told` into `known`. Returns null if `told` has nothing new. */
+/** Merges `received` into `known`. Returns null if that adds nothing. */
 export function mergeGossip(known: GossipState, received: GossipState): GossipState | null {
   let { stores, moves } = known;
   for (const [address, ids] of Object.entries(received.stores))
@@ -177,23 +180,23 @@ export function mergeGossip(known: GossipState, received: GossipState): GossipSt
   return { stores, moves, drained: [...known.drained, ...drained] };
 }
 
-/** Why the nodes of the cluster ask a removed machine to stay away. */
+/** The reason given to a removed node that tries to connect. */
 export const REMOVED =
   'was removed from the cluster; to use this machine again, start it with an empty data directory';
 
-/** A node as it introduces itself. */
+/** How a peer identifies itself in the handshake. */
 interface PeerIdentity {
   readonly id: NodeId;
-  /** Where it is reached. */
+  /** Its current address. */
   readonly from: Address;
-  /** Where it was listed first. */
+  /** The address under which it first joined. */
   readonly initialAddress: Address;
 }
 
 /**
- * Why a node does not belong to the cluster although it says so. Null if it may belong. The reason continues a
- * sentence that begins with its address. In the first epoch nodes are compared by the address at which they took the
- * list, wherever they are now (spec/tla/membership, Moved.tla). Later the configuration has their ids.
+ * Returns why a peer that claims to be a member isn't one, or null if it may be. The caller prefixes the reason with
+ * the peer's address. In the first epoch, nodes are compared by the address at which they were bootstrapped, even if
+ * they have moved since (spec/tla/membership, Moved.tla). Later configurations contain their IDs.
  */
 export function checkMembership(
   membership: Membership,
@@ -206,7 +209,8 @@ export function checkMembership(
   }
   const { voters, leavers, before } = membersOf(membership);
   if ([...voters, ...leavers, ...before].some(({ name }) => name === id)) return null;
-  // Checked only after the lists of members: the voters may need the votes of a former voter, even a forgotten one.
+  // Check this after the member lists: the voters may still need a former voter's votes, even if it has been
+  // forgotten.
   if (configuration.gone.includes(id)) return REMOVED;
   const known = voters.find(({ address, listed }) => address === from || listed === from);
   return known === undefined ? null : lost(known.name, id);

@@ -12,17 +12,17 @@ export type CounterMessage = Message<CounterShape>;
 
 export type NextConfigurationMessage = Message<ConfigurationTypes>;
 
-/** What a page tells of one counter. */
+/** One counter in a state transfer page. */
 export interface TransferredCounter {
   readonly counter: string;
   readonly vote: VoteId;
-  /** The state of `vote`, if the page was asked for with states. */
+  /** The state of `vote`, if the request asked for states. */
   readonly state: CounterState | null;
-  /** Whether the sender knows `vote` to be chosen. Only a page with states tells it. */
+  /** Whether the sender knows that `vote` is chosen. Always false in a page without states. */
   readonly isChosen: boolean;
 }
 
-/** A node's answer to a read of one counter, without the state of its vote. */
+/** A node's response to a read of one counter, without the vote's state. */
 export interface CounterAnswer {
   readonly counter: string;
   readonly vote: VoteId | null;
@@ -30,14 +30,14 @@ export interface CounterAnswer {
   readonly watermark: BatchNumber | null;
 }
 
-/** Counters in byte order, up to the name `until`; null if no counter follows. */
+/** Counters in byte order, up to and including the name `until`. On the last page, `until` is null. */
 export interface PageAnswers {
   readonly until: string | null;
   readonly counters: readonly CounterAnswer[];
 }
 
 export type PageMessage =
-  /** Asks for the durable votes and watermarks of the counters after the name `after`. */
+  /** Requests the durable votes and watermarks of the counters that sort after `after`. */
   | {
       readonly type: 'readPage';
       readonly epoch: number;
@@ -47,48 +47,48 @@ export type PageMessage =
     }
   | ({ readonly type: 'readPageReply'; readonly round: RoundId } & PageAnswers);
 
-/** A message about the nodes of the cluster. */
+/** A message about membership or state transfer. */
 export type MemberMessage =
-  /** The sender's configuration, and its facts about the nodes. */
+  /** The sender's configuration and gossip. */
   | ({ readonly type: 'configuration'; readonly configuration: Configuration } & GossipState)
-  /** How far the sender has come in its epoch: from 0 to 1. */
+  /** The sender's state transfer progress in its epoch, from 0 to 1. */
   | { readonly type: 'status'; readonly epoch: number; readonly carriedOver: number }
   | { readonly type: 'nextConfiguration'; readonly epoch: number; readonly message: NextConfigurationMessage }
-  /** Asks for the votes of the counters after the name `after`, with their states or without. */
+  /** Requests the votes of the counters that sort after `after`, optionally with their states. */
   | {
       readonly type: 'transferRequest';
       readonly epoch: number;
       readonly after: string;
       readonly withStates: boolean;
     }
-  /** The answer, up to the name `until`; null if no counter follows. */
+  /** The response, up to and including the name `until`. On the last page, `until` is null. */
   | {
       readonly type: 'transferPage';
       readonly epoch: number;
       readonly after: string;
       readonly until: string | null;
-      /** The sender is a voter, and has carried all of these over. */
+      /** The sender is a voter, and has already transferred all of these counters. */
       readonly isTransferred: boolean;
-      /** About how many counters the sender has. */
+      /** The approximate number of counters that the sender has. */
       readonly size: number;
       readonly counters: readonly TransferredCounter[];
     };
 
-/** A message between two nodes: about one counter, many counters or the nodes, or to catch up. */
+/** Any message that the core sends to a peer. */
 export type PeerMessage =
   | MemberMessage
   | PageMessage
   | { readonly type: 'counter'; readonly counter: string; readonly message: CounterMessage }
-  /** Asks which chosen votes changed after `since` in the store with that `identity`. */
+  /** Requests the change log entries after `since` from the store with this `identity`. */
   | { readonly type: 'changes'; readonly identity: string; readonly since: number }
-  /** The changes after `since` and up to `until`. `more` says whether there are later ones. */
+  /** The changes in the range (`since`, `until`]. `more` is true if there are later ones. */
   | {
       readonly type: 'changed';
       readonly identity: string;
       readonly since: number;
       readonly until: number;
       readonly more: boolean;
-      /** The sender is catching up itself. */
+      /** The sender is itself catching up. */
       readonly isBehind?: true;
       readonly changes: readonly { readonly counter: string; readonly chosen: VoteId }[];
     };

@@ -25,26 +25,26 @@ function isBetween(name: string, after: string | null, until: string | null): bo
   );
 }
 
-/** The counters in memory. They are loaded on demand, and evicted when idle and rarely used. */
+/** The counters that are in memory. They are loaded on demand, and evicted when they are idle and rarely used. */
 export class Cache {
   readonly #store: Store;
   readonly #environment: Environment & Minority;
   readonly #isBehindCursor: (counter: string) => boolean;
   readonly #capacity: number;
-  /** The registers that `adopt` is writing, in the order of names. */
+  /** The registers that `adopt` is writing, sorted by name. */
   #adopting: readonly (CounterWrite & StoredCounter)[] = [];
-  /** Those of them that were loaded meanwhile. */
+  /** The counters in `#adopting` that were loaded while the write was in flight. */
   #loadedMeanwhile: Entry[] = [];
-  /** In the order in which `evict` looked at them, the longest ago first. */
+  /** In eviction order: `evict` examines the first entry next. */
   readonly #entries = new Map<string, Entry>();
-  /** Those that had no chosen vote in the store when they were loaded. Listing drops the ones that have one now. */
+  /** Entries that had no chosen vote in the store when they were loaded. `page` prunes those that have one by now. */
   readonly #unstored = new Set<Entry>();
 
   #inFlight = 0;
-  /** Counters loaded since the last call of `evict`. */
+  /** The number of counters loaded since the last call to `evict`. */
   #loaded = 0;
 
-  /** `isBehindCursor`: whether this node has carried over all counters up to this one. */
+  /** `isBehindCursor` returns whether the state transfer has passed a counter. */
   constructor(
     store: Store,
     environment: Environment & Minority,
@@ -61,7 +61,7 @@ export class Cache {
     return this.#entries.size;
   }
 
-  /** How many counters in memory have work in flight. */
+  /** The number of counters that have work in flight. */
   get inFlight(): number {
     return this.#inFlight;
   }
@@ -72,7 +72,7 @@ export class Cache {
     this.#inFlight += isInFlight ? 1 : -1;
   }
 
-  /** How many counters in memory this node leads. */
+  /** The number of cached counters that this node leads. */
   get led(): number {
     let count = 0;
     for (const { counter } of this.#entries.values())
@@ -84,7 +84,7 @@ export class Cache {
     return this.#entries.get(name) ?? null;
   }
 
-  /** The counter if it is in memory, otherwise null. Marks it as used. */
+  /** Returns the counter and marks it as recently used, or returns null if it is not in memory. */
   hot(name: string): Entry | null {
     const entry = this.#entries.get(name);
     if (entry === undefined) return null;
@@ -144,9 +144,9 @@ export class Cache {
   }
 
   /**
-   * Returns a test for names after `after` and up to `until`. True: the counter is neither in memory nor in the store.
-   * False: it may be. The test is valid until the next load, write or `adopt`. One look at the next `limit` names costs
-   * less than a look for each counter.
+   * Returns a predicate for names in the range (`after`, `until`]. It returns true only if the counter is neither in
+   * memory nor in the store, and is valid until the next load, write or `adopt`. One scan of the next `limit` names
+   * is cheaper than a lookup per counter.
    */
   unknownBetween(after: string | null, until: string | null, limit: number): (name: string) => boolean {
     const isWithin = (name: string) => isBetween(name, after, until);
@@ -162,7 +162,7 @@ export class Cache {
     return this.peek(name)?.counter.register ?? this.load(name).register;
   }
 
-  /** At most `limit` counters that start with `prefix` and follow `after`, in byte order, from memory or the store. */
+  /** Returns up to `limit` counters that start with `prefix` and sort after `after`, in byte order, cached or not. */
   page(after: string | null, limit: number, prefix: string): NamedRegister[] {
     const isFirst = prefix !== '' && (after === null || compareNames(after, prefix) < 0);
     const found = this.#store.registers(isFirst ? prefix : after, limit, prefix).map((stored) => {
@@ -180,7 +180,10 @@ export class Cache {
     return [...distinct.values()].sort((a, b) => compareNames(a.counter, b.counter)).slice(0, limit);
   }
 
-  /** A majority without this node can choose a counter's first state, so a client can know it before the store does. */
+  /**
+   * A majority that excludes this node can choose a counter's first state, so a client may see it before it is stored
+   * here.
+   */
   #unstoredBetween(after: string | null, until: string | null, prefix: string): NamedRegister[] {
     const found: NamedRegister[] = [];
     for (const entry of this.#unstored) {
@@ -192,7 +195,7 @@ export class Cache {
     return found;
   }
 
-  /** Whether this node holds all that was chosen of the counter in earlier epochs. */
+  /** Whether this node has everything that was chosen for the counter in earlier epochs. */
   isTransferred(name: string): boolean {
     const entry = this.peek(name);
     if (entry !== null) return entry.counter.isTransferred;
@@ -201,7 +204,7 @@ export class Cache {
     return epoch === 1 || this.#isBehindCursor(name) || (promise !== null && epochOf(promise) === epoch);
   }
 
-  /** Whether a register of the counter is being written that another node has sent. */
+  /** Whether `adopt` is currently writing the counter's register. */
   isAdopting(name: string): boolean {
     return this.#adopted(name) !== undefined;
   }
@@ -213,15 +216,16 @@ export class Cache {
   }
 
   /**
-   * Stores registers that another node has sent, of counters that are not in memory, in the order of names. Call it
-   * again only after `done`.
+   * Persists registers received in a state transfer. They must be sorted by name, and their counters must not be in
+   * memory. Don't call this again before `done`.
    */
   adopt(adopted: readonly Adopted[], groupCommit: GroupCommit, done: () => void): void {
     if (this.#adopting.length > 0) throw new Error('a page is being adopted');
     const [unknown, known]: [CounterWrite[], CounterWrite[]] = [[], []];
     this.#adopting = adopted.map(({ counter, register, former }) => {
       const { change: previousChange, pending } = former;
-      // Peers have heard of the earlier chosen vote. The counters that a new node is given are no news to them.
+      // Only an update to an existing chosen vote goes into the change log. Peers already have the counters that they
+      // send to a joining node.
       const isChange = previousChange > 0 && compareVotes(register.chosen, former.register.chosen) > 0;
       const change = isChange ? groupCommit.nextChange() : previousChange;
       const write = { counter, register, change, previousChange, pending };
@@ -229,7 +233,7 @@ export class Cache {
       return write;
     });
     groupCommit.adopt(unknown, known, () => {
-      // This node answers read rounds from `durable`, which still has the vote from before the page.
+      // Read rounds are served from `durable`, which still holds the vote from before the transfer.
       for (const entry of this.#loadedMeanwhile.splice(0)) {
         const { register } = this.#adopted(entry.name) ?? EMPTY;
         if (compareVotes(entry.durable.register.vote, register.vote) < 0)
@@ -245,9 +249,9 @@ export class Cache {
   }
 
   /**
-   * Whether the chosen vote may be old although nothing is under way. All nodes that knew a newer one may
-   * have stopped before it was durable. So it is in doubt if this node has not heard of the counter since it
-   * was loaded. It also is if a vote above it has not become chosen for long.
+   * Whether an idle counter's chosen vote may be stale, because every node that knew a newer one crashed before
+   * persisting it. That is possible if no peer has confirmed the counter since it was loaded, or if a higher vote has
+   * remained undecided for a long time.
    */
   isInDoubt(name: string): boolean {
     const entry = this.peek(name);
@@ -258,7 +262,7 @@ export class Cache {
     return !entry.isConfirmed || (isLate && compareVotes(vote, chosen) > 0);
   }
 
-  /** Notes that a message or a read round told of the counter. */
+  /** Records that a peer's message or a read round has confirmed the counter's state. */
   confirm(entry: Entry | null): void {
     if (entry !== null) entry.isConfirmed = true;
   }
@@ -272,8 +276,8 @@ export class Cache {
   }
 
   /**
-   * Evicts idle counters. One that was used since the last look has a second chance (Corbató, A Paging
-   * Experiment with the Multics System, 1968). An unwritten one is flushed first, and goes next time.
+   * Evicts idle counters with the second-chance algorithm (Corbató, A Paging Experiment with the Multics System,
+   * 1968). A counter with unwritten changes is flushed first, and evicted on a later pass.
    */
   evict(alarms: { cancel(entry: Entry): void }, groupCommit: { flushNow(entry: Entry): void }): void {
     let budget = Math.min(

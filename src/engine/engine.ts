@@ -9,7 +9,7 @@ import type { Entry } from './entry.ts';
 import { GroupCommit, type GroupCommitOptions, type OutputEffect } from './group-commit.ts';
 import type { Requests } from './requests.ts';
 
-/** Calls `run` once, after all input that can be read now has been handed over. */
+/** Calls `run` once, after all pending I/O events have been handled. The server uses `setImmediate`. */
 export type Schedule = (run: () => void) => void;
 
 /** The hooks through which the engine reports to the trace recorder (src/trace). */
@@ -32,7 +32,7 @@ interface EngineOptions extends Pick<GroupCommitOptions, 'store' | 'delay' | 'fl
   readonly schedule: Schedule;
   readonly tracing?: EngineTracer | undefined;
   readonly inputsPerTurn?: number;
-  /** The store has failed, and nothing more is sent or written. */
+  /** Called when the store fails. After that, nothing is sent or written. */
   readonly failed: (error: Error) => void;
 }
 
@@ -42,8 +42,8 @@ interface Queued {
 }
 
 /**
- * Steps the counters: inbox → step → persist → send → reply. Inputs that arrive together are one turn, with one frame
- * per peer and one write. A long inbox is spread over several turns.
+ * The main loop: inbox → step → persist → send → reply. Inputs that arrive together are handled in one turn, which
+ * produces one frame per peer and one write. A long inbox is spread over several turns.
  */
 export class Engine {
   readonly environment: NodeEnvironment;
@@ -55,9 +55,9 @@ export class Engine {
   readonly #outgoing: Outgoing;
   readonly #alarms = new Alarms<Entry>();
   #inbox: Queued[] = [];
-  /** The counters that take part in the current turn. */
+  /** The counters that have received input in the current turn. */
   #touched: Entry[] = [];
-  /** How many inputs the next turn takes. */
+  /** The maximum number of inputs for the next turn. */
   #budget: number;
   /** The last tick in which a counter handled an input. */
   #steppedAt = -Infinity;
@@ -86,12 +86,12 @@ export class Engine {
     });
   }
 
-  /** Why the store has failed; null if it works. */
+  /** The store's error, or null while the store is healthy. */
   get failure(): Error | null {
     return this.#failure;
   }
 
-  /** How many inputs wait for a turn. */
+  /** The number of inputs in the inbox. */
   get backlog(): number {
     return this.#inbox.length;
   }
@@ -114,7 +114,7 @@ export class Engine {
 
   put(entry: Entry, input: CounterInput): void {
     if (input.type === 'liveness') {
-      // A counter looks at the liveness of the moment, so flapping links need not multiply the inputs.
+      // A counter reads the current liveness when it handles this input, so one is enough even if links flap.
       if (entry.isLivenessQueued) return;
       entry.isLivenessQueued = true;
     }
@@ -123,7 +123,7 @@ export class Engine {
     this.#inbox.push({ entry, input });
   }
 
-  /** Another epoch has begun. Its counters hear that before all messages that wait, which are of the former voters. */
+  /** Notifies all cached counters of a new epoch, ahead of any queued messages from the previous voters. */
   enterEpoch(): void {
     const { cache } = this;
     const waiting = this.#inbox;
@@ -136,7 +136,7 @@ export class Engine {
     this.#outgoing.put(to, message, false);
   }
 
-  /** The counter, from the store if it is not in memory. */
+  /** Returns the counter, loading it from the store if necessary. */
   load(counter: string): Entry {
     const { cache } = this;
     const hot = cache.hot(counter);
@@ -144,12 +144,12 @@ export class Engine {
     const isAdopting = cache.isAdopting(counter);
     const entry = cache.get(counter);
     if (isAdopting) this.groupCommit.persist(entry, 'register', 'now');
-    // The store had pending increments. Send them again.
+    // The stored counter has pending increments, so resubmit them.
     if (entry.counter.isBusy) this.put(entry, { type: 'liveness' });
     return entry;
   }
 
-  /** Runs a turn once all input that can be read now has been handed over. */
+  /** Schedules a turn for when all pending I/O events have been handled. */
   schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -159,7 +159,10 @@ export class Engine {
     });
   }
 
-  /** Handles the alarms of a tick. They are often stale: then they are set again if something later is due. */
+  /**
+   * Fires the alarms of the current tick. If a counter's deadline has moved in the meantime, its alarm is
+   * rescheduled.
+   */
   wake(): void {
     const { now } = this.environment;
     for (const entry of this.#alarms.due(now)) {
@@ -170,7 +173,7 @@ export class Engine {
     }
   }
 
-  /** Runs one turn, and also sends the messages that could have waited for the next frame. */
+  /** Runs one turn, and then sends all queued messages, even those that aren't urgent. */
   finish(): void {
     this.run();
     this.#outgoing.send('all');
@@ -202,8 +205,9 @@ export class Engine {
   }
 
   /**
-   * Removes and returns the inputs that this turn has no time for; null if there are none. Adjacent inputs of one counter
-   * stay together: a client must not get its result a turn before this node learns the vote that came with it.
+   * Removes and returns the inputs that exceed this turn's budget, or null if there are none. Adjacent inputs for one
+   * counter stay together: a client must not get its result a turn before this node learns the vote that came with
+   * it.
    */
   #takeExcess(): Queued[] | null {
     const inbox = this.#inbox;
@@ -212,7 +216,7 @@ export class Engine {
     return end < inbox.length ? inbox.splice(end) : null;
   }
 
-  /** Handles the inbox, and the messages that this node sends itself as a result. */
+  /** Processes the inbox, including any messages that this node sends to itself along the way. */
   #drain(): void {
     const { environment, cache } = this.#options;
     while (this.#inbox.length > 0 || this.#touched.length > 0) {
@@ -269,7 +273,7 @@ export class Engine {
     }
   }
 
-  /** Returns null if the store cannot be read. That stops the node, as a failed write does. */
+  /** Runs `act`. If it fails to read the store, stops the engine as a failed write would, and returns null. */
   attempt<T>(act: () => T): T | null {
     try {
       return act();
@@ -286,7 +290,7 @@ export class Engine {
     this.#options.failed(error);
   }
 
-  /** Stops at once: nothing is sent or written any more. Requests under way get `error`. */
+  /** Stops immediately, without sending or writing anything else. Requests in flight fail with `error`. */
   abandon(error: Error): void {
     this.#failure = error;
     this.#inbox = [];
@@ -296,11 +300,11 @@ export class Engine {
   }
 }
 
-/** Wakes counters at a tick. A stale alarm does no harm: the counter finds nothing to do. */
+/** Timers with a resolution of one tick. A stale alarm is harmless, because the counter finds nothing to do. */
 export class Alarms<T extends { alarmAt: number | null }> {
   readonly #byTick = new Map<number, Set<T>>();
 
-  /** Wakes `sleeper` at `tick`, or earlier if it was set to earlier before. */
+  /** Sets the alarm for `item` to `tick`, unless it already has an earlier one. */
   set(item: T, tick: number): void {
     if (item.alarmAt !== null && item.alarmAt <= tick) return;
     if (item.alarmAt !== null) this.#byTick.get(item.alarmAt)?.delete(item);
@@ -315,7 +319,7 @@ export class Alarms<T extends { alarmAt: number | null }> {
     item.alarmAt = null;
   }
 
-  /** Removes and returns the sleepers of `tick`. Call it once per tick. */
+  /** Removes and returns the items that are due at `tick`. Call this once per tick. */
   due(tick: number): T[] {
     const items = [...(this.#byTick.get(tick) ?? [])];
     this.#byTick.delete(tick);
@@ -324,13 +328,13 @@ export class Alarms<T extends { alarmAt: number | null }> {
   }
 }
 
-/** The messages of the next frame to one peer. */
+/** The messages that will make up the next frame to one peer. */
 interface Frame {
   messages: PeerMessage[];
   canWait: boolean;
 }
 
-/** The messages to other nodes, in order. Each peer gets one frame per turn. */
+/** Buffers outgoing messages in order, so that each peer gets at most one frame per turn. */
 export class Outgoing {
   readonly #transport: Transport;
   readonly #frames = new Map<NodeId, Frame>();
@@ -339,7 +343,7 @@ export class Outgoing {
     this.#transport = transport;
   }
 
-  /** Queues a message. One that `canWait` leaves with the next urgent one, or with the next `send('all')`. */
+  /** Queues a message. If it `canWait`, it is sent along with the next urgent one, or by the next `send('all')`. */
   put(to: NodeId, message: PeerMessage, canWait: boolean): void {
     const frame = this.#frameTo(to);
     frame.messages.push(message);

@@ -1,41 +1,41 @@
 import type { Counter, Durable } from '../counter/counter.ts';
 
-/** A counter in memory. Each group of fields belongs to one file. */
+/** A cached counter and its bookkeeping. Each group of fields is maintained by the class named above it. */
 export interface Entry {
   readonly name: string;
   readonly counter: Counter;
 
-  // counters.ts
-  /** Whether this node has heard of the counter since it was loaded. */
+  // Cache
+  /** Whether a peer's message or a read round has confirmed the counter since it was loaded. */
   isConfirmed: boolean;
-  /** Whether the counter was used since `evict` last looked at it. */
+  /** Whether the counter has been used since `evict` last examined it. */
   isHot: boolean;
   /** Whether the counter has queued inputs, or was busy at the end of its last turn. */
   isInFlight: boolean;
 
-  // turns.ts
-  /** Whether the counter takes part in the current turn. */
+  // Engine
+  /** Whether the counter has received input in the current turn. */
   isTouched: boolean;
-  /** How many of its inputs are in the inbox. */
+  /** The number of its inputs in the inbox. */
   queued: number;
-  /** Whether one of them is a change of liveness. */
+  /** Whether one of those inputs is a liveness change. */
   isLivenessQueued: boolean;
 
-  // alarms.ts
+  // Alarms
   alarmAt: number | null;
 
-  // flushes.ts: how far the store is behind the counter
-  /** The durable part. `value` shows its chosen vote, and a read round gets its vote. */
+  // GroupCommit
+  /** What would survive a crash. Local reads return its chosen vote, and read rounds report its vote. */
   durable: Durable;
-  /** The part that the store got last, and the number of that change of the chosen vote. */
+  /** What was last handed to the store. `change` is the change number of its chosen vote. */
   written: Durable;
   change: number;
-  /** Whether there are changes that the store has not got. `later` if nothing waits for them. */
+  /** Whether there are changes to hand to the store: `now` if something is waiting for them, otherwise `later`. */
   unwritten: 'nothing' | 'later' | 'now';
   recordsAreUnwritten: boolean;
   registerIsUnwritten: boolean;
-  /** The store has got changes that are not durable yet. */
+  /** Whether the store is writing changes that aren't durable yet. */
   isFlushing: boolean;
-  /** The last tick in which something waited for a change of this counter. */
+  /** The last tick in which this counter needed an immediate flush. */
   urgentAt: number;
 }

@@ -3,7 +3,7 @@ import { dependsOnTime } from '../counter/state.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Done } from './requests.ts';
 
-/** Leaves a live counter unchanged. Like any step, it removes an expired one from the state. */
+/** Leaves a live counter unchanged. Like any operation, it clears the state of an expired one. */
 const CHECK_EXPIRY: Operation = {
   type: 'add',
   amount: 0n,

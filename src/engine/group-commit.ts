@@ -16,18 +16,18 @@ type Held =
   | { readonly entry: Entry; readonly effect: OutputEffect }
   /** Called when the flush is durable. */
   | { readonly run: () => void }
-  /** The same, but also called if the store fails: then it finds the former content. */
+  /** Like `run`, but also called if the store fails, in which case it sees the previous durable state. */
   | { readonly show: () => void };
 
 interface Flush {
   readonly entries: Entry[];
   /** Registers of counters that are not in memory. */
   readonly adopted: CounterWrite[];
-  /** The effects that leave when the flush is durable, in order. */
+  /** The effects to execute, in order, once the flush is durable. */
   readonly held: Held[];
   membership: Membership | null;
   isNeeded: boolean;
-  /** Whether the flush waits for more counters to share it, or is `done` waiting. */
+  /** Whether the flush is being delayed so that more counters can share it. `done` means that the delay has elapsed. */
   gathering: 'not' | 'gathers' | 'done';
 }
 
@@ -46,16 +46,16 @@ type Delay = (run: () => void) => void;
 export interface GroupCommitOptions {
   readonly store: Store;
   readonly delay: Delay;
-  /** The number of counters that makes a flush worth waiting for. Infinity means no flush waits. */
+  /** The target number of counters per flush. Infinity disables the delay. */
   readonly flushGroup: number;
   readonly release: (held: readonly Held[]) => void;
   readonly failed: (error: Error) => void;
 }
 
 /**
- * Persist before send (protocol.md, "Phase 1" 1-2, "Phase 2" 5). Everything that an effect waits for goes to
- * the store in one write and one flush. The effect leaves when that is durable. One flush runs at a time. A
- * change that no effect waits for goes with the next vote of its counter, or after a while.
+ * Enforces "persist before send" (docs/protocol.md, "Phase 1" and "Phase 2"). All changes that effects are waiting
+ * for go to the store in one write, and the effects are executed once it is durable. Only one flush runs at a time. A
+ * change that nothing waits for is written lazily, with its counter's next vote or after a timeout.
  */
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
@@ -65,17 +65,20 @@ export class GroupCommit {
   #next = emptyFlush();
   #bulk: Flush | null = null;
   #running: Flush | null = null;
-  /** The tick in which the latest flush began, and how many ticks the latest finished one took. */
+  /** The tick in which the latest flush started. `#lastTook` is the duration of the last completed flush, in ticks. */
   #beganAt = 0;
   #lastTook = 0;
-  /** Counters with changes that nothing waits for, and the tick of the first such change. Oldest first. */
+  /** Counters with lazy changes, each with the tick of its first such change, oldest first. */
   readonly #later = new Map<Entry, number>();
-  /** A membership that nothing waits for, and the tick of its first change. */
+  /** A lazy membership update. `#membershipSince` is the tick in which it first changed. */
   #membership: Membership | null = null;
   #membershipSince = Infinity;
-  /** A membership that has to wait for the chosen votes of tick `at`: it says that this node knows them. */
+  /**
+   * A membership update that must wait for the chosen votes up to tick `at`, because it records that this node has
+   * them.
+   */
   #deferredMembership: { readonly membership: Membership; readonly at: number } | null = null;
-  /** The last tick in which something waited for the disk. */
+  /** The last tick in which any counter needed an immediate flush. */
   #urgentAt = -Infinity;
   #lastChange: number;
   #hasFailed = false;
@@ -90,12 +93,12 @@ export class GroupCommit {
     return this.#running === null && this.#bulk === null && !this.#isUnwritten();
   }
 
-  /** How many counters wait for the next flush to begin. */
+  /** The number of counters waiting for the next flush to start. */
   get backlog(): number {
     return this.#next.entries.length;
   }
 
-  /** Whether a flush is running, and it or the one before has taken SLOW_DISK_TICKS or longer. */
+  /** Whether a flush is running, and either it or the previous one has taken at least SLOW_DISK_TICKS. */
   get isSlow(): boolean {
     return this.#running !== null && Math.max(this.#lastTook, this.#now - this.#beganAt) >= SLOW_DISK_TICKS;
   }
@@ -113,15 +116,15 @@ export class GroupCommit {
     }
   }
 
-  /** The number of the next change of a chosen vote. */
+  /** Allocates the next number in the change log of chosen votes. */
   nextChange(): number {
     this.#lastChange += 1;
     return this.#lastChange;
   }
 
   /**
-   * Writes registers of counters that are not in memory, then calls `done`. Those of `unknown` counters, which the
-   * store has never held, get a flush of their own before the next one.
+   * Writes the registers of counters that are not in memory, then calls `done`. The `unknown` ones, which the store
+   * has never held, get a separate bulk write ahead of the next flush.
    */
   adopt(unknown: CounterWrite[], known: readonly CounterWrite[], done: () => void): void {
     if (unknown.length > 0) this.#bulk = { ...emptyFlush(), adopted: unknown };
@@ -130,7 +133,7 @@ export class GroupCommit {
     else this.afterNext(done);
   }
 
-  /** Calls `run` when all changes are durable that something waits for. */
+  /** Forces a flush of the urgent changes, and calls `run` once it is durable. */
   afterNext(run: () => void): void {
     this.#next.held.push({ run });
     this.#next.isNeeded = true;
@@ -142,14 +145,14 @@ export class GroupCommit {
     if (when === 'now') this.flushAllNow();
   }
 
-  /** Writes changes that nothing has waited for when they are old enough. Call it once per tick. */
+  /** Flushes the lazy changes that are due. Call this once per tick. */
   tick(now: number): void {
     const isBusy = now - this.#urgentAt <= DISK_BUSY_TICKS;
     const due = now - (isBusy ? MAX_CHOSEN_FLUSH_DELAY_TICKS : CHOSEN_FLUSH_DELAY_TICKS);
     this.#now = now;
     let budget = CHOSEN_FLUSHES_PER_TICK;
     const [oldest = Infinity] = this.#later.values();
-    // If nothing else needs the disk, one flush takes all of them, not only those that are due.
+    // If the disk is otherwise idle, flush all lazy changes together, even those that aren't due yet.
     const latest = isBusy || oldest > due ? due : now;
     for (const [entry, since] of this.#later) {
       if (since > latest || budget-- === 0) break;
@@ -159,8 +162,8 @@ export class GroupCommit {
   }
 
   /**
-   * Writes the membership after the chosen votes that it depends on. It does not hurry those: with many
-   * counters, that would be one flush of thousands.
+   * Writes the membership once the chosen votes that it depends on have been written. It doesn't force them out
+   * early, because that could put thousands of counters into one flush.
    */
   #flushDeferredMembership(due: number): void {
     if (this.#deferredMembership === null && this.#membership !== null && this.#membershipSince <= due) {
@@ -175,7 +178,7 @@ export class GroupCommit {
     this.#deferredMembership = null;
   }
 
-  /** Something waits for the unwritten changes of `entry` now. */
+  /** Adds the unwritten changes of `entry` to the next flush. */
   flushNow(entry: Entry): void {
     if (entry.unwritten !== 'nothing') this.#joinNext(entry);
   }
@@ -188,7 +191,7 @@ export class GroupCommit {
     this.#next.isNeeded = true;
   }
 
-  /** Puts all unwritten changes into the next flush. */
+  /** Adds all unwritten changes to the next flush. */
   flushAllNow(): void {
     for (const entry of [...this.#later.keys()]) this.flushNow(entry);
     const latest = this.#membership ?? this.#deferredMembership?.membership;
@@ -200,20 +203,20 @@ export class GroupCommit {
     this.#deferredMembership = null;
   }
 
-  /** Stops for good, because the store has failed. Requests for `value` still get the durable value. */
+  /** Stops permanently after a store failure. Waiting local reads still get the last durable value. */
   abandon(): void {
     this.#hasFailed = true;
     showAll(this.#next.held.splice(0));
     this.#notifyIdle();
   }
 
-  /** Calls `done` when everything is durable, or the store has failed. */
+  /** Calls `done` once everything is durable or the store has failed. */
   whenIdle(done: () => void): void {
     if (this.isIdle || this.#hasFailed) done();
     else this.#idle.push(done);
   }
 
-  /** Queues `held` behind the flush that makes `entry` durable. Returns false if nothing has to wait. */
+  /** Queues `held` behind the flush that makes `entry` durable. Returns false if there is no flush to wait for. */
   hold(entry: Entry, held: Held): boolean {
     if (entry.unwritten === 'now') this.#next.held.push(held);
     else if (entry.isFlushing) this.#running?.held.push(held);
@@ -221,7 +224,7 @@ export class GroupCommit {
     return true;
   }
 
-  /** Calls `run` when all present changes are durable. */
+  /** Calls `run` once all changes made so far are durable. */
   after(run: () => void): void {
     this.flushAllNow();
     const flush = this.#isUnwritten() ? this.#next : (this.#bulk ?? this.#running);

@@ -15,8 +15,8 @@ export class Overload {
   }
 
   /**
-   * Whether a change to `counter`, from a client or forwarded by a peer, must be turned away. Without a majority none is:
-   * a recorded increment doesn't retry then, and its counter can leave memory.
+   * Whether to reject a write to `counter`, from a client or forwarded by a peer. Without a majority, nothing is
+   * shed: pending increments aren't retried then, so their counters can be evicted.
    */
   rejects(counter: string): boolean {
     const { cache, environment, groupCommit } = this.#engine;
@@ -25,7 +25,7 @@ export class Overload {
     return cache.peek(counter)?.isInFlight !== true && majorityAlive(environment);
   }
 
-  /** Whether the inbox is so long that all counter messages of a frame are dropped. */
+  /** Whether the inbox is so long that incoming counter messages must be dropped. */
   get isInboxFull(): boolean {
     return this.#engine.backlog >= MAX_INBOX;
   }

@@ -7,13 +7,13 @@ export type CoreReply =
   | { readonly type: 'overloaded' }
   /** The request depends on the time, and this node's clock is not synchronized. */
   | { readonly type: 'no time' }
-  /** This node was removed from the cluster, whose nodes are `voters` now. */
+  /** This node has been removed from the cluster. `voters` are the current members. */
   | { readonly type: 'removed'; readonly voters: readonly Address[] }
   | { readonly type: 'failed'; readonly error: Error }
-  /** The store failed while the request was under way. */
+  /** The store failed while the request was in flight. */
   | { readonly type: 'interrupted'; readonly error: Error };
 
-/** Gets the reply to one request. */
+/** Receives the reply to one request. */
 export type Done = (reply: CoreReply) => void;
 
 interface PendingRequest {
@@ -21,11 +21,11 @@ interface PendingRequest {
   readonly done: Done;
 }
 
-/** The requests that wait for an answer. */
+/** The client requests that are in flight. */
 export class Requests {
   /**
-   * Each request is at its number modulo the length, which is a power of two and at least twice `#count`. A
-   * Map is slower here: it is rebuilt again and again when entries come and go.
+   * Indexed by request ID modulo the length, which is a power of two and at least twice `#count`. A Map is slower
+   * here, because the constant turnover makes it rehash again and again.
    */
   #waiting: (PendingRequest | null)[] = new Array<null>(64).fill(null);
   #count = 0;
@@ -41,10 +41,10 @@ export class Requests {
     return this.#count > 1;
   }
 
-  /** Returns the number of the request. `answer` takes it. */
+  /** Returns the request ID to pass to `resolve`. */
   add(done: Done): number {
     if (2 * this.#count >= this.#waiting.length) this.#grow();
-    // A request that waits for long keeps its place. Skip it.
+    // Skip the slots that long-running requests still occupy.
     do this.#last += 1;
     while (this.#waiting[this.#indexOf(this.#last)] !== null);
     this.#waiting[this.#indexOf(this.#last)] = { request: this.#last, done };
@@ -61,7 +61,7 @@ export class Requests {
     this.#resolved.push({ done: waiting.done, reply });
   }
 
-  /** Delivers the answers at the end of a turn, after the messages for other nodes have left. */
+  /** Delivers the replies. This happens at the end of a turn, after the messages to other nodes have been sent. */
   deliver(): void {
     if (this.#resolved.length === 0) return;
     const resolved = this.#resolved;

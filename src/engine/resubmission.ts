@@ -4,13 +4,13 @@ import type { Engine } from './engine.ts';
 import type { Entry } from './entry.ts';
 
 /**
- * Sends pending increments again, after a restart and when a majority is back. It loads some counters at a
- * time, since a long partition can leave pending increments in all of them.
+ * Resubmits pending increments after a restart, and when the node regains a majority. It loads only a few counters at
+ * a time, because a long partition can leave pending increments in all of them.
  */
 export class Resubmission {
   readonly #engine: Engine;
   #hasMajority = false;
-  /** The last counter of the current pass; null at its start, undefined if there is no pass. */
+  /** The last counter that the current scan has loaded. Null at the start of a scan, and undefined between scans. */
   #after: string | null | undefined;
   #inFlight: Entry[] = [];
 
@@ -22,7 +22,7 @@ export class Resubmission {
     const had = this.#hasMajority;
     this.#hasMajority = majorityAlive(this.#engine.environment);
     if (!this.#hasMajority || had) return;
-    // Counters that were under way when the majority was lost may have been evicted since.
+    // Start over: counters that were in flight when the majority was lost may have been evicted since.
     this.#inFlight = [];
     this.#after = null;
   }

@@ -5,7 +5,7 @@ import type { Vote } from '../paxos/ballot.ts';
 import type { Engine } from './engine.ts';
 import type { Done } from './requests.ts';
 
-/** Answers `value` from this node alone. */
+/** Serves local reads (GET …/value), which normally involve no other node. */
 export class Values {
   readonly #engine: Engine;
   readonly #clock: ClusterTime;
@@ -20,19 +20,19 @@ export class Values {
   }
 
   /**
-   * Answers the value of the durable chosen vote, so it never goes down. A newer chosen vote is flushed
-   * first, so that a client sees the increment for which it got a 200. If the chosen vote may be old, a read
-   * round refreshes it for later clients.
+   * Returns the durable chosen vote, so that reads never go back in time, even across a crash. A newer chosen vote is
+   * flushed first, so that a client sees its own acknowledged increment. If the vote may be stale, read repair
+   * refreshes it for later clients.
    */
   read(counter: string, done: Done): void {
     const engine = this.#engine;
     const { environment } = engine;
-    // A removed node hears of no increments any more. The read refuses, and names the voters.
+    // A removed node no longer receives updates. The linearizable read rejects the request and lists the voters.
     if (
       environment.epoch > 1 &&
       (!environment.isVoter || engine.attempt(() => this.#isUnknown(counter)) === true)
     ) {
-      // The vote that the read has found is flushed first, too.
+      // The vote that this read finds must also be flushed before it is returned.
       this.#readConsistent(counter, (reply) =>
         reply.type === 'read' ? this.#readDurable(counter, done) : done(reply),
       );
@@ -42,10 +42,10 @@ export class Values {
   #readDurable(counter: string, done: Done): void {
     const engine = this.#engine;
     const { cache, tracing } = engine;
-    // Taken before any wait for a flush, during which the TTL may be renewed.
+    // Read the clock before waiting for a flush, during which the TTL may be renewed.
     const { now: time, isSet } = this.#clock;
     const respond = (vote: Vote<CounterState> | null) => {
-      // Right after a start there is only the local wall clock, which may be wrong.
+      // Right after startup, the only time available is the local wall clock, which may be wrong.
       if (!isSet && hasTtl(vote?.state)) return this.#readConsistent(counter, done);
       tracing?.shown(counter, vote);
       done({ type: 'read', vote, time, isSynchronized: isSet, unheard: [], began: null });
@@ -53,7 +53,7 @@ export class Values {
     const isAdopting = cache.isAdopting(counter);
     const entry = isAdopting ? engine.attempt(() => engine.load(counter)) : cache.peek(counter);
     if (entry === null) {
-      // The register of a page that is being stored is not durable, so it must not be shown.
+      // A register that is being adopted isn't durable yet, so it must not be returned.
       const stored = isAdopting ? null : engine.attempt(() => cache.load(counter));
       if (stored !== null) {
         respond(stored.register.chosen);
@@ -65,7 +65,7 @@ export class Values {
     const read = () => {
       const { chosen } = entry.durable.register;
       const isLost = engine.failure !== null && chosen === null && entry.counter.chosen !== null;
-      // The store failed before it had the first chosen vote. To answer 0 would be wrong.
+      // The store failed before the first chosen vote was written, so returning 0 would be wrong.
       if (isLost) done({ type: 'failed', error: engine.failure });
       else respond(chosen);
     };
@@ -86,10 +86,13 @@ export class Values {
     });
   }
 
-  /** Whether a vote of an earlier epoch may be chosen, though this node knows no chosen one: then it has to ask. */
+  /**
+   * Whether this node knows no chosen vote although an earlier epoch may have chosen one. If so, it must ask its
+   * peers.
+   */
   #isUnknown(counter: string): boolean {
     const { cache, failure } = this.#engine;
-    // A store that has failed will not get the chosen vote that `value` would wait for.
+    // A failed store will never persist the chosen vote that a local read would wait for.
     const isWritten = cache.peek(counter)?.durable.register.chosen !== null && !cache.isAdopting(counter);
     if (failure !== null && !isWritten) return true;
     if (cache.chosen(counter) !== null) return false;

@@ -1,4 +1,4 @@
-/** Decides whether this node may take part in the cluster, and which peers may connect to it. */
+/** Decides whether this node may participate in the cluster, and which peers may connect to it. */
 
 import type { Address } from '../cluster/configuration.ts';
 import { checkInstance, type Instance, staleness } from '../cluster/instance.ts';
@@ -32,25 +32,28 @@ interface AdmissionOptions {
   readonly instance: Instance;
   readonly durability: Settings['durability'];
   readonly log: Log;
-  /** Null before this node has a config. */
+  /** Null until this node is configured. */
   readonly membership: () => Membership | null;
   readonly cloneDetector: Pick<CloneDetector, 'known' | 'isAlone'>;
-  /** Called at the hello of a removed node that does not know of its removal. */
+  /** Called on a handshake from a node that doesn't know yet that it was removed. */
   readonly removed: (hello: Hello) => void;
-  /** A node of the cluster says hello from another address than before. */
+  /** Called on a handshake from a member whose address has changed. */
   readonly moved: (hello: Hello) => void;
-  /** The cluster has refused this node, which must stop taking part. */
+  /** Called when the cluster rejects this node, which must then stop participating. */
   readonly rejected: (reason: string) => void;
 }
 
 export class Admission {
-  /** Whether a refusal was lifted. The config from before it counts no more. */
+  /** Whether a rejection has been cleared. The configuration from before the rejection no longer applies. */
   wasRejectionCleared = false;
   readonly claims: Claims;
   readonly #options: AdmissionOptions;
   #rejection: StoreRejection | null;
   #isLossLogged = false;
-  /** The list that is being taken: nodes there, or with that first list, can refuse this one. Null: any can. */
+  /**
+   * The node list being bootstrapped. Only nodes on it, or bootstrapped with it, can reject this one. If null, any
+   * node can.
+   */
   #addresses: readonly Address[] | null = null;
 
   constructor(options: AdmissionOptions) {
@@ -60,14 +63,14 @@ export class Admission {
     if (this.#rejection !== null) options.log('error', 'refused', { reason: this.#rejection.reason });
   }
 
-  /** The node that keeps this one out of the cluster, and why; null if it may take part. */
+  /** Which peer has rejected this node and why, or null if it may participate. */
   get rejection(): StoreRejection | null {
     return this.#rejection;
   }
 
   /**
-   * Prepares for a config with `addresses`. A refusal by any other node no longer counts: it may come from
-   * another cluster, which knew a different node at this address. A store that has voted stays refused.
+   * Prepares to bootstrap with `addresses`. A rejection by a node that isn't on the list is cleared, because it may
+   * come from another cluster that knew a different node at this address. A store that has voted stays rejected.
    */
   async begin(addresses: readonly Address[]): Promise<void> {
     this.#addresses = addresses;
@@ -76,7 +79,7 @@ export class Admission {
     if (!rejection.isOldCopy && !holdsVotes(this.#options.store)) await this.clearRejection();
   }
 
-  /** Stops voting under the present list, since `by` is about to add this node to its cluster. */
+  /** Stops voting under the current node list, because `by` is about to add this node to its cluster. */
   async reserve(by: Address): Promise<void> {
     const reason = `${by} adds this node to its cluster. If that has failed, POST the list to ${by} again`;
     this.#rejection = { by, reason };
@@ -84,7 +87,7 @@ export class Admission {
     await this.#options.store.setRejection(this.#rejection);
   }
 
-  /** The cluster takes this node in after all, as a new one. */
+  /** Clears the rejection, so that this node can join as a new member. */
   async clearRejection(): Promise<void> {
     if (this.#rejection === null) return;
     await this.#options.store.setRejection(null);
@@ -93,8 +96,9 @@ export class Admission {
   }
 
   /**
-   * Checks the peer against this node's knowledge of the cluster, and this node against the peer's memory. A node that
-   * has lost its store or runs on an old copy has forgotten promises. If it voted, counted increments could vanish.
+   * Checks the peer against what this node knows about the cluster, and this node against what the peer remembers. A
+   * node that has lost its store or is running on an old copy has forgotten its promises. If it voted, committed
+   * increments could be lost.
    */
   check(hello: Hello): Rejection | null {
     if (this.#rejection !== null) return { status: GONE, reason: this.#rejection.reason };
@@ -111,7 +115,7 @@ export class Admission {
     const mismatch = current === null ? null : checkMembership(current, hello);
     const peer = current === null ? null : memberNamed(current, id);
     const listed = current === null ? this.#addresses : addressesOf(current);
-    // The cluster may have grown since its first list. A start script still posts that one.
+    // The cluster may have grown since it was bootstrapped, while a startup script still posts the original list.
     const isSameList = hello.cluster === clusterOf(this.#addresses ?? current?.cluster ?? []);
     if (mismatch === null && peer === null && listed?.includes(from) === false && !isSameList) return null;
     if (mismatch === REMOVED) removed(hello);
@@ -131,8 +135,8 @@ export class Admission {
   }
 
   /**
-   * Whether the peer speaks of another node. It was at this address before this one moved here or back, or the voters
-   * have replaced it by this one since the peer last heard of them.
+   * Whether the peer's record describes a different node: one that had this address before this node moved here, or
+   * one that this node replaced while the peer was out of touch.
    */
   #isAboutAnother({ id: peer, known, to }: Hello): boolean {
     const current = this.#options.membership();
@@ -147,8 +151,8 @@ export class Admission {
     const { store, durability, log } = this.#options;
     const reason = known === null ? null : staleness(known, store.lastChange());
     if (reason === null || durability === 'disk') return reason;
-    // A power cut can take back writes that were not flushed. That is the risk of this setting.
-    // Every hello of every peer reveals the loss, so it is logged only once.
+    // With this durability setting, a power failure can lose unflushed writes. Every handshake with every peer
+    // reveals the loss, so log it only once.
     if (!this.#isLossLogged)
       log('warn', 'data lost', { peer: from, reason: `this node ${reason}`, advice: PROCESS_ADVICE });
     this.#isLossLogged = true;
@@ -159,7 +163,7 @@ export class Admission {
     const { store, log, rejected, membership } = this.#options;
     const isOldCopy = known?.identity === store.identity;
     const empty = isOldCopy ? 'start it without data, and ' : '';
-    // Both nodes log it.
+    // The message names both nodes, because both of them log it.
     const reason =
       `${to} ${cause}. So ${by} refuses it, and it takes no part in the cluster. ` +
       `If its latest data still exist, start it on them. If they are lost, ${empty}` +
@@ -176,8 +180,8 @@ export class Admission {
 }
 
 /**
- * Why the cluster may never count the increments that this node records alone. It continues a sentence, and is empty if
- * there is no doubt. Only the peers can know that a node's data directory was emptied.
+ * Reasons why the cluster may never commit the increments that this node accepts without a majority. Only its peers
+ * can tell that a node's data directory was wiped. Returns clauses to append to a message, or an empty string.
  */
 export function admissionWarnings(
   { configuration, peers }: Membership,
@@ -194,7 +198,7 @@ export function admissionWarnings(
 const ABANDONED_ADVICE =
   'This node answered them 202, and will not send them any more. The cluster may have counted them before.';
 
-/** Whether an increment may have been counted with the help of this store. Promises and pending increments are no help. */
+/** Whether this store may have helped to commit an increment. Promises and pending increments don't count. */
 export function holdsVotes(store: Store): boolean {
   if (!store.holdsCounters()) return false;
   if (store.lastChange() > 0) return true;
@@ -205,7 +209,7 @@ export function holdsVotes(store: Store): boolean {
   return false;
 }
 
-/** Logs the pending increments of a node that is out for good, per counter. */
+/** Logs, per counter, the pending increments of a node that has permanently left the cluster. */
 export function logAbandoned(store: Store, self: NodeId, log: Log): void {
   for (let page = store.allPending(null, COUNTERS_PER_PAGE); page.length > 0; ) {
     for (const counter of page) {

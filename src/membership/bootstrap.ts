@@ -1,4 +1,4 @@
-/** Gives this node its config: from an operator, or from a node that has one. */
+/** Configures this node, either from an operator's POST /config or from a configured node's invitation. */
 
 import { storeFailed, unavailable } from '../api/reasons.ts';
 import type { ConfigRequest, ConfigResult } from '../api/service.ts';
@@ -51,9 +51,11 @@ export class Bootstrap {
   readonly #node: Host;
   readonly #store: NodeStore;
   readonly #options: BootstrapOptions;
-  /** The last request. The next one waits for it. */
+  /** The tail of the request queue. Requests are handled one at a time. */
   #last: Promise<unknown> = Promise.resolve();
-  /** The node that is about to add this one to its cluster. For so long this node takes no first list. */
+  /**
+   * The node that is about to add this one to its cluster. Until the reservation expires, this node won't bootstrap.
+   */
   #reserved: { readonly by: Address; readonly until: number } | null = null;
 
   constructor(node: Host, options: BootstrapOptions) {
@@ -62,7 +64,7 @@ export class Bootstrap {
     this.#options = options;
   }
 
-  /** Takes the list as the first one, or changes the nodes of the cluster to it. */
+  /** Bootstraps a cluster with this node list, or changes the existing cluster's membership to match it. */
   async configure(request: ConfigRequest): Promise<ConfigResult> {
     const sorted = { ...request, addresses: [...request.addresses].sort() };
     let outcome = await this.#enqueue(() => this.#configure(sorted));
@@ -76,12 +78,12 @@ export class Bootstrap {
       : outcome;
   }
 
-  /** Finds out where this node is reached. Lists and invitations wait for that. */
+  /** Determines this node's address. Configuration requests and invitations wait until that is done. */
   locate(): Promise<void> {
     return this.#enqueue(() => this.#node.locate());
   }
 
-  /** Why this node has a config but takes no part, though no peer refuses it. Null if that is not so. */
+  /** Why this node isn't participating although it is configured and hasn't been rejected. Otherwise null. */
   get inactiveReason(): string | null {
     const { core, membership, admission } = this.#node;
     if (core !== null || membership === null || admission.rejection !== null) return null;
@@ -89,12 +91,12 @@ export class Bootstrap {
     return admission.wasRejectionCleared ? null : 'this node is starting, and finds out its address';
   }
 
-  /** Resolves when the requests so far have their outcomes. */
+  /** Resolves when all queued requests have completed. */
   get idle(): Promise<unknown> {
     return this.#last;
   }
 
-  /** Another node tells this one its configuration. This node may be new to it, or have missed a change. */
+  /** Handles a configuration sent by another node. This node may be joining, or may have missed a membership change. */
   async invited(invitation: Invitation): Promise<Rejection> {
     const { core, id } = this.#node;
     if (core === null || !isOwnCluster(core.members.membership, invitation))
@@ -105,7 +107,7 @@ export class Bootstrap {
     return HAS_CONFIG;
   }
 
-  /** Tells the driver of a change whether this store can join its cluster. */
+  /** Reports to the coordinator of a membership change whether this node can join its cluster. */
   async joinStatus(reservedBy: Address | null): Promise<JoinStatus> {
     const { core, admission } = this.#node;
     const obstacle = this.#obstacle();
@@ -118,7 +120,9 @@ export class Bootstrap {
     return { address, obstacle, isOldCopy: admission.rejection?.isOldCopy === true, epoch };
   }
 
-  /** Why this store cannot be a newcomer. Its votes would be taken for those of the cluster. */
+  /**
+   * Why this store can't join another cluster, where its votes would be mistaken for that cluster's. Null if it can.
+   */
   #obstacle(): string | null {
     const { core, admission } = this.#node;
     if (admission.rejection?.isOldCopy) return 'runs on an old copy of its data';
@@ -153,7 +157,7 @@ export class Bootstrap {
     if (identified.type === 'unidentified') return identified;
     const { self: address } = identified;
     const membership = firstMembership(node.id, address, addresses);
-    // If the peers know this address with another store, this node was emptied and must not start anew.
+    // If the peers remember a different store at this address, this node was wiped and must not bootstrap again.
     const others = addresses.filter((other) => other !== address);
     await node.greet(membership, [...new Set([...others, ...rejectedBy])]);
     if (node.admission.rejection !== null) return rejected(node);
@@ -163,13 +167,13 @@ export class Bootstrap {
       const reason = `${this.#reserved.by} is adding this node to its cluster; nothing was changed`;
       return { type: 'conflict', reason, isPassing: true };
     }
-    // Counters may have arrived during the questions to other nodes.
+    // Check again, because this node may have voted during the handshakes.
     return this.#canBootstrap(addresses) ? this.#install(membership) : this.#change(request);
   }
 
   /**
-   * Whether this node may take that list as its first one: it has none yet, or nothing was ever counted with its help.
-   * Then it holds no vote, and never had a majority of its list.
+   * Whether this node may bootstrap with `addresses`. It may if it is unconfigured, or if it has never voted and
+   * never reached a majority of its previous list, so that nothing was committed with its help.
    */
   #canBootstrap(addresses: readonly Address[]): boolean {
     const { core } = this.#node;
@@ -220,7 +224,7 @@ export class Bootstrap {
   }
 }
 
-/** Whether the votes of this store were given in the cluster that `news` is of. */
+/** Whether this store's votes were cast in the cluster that `state` describes. */
 function wasMember(membership: Membership | null, state: ClusterState): boolean {
   if (membership === null || !isOwnCluster(membership, state)) return false;
   return (
@@ -233,7 +237,7 @@ function rejected({ admission }: Host): ConfigResult {
   return { type: 'conflict', reason: admission.rejection?.reason ?? 'the cluster refuses this node' };
 }
 
-/** Why this node may not start with a list: it would begin a second database beside one that has counters. */
+/** Why this node must not bootstrap: a listed node already holds counters of another cluster. Null if none does. */
 function foreignNode({ links }: Host, addresses: readonly Address[]): string | null {
   for (const address of addresses) {
     const response = links.helloResults.get(address);

@@ -11,8 +11,8 @@ const ADVICE =
   '`quorate members remove` there.';
 
 /**
- * The node only reports a claim, and keeps serving. It can't tell an emptied member from a machine that was reused on
- * purpose, and on an open cluster anyone can send a hello.
+ * The node only reports a claim, and keeps serving. It can't distinguish a wiped member from a machine that was
+ * reused on purpose, and without peer authentication anyone can send a handshake.
  */
 export class Claims {
   readonly #log: Log;
@@ -24,13 +24,15 @@ export class Claims {
     this.#log = log;
   }
 
-  /** The node of another cluster that most recently claimed this one. Null once the calls have stopped. */
+  /**
+   * The node of another cluster that most recently claimed this one. Null once its connection attempts have stopped.
+   */
   get claimant(): Address | null {
     const latest = this.#latest;
     return latest !== null && this.#now - latest.at < CLAIM_TTL_TICKS ? latest.by : null;
   }
 
-  /** Takes a hello from a node of another cluster. */
+  /** Handles a handshake from a node of another cluster. */
   note({ from, isToVoter, known }: Hello): void {
     if (isToVoter !== true || known === null) return;
     // The address ends up in /readyz, so it must not be arbitrary text.

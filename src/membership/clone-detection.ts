@@ -1,6 +1,7 @@
 /**
- * Keeps a copied machine from voting beside its original (spec/tla/membership, Clones.tla). Before this node hears a new
- * process of a known node, it asks its other peers whether they hear another one. After the link is up, it tells them.
+ * Prevents a cloned machine from voting alongside the original (spec/tla/membership, Clones.tla). Before this node
+ * accepts a link from a new process of a known node, it asks its other peers whether they are connected to a different
+ * process with that ID. Once the link is up, it notifies them, so that they drop the older process.
  */
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance, RememberedInstance } from '../cluster/instance.ts';
@@ -19,22 +20,22 @@ import {
 
 interface CloneDetectorOptions {
   readonly links: () => Pick<Links, 'alive' | 'requestPeer' | 'drop'>;
-  /** The last process of a node that had a link to this one. */
+  /** The last process of node `id` that was connected to this node. */
   readonly remembered: (id: NodeId) => PeerMemory | null;
   readonly addressOf: (id: NodeId) => Address;
-  /** The sender of `hello` had to wait, and has no twin. */
+  /** Called when a check finds that the sender of `hello` is not a clone. */
   readonly cleared: (hello: Hello) => void;
 }
 
 interface Check {
-  /** The latest hello of the process that is checked. */
+  /** The latest handshake from the process being checked. */
   hello: Hello;
   result: CloneReport['other'] | 'asking';
 }
 
 export class CloneDetector {
   readonly #options: CloneDetectorOptions;
-  /** The last process of each node, as witnesses have reported it. */
+  /** The latest process of each node, as reported by other peers. */
   readonly #reported = new Map<NodeId, PeerMemory>();
   readonly #checks = new Map<NodeId, Check>();
 
@@ -42,7 +43,7 @@ export class CloneDetector {
     this.#options = options;
   }
 
-  /** The latest process and the latest change of a node, as far as this node or one of its witnesses knows. */
+  /** A node's latest process and change number, as far as this node and the peers that it asked know. */
   known(id: NodeId): RememberedInstance | null {
     const own = this.#options.remembered(id);
     if (own === null) return null;
@@ -51,7 +52,10 @@ export class CloneDetector {
     return check?.result === 'running' ? { ...known, twin: check.hello.boot } : known;
   }
 
-  /** Whether the sender is the only process of its node. If that is not known yet, this begins to find out. */
+  /**
+   * Whether the sender is the only process with its node ID. If that is still unknown, starts a check and returns
+   * false.
+   */
   isAlone(hello: Hello): boolean {
     const { id, boot } = hello;
     const known = this.known(id);
@@ -70,7 +74,7 @@ export class CloneDetector {
   linkUp(hello: Hello): void {
     const check = this.#checks.get(hello.id);
     if (check?.result !== 'none') return;
-    // If this is the former process again, the new one has to be checked anew.
+    // If the previous process has reconnected instead, the new one must be checked again.
     this.#checks.delete(hello.id);
     if (check.hello.boot === hello.boot) void this.#askPeers(hello, true);
   }

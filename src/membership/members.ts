@@ -23,9 +23,9 @@ interface MembersOptions {
   readonly engine: Engine;
   readonly membership: Membership;
   readonly pageSize?: number | undefined;
-  /** This node is in a new epoch, or knows more names. */
+  /** Called when this node enters a new epoch or learns more about the members. */
   readonly entered: (isNewEpoch: boolean) => void;
-  /** This node was removed, and nothing of it is left to count. */
+  /** Called when this node has been removed and is no longer needed. */
   readonly left: () => void;
 }
 
@@ -40,15 +40,15 @@ export interface LocalNode {
   receive(from: NodeId, messages: readonly MemberMessage[]): void;
 }
 
-/** How far a node has come in its epoch: from 0 to 1. */
+/** A node's state transfer progress in its epoch, from 0 to 1. */
 interface Status {
   readonly epoch: number;
   readonly carriedOver: number;
 }
 
 /**
- * The nodes of the cluster as this one knows them. It closes an epoch when it hears of the next configuration,
- * carries the counters over, and tells the other nodes (docs/protocol.md, "Changing the nodes").
+ * This node's view of the membership. When it learns of the next configuration, it closes the current epoch, starts
+ * the state transfer, and notifies the other nodes (docs/protocol.md, "Changing the nodes").
  */
 export class Members {
   readonly #options: MembersOptions;
@@ -57,9 +57,12 @@ export class Members {
   #next: NextConfiguration;
   #transfer: StateTransfer;
   readonly #statuses = new Map<NodeId, Status>();
-  /** The nodes that know that this one has drained. */
+  /** The nodes that have acknowledged that this one has drained. */
   readonly #confirmed = new Set<NodeId>();
-  /** The drained leavers that this node has stored. It names only those to others: a leaver that is named may end. */
+  /**
+   * The drained nodes that this node has persisted. Only these are gossiped, because a node may exit once it sees
+   * itself listed.
+   */
   #drained: readonly NodeId[];
   #isClosing = false;
   #isCaughtUp: boolean;
@@ -79,7 +82,7 @@ export class Members {
     return this.#membership;
   }
 
-  /** A later configuration is being stored. Until that is done, this node handles no message. */
+  /** Whether a newer configuration is being persisted. Incoming messages are deferred until it is durable. */
   get isClosing(): boolean {
     return this.#isClosing;
   }
@@ -89,12 +92,12 @@ export class Members {
     return this.#isCaughtUp;
   }
 
-  /** Whether the sweep of this epoch has passed the counter. */
+  /** Whether this epoch's state transfer has passed the counter. */
   isBehindCursor(counter: string): boolean {
     return this.#transfer.includes(counter);
   }
 
-  /** How far each node is known to have come in this epoch. */
+  /** A node's last known state transfer progress in this epoch, from 0 to 1. */
   carriedOver(node: NodeId): number {
     if (this.#isClosing) return 0;
     const { self, epoch } = this.#engine.environment;
@@ -108,7 +111,7 @@ export class Members {
     this.#update({ peers }, when);
   }
 
-  /** Proposes to change the nodes. The voters may decide on another proposal. */
+  /** Proposes a membership change. The voters may choose a competing proposal instead. */
   propose(change: NodeChange): void {
     const { configuration, stores, drained } = this.#membership;
     if (formerNode(configuration, change) !== null) throw new RangeError('a removed node cannot come back');
@@ -120,7 +123,7 @@ export class Members {
     this.#next.stopProposing();
   }
 
-  /** `place`: the address at which `node` was listed first. */
+  /** `initialAddress` is the address under which `node` first joined. */
   linkUp(node: NodeId, initialAddress: Address): void {
     const { configuration, stores } = this.#membership;
     if (isAwaited(configuration, stores, initialAddress))
@@ -131,7 +134,7 @@ export class Members {
     this.#next.livenessChanged();
   }
 
-  /** `node` is reached at another address since its start with that `incarnation`. */
+  /** Records that `node` has been at `address` since it started as `incarnation`. */
   moved(node: NodeId, address: Address, incarnation: number): void {
     this.#learn({ ...NO_GOSSIP, moves: { [node]: { address, incarnation } } });
   }
@@ -152,7 +155,7 @@ export class Members {
         break;
       case 'status':
         this.#statuses.set(from, message);
-        // A node of a later epoch answers with its configuration.
+        // A node in a later epoch responds with its configuration.
         if (message.epoch !== this.#engine.environment.epoch) this.#engine.send(from, this.#gossip);
         break;
       case 'nextConfiguration':
@@ -181,8 +184,9 @@ export class Members {
   }
 
   /**
-   * A removed node says when nothing of it is left to count. It ends when a majority of the voters knows that, and has
-   * carried all counters over: until then they may need it, even if the operator has given it up.
+   * A removed node announces when all its increments are committed. It exits once a majority of the voters has
+   * acknowledged that and finished the state transfer. Until then they may need its votes, even if the operator has
+   * told the cluster to forget it.
    */
   #drain(): void {
     const { environment } = this.#engine;
@@ -214,7 +218,7 @@ export class Members {
     else this.#learn(gossip);
   }
 
-  /** Stores the facts that another node has sent, and passes new ones on. */
+  /** Persists any new gossip and forwards it to the other nodes. */
   #learn(received: GossipState): void {
     const merged = mergeGossip(this.#membership, received);
     if (merged === null) return;
@@ -229,7 +233,7 @@ export class Members {
     });
   }
 
-  /** Closes the present epoch: no ballot of it is accepted any more once `configuration` is durable. */
+  /** Closes the current epoch. Once `configuration` is durable, ballots from that epoch are no longer accepted. */
   #enter(configuration: Configuration, gossip: GossipState): void {
     this.#isClosing = true;
     this.#learn(gossip);
@@ -237,7 +241,7 @@ export class Members {
     this.#engine.whenDurable(() => {
       if (this.#membership.configuration !== configuration) return;
       this.#isClosing = false;
-      // The other nodes may have been faster.
+      // Keep the statuses of nodes that entered the new epoch first.
       for (const [node, { epoch }] of this.#statuses)
         if (epoch < configuration.epoch) this.#statuses.delete(node);
       this.#statusDueAt = 0;
@@ -275,7 +279,7 @@ export class Members {
         isCaughtUp: () => this.isCaughtUp,
         send: (to, message) => this.#engine.send(to, { type: 'nextConfiguration', epoch, message }),
         persist: (next, run) => {
-          // Its epoch is over.
+          // This register's epoch has ended.
           if (this.#isClosing) return;
           this.#update({ next }, 'now');
           this.#engine.whenDurable(() => {
@@ -283,7 +287,7 @@ export class Members {
           });
         },
         decided: (configuration) => {
-          // This node may have heard of it, or of a later one, while the decision was being stored.
+          // This node may have learned of this configuration, or a later one, while the decision was being persisted.
           if (configuration.epoch > this.#membership.configuration.epoch)
             this.#enter(configuration, NO_GOSSIP);
         },

@@ -11,7 +11,9 @@ import { Replica } from '../paxos/replica.ts';
 
 interface NextConfigurationOptions {
   readonly environment: Environment;
-  /** Whether this node has carried over all counters. Only then it promises and votes here. */
+  /**
+   * Whether this node has finished the state transfer. Until it has, it neither promises nor votes in this register.
+   */
   readonly isCaughtUp: () => boolean;
   readonly send: (to: NodeId, message: NextConfigurationMessage) => void;
   /** Makes `register` durable, then calls `run`. */
@@ -19,13 +21,16 @@ interface NextConfigurationOptions {
   readonly decided: (configuration: Configuration) => void;
 }
 
-/** The voters of one epoch decide on the next configuration (docs/protocol.md, "Changing the nodes"). */
+/**
+ * The Paxos instance in which an epoch's voters choose the next configuration (docs/protocol.md, "Changing the
+ * nodes").
+ */
 export class NextConfiguration {
   readonly #options: NextConfigurationOptions;
   readonly #replica: Replica<ConfigurationTypes>;
   #durable: Register<ConfigurationTypes>;
   #proposed: Configuration | null = null;
-  /** The tick at which this node proposes again, or takes up a proposal that another node has left behind. */
+  /** The tick at which this node retries its proposal, or takes over one that another node has abandoned. */
   #wakeAt = Infinity;
   #isDecided = false;
 
@@ -41,13 +46,13 @@ export class NextConfiguration {
     );
   }
 
-  /** Proposes until a configuration is decided. It may be another one. */
+  /** Retries the proposal until a configuration is chosen, which may be a different one. */
   propose(configuration: Configuration): void {
     this.#proposed = configuration;
     this.#submit();
   }
 
-  /** Stops proposing. The proposal may be decided all the same. */
+  /** Stops retrying. The proposal may still be chosen. */
   stopProposing(): void {
     this.#proposed = null;
   }
@@ -75,7 +80,7 @@ export class NextConfiguration {
     this.#wakeAt = Infinity;
     if (this.#proposed !== null) this.#submit();
     else if (isLeftBehind) {
-      // A read carries the proposal on if it is not known to be chosen.
+      // A read completes any proposal that isn't known to be chosen.
       const deadline = now + RECONFIGURATION_TAKEOVER_TICKS;
       this.#replica.step({ type: 'read', request: 0, all: false, deadline });
       this.#execute(this.#replica.step({ type: 'turn' }));
@@ -91,7 +96,7 @@ export class NextConfiguration {
     this.receive(environment.self, { type: 'submit', leader: null, command });
   }
 
-  /** All effects of a step wait until the register is durable. A change is rare, and need not be fast. */
+  /** All effects wait until the register is durable. Membership changes are rare, so simplicity beats speed here. */
   #execute(effects: readonly Effect<ConfigurationTypes, ReadReply<ConfigurationTypes>>[]): void {
     const send = () => {
       for (const effect of effects) {

@@ -1,4 +1,8 @@
-/** Changes the nodes of the cluster for an operator (docs/protocol.md, "Changing the nodes"). */
+/**
+ * Coordinates a membership change that an operator has requested (docs/protocol.md, "Changing the nodes"): probes the
+ * listed addresses, proposes the new configuration, and waits for the state transfer. A node that can't coordinate
+ * the change forwards it to one that can.
+ */
 
 import { setTimeout as pause } from 'node:timers/promises';
 import * as z from 'zod';
@@ -27,9 +31,9 @@ import type { LocalNode } from './members.ts';
 
 interface ReconfigurationOptions {
   readonly links: Pick<Links, 'identify' | 'helloResults' | 'requestPeer'>;
-  /** Says hello to `addresses`. The answers are in `links.helloResults`. */
+  /** Sends a handshake to each address. The results appear in `links.helloResults`. */
   readonly greet: (addresses: readonly Address[]) => Promise<unknown>;
-  /** Null if this node has left the cluster meanwhile. */
+  /** Returns null if this node has left the cluster in the meantime. */
   readonly core: () => LocalNode | null;
 }
 
@@ -86,19 +90,23 @@ export class Reconfiguration {
     return { type: 'changing', reason: note === undefined ? CHANGING : `${CHANGING}; ${note}` };
   }
 
-  /** Whether the awaited nodes hold all counters in time, and all others that can be reached. */
+  /**
+   * Waits for the awaited nodes and all other reachable voters to finish the state transfer. Returns false on
+   * timeout.
+   */
   async #awaitTransfer(core: LocalNode, { awaited }: ProbeResult): Promise<boolean> {
     const missing = () => awaited.filter((address) => !isAlive(core, address));
     const isDone = () => isTransferred(core) && missing().length === 0;
     for (let waited = 0; waited < TRANSFER_TIMEOUT_MS; waited += GOSSIP_INTERVAL_MS) {
       if (await until(isDone, GOSSIP_INTERVAL_MS)) return true;
-      // A node that has moved may not have known its address at the first hello. No other node dials it there.
+      // A node that has moved may not have known its new address at the first handshake, and no other node dials it
+      // there.
       void this.#options.greet(missing());
     }
     return false;
   }
 
-  /** Why there cannot be a change now; null if there can. */
+  /** Returns the reason why a change can't start now, or null if it can. */
   #checkPreconditions(core: LocalNode, { members, responded }: ProbeResult): ConfigResult | null {
     const { membership } = core.members;
     if (core.alive.size < majority(membership.configuration.voters.length))
@@ -119,14 +127,14 @@ export class Reconfiguration {
     };
   }
 
-  /** Asks the voters of `epoch` to decide. Returns null if they took this change. */
+  /** Proposes `change` to the voters of `epoch`. Returns null if they chose it. */
   async #decide(
     core: LocalNode,
     epoch: number,
     found: ProbeResult,
     change: NodeChange,
   ): Promise<ConfigResult | null> {
-    // Another change can be decided during each question. A proposal after that would undo it.
+    // A competing change may be chosen during any await. Proposing after that would undo it.
     const isDecided = () => core.members.membership.configuration.epoch > epoch;
     const { address } = core.members.membership;
     if (!isDecided()) {
@@ -165,7 +173,7 @@ function listOf(members: readonly Member[]): string {
   return members.map(({ address }) => address).join(', ');
 }
 
-/** The voters that can be reached and hold all counters. */
+/** The reachable voters that have finished the state transfer. */
 function caughtUpVoters({ members, alive }: LocalNode): KnownNode[] {
   return membersOf(members.membership).voters.filter(
     ({ name }) => alive.has(name) && members.carriedOver(name) === 1,
@@ -177,7 +185,7 @@ function isAlive({ members, alive }: LocalNode, address: Address): boolean {
   return voter !== undefined && alive.has(voter.name);
 }
 
-/** Whether all voters that can be reached hold all counters, and a majority at least. */
+/** Whether a majority of the voters is reachable, and all of those have finished the state transfer. */
 function isTransferred({ members, alive }: LocalNode): boolean {
   const { voters } = membersOf(members.membership);
   const reached = voters.filter(({ name }) => alive.has(name));
@@ -199,22 +207,22 @@ async function until(isTrue: () => boolean, timeoutMs: number): Promise<boolean>
   return true;
 }
 
-/** Which nodes are at the listed addresses. */
+/** The nodes that were found at the listed addresses. */
 interface ProbeResult {
   readonly members: readonly Member[];
-  /** How many of the nodes answered. */
+  /** The number of listed nodes that are reachable. */
   readonly responded: number;
-  /** The listed addresses where a node answered that had no link yet. */
+  /** The addresses of nodes that responded but aren't connected yet. */
   readonly awaited: readonly Address[];
   /** The addresses of the nodes that are not in the cluster yet. */
   readonly joining: readonly Address[];
-  /** Whether these are the present voters. */
+  /** Whether the listed nodes are exactly the current voters. */
   readonly isUnchanged: boolean;
-  /** Whether some of the present voters are listed at new addresses. */
+  /** Whether the listed addresses differ from those of the current voters. */
   readonly hasMoved: boolean;
 }
 
-/** Finds the node at each address. Nodes with a link are not asked. */
+/** Identifies the node at each address, and checks that it may be a member. Connected nodes aren't queried. */
 async function probe(
   { links, greet }: ReconfigurationOptions,
   core: LocalNode,
@@ -245,7 +253,7 @@ async function probe(
     if (id === null || !ids.has(address)) continue;
     if (isRemoved(membership, id)) return needsEmptyStore(address, 'was removed from this cluster before');
     const isVoter = voters.some(({ name }) => name === id);
-    // In the first epoch nodes may be listed that were never heard of.
+    // In the first epoch, the list may include nodes whose IDs aren't known yet.
     if (handshake === 'admitted' && (isVoter || voter?.id === null)) continue;
     if (!isVoter) joining.push(address);
     if (handshake === 'unconfigured' || (isSameList && voter?.id === null)) continue;
@@ -268,7 +276,10 @@ async function probe(
   return { members, responded, awaited, joining, isUnchanged, hasMoved: !isSameList };
 }
 
-/** The latest epoch among this node and some of the listed ones. A node that was away hears of a change only on a link. */
+/**
+ * The latest epoch of this node and a sample of its peers. A node that was offline may not have learned of a change
+ * yet.
+ */
 async function latestEpoch(
   { links }: ReconfigurationOptions,
   { members, alive }: LocalNode,
@@ -289,7 +300,10 @@ async function latestEpoch(
   return Math.max(members.membership.configuration.epoch, ...statuses.map((one) => one?.epoch ?? 0));
 }
 
-/** Keeps the newcomers from voting under another list (spec/tla/membership, JoiningNode.tla). Null if all can join. */
+/**
+ * Prevents the joining nodes from voting under another node list (spec/tla/membership, JoiningNode.tla). Returns null
+ * if all of them can join.
+ */
 async function reserve(
   { links }: ReconfigurationOptions,
   joining: readonly Address[],
@@ -359,8 +373,8 @@ const result = z
   .partial();
 
 /**
- * Asks `to` to take this refused node in again, if `request` is the list that is in force there. Another list may come
- * from an old start script, and must undo no change: then the answer is `refusal`.
+ * Asks `to` to readmit this rejected node, provided that `request` matches the current membership there. Any other
+ * list may come from an outdated startup script and must not undo a change, so it gets `rejection`.
  */
 export async function relay(
   requestPeer: RequestPeer,
@@ -369,7 +383,7 @@ export async function relay(
   rejection: ConfigResult,
 ): Promise<ConfigResult> {
   const { addresses, authorization } = request;
-  // The token goes only to a node that the operator has named.
+  // Send the operator's token only to a node that the operator has listed.
   if (!addresses.includes(to)) return rejection;
   const current = parse(report, (await requestPeer(to, '/config', { authorization }))?.body);
   const isCurrent =

@@ -17,7 +17,7 @@ export class Reachability {
     this.#since.set(node, new Date());
   }
 
-  /** Where the node serves clients of Redis, if it does. */
+  /** Records the node's Redis address, if it has one. */
   servesRedis(node: NodeId, address: Address | undefined): void {
     this.#redis.set(node, address);
   }
@@ -73,14 +73,15 @@ export function readinessOf({ members, alive, freshness }: LocalNode, warnings: 
   // A `recovering` node is ready: if a whole cluster restarts, clients must be sent somewhere.
   if (freshness === 'behind') return { ready: false, reason: CATCHING_UP };
   if (members.isCaughtUp) return { ready: true, reason: `ready, ${reached}` };
-  // All nodes carry counters over then. If each said that it is not ready, clients would be sent to none.
+  // All nodes are transferring state now. If each reported that it isn't ready, load balancers would have nowhere to
+  // send clients.
   if (before.some(({ name }) => name === self))
     return { ready: true, reason: `ready, ${reached}; the nodes change` };
   const percent = Math.floor(100 * members.carriedOver(self));
   return { ready: false, reason: `this node has taken over ${percent} % of the counters; ${reached}` };
 }
 
-/** Why a list of this node's counters could lack some of them, or have old values. Null if there is no such reason. */
+/** Why a listing of this node's counters could be incomplete or stale, or null if the node is up to date. */
 export function stalenessOf(core: LocalNode): string | null {
   if (core.hasMajority && core.freshness === 'current' && core.members.isCaughtUp) return null;
   const { ready, reason } = readinessOf(core, '');

@@ -16,15 +16,15 @@ type Identified =
 
 interface IdentityOptions {
   readonly advertise: Address | null;
-  /** The address that the server is bound to, with its real port. */
+  /** The address that the server is bound to, with its actual port. */
   readonly listen: ListenAddress;
-  /** Asks `nodes` for the nonce of their process, and returns those that have this one's. */
+  /** Requests each node's process nonce, and returns the addresses that respond with this process's own. */
   readonly findSelf: (nodes: readonly Address[]) => Promise<readonly Address[]>;
 }
 
 /**
- * Finds out which of `nodes` is this one. It takes the advertised address, then the addresses of its
- * interfaces. If neither helps, it asks the nodes.
+ * Determines which of `nodes` is this node. It tries the advertised address, then the addresses of the local
+ * interfaces, and finally sends a request to each node.
  */
 export async function identify(nodes: readonly Address[], options: IdentityOptions): Promise<Identified> {
   const { advertise, listen, findSelf } = options;
@@ -51,7 +51,7 @@ export function isHere(node: Address, listen: ListenAddress): boolean {
   if (port !== listen.port) return false;
   const isOnAll = listen.host === '::' || (listen.host === '0.0.0.0' && !host.includes(':'));
   if (!isOnAll) return host === listen.host;
-  // All of 127.0.0.0/8 is this machine, but its interface lists only one of these addresses.
+  // All of 127.0.0.0/8 is local, but the loopback interface lists only one of those addresses.
   return host.startsWith('127.') || interfaceAddresses().includes(host);
 }
 
@@ -61,16 +61,16 @@ function interfaceAddresses(): string[] {
   );
 }
 
-/** The address of a node that has a config, and may have moved. */
+/** Returns the current address of a configured node, which may have moved since its last run. */
 export async function locate(
   membership: Membership,
   { advertise, listen, findSelf }: IdentityOptions,
 ): Promise<Address> {
   if (advertise !== null) return advertise;
-  // A host name follows its machine, but the name server may be late.
+  // Keep a hostname even if it doesn't resolve to this machine yet, because DNS may lag behind.
   const own = nodeEndpoint(membership.address);
   if (isIP(own.host) === 0 && own.port === listen.port) return membership.address;
-  // Behind a port mapping, the address is none of this machine.
+  // Behind port forwarding, the address is still valid although it isn't local.
   const found = await findSelf([membership.address]);
   if (found.length > 0) return membership.address;
   for (const peer of addressesOf(membership)) {
@@ -80,7 +80,7 @@ export async function locate(
   return membership.address;
 }
 
-/** The address of this machine that packets to `peer` come from. None is sent. Null if there is no way to it. */
+/** The local source address for packets to `peer`, or null if there is no route. Nothing is actually sent. */
 async function addressTowards(peer: Address): Promise<string | null> {
   const { host, port } = nodeEndpoint(peer);
   const { address, family } = await lookup(host).catch(() => ({ address: null, family: 4 }));
@@ -97,7 +97,7 @@ async function addressTowards(peer: Address): Promise<string | null> {
   }
 }
 
-/** The settings of this node's links: the contents of its hello, and the addresses of its peers. */
+/** The settings for this node's links: the contents of its handshake, and the addresses of its peers. */
 export function linkSettingsOf(
   membership: Membership,
   instance: Instance,

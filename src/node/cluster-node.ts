@@ -1,4 +1,4 @@
-/** This node as a part of its cluster: its store, its links and, once it has a config, its loop. */
+/** This node as a member of its cluster: its store, its links and, once it is configured, its core. */
 
 import { LIST_CHANGED } from '../api/reasons.ts';
 import type { Readiness } from '../api/service.ts';
@@ -39,15 +39,15 @@ const NO_CLUSTER_TIME =
 export interface ClusterNodeOptions {
   readonly settings: Settings;
   readonly store: NodeStore;
-  /** Random, drawn at the start of this process. */
+  /** A random ID for this process. */
   readonly boot: string;
   readonly log: Log;
   readonly trace: TraceFile | null;
-  /** The store has failed. Only a new process can use it again. */
+  /** Called when the store fails. Recovery requires a restart. */
   readonly failed: (error: Error) => void;
-  /** This node was removed from the cluster, and all its increments are counted. */
+  /** Called when this node has been removed from the cluster and all its increments are committed. */
   readonly left: () => void;
-  /** The address that the server is bound to, with its real port. */
+  /** The address that the server is bound to, with its actual port. */
   readonly listening: () => ListenAddress;
   readonly createLinks: (listener: LinksListener) => Links;
 }
@@ -64,13 +64,13 @@ export class ClusterNode {
   #membership: Membership | null = null;
   #core: Core | null = null;
   #failure: Error | null = null;
-  /** The last sequence number of the earlier loops of this process. */
+  /** The last sequence number used by earlier cores in this process. */
   #lastSequence = 0;
   #endTrace = () => {};
   #isStopping = false;
-  /** Everything is durable and the store is about to close. Its errors no longer matter. */
+  /** Whether everything is durable and the store is about to close, so that its errors no longer matter. */
   #hasSettled = false;
-  /** Addresses that nodes say they have moved to. */
+  /** New addresses that peers have announced, and that are being verified. */
   readonly #verifying = new Set<Address>();
 
   constructor(options: ClusterNodeOptions) {
@@ -130,7 +130,7 @@ export class ClusterNode {
     });
   }
 
-  /** Null while this node has no config, or is refused. */
+  /** Null while this node is unconfigured or rejected. */
   get core(): Core | null {
     return this.#core;
   }
@@ -143,23 +143,25 @@ export class ClusterNode {
     return this.#failure;
   }
 
-  /** The id of this node, which is the identity of its store. */
+  /** This node's ID, which is the identity of its store. */
   get id(): NodeId {
     return this.#options.store.identity;
   }
 
-  /** Why the cluster may never count the increments that this node records alone. Empty if there is no doubt. */
+  /**
+   * Reasons why the cluster may never commit the increments that this node accepts without a majority. Usually empty.
+   */
   get admissionWarnings(): string {
     return this.#membership === null ? '' : admissionWarnings(this.#membership, this.links.helloResults);
   }
 
-  /** Null if this node has no loop. */
+  /** Null if this node has no core. */
   get readiness(): Readiness | null {
     if (this.#isStopping) return { ready: false, reason: 'this node is stopping' };
     return this.#core === null ? null : readinessOf(this.#core, this.admissionWarnings);
   }
 
-  /** Takes part again if the store has a config. Rejects if another process serves as this node. */
+  /** Rejoins the cluster if the store holds a configuration. Rejects if another process is running as this node. */
   async resume(): Promise<void> {
     const { membership } = this.#options.store;
     this.#membership = membership;
@@ -170,7 +172,8 @@ export class ClusterNode {
     }
     const { self, address } = membership;
     const answered = await this.greet(membership, addressesOf(membership));
-    // This node does not listen yet. Another node may have its address now.
+    // This node isn't listening yet, so the response came from another process. That may be a different node that now
+    // has this address.
     const occupant = answered.includes(address) ? await this.links.identify([address]) : null;
     if (occupant !== null && (occupant.get(address) ?? self) === self) {
       throw new Error(
@@ -182,7 +185,10 @@ export class ClusterNode {
     if (hasStayed && this.admission.rejection === null) this.#join(membership);
   }
 
-  /** Finds this node's address and takes part again, if the address was not known before the node listened. */
+  /**
+   * Determines this node's address and rejoins the cluster, if `resume` couldn't do so before the server was
+   * listening.
+   */
   async locate(): Promise<void> {
     const membership = this.#membership;
     if (membership === null || this.#core !== null || membership.hasLeft) return;
@@ -194,12 +200,12 @@ export class ClusterNode {
     this.#join(relocated(membership, address, this.#instance.incarnation));
   }
 
-  /** Says hello to `addresses` as a node with that membership. Resolves with those that admit this node. */
+  /** Sends a handshake with the given membership to each address. Resolves with the addresses that admit this node. */
   greet(membership: Membership, addresses: readonly Address[]): Promise<readonly Address[]> {
     return this.links.sendHellos(this.#settingsOf(membership), addresses);
   }
 
-  /** Takes part with another membership. Resolves with an error if the store fails. */
+  /** Persists `membership` and restarts the core with it. Resolves with an error if the store fails. */
   async replace(membership: Membership): Promise<Error | null> {
     const previous = this.#core;
     this.#core = null;
@@ -209,12 +215,12 @@ export class ClusterNode {
     const write = { counters: [], allPending: [], membership };
     const error = await new Promise<Error | null>((resolve) => this.#options.store.write(write, resolve));
     if (error !== null) this.#fail(error);
-    // A peer may have refused this node during the write.
+    // A peer may have rejected this node during the write.
     else if (this.admission.rejection === null) this.#join(membership);
     return error;
   }
 
-  /** Makes the readiness check fail, so that load balancers send no more clients. */
+  /** Fails the readiness check, so that load balancers stop sending requests. */
   announceStop(): void {
     this.#isStopping = true;
   }
@@ -229,7 +235,7 @@ export class ClusterNode {
     this.#endTrace();
   }
 
-  /** People name nodes by their addresses. */
+  /** Messages for operators identify nodes by address, not by ID. */
   addressOf(node: NodeId): Address {
     return this.#membership === null ? node : (memberNamed(this.#membership, node)?.address ?? node);
   }
@@ -270,7 +276,7 @@ export class ClusterNode {
       clock: this.clock,
       schedule: setImmediate,
       delay: (run) => setTimeout(run, GROUP_COMMIT_DELAY_MS),
-      // Without flushes there is nothing to share.
+      // Without fsync, delaying a write gains nothing.
       flushGroup: settings.durability === 'disk' ? GROUP_COMMIT_SIZE : Infinity,
       minority: settings.minority,
       isAdmitted: () => this.admissionWarnings === '',
@@ -286,7 +292,7 @@ export class ClusterNode {
     this.#entered(membership, true);
   }
 
-  /** The nodes of the cluster have changed, or more is known of them. */
+  /** Updates the links and the clock after the membership has changed. */
   #entered(membership: Membership, isFirst: boolean): void {
     const { epoch } = membership.configuration;
     const { voters } = membersOf(membership);
@@ -309,7 +315,7 @@ export class ClusterNode {
     return { ...linkSettingsOf(membership, this.#instance, this.#options.settings), isVoter };
   }
 
-  /** Verifies that the sender of a hello is at its new address. If so, it is reached there from now on. */
+  /** Verifies that the sender of a handshake is really at its new address, and if so, records the move. */
   async #moved({ id, from, incarnation }: Hello): Promise<void> {
     if (this.#verifying.has(from)) return;
     this.#verifying.add(from);
@@ -327,7 +333,7 @@ export class ClusterNode {
     void this.bootstrap.idle.then(left);
   }
 
-  /** Stops taking part in the cluster. */
+  /** Stops participating after the cluster has rejected this node. */
   #leave(reason: string): void {
     const core = this.#core;
     this.#core = null;
@@ -337,7 +343,7 @@ export class ClusterNode {
     this.#endTrace();
   }
 
-  /** Stops for good, because the memory of this node is ahead of its disk. */
+  /** Stops permanently, because this node's in-memory state is ahead of its disk. */
   #fail(error: Error): void {
     this.#failure = error;
     if (this.#hasSettled) return;

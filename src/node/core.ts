@@ -30,13 +30,13 @@ export interface CoreOptions
   readonly membership: Membership;
   readonly transport: Transport;
   readonly schedule: Schedule;
-  /** Ticks. */
+  /** In ticks. */
   readonly readTimeout: number;
-  /** The store has failed. This node votes no more, and answers only `value`, from memory. */
+  /** Called when the store fails. From then on this node doesn't vote, and serves only local reads from memory. */
   readonly failed: (error: Error) => void;
-  /** The nodes of the cluster have changed, or more is known of them. */
+  /** Called when this node enters a new epoch or learns more about the members. */
   readonly entered?: (membership: Membership) => void;
-  /** This node was removed from the cluster, and nothing of it is left to count. */
+  /** Called when this node has been removed from the cluster and is no longer needed. */
   readonly left?: () => void;
   readonly hotCounters?: number;
   readonly inputsPerTurn?: number;
@@ -47,8 +47,9 @@ export interface CoreOptions
 const NO_TIME: CoreReply = { type: 'no time' };
 
 /**
- * All counters of a node, and what keeps them in step with the other nodes (docs/how-it-works.md, "The loop").
- * `turns.ts` has the loop itself.
+ * The deterministic part of a node (docs/how-it-works.md, "The loop"). It routes requests, messages and ticks to the
+ * engine, the membership and the sync protocols. The server and the simulator both run it, each with its own store,
+ * transport and clock.
  */
 export class Core implements LocalNode {
   readonly #options: CoreOptions;
@@ -62,7 +63,7 @@ export class Core implements LocalNode {
   readonly #values: Values;
   readonly #pages: PageReader;
   readonly #requests = new Requests();
-  /** Messages that came while a later configuration was being stored. */
+  /** Messages that arrived while a newer configuration was being persisted. */
   #deferred: { readonly from: NodeId; readonly messages: readonly PeerMessage[] }[] = [];
 
   constructor(options: CoreOptions) {
@@ -124,7 +125,10 @@ export class Core implements LocalNode {
     options.tracing?.entered(this.#environment);
   }
 
-  /** The last number of a batch or a read round. No later loop of this incarnation may use it again. */
+  /**
+   * The last sequence number given to a batch or a read round. A later core in the same incarnation must not reuse
+   * it.
+   */
   get lastSequence(): number {
     return this.#environment.lastSequence;
   }
@@ -151,7 +155,7 @@ export class Core implements LocalNode {
     return this.#members;
   }
 
-  /** Asks the voters to decide on the next configuration. `entered` reports the result. */
+  /** Proposes a membership change to the voters. `entered` reports the result. */
   propose(change: NodeChange): void {
     this.#members.propose(change);
     this.#engine.schedule();
@@ -213,14 +217,14 @@ export class Core implements LocalNode {
     readExpiring({ environment, deadline, round, step }, done);
   }
 
-  /** Reads the counters after the name `after`, at most `limit`, each as consistently as `read` does. */
+  /** Reads up to `limit` counters that sort after `after`, each with the same guarantees as `read`. */
   readPage(after: string | null, limit: number, done: (reply: PageReply) => void): void {
     const rejection = this.#rejection();
     if (rejection === null) this.#pages.read(after, limit, done);
     else done(rejection);
   }
 
-  /** At most `limit` counters that start with `prefix` and follow `after`, in byte order, from memory or the store. */
+  /** Returns up to `limit` counters that start with `prefix` and sort after `after`, in byte order, cached or not. */
   registers(after: string | null, limit: number, prefix = ''): NamedRegister[] {
     return this.#cache.page(after, limit, prefix);
   }
@@ -249,7 +253,7 @@ export class Core implements LocalNode {
         else {
           this.#members.receive(from, message);
           if (!this.#members.isClosing) continue;
-          // The rest of the frame is of the next epoch.
+          // The rest of the frame belongs to the next epoch.
           this.#deferred.push({ from, messages: messages.slice(messages.indexOf(message) + 1) });
           break;
         }
@@ -258,7 +262,7 @@ export class Core implements LocalNode {
     this.#engine.schedule();
   }
 
-  /** `place`: the address at which `node` was listed first. */
+  /** `initialAddress` is the address under which `node` first joined. */
   linkUp(node: NodeId, instance: Instance, initialAddress: Address): void {
     this.#options.tracing?.link('link up', node);
     this.#environment.linkUp(node);
@@ -283,7 +287,7 @@ export class Core implements LocalNode {
     this.#livenessChanged();
   }
 
-  /** Advances the clock of all timeouts. Call it every TICK_MS. */
+  /** Advances the logical clock that drives all timeouts. Call this every TICK_MS. */
   tick(): void {
     if (this.#engine.failure !== null) return;
     this.#environment.now += 1;
@@ -298,7 +302,7 @@ export class Core implements LocalNode {
     this.#engine.finish();
   }
 
-  /** Makes everything durable, then calls `done`. Also calls it if the store has failed. */
+  /** Flushes everything, and calls `done` once it is durable or the store has failed. */
   settle(done: () => void): void {
     const { groupCommit } = this.#engine;
     while (this.#engine.backlog > 0 && this.#engine.failure === null) this.#engine.run();
@@ -336,7 +340,7 @@ export class Core implements LocalNode {
     return steps.some(setsExpiry) || dependsOnTime(chosen?.state);
   }
 
-  /** Why this node takes no requests now; null if it does. */
+  /** Why this node can't accept requests now, or null if it can. */
   #rejection(requests = 1): Extract<CoreReply, { type: 'failed' | 'overloaded' | 'removed' }> | null {
     if (this.#engine.failure !== null) return { type: 'failed', error: this.#engine.failure };
     if (!this.#requests.admits(requests)) return { type: 'overloaded' };
@@ -345,7 +349,7 @@ export class Core implements LocalNode {
     return { type: 'removed', voters: voters.map(({ address }) => address) };
   }
 
-  /** Unlike a read, a change can outlive its request, so it is also subject to load shedding. */
+  /** Unlike a read, a write can outlive its request, so it is also subject to load shedding. */
   #writeRejection(counter: string, requests = 1): CoreReply | null {
     return this.#rejection(requests) ?? (this.#overload.rejects(counter) ? { type: 'overloaded' } : null);
   }
@@ -365,7 +369,7 @@ export class Core implements LocalNode {
     this.#engine.schedule();
   }
 
-  /** Stops at once: nothing is sent or written any more. Requests under way get `error`. */
+  /** Stops immediately, without sending or writing anything else. Requests in flight fail with `error`. */
   abandon(error: Error): void {
     this.#engine.abandon(error);
     this.#pages.interrupt(error);

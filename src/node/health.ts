@@ -2,18 +2,17 @@ import type { Readiness } from '../api/service.ts';
 import { LOW_DISK_SPACE_BYTES, ticks } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 
-/** Ticks between two checks. */
 const CHECK_INTERVAL_TICKS = ticks(1_000);
-/** Checks after which a node that is not ready logs a warning. A restart or a short cut needs no operator. */
+/** Consecutive failed checks before a warning is logged. A restart or a brief partition needs no attention. */
 const CHECKS_BEFORE_WARNING = 3;
 
-/** Logs that this node does not serve, and why, and that it serves again. */
+/** Logs when this node becomes ready or stops being ready, and why. */
 export class HealthLog {
   readonly #log: Log;
   readonly #readiness: () => Readiness;
   #ticks = 0;
   #found: Readiness | null = null;
-  /** Checks in a row with the same result. */
+  /** The number of consecutive checks with the same result. */
   #streak = 0;
   /** The readiness that was logged last. */
   #logged: Readiness | null = null;
@@ -41,7 +40,10 @@ export class HealthLog {
 
 const ADVICE = 'Free some space, or move the data to a larger disk. A node whose disk is full ends.';
 
-/** Returns a function that checks the disk, and warns when little room is left. `free`: null if that is unknown. */
+/**
+ * Returns a function that checks the disk and warns when free space runs low. `free` resolves with bytes, or null if
+ * unknown.
+ */
 export function diskMonitor(log: Log, directory: string, free: () => Promise<number | null>) {
   let isLow = false;
   return async (): Promise<void> => {

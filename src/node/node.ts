@@ -46,19 +46,22 @@ const SLOW_DISK_ADVICE =
   'Increments wait for this disk. Find out what else writes to it, or whether it fails. After 10 s the node ends.';
 
 export interface RunningNode {
-  /** The fields of the log line `started`. */
+  /** The fields of the `started` log event. */
   readonly started: Readonly<Record<string, string | number>>;
-  /** The actual port, also if the operating system chose it. */
+  /** The actual port, even if the operating system chose it. */
   readonly port: number;
-  /** Resolves with the reason if the store fails. The node must then be stopped and started again. */
+  /** Resolves with the error if the store fails. The node must then be restarted. */
   readonly failed: Promise<Error>;
-  /** Resolves when the node was removed from its cluster, and nothing of it is left to count. It must be stopped. */
+  /** Resolves when the node has been removed from its cluster and is no longer needed. It must then be stopped. */
   readonly left: Promise<void>;
-  /** Refuses new requests, answers those under way, and closes the store. Rejects if the disk hangs. */
+  /**
+   * Shuts down gracefully: stops accepting requests, completes those in flight, and closes the store. Rejects if the
+   * disk hangs.
+   */
   stop(): Promise<void>;
 }
 
-/** Builds one node from its parts and starts it. Rejects with an error for the operator. */
+/** Assembles a node and starts it. Rejects with an error whose message is meant for the operator. */
 export async function startNode(settings: Settings, log: Log): Promise<RunningNode> {
   checkPeerAuthentication(settings);
   const directory = join(settings.data, settings.id);
@@ -246,7 +249,7 @@ function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: 
   return new TraceFile({ file, incarnation, sample, failed });
 }
 
-/** Waits for the former process of this node, which may still be answering its last requests. */
+/** Opens the store, waiting for the lock if this node's previous process is still shutting down. */
 async function openStore(directory: string, durability: Settings['durability'], log: Log, metrics: Metrics) {
   const deadline = performance.now() + LOCK_TIMEOUT_MS;
   const throttledLog = throttled(log);

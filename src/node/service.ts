@@ -1,4 +1,4 @@
-/** One node as its clients see it. */
+/** The node as its clients see it. */
 
 import type {
   AppliedReply,
@@ -52,7 +52,7 @@ export class Service implements NodeService {
   readonly #store: NodeStore;
   readonly #reasons: Reasons;
   readonly #watches = new Watches((counter, done) => {
-    // A node without a majority learns of no changes, so its watchers would wait forever.
+    // A node without a majority receives no updates, so its watchers would wait forever.
     const isolation = this.isolation();
     if (isolation?.isLasting) done(isolated(isolation.reason));
     else this.execute({ type: 'local read', counter }, done);
@@ -62,7 +62,7 @@ export class Service implements NodeService {
 
   #stats = { led: 0, pending: 0 };
   #statsAt = -Infinity;
-  /** Null while this node stops. */
+  /** Null during shutdown. */
   #health: HealthLog | null;
 
   constructor(options: ClusterNodeOptions) {
@@ -84,12 +84,12 @@ export class Service implements NodeService {
     return this.#node.membership?.address ?? null;
   }
 
-  /** Takes part again if the store has a config. Rejects if another process serves as this node. */
+  /** Rejoins the cluster if the store holds a configuration. Rejects if another process is running as this node. */
   resume(): Promise<void> {
     return this.#node.resume();
   }
 
-  /** To be called when the server listens. */
+  /** Call this once the server is listening. */
   listens(): Promise<void> {
     return this.#node.bootstrap.locate();
   }
@@ -205,7 +205,7 @@ export class Service implements NodeService {
     return this.#node.admission.rejection?.reason ?? this.#node.bootstrap.inactiveReason ?? UNCONFIGURED;
   }
 
-  /** Makes the readiness check fail, so that load balancers send no more clients. */
+  /** Fails the readiness check, so that load balancers stop sending requests. */
   announceStop(): void {
     this.#health = null;
     this.#watches.end();

@@ -3,7 +3,7 @@ import { unavailable } from '../api/reasons.ts';
 import type { Watcher } from '../api/service.ts';
 import { MAX_WATCHERS, WATCH_POLL_INTERVAL_TICKS } from '../limits.ts';
 
-/** Shows clients the counters that they watch, every WATCH_POLL_INTERVAL_TICKS ticks. */
+/** Polls the watched counters every WATCH_POLL_INTERVAL_TICKS, and passes their values to the watchers. */
 export class Watches {
   readonly #value: (counter: string, done: Watcher) => void;
   readonly #watched = new Map<string, Set<Watcher>>();
@@ -14,7 +14,7 @@ export class Watches {
     this.#value = value;
   }
 
-  /** Returns a function that ends the watch. */
+  /** Returns a function that cancels the watch. */
   begin(counter: string, watcher: Watcher): () => void {
     if (this.#count >= MAX_WATCHERS) {
       watcher(unavailable(`this node has ${MAX_WATCHERS} clients that watch counters; ask another one`));

@@ -15,7 +15,7 @@ export type Chosen = CounterRegister['chosen'];
 
 export interface StoredCounter {
   readonly register: CounterRegister;
-  /** The number of the chosen vote's last change at this node; 0 if there is no chosen vote. */
+  /** The position of the chosen vote in this node's change log, or 0 if there is no chosen vote. */
   readonly change: number;
   readonly pending: Pending | null;
 }
@@ -28,18 +28,18 @@ export interface NamedRegister {
   readonly register: CounterRegister;
 }
 
-/** Ballot and slot of a counter's vote. Null if its register has none. */
+/** The ballot and slot of a counter's vote, or null if it has none. */
 export interface NamedVote {
   readonly counter: string;
   readonly vote: VoteId | null;
 }
 
-/** A register with the vote that another node has sent, in place of `former`. */
+/** A register that was received in a state transfer, and replaces `former`. */
 export interface Adopted extends NamedRegister {
   readonly former: StoredCounter;
 }
 
-/** The last change of a counter's chosen vote at this node. */
+/** An entry in the change log, which holds the latest update to each counter's chosen vote. */
 export interface Change {
   readonly number: number;
   readonly counter: string;
@@ -48,14 +48,14 @@ export interface Change {
 export interface CounterWrite {
   readonly counter: string;
   readonly register: CounterRegister;
-  /** The number of the chosen vote's last change. The store forgets `previousChange` if that differs. */
+  /** The chosen vote's position in the change log. If it differs from `previousChange`, that entry is removed. */
   readonly change: number;
   readonly previousChange: number;
 }
 
 export interface PendingWrite {
   readonly counter: string;
-  /** Null removes the stored ones. */
+  /** Null deletes the stored increments. */
   readonly pending: Pending | null;
 }
 
@@ -64,54 +64,58 @@ export interface StoreWrite {
   readonly counters: readonly CounterWrite[];
   readonly allPending: readonly PendingWrite[];
   readonly membership: Membership | null;
-  /** It has only registers, without changes, of counters that the store has never held. Many such are written faster. */
+  /**
+   * A hint that enables a faster path: the write contains only registers of new counters, and no change log entries.
+   */
   readonly isBulk?: true;
 }
 
 export interface Store {
-  /** Random, drawn when the store was created. */
+  /** A random ID, generated when the store was created. */
   readonly identity: string;
-  /** How many times this store has been opened, including now. It is durable before anything else happens. */
+  /** How many times the store has been opened, including this time. It is persisted before the store is used. */
   readonly incarnation: number;
-  /** The value when the store was opened. */
+  /** As it was when the store was opened. */
   readonly membership: Membership | null;
-  /** The highest number of a change; 0 if there is none. */
+  /** The highest number in the change log, or 0 if the log is empty. */
   lastChange(): number;
   holdsCounters(): boolean;
   load(counter: string): StoredCounter | null;
   chosen(counter: string): Chosen;
-  /** Returns at most `limit` changes with numbers above `since`, in order. */
+  /** Returns up to `limit` changes with numbers above `since`, in order. */
   changes(since: number, limit: number): Change[];
-  /** Returns at most `limit` names of counters with a register, in byte order, after `after`. */
+  /** Returns up to `limit` names of counters that have a register and sort after `after`, in byte order. */
   names(after: string | null, limit: number): string[];
   /**
-   * Like `names`, with the registers. It is far faster than loading each one. With `prefix`, it stops at the first name
-   * that doesn't start with it, without decoding that record.
+   * Like `names`, but with the registers, and much faster than loading each one. With `prefix`, it stops at the first
+   * name that doesn't match, without decoding that record.
    */
   registers(after: string | null, limit: number, prefix?: string): NamedRegister[];
-  /** Like `registers`, with only the votes and without their states. It takes half the time. */
+  /** Like `registers`, but returns only the vote IDs, which takes about half as long. */
   votes(after: string | null, limit: number): NamedVote[];
-  /** How many counters have a register, at least: new ones may be missing, but never more than half of all. */
+  /** A lower bound on the number of registers. It may omit recent ones, but is at least half the true number. */
   size(): number;
-  /** Returns at most `limit` names of counters with pending increments, in byte order, after `after`. */
+  /** Returns up to `limit` names of counters that have pending increments and sort after `after`, in byte order. */
   allPending(after: string | null, limit: number): string[];
-  /** Calls `done` later, once: with null when the whole write is durable, otherwise with the error. */
+  /** Calls `done` exactly once, asynchronously: with null when the whole write is durable, or with the error. */
   write(write: StoreWrite, done: (error: Error | null) => void): void;
-  /** Rejects if the disk hangs. Writes may still happen, and an ordinary end of the process awaits them. */
+  /**
+   * Rejects if the disk hangs. In that case writes may still be in flight, and a normal process exit waits for them.
+   */
   close(): Promise<void>;
 }
 
-/** The store of a node, which also remembers whether the cluster refused it. */
+/** A store that also remembers whether the cluster has rejected its node. */
 export interface NodeStore extends Store {
-  /** The value when the store was opened; null if no peer refused it. */
+  /** As it was when the store was opened. Null if no peer has rejected this node. */
   readonly rejection: StoreRejection | null;
-  /** Makes `refusal` durable. Null forgets an earlier one. */
+  /** Persists `rejection`. Null clears an earlier one. */
   setRejection(rejection: StoreRejection | null): Promise<void>;
 }
 
-/** The peer `by` does not admit this store to its cluster. */
+/** Records that the peer `by` doesn't admit this store to its cluster. */
 export interface StoreRejection {
-  /** The cluster knows later data of this very store. Only a new store can join in its place. */
+  /** The cluster has seen newer data from this same store. Only an empty store can replace it. */
   readonly isOldCopy?: boolean | undefined;
   readonly by: Address;
   readonly reason: string;

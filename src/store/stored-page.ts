@@ -8,13 +8,16 @@ import type { Store, StoredCounter } from './store.ts';
 /** The durable part of a counter at one node. */
 export type Stored = Pick<StoredCounter, 'register' | 'pending'>;
 
-/** The counters up to the name `until`, in byte order; null if no counter follows. */
+/** Counters in byte order, up to and including the name `until`. On the last page, `until` is null. */
 export interface Page<T> {
   readonly until: string | null;
   readonly counters: ReadonlyMap<string, T>;
 }
 
-/** Reads the next counters after `after`, with or without a vote. `load`: reads one with pending increments. */
+/**
+ * Reads the counters that sort after `after`, whether or not they have a vote. `load` is used for those with pending
+ * increments.
+ */
 export function storedPage(
   store: Store,
   after: string | null,

@@ -35,9 +35,9 @@ interface CatchUpOptions {
  */
 export type Freshness = 'current' | 'behind' | 'recovering';
 
-/** What a node has found out since it started or lost its majority. */
+/** What this node has found out since it started or lost its majority. */
 interface Gap {
-  /** Chosen votes that it turned out to lack. */
+  /** The number of chosen votes that it was missing. */
   missed: number;
   /** Peers that were catching up too. */
   readonly peersBehind: Set<NodeId>;
@@ -50,39 +50,39 @@ interface Page {
   readonly more: boolean;
   readonly missing: Map<string, VoteId>;
   ticksLeft: number;
-  /** Ticks until the next page may be asked for. */
+  /** Ticks until the next page may be requested. */
   pause: number;
 }
 
 /**
- * Learns the chosen votes that this node has missed, because a link was down or a message was lost.
+ * Learns the chosen votes that this node missed because a link was down or a message was lost.
  *
- * It asks a peer "what changed since N" when their link comes up, and from time to time. The answer is a page
- * of chosen votes without their states. The page is done when this node has all the states. After a cut, this
- * node asks for the next page at once, unless clients count and the page had no news. Without a cut it always pauses,
- * since it knows most changes already.
+ * It asks a peer "what has changed since N?" when their link comes up, and periodically after that. The response is a
+ * page of chosen vote IDs, and the page is complete once this node has fetched the states that it lacks. After a link
+ * failure it requests the next page immediately, unless the cluster is under load and the page contained nothing new.
+ * Periodic polls always pause between pages, because this node already has most of those changes.
  */
 export class CatchUp {
   readonly #options: CatchUpOptions;
   readonly #engine: Engine;
   readonly #peers: Map<NodeId, PeerMemory>;
   readonly #pages = new Map<NodeId, Page>();
-  /** The peers that have not asked since their link came up. */
+  /** The peers that haven't requested changes since their link came up. */
   readonly #returned = new Set<NodeId>();
-  /** The peers that have not told all their changes since their link came up. */
+  /** The peers that haven't reported all their changes since their link came up. */
   readonly #unreported = new Set<NodeId>();
-  /** The peers that had more than one page, when asked without a cut. */
+  /** The peers that still had more pages after a periodic poll. */
   readonly #unfinished = new Set<NodeId>();
-  /** Each peer's horizon: this node's last change when the peer first asked on its current link. */
+  /** Each peer's horizon: this node's last change number when the peer sent its first request on the current link. */
   readonly #horizons = new Map<NodeId, number>();
   /** Null once a majority, this node included, has reported its changes. */
   #gap: Gap | null;
-  /** A link has come up or gone down, and this node has not called `doubt` since. */
+  /** Whether a link has come up or gone down since the cached counters were last marked as unconfirmed. */
   #mayHaveMissed = false;
   #ticksSinceAsked = 0;
-  /** Ticks until all chosen votes are written; 0 if that is not planned. */
+  /** Ticks until all chosen votes are flushed, or 0 if no flush is scheduled. */
   #flushIn = 0;
-  /** The number of peers asked in turn. */
+  /** The round-robin position for periodic polls. */
   #asked = 0;
 
   constructor(options: CatchUpOptions) {
@@ -112,7 +112,7 @@ export class CatchUp {
     if (reported.length >= this.#majority) this.#gap = null;
   }
 
-  /** The last instance of `node` that had a link; null if none had. */
+  /** The last instance of `node` that was connected, or null if it has never connected. */
   instanceOf(node: NodeId): PeerMemory | null {
     return this.#peers.get(node) ?? null;
   }
@@ -121,11 +121,11 @@ export class CatchUp {
     this.#returned.add(node);
     this.#unreported.add(node);
     this.#mayHaveMissed = true;
-    // This page is from before the link was lost.
+    // Discard any page from the previous connection.
     this.#pages.delete(node);
     const known = this.#peers.get(node);
     if (known?.identity !== identity) {
-      // Durable at once: if this peer votes and then loses its disk, this node must notice.
+      // Persist this immediately: if the peer votes and then loses its disk, this node must notice.
       this.#remember(node, { identity, incarnation, boot, since: 0 }, 'now');
     } else if (known.boot !== boot) {
       this.#remember(node, { ...known, incarnation, boot }, 'later');
@@ -133,15 +133,15 @@ export class CatchUp {
     this.#request(node);
   }
 
-  /** `hadMajority`: whether this node had a majority until now. */
+  /** `hadMajority` is whether this node had a majority before the link went down. */
   linkDown(node: NodeId, hadMajority: boolean): void {
     if (hadMajority && this.#engine.environment.alive.size < this.#majority)
       this.#gap = { missed: this.#gap?.missed ?? 0, peersBehind: new Set() };
     this.#abandonPage(node);
     this.#unfinished.delete(node);
     this.#mayHaveMissed = true;
-    // Other nodes may miss messages of the lost peer, and will ask this node for them. So its chosen votes
-    // have to be among the changes. One flush serves all links that are lost together.
+    // Other nodes may have missed messages from the lost peer and will ask this node, so its chosen votes must reach
+    // the change log. The delay lets one flush cover all links that fail together.
     this.#flushIn ||= CHOSEN_FLUSH_DELAY_TICKS;
   }
 
@@ -151,7 +151,8 @@ export class CatchUp {
       return;
     }
     const since = message.identity === this.#engine.store.identity ? message.since : 0;
-    // The first question on a new link gets all changes. Later ones get those that are durable.
+    // The first request on a new link forces a flush, so that it sees all changes. Later ones see only durable
+    // changes.
     if (!this.#returned.delete(from)) {
       this.#respond(from, since);
       return;
@@ -181,20 +182,20 @@ export class CatchUp {
     if (next !== undefined && !this.#pages.has(next)) this.#request(next);
   }
 
-  /** Whether all nodes can be reached. Then each has got the chosen votes, unless messages were lost. */
+  /** If all nodes are reachable, each has received every chosen vote unless a message was lost. */
   get #allPeersUp(): boolean {
     const { alive, nodes } = this.#engine.environment;
     return alive.size === nodes.length;
   }
 
-  /** Ticks between two questions without a cut. */
+  /** Ticks between periodic polls. */
   get #pause(): number {
     if (!this.#allPeersUp) return CATCH_UP_INTERVAL_TICKS;
     if (this.#unfinished.size > 0) return CATCH_UP_BACKLOG_INTERVAL_TICKS;
     return this.#unreported.size > 0 ? CATCH_UP_INTERVAL_TICKS : CATCH_UP_IDLE_INTERVAL_TICKS;
   }
 
-  /** The next peer to ask: one with more pages, then one with untold changes, then each live one in turn. */
+  /** The next peer to poll: first one with more pages, then one with unreported changes, and otherwise round robin. */
   #next(): NodeId | undefined {
     const { self, nodes, alive } = this.#engine.environment;
     const [unfinished] = this.#unfinished;
@@ -213,7 +214,7 @@ export class CatchUp {
     const memory = this.#peers.get(node);
     if (memory === undefined) return;
     const { identity, since } = memory;
-    // A new node gets most of it in larger pages while it carries the counters over.
+    // A joining node doesn't start from 0 until its state transfer, which uses larger pages, has finished.
     if (since > 0 || this.#options.isCaughtUp() || this.#gap !== null)
       this.#engine.send(node, { type: 'changes', identity, since });
   }
@@ -225,7 +226,7 @@ export class CatchUp {
     // Later changes reach the peer over its link. Without this limit it could chase a busy node forever.
     const horizon = this.#horizons.get(to) ?? 0;
     const more = until < (since < horizon ? horizon : store.lastChange());
-    // The chosen votes may be newer than the changes, and not durable. They are chosen all the same.
+    // These votes may be newer than the change log and not yet durable. That is safe, because they are chosen.
     const changes = page.flatMap(({ counter }) => {
       const chosen = this.#engine.cache.chosen(counter);
       return chosen === null ? [] : [{ counter, chosen: { ballot: chosen.ballot, slot: chosen.slot } }];
@@ -236,10 +237,10 @@ export class CatchUp {
 
   #changed(from: NodeId, { identity, since, until, more, changes, isBehind }: Changed): void {
     const known = this.#peers.get(from)?.since ?? 0;
-    // This page answers a question from before a restart. That process may have known more than it made
-    // durable.
+    // This is a response to a request from before a restart. That process may have known more than it persisted.
     if (since > known) return;
-    // This page was asked for twice. To go on from both answers would double all later pages (RFC 1123, 4.2.3.1).
+    // A duplicate response. Continuing from both would duplicate every later page (Sorcerer's Apprentice, RFC 1123,
+    // 4.2.3.1).
     if (since < known && more) return;
     const missing = new Map<string, VoteId>();
     for (const { counter, chosen } of changes) {
@@ -258,8 +259,8 @@ export class CatchUp {
   }
 
   /**
-   * The pause after a page without news. A peer may have a million such changes before the ones that this node has
-   * missed. To read them at full speed would take most of the time from clients.
+   * Ticks to pause after a page that contained nothing new. A peer may have a million such changes ahead of the ones
+   * that this node missed, and reading them at full speed would starve clients.
    */
   #pauseAfterKnownPage(): number {
     if (!this.#engine.isInUse) return 0;
@@ -270,13 +271,13 @@ export class CatchUp {
     return this.#options.isCaughtUp() ? KNOWN_CHANGES_INTERVAL_TICKS : CATCH_UP_BACKLOG_INTERVAL_TICKS;
   }
 
-  /** Whether another peer was asked for this state. After a cut, several peers tell of the same votes. */
+  /** Whether this state is already being fetched. After a partition, several peers report the same votes. */
   #isFetched(counter: string, chosen: VoteId): boolean {
     const isOf = ({ missing }: Page) => compareVotes(missing.get(counter) ?? null, chosen) >= 0;
     return [...this.#pages.values()].some(isOf);
   }
 
-  /** The states from `node` do not arrive. Asks the other peers that told of them. */
+  /** Gives up on the states expected from `node`, and fetches them from other peers that reported them. */
   #abandonPage(node: NodeId): void {
     const lost = this.#pages.get(node);
     if (lost === undefined) return;
@@ -288,7 +289,7 @@ export class CatchUp {
     }
   }
 
-  /** Finishes the page once this node knows all of it. */
+  /** Completes the page once this node has all its states. */
   #review(from: NodeId, page: Page): void {
     for (const [counter, chosen] of page.missing)
       if (this.#knows(counter, chosen)) page.missing.delete(counter);

@@ -14,7 +14,7 @@ import { earliest, type Page, type Stored, storedPage } from '../store/stored-pa
 export type PageReply =
   | {
       readonly type: 'page';
-      /** In byte order. Counters that were never incremented are left out. */
+      /** In byte order. Counters that don't exist are omitted. */
       readonly values: readonly (readonly [counter: string, value: Value])[];
       readonly until: string | null;
       readonly unheard: readonly NodeId[];
@@ -24,13 +24,13 @@ export type PageReply =
 interface PageReaderOptions {
   readonly engine: Engine;
   readonly clock: Pick<ClusterTime, 'hasFailed'>;
-  /** Whether this node has carried over all counters. Before that it does not answer as a voter. */
+  /** Whether this node has finished the state transfer. Until it has, it doesn't respond as a voter. */
   readonly isCaughtUp: () => boolean;
-  /** Reads one counter by itself. */
+  /** Performs a linearizable read of a single counter. */
   readonly read: (counter: string, done: Done) => void;
   /** Like `read`, but leaves the expiry to the caller, so it needs no cluster time. */
   readonly readState: (counter: string, done: Done) => void;
-  /** Ticks. */
+  /** In ticks. */
   readonly readTimeout: number;
 }
 
@@ -45,20 +45,20 @@ interface Round {
   readonly deadline: number;
   readonly done: (reply: PageReply) => void;
   readonly epoch: number;
-  /** When the round began, in milliseconds since 1970. Expiry is judged at this time. */
+  /** When the round began, in milliseconds since the Unix epoch. Expiry is evaluated at this time. */
   readonly time: number;
   readonly isSynchronized: boolean;
-  /** The leavers that had drained when the round began. */
+  /** The departing nodes that had drained when the round began. */
   readonly drained: readonly NodeId[];
-  /** Until then the round waits for all nodes that can be reached, then for a majority. */
+  /** Until this tick the round waits for all reachable nodes. After it, a majority is enough. */
   wakeAt: number;
   own: Page<Stored> | null;
   readonly answers: Map<NodeId, PageAnswers>;
 }
 
 /**
- * Reads many counters with one question to each node. The rules are those of a read round (docs/protocol.md,
- * "consistent_value"), for each counter. A counter that this does not settle is read by itself.
+ * Reads a page of counters with one request per node. Each counter follows the rules of a read round
+ * (docs/protocol.md, "consistent_value"). If the responses are inconclusive for a counter, it is read individually.
  */
 export class PageReader {
   readonly #options: PageReaderOptions;
@@ -110,7 +110,7 @@ export class PageReader {
     }
   }
 
-  /** Ends all rounds. */
+  /** Fails all rounds in flight. */
   interrupt(error: Error): void {
     const rounds = [...this.#rounds.values()];
     this.#rounds.clear();
@@ -146,7 +146,7 @@ export class PageReader {
       if (node !== self)
         this.#engine.send(node, { type: 'readPage', epoch, round: { incarnation, sequence }, after, limit });
     }
-    // This node reads its page while the others read theirs.
+    // Read the local page after sending the requests, so that all nodes read in parallel.
     this.#engine.afterTurn(() => this.#readOwn(sequence, round));
   }
 
@@ -159,7 +159,7 @@ export class PageReader {
     this.#evaluate(sequence, round);
   }
 
-  /** Null if this node must not answer, because it has not carried all counters over yet. */
+  /** Returns null if this node must not respond because it hasn't finished the state transfer. */
   #page(after: string, limit: number): Page<Stored> | null {
     const { store, environment, cache } = this.#engine;
     if (environment.isVoter && !this.#options.isCaughtUp()) return null;
@@ -178,7 +178,7 @@ export class PageReader {
     this.#settle(round, own);
   }
 
-  /** The nodes that did not answer: voters, and removed nodes that may have pending increments. */
+  /** The nodes that haven't responded: voters, and departing nodes that may have pending increments. */
   #unheard({ answers, drained }: Round): NodeId[] {
     const { nodes, leavers } = this.#engine.environment;
     return [...nodes, ...leavers].filter((node) => !answers.has(node) && !drained.includes(node));
@@ -195,7 +195,8 @@ export class PageReader {
         else others.push({ node, answer });
       }
     }
-    // A backup must not depend on the clocks. It then has the stored expiry times, and the restore applies them.
+    // A backup must work even if cluster time has failed. It then contains the stored expiry times, and the restore
+    // applies them.
     const keepsExpired = this.#options.clock.hasFailed;
     const values = new Map<string, Value>();
     const open: string[] = [];
@@ -206,7 +207,7 @@ export class PageReader {
       values.set(name, exported(state, keepsExpired ? null : time));
       if (state === null) open.push(name);
     }
-    // The nodes may have changed when the other reads have ended.
+    // Compute this now, because the membership may change during the individual reads.
     const unheard = this.#unheard(round);
     this.#readEach(open, values, keepsExpired, (failure, more) => {
       const existing = [...values].filter(([, value]) => value.exists);
@@ -216,7 +217,7 @@ export class PageReader {
     });
   }
 
-  /** The state that a read of this counter alone would answer. Null if only such a read can tell. */
+  /** The state that an individual read of this counter would return, or null if the responses are inconclusive. */
   #stateOf(received: readonly NodeAnswer[], own: Stored | undefined): CounterState | null {
     const { nodes, epoch } = this.#engine.environment;
     const votes = received.filter(({ node }) => nodes.includes(node)).map(({ answer }) => answer);
@@ -262,7 +263,9 @@ function exported(state: CounterState | null, time: number | null): Value {
   return time === null ? valueIn(state) : valueAt(valueIn(state), time);
 }
 
-/** Whether the counter must be read by itself: the time is unknown, or a renewal may still be in flight. */
+/**
+ * Whether the counter must be read individually, because the time is unknown or a TTL renewal may still be in flight.
+ */
 function isExpiryUncertain(state: CounterState, { time, isSynchronized }: Round): boolean {
   if (!isSynchronized) return dependsOnTime(state);
   const ends = state.steps?.period?.ends ?? Infinity;

@@ -42,38 +42,40 @@ interface StateTransferOptions {
 }
 
 /**
- * Carries all counters over into a new epoch, in pages of names and votes. Clients do not wait for it: a counter
- * that is asked for is carried over by itself, at once (src/paxos/transfer.ts).
+ * Transfers all counters to a new epoch in the background, one page of votes at a time. Clients don't wait for it: a
+ * counter that they access is transferred on demand (src/paxos/transfer.ts).
  */
 export class StateTransfer {
   readonly #options: StateTransferOptions;
   readonly #engine: Engine;
   readonly #pace: TransferPace;
   #cursor: string | null;
-  /** The pages after the cursor, by the node that sent them. */
+  /** The responses for the current page, by sender. */
   #pages = new Map<NodeId, Page>();
-  /** Counters up to `until` that are carried over one by one. */
+  /** Counters of the current page that are being transferred individually. */
   #missing: string[] = [];
   #until: string | null | undefined;
   #isStoring = false;
-  /** All votes of earlier epochs are durable. */
+  /** Whether all of this node's votes from earlier epochs are durable. */
   #isClosed = false;
-  /** A node that had carried the last page over. It is likely to be enough for this one, too. */
+  /**
+   * A node that had already transferred the previous page. Its response alone will probably suffice for this one too.
+   */
   #ahead: NodeId | null = null;
-  /** The nodes that lacked most states of a page. This node asks them last. */
+  /** Nodes that lacked most of a page's states. They are asked last. */
   readonly #behind = new Set<NodeId>();
   #askedForStates: NodeId = '';
-  /** Some counters of the page are in memory. */
+  /** Whether some counters of the page are in memory, and may have unwritten changes. */
   #isUnwritten = false;
-  /** The counters in the pages so far, and all that another node has. */
+  /** The number of counters in the pages so far. `#total` is the largest store size that a node has reported. */
   #passed = 0;
   #total = 0;
   #askAgainAt = 0;
   #askedAt = 0;
-  /** The nodes that were asked first for this page have not answered in time. */
+  /** Whether the first request for this page has timed out. */
   #isAskedAgain = false;
   #isAsked = false;
-  /** The last page had states that this node lacked. */
+  /** Whether the previous page contained states that this node lacked. */
   #lacksStates = true;
 
   constructor(options: StateTransferOptions) {
@@ -83,7 +85,7 @@ export class StateTransfer {
     this.#pace = new TransferPace(options.engine.environment.time);
   }
 
-  /** The share of the counters that are carried over, below 1. */
+  /** The fraction of the counters transferred so far. It is an estimate, and always less than 1. */
   get progress(): number {
     return this.#total === 0 ? 0 : Math.min(0.99, this.#passed / this.#total);
   }
@@ -110,7 +112,7 @@ export class StateTransfer {
     }
   }
 
-  /** Another node can be asked now. */
+  /** Retries at the next tick, since there is another node to ask. */
   linkUp(): void {
     this.#askAgainAt = 0;
   }
@@ -130,7 +132,7 @@ export class StateTransfer {
     const after = this.#cursor ?? '';
     if (before.includes(self) && !this.#pages.has(self))
       this.#pages.set(self, this.#page(self, after, false));
-    // Clients wait for the first voters, which lead and vote. So this node asks removed nodes first, then the last voters.
+    // The first voters lead and vote, so clients wait for them. Prefer removed nodes, and then the last voters.
     const removed = before.filter((node) => !nodes.includes(node));
     const staying = nodes.filter((node) => before.includes(node));
     const old = [...removed, ...staying.toReversed()];
@@ -144,11 +146,12 @@ export class StateTransfer {
     this.#isAskedAgain = this.#isAsked;
     this.#isAsked = true;
     let withStates = this.#lacksStates && (this.#isAskedAgain || !this.#hasStates);
-    // Each page costs its sender time, so a majority is asked first. If a node does not answer, all are.
+    // Serving a page is expensive, so ask only a majority at first, and all nodes on a retry.
     const enough = this.#ahead === null ? majority(before.length) - this.#pages.size : 1;
     let missing = this.#isAskedAgain ? Infinity : enough;
     for (const node of others) {
-      // A node that has told its page may have carried it over since. Then this page is enough alone.
+      // On a retry, include nodes that have responded. One may have transferred the page since, and then its response
+      // alone suffices.
       if (!environment.isLinked(node) || (this.#pages.has(node) && !this.#isAskedAgain)) continue;
       if (missing-- <= 0) break;
       this.#engine.send(node, { type: 'transferRequest', epoch, after, withStates });
@@ -161,7 +164,8 @@ export class StateTransfer {
 
   #respond(to: NodeId, request: TransferMessage & { readonly type: 'transferRequest' }): void {
     if (!this.#isClosed) {
-      // Pages are read from the store. This node may have voted for its own proposal while it closed the last epoch.
+      // Pages are read from the store, so flush first: this node may have voted for its own proposal while closing
+      // the last epoch.
       this.#engine.whenDurable(() => {
         this.#isClosed = true;
         this.receive(to, request);
@@ -192,13 +196,16 @@ export class StateTransfer {
     };
   }
 
-  /** Takes the highest vote of each counter, if a majority of the former voters or one that is done has told it. */
+  /**
+   * Adopts each counter's highest vote once a majority of the previous voters has responded, or one node that has
+   * transferred the page.
+   */
   #merge(): void {
     const { self, before } = this.#engine.environment;
     const [ahead = null, done] = [...this.#pages].find(([, page]) => page.isTransferred) ?? [];
     if (done === undefined && !isMajority(before, [...this.#pages.keys()])) return;
     const pages = [...this.#pages.values()];
-    // To ask for each state alone takes longer than to wait for the page that has them.
+    // Waiting for the response that includes the states is faster than fetching them one by one.
     if (this.#lacksStates && !this.#isAskedAgain && !this.#hasStates) return;
     const needed = done === undefined ? pages : [done];
     const until = earliest(needed.map((page) => page.until));
@@ -208,7 +215,7 @@ export class StateTransfer {
     this.#passed += end;
     this.#total = Math.max(...pages.map(({ size }) => size));
     const own = this.#pages.get(self)?.counters ?? [];
-    // Not `clear()`: V8 would keep the pages in the Map's former table until its next full collection.
+    // Not `clear()`: V8 would keep the pages in the Map's old table until the next full garbage collection.
     this.#pages = new Map();
     this.#until = until;
     this.#ahead = before.includes(ahead ?? '') ? ahead : null;
@@ -217,7 +224,10 @@ export class StateTransfer {
     this.#review();
   }
 
-  /** `held`: votes that this node has, in the same order. Most are the highest, and need not be read again. */
+  /**
+   * `held` lists this node's own votes in the same order. Most are already the highest, so their registers needn't be
+   * loaded.
+   */
   #adopt(
     highest: readonly TransferredCounter[],
     held: readonly TransferredCounter[],
@@ -257,7 +267,7 @@ export class StateTransfer {
     if (adopted.length > 0) cache.adopt(adopted, engine.groupCommit, this.#storing());
   }
 
-  /** Stops this sweep until the result is called. */
+  /** Pauses the transfer until the returned function is called. */
   #storing(): () => void {
     this.#isStoring = true;
     return () => {
@@ -266,14 +276,15 @@ export class StateTransfer {
     };
   }
 
-  /** Goes on to the next page once all of this one is carried over, durably. */
+  /** Advances to the next page once every counter of this one has been durably transferred. */
   #review(): void {
     if (this.#isStoring) return;
     const { cache, groupCommit, environment } = this.#engine;
     this.#missing = this.#missing.filter((counter) => !cache.isTransferred(counter));
     if (this.#missing.length > 0 || this.#until === undefined) return;
     if (this.#isUnwritten) {
-      // The store may not have what was carried over in memory. The pages that this node answers are read from there.
+      // Counters that were transferred in memory must reach the store first, because this node serves its pages from
+      // there.
       this.#isUnwritten = false;
       groupCommit.afterNext(this.#storing());
       return;
@@ -288,7 +299,7 @@ export class StateTransfer {
     this.#askAgainAt =
       now +
       (isNew ? this.#pace.ofNewNode(time, this.#engine.isInUse) : this.#pauseAfter(now - this.#askedAt));
-    // A new node that needs no pause asks at once, not at the next tick.
+    // A joining node that needs no pause sends its next request without waiting for a tick.
     if (isNew) this.tick();
   }
 
@@ -299,7 +310,7 @@ export class StateTransfer {
     return Math.min(TRANSFER_RETRY_TICKS, TRANSFER_PAUSE_FACTOR * Math.max(1, took));
   }
 
-  /** Whether another node has sent states, or none is needed to. */
+  /** Whether a response has included the states, or this node was the only voter and so has them all. */
   get #hasStates(): boolean {
     const { self, before } = this.#engine.environment;
     const has = ([node, { counters }]: [NodeId, Page]) =>
@@ -308,18 +319,18 @@ export class StateTransfer {
   }
 }
 
-/** The sizes of a sweep's pages, and the pauses that it leaves to clients after each page, in ticks. */
+/** Sizes the pages of a state transfer, and paces a joining node's requests to leave time for clients. */
 export class TransferPace {
-  /** When the present page of a new node was due. */
+  /** When the joining node's current page was due. */
   #due: number;
   #pagesRead = 0;
 
-  /** All times are milliseconds by the clock: a busy node misses ticks. */
+  /** Times are in milliseconds rather than ticks, because a busy node misses ticks. */
   constructor(time: number) {
     this.#due = time;
   }
 
-  /** The counters in the next page that this node reads, for itself or for another node. */
+  /** The number of counters in the next page that this node reads, for itself or for a peer. */
   nextPageSize(isForNewNode: boolean): number {
     this.#pagesRead += 1;
     return Math.min(
@@ -328,7 +339,10 @@ export class TransferPace {
     );
   }
 
-  /** The cluster lacks a copy until a new node is whole, so its rate does not depend on the load. */
+  /**
+   * Ticks that a joining node pauses. The cluster is one replica short until it catches up, so more load doesn't slow
+   * it further.
+   */
   ofNewNode(time: number, isInUse: boolean): number {
     // The clock may have been set back.
     const due = Math.max(Math.min(this.#due, time) + JOIN_PAGE_INTERVAL_MS, time - JOIN_MAX_BURST_MS);
@@ -338,10 +352,10 @@ export class TransferPace {
 }
 
 const SMALL_TOTAL = 2n ** 64n;
-/** Of all windows that a value can have. */
+/** The maximum encoded size of a value's windows. */
 const WINDOWS_BYTES = 160;
 
-/** The votes in `found`, up to the name `until`. That is null if no counter follows. */
+/** Builds a page of vote IDs. It ends at the name `until`, which is null on the last page. */
 function pageOfVotes(found: readonly NamedVote[], pageSize: number) {
   const counters: TransferredCounter[] = [];
   for (const { counter, vote } of found)
@@ -349,7 +363,7 @@ function pageOfVotes(found: readonly NamedVote[], pageSize: number) {
   return { counters, until: endOf(found, pageSize) };
 }
 
-/** The same with states. The page ends earlier if they are large. */
+/** Like `pageOfVotes`, but includes the states. The page ends early if they are large. */
 export function pageOfStates(found: readonly NamedRegister[], pageSize: number, epoch: number) {
   const counters: TransferredCounter[] = [];
   let bytesLeft = BYTES_PER_PAGE;
@@ -372,7 +386,7 @@ function endOf(found: readonly { readonly counter: string }[], pageSize: number)
   return found.length < pageSize ? null : (found.at(-1)?.counter ?? null);
 }
 
-/** Merges two pages in the order of names. */
+/** Merges two pages that are sorted by name. */
 export function merged(
   some: readonly TransferredCounter[],
   others: readonly TransferredCounter[],
@@ -397,14 +411,14 @@ export function merged(
   return all.concat(others.slice(at));
 }
 
-/** The higher vote, with all that either page tells of it. */
+/** Returns the higher vote. If the votes are equal, combines what both pages know about it. */
 function higher(a: TransferredCounter, b: TransferredCounter): TransferredCounter {
   const order = compareVotes(a.vote, b.vote);
   if (order !== 0) return order > 0 ? a : b;
   return { counter: a.counter, vote: a.vote, state: a.state ?? b.state, isChosen: a.isChosen || b.isChosen };
 }
 
-/** About the bytes of an encoded state. Most totals take a few, but one may have thousands of digits. */
+/** Estimates the encoded size of a state in bytes. Most totals are small, but one may have thousands of digits. */
 function weightOf({ total, origins, steps }: CounterState): number {
   const digits = total < SMALL_TOTAL && total > -SMALL_TOTAL ? 8 : total.toString(16).length / 2;
   const ofSteps =
