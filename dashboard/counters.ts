@@ -1,5 +1,5 @@
-/** The lower half of the page: counters, the value of each at each node, and one to watch and to add to. */
-import { type Child, h, show } from './dom.ts';
+/** The lower half of the page: each counter's value on each node, and a panel to watch and increment one counter. */
+import { type Child, h, render } from './dom.ts';
 import { digits } from './format.ts';
 import type { NodeView } from './model.ts';
 import { plot } from './plot.ts';
@@ -16,7 +16,7 @@ interface Pages {
 
 interface Row {
   readonly name: string;
-  /** At each node; null if the node does not know the counter. */
+  /** One value per node, or null if that node doesn't have the counter. */
   readonly values: readonly (string | null)[];
 }
 
@@ -25,16 +25,16 @@ interface Watched {
   source: EventSource;
   value: string | null;
   points: { readonly at: number; readonly value: number }[];
-  /** What became of the last increment. */
+  /** The outcome of the last increment, as shown to the user. */
   outcome: string;
 }
 
-const A_PAGE = 20;
+const PAGE_SIZE = 20;
 const REFRESH_MS = 1_000;
-/** Points of a plot. */
-const MOST_POINTS = 1_200;
-/** More columns than these do not fit. */
-const COLUMNS = 5;
+/** The number of points kept for the watched counter's graph. */
+const MAX_POINTS = 1_200;
+/** In larger clusters, the table shows only the serving node's values. */
+const MAX_COLUMNS = 5;
 const TOKEN_FIELD = {
   name: 'token',
   type: 'password',
@@ -44,41 +44,43 @@ const TOKEN_FIELD = {
 };
 
 export class Counters {
-  readonly #place: Element;
+  readonly #container: Element;
   #nodes: readonly NodeView[] = [];
   #prefix = '';
   #after = '';
   #pages: Pages | null = null;
   #failure: string | null = null;
   #watched: Watched | null = null;
-  #asked = 0;
-  /** The password that the browser has can only read. So the form asks for a token when the node wants one. */
+  #requestId = 0;
+  /** The browser's saved login is read-only, so the form prompts for a token once the node requires one. */
   #needsToken = false;
 
-  constructor(place: Element) {
-    this.#place = place;
+  constructor(container: Element) {
+    this.#container = container;
     setInterval(() => document.hidden || this.#nodes.length === 0 || void this.#refresh(), REFRESH_MS);
   }
 
-  /** Shows nothing before there are nodes. */
-  know(nodes: readonly NodeView[]): void {
+  /** Updates the table's columns. Nothing is fetched until the cluster has nodes. */
+  setNodes(nodes: readonly NodeView[]): void {
     const isFirst = this.#nodes.length === 0 && nodes.length > 0;
     this.#nodes = nodes;
     if (isFirst) void this.#refresh();
   }
 
   async #refresh(): Promise<void> {
-    this.#asked += 1;
-    const asked = this.#asked;
-    const query = new URLSearchParams({ prefix: this.#prefix, after: this.#after, limit: `${A_PAGE}` });
+    this.#requestId += 1;
+    const requestId = this.#requestId;
+    const query = new URLSearchParams({ prefix: this.#prefix, after: this.#after, limit: `${PAGE_SIZE}` });
     try {
-      const answer = await fetch(`/dashboard/counters?${query}`, { headers: { Accept: 'application/json' } });
-      const body = await answer.json();
-      if (asked !== this.#asked) return;
-      if (answer.ok) this.#pages = body;
-      this.#failure = answer.ok ? null : body.detail;
+      const response = await fetch(`/dashboard/counters?${query}`, {
+        headers: { Accept: 'application/json' },
+      });
+      const body = await response.json();
+      if (requestId !== this.#requestId) return;
+      if (response.ok) this.#pages = body;
+      this.#failure = response.ok ? null : body.detail;
     } catch {
-      this.#failure = 'the node does not answer';
+      this.#failure = 'the node is not responding';
     }
     this.#show();
   }
@@ -93,51 +95,51 @@ export class Counters {
     const pages = this.#pages;
     const rows = pages === null ? [] : this.#rows(pages);
     const search = (event: InputEvent) => this.#search((event.currentTarget as HTMLInputElement).value);
-    show(
-      this.#place,
+    render(
+      this.#container,
       h(
         'header',
         {},
         h('h2', {}, 'Counters'),
         h('input', {
           type: 'search',
-          placeholder: 'Name begins with…',
-          'aria-label': 'Show counters whose name begins with',
+          placeholder: 'Filter by prefix…',
+          'aria-label': 'Filter counters by prefix',
           autocomplete: 'off',
           spellcheck: 'false',
           oninput: search,
         }),
       ),
       this.#panel(),
-      this.#failure === null ? null : h('p', { class: 'bad' }, `No counters to show: ${this.#failure}.`),
-      rows.length > 0 ? this.#table(rows) : pages === null ? null : this.#nothing(),
+      this.#failure === null ? null : h('p', { class: 'bad' }, `Could not load counters: ${this.#failure}.`),
+      rows.length > 0 ? this.#table(rows) : pages === null ? null : this.#emptyState(),
       this.#pager(rows),
     );
   }
 
-  #nothing(): Child {
+  #emptyState(): Child {
     const name = this.#prefix;
     if (name === '')
       return h(
         'p',
         { class: 'empty' },
-        'There are no counters yet. Type a name into the search field to add to it.',
+        'There are no counters yet. To create one, type its name in the search field.',
       );
     return h(
       'p',
       { class: 'empty' },
-      `No counter begins with “${name}”. `,
-      h('button', { type: 'button', onclick: () => this.#watch(name) }, 'Add to it'),
+      `No counters start with “${name}”. `,
+      h('button', { type: 'button', onclick: () => this.#watch(name) }, 'Create it'),
     );
   }
 
-  /** Each name with its value at each node; null if the node does not know it. The first ones of all nodes. */
+  /** Merges the nodes' pages, and returns the first PAGE_SIZE names with each node's value. */
   #rows({ own, others }: Pages): Row[] {
     const pages = this.#nodes.map(({ address, isOwn }) => (isOwn ? own : (others[address] ?? null)));
     const names = new Set([own, ...pages].flatMap((page) => page?.counters.map(({ name }) => name) ?? []));
     return [...names]
       .sort(byBytes)
-      .slice(0, A_PAGE)
+      .slice(0, PAGE_SIZE)
       .map((name) => ({
         name,
         values: pages.map((page) => page?.counters.find((one) => one.name === name)?.value ?? null),
@@ -145,19 +147,19 @@ export class Counters {
   }
 
   #table(rows: readonly Row[]): Child {
-    const columns = this.#nodes.filter(({ isOwn }) => isOwn || this.#nodes.length <= COLUMNS);
-    const heads = columns.map(({ number, isOwn }) =>
+    const columns = this.#nodes.filter(({ isOwn }) => isOwn || this.#nodes.length <= MAX_COLUMNS);
+    const headings = columns.map(({ number, isOwn }) =>
       h('th', { class: isOwn ? 'number' : 'number wide', scope: 'col' }, `Node ${number}`),
     );
     return h(
       'table',
       { class: 'counters' },
-      h('thead', {}, h('tr', {}, h('th', { class: 'name', scope: 'col' }, 'Name'), heads)),
+      h('thead', {}, h('tr', {}, h('th', { class: 'name', scope: 'col' }, 'Name'), headings)),
       h(
         'tbody',
         {},
         rows.map(({ name, values }) => {
-          const usual = most(values);
+          const commonValue = mostCommon(values);
           return h(
             'tr',
             { 'aria-current': this.#watched?.name === name ? 'true' : null },
@@ -168,8 +170,8 @@ export class Counters {
             ),
             columns.map(({ number, isOwn }) => {
               const value = values[number - 1] ?? null;
-              const kind = `number${isOwn ? '' : ' wide'}${value === usual ? '' : ' differs'}`;
-              return h('td', { class: kind }, wrapped(value));
+              const kind = `number${isOwn ? '' : ' wide'}${value === commonValue ? '' : ' differs'}`;
+              return h('td', { class: kind }, wrappable(value));
             }),
           );
         }),
@@ -196,7 +198,7 @@ export class Counters {
     const watched: Watched = { name, source: this.#subscribe(name), value: null, points: [], outcome: '' };
     this.#watched = watched;
     this.#show();
-    this.#place.querySelector('.watched')?.scrollIntoView({ block: 'nearest' });
+    this.#container.querySelector('.watched')?.scrollIntoView({ block: 'nearest' });
   }
 
   #subscribe(name: string): EventSource {
@@ -204,7 +206,7 @@ export class Counters {
     const show = (value: string | null) => {
       if (this.#watched?.source !== source) return;
       this.#watched.value = value;
-      this.#mark(this.#watched);
+      this.#addPoint(this.#watched);
       this.#show();
     };
     source.onmessage = ({ data }: MessageEvent<string>) => show(data);
@@ -219,10 +221,10 @@ export class Counters {
     return source;
   }
 
-  #mark(watched: Watched): void {
+  #addPoint(watched: Watched): void {
     if (watched.value === null) return;
     watched.points = [...watched.points, { at: performance.now(), value: Number(watched.value) }].slice(
-      -MOST_POINTS,
+      -MAX_POINTS,
     );
   }
 
@@ -236,7 +238,7 @@ export class Counters {
     const watched = this.#watched;
     if (watched === null) return null;
     const { name, value, outcome, points } = watched;
-    // The value is still the same, now.
+    // Extend the graph to the present, since events arrive only when the value changes.
     const now = { at: performance.now(), value: Number(value ?? points.at(-1)?.value ?? 0) };
     const submit = (event: SubmitEvent) => {
       event.preventDefault();
@@ -249,10 +251,10 @@ export class Counters {
       plot(
         {
           title: name,
-          caption: () => h('b', {}, wrapped(value)),
+          caption: () => h('b', {}, wrappable(value)),
           points: [...points, now],
           lines: [(point) => point.value],
-          scale: (most) => digits(most.toFixed(0)),
+          scale: (max) => digits(max.toFixed(0)),
         },
         () => this.#show(),
       ),
@@ -270,27 +272,30 @@ export class Counters {
 
   async #add(watched: Watched, amount: string, token: string): Promise<void> {
     try {
-      const answer = await fetch(`/counter/${encodeURIComponent(watched.name)}`, {
+      const response = await fetch(`/counter/${encodeURIComponent(watched.name)}`, {
         method: 'POST',
         body: amount,
         credentials: token === '' ? 'same-origin' : 'omit',
         // The custom header proves to the node that this is a same-origin request, even if a proxy rewrites Host.
         headers: { 'Quorate-Dashboard': '1', ...(token === '' ? {} : { Authorization: `Bearer ${token}` }) },
       });
-      watched.outcome = outcomeOf(answer.headers.get('Counter-Outcome'), (await answer.text()).trim());
-      if (answer.status === 401 || (answer.status === 403 && token === '')) {
+      watched.outcome = describeOutcome(
+        response.headers.get('Counter-Outcome'),
+        (await response.text()).trim(),
+      );
+      if (response.status === 401 || (response.status === 403 && token === '')) {
         this.#needsToken = true;
-        watched.outcome = 'Not counted: enter a token that may add.';
+        watched.outcome = 'Not applied: enter a token with write permission.';
       }
     } catch {
-      watched.outcome = 'No answer: it counts once or not at all.';
+      watched.outcome = 'No response. The increment may or may not have been applied.';
     }
     this.#show();
   }
 }
 
-/** A long value goes on in the next line after a comma. */
-function wrapped(value: string | null): Child {
+/** Formats a value so that it can wrap after any thousands separator. */
+function wrappable(value: string | null): Child {
   return value === null
     ? '–'
     : digits(value)
@@ -298,23 +303,23 @@ function wrapped(value: string | null): Child {
         .map((group) => [group, h('wbr')]);
 }
 
-function outcomeOf(outcome: string | null, text: string): string {
-  if (outcome === 'counted') return `Counted: ${digits(text)}.`;
-  if (outcome === 'recorded') return 'Recorded here. It counts when a majority is back.';
-  return `${outcome === 'unknown' ? 'Unknown' : 'Not counted'}: ${text}.`;
+function describeOutcome(outcome: string | null, text: string): string {
+  if (outcome === 'counted') return `New value: ${digits(text)}.`;
+  if (outcome === 'recorded') return 'Stored on this node. It will be applied when a majority is reachable.';
+  return `${outcome === 'unknown' ? 'Outcome unknown' : 'Not applied'}: ${text}.`;
 }
 
-/** The order in which nodes list names. */
+/** Compares by code point, which matches the UTF-8 byte order in which nodes list names. */
 function byBytes(a: string, b: string): number {
   const [one, other] = [[...a], [...b]];
-  const place = one.findIndex((character, index) => character !== other[index]);
-  if (place === -1) return one.length - other.length;
-  return (one[place]?.codePointAt(0) ?? 0) - (other[place]?.codePointAt(0) ?? -1);
+  const position = one.findIndex((character, index) => character !== other[index]);
+  if (position === -1) return one.length - other.length;
+  return (one[position]?.codePointAt(0) ?? 0) - (other[position]?.codePointAt(0) ?? -1);
 }
 
-/** The value that most nodes have, of those that know one. */
-function most(values: readonly (string | null)[]): string | null {
+/** The most common value among the nodes that have the counter. */
+function mostCommon(values: readonly (string | null)[]): string | null {
   const known = values.filter((value) => value !== null);
-  const times = (wanted: string) => known.filter((value) => value === wanted).length;
-  return known.toSorted((a, b) => times(b) - times(a))[0] ?? null;
+  const occurrences = (wanted: string) => known.filter((value) => value === wanted).length;
+  return known.toSorted((a, b) => occurrences(b) - occurrences(a))[0] ?? null;
 }

@@ -1,36 +1,36 @@
-/** Shows trees of elements, and changes only what differs: so focus, selections and text in fields stay. */
+/** A minimal virtual DOM. It patches only what changed, which preserves focus, selections and typed text. */
 
 type Value = string | number | boolean | null | ((event: never) => void);
 type Attributes = Readonly<Record<string, Value>>;
-export type Child = Wanted | string | number | null | readonly Child[];
+export type Child = VirtualElement | string | number | null | readonly Child[];
 
-interface Wanted {
+interface VirtualElement {
   readonly tag: string;
   readonly attributes: Attributes;
   readonly children: readonly Child[];
 }
 
-/** Attributes that are null or false are left out. Those that begin with `on` are listeners. */
-export function h(tag: string, attributes: Attributes = {}, ...children: readonly Child[]): Wanted {
+/** Describes an element. Null and false attributes are omitted, and those that start with `on` are event listeners. */
+export function h(tag: string, attributes: Attributes = {}, ...children: readonly Child[]): VirtualElement {
   return { tag, attributes, children };
 }
 
-/** Makes `children` the content of `parent`. */
-export function show(parent: Element, ...children: readonly Child[]): void {
-  const wanted = flat(children);
-  for (const [place, child] of wanted.entries()) {
-    const present = parent.childNodes[place];
-    const fitting = typeof child === 'object' ? element(parent, present, child) : text(present, `${child}`);
-    if (present === undefined) parent.append(fitting);
-    else if (present !== fitting) present.replaceWith(fitting);
+/** Patches the content of `parent` to match `children`. */
+export function render(parent: Element, ...children: readonly Child[]): void {
+  const desired = flatten(children);
+  for (const [index, child] of desired.entries()) {
+    const existing = parent.childNodes[index];
+    const patched = typeof child === 'object' ? element(parent, existing, child) : text(existing, `${child}`);
+    if (existing === undefined) parent.append(patched);
+    else if (existing !== patched) existing.replaceWith(patched);
   }
-  while (parent.childNodes.length > wanted.length) parent.lastChild?.remove();
+  while (parent.childNodes.length > desired.length) parent.lastChild?.remove();
 }
 
-function flat(children: readonly Child[]): (Wanted | string | number)[] {
+function flatten(children: readonly Child[]): (VirtualElement | string | number)[] {
   return children.flatMap((child) => {
     if (child === null) return [];
-    return isList(child) ? flat(child) : [child];
+    return isList(child) ? flatten(child) : [child];
   });
 }
 
@@ -38,22 +38,26 @@ function isList(child: Child): child is readonly Child[] {
   return Array.isArray(child);
 }
 
-function text(present: Node | undefined, data: string): Text {
-  if (!(present instanceof Text)) return new Text(data);
-  if (present.data !== data) present.data = data;
-  return present;
+function text(existing: Node | undefined, data: string): Text {
+  if (!(existing instanceof Text)) return new Text(data);
+  if (existing.data !== data) existing.data = data;
+  return existing;
 }
 
-function element(parent: Element, present: Node | undefined, { tag, attributes, children }: Wanted): Element {
-  const space = tag === 'svg' ? 'http://www.w3.org/2000/svg' : parent.namespaceURI;
-  const isFitting = present instanceof Element && present.localName === tag;
-  const result = isFitting ? present : document.createElementNS(space, tag);
+function element(
+  parent: Element,
+  existing: Node | undefined,
+  { tag, attributes, children }: VirtualElement,
+): Element {
+  const namespace = tag === 'svg' ? 'http://www.w3.org/2000/svg' : parent.namespaceURI;
+  const isReusable = existing instanceof Element && existing.localName === tag;
+  const result = isReusable ? existing : document.createElementNS(namespace, tag);
   for (const [name, value] of Object.entries(attributes)) {
     if (name.startsWith('on')) Object.assign(result, { [name]: value });
     else if (value === null || value === false) result.removeAttribute(name);
     else if (result.getAttribute(name) !== `${value}`) result.setAttribute(name, `${value}`);
   }
   for (const name of result.getAttributeNames()) if (!(name in attributes)) result.removeAttribute(name);
-  show(result, ...children);
+  render(result, ...children);
   return result;
 }

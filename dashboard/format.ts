@@ -4,12 +4,12 @@ export function count(value: number): string {
   return whole.format(value);
 }
 
-/** Digits in groups of three; the value may be larger than a number. */
+/** Adds thousands separators. It takes a string because counters can exceed the range of a JavaScript number. */
 export function digits(value: string): string {
   return value.replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
-/** With its unit. */
+/** Formats a duration in seconds as a value and its unit. */
 export function time(seconds: number | null): readonly [string, string] {
   if (seconds === null) return ['–', ''];
   if (seconds >= 1) return [seconds.toFixed(1), 's'];
@@ -17,12 +17,12 @@ export function time(seconds: number | null): readonly [string, string] {
   return [milliseconds.toFixed(milliseconds < 10 ? 1 : 0), 'ms'];
 }
 
-/** The same for a round number. */
+/** Formats a duration for an axis label, without a trailing ".0". */
 export function roundTime(seconds: number): string {
   return time(seconds).join(' ').replace('.0 ', ' ');
 }
 
-/** How long ago that was, in one unit: at least a second. */
+/** The time elapsed since a Unix time in milliseconds, in its largest unit and at least one second. */
 export function ago(since: number): string {
   const seconds = Math.max(1, (Date.now() - since) / 1_000);
   if (seconds < 60) return `${Math.floor(seconds)} s`;

@@ -1,52 +1,53 @@
 import { Counters } from './counters.ts';
-import { show } from './dom.ts';
+import { render } from './dom.ts';
 import { Model, type View } from './model.ts';
-import { drawing, imprint, membership, nodesTable, plots, verdict } from './overview.ts';
+import { diagram, footer, health, membership, nodesTable, plots } from './overview.ts';
 
-/** A cut is to be seen within a second: the nodes notice it after half of one. With more nodes, an answer has more to tell. */
-const PAUSE_MS = 200;
-const PAUSE_A_NODE_MS = 40;
+/** A broken link should appear within a second, and the nodes need half of that to detect it. */
+const POLL_INTERVAL_MS = 200;
+/** Larger clusters are polled less often, because their responses are larger. */
+const POLL_INTERVAL_PER_NODE_MS = 40;
 const TIMEOUT_MS = 2_000;
 
 const model = new Model();
-const counters = new Counters(placeOf('counters'));
+const counters = new Counters(byId('counters'));
 let view: View | null = null;
 let lostSince: number | null = null;
 
-function placeOf(id: string): Element {
-  const place = document.getElementById(id);
-  if (place === null) throw new TypeError(`the page has no #${id}`);
-  return place;
+function byId(id: string): Element {
+  const element = document.getElementById(id);
+  if (element === null) throw new TypeError(`the page has no #${id}`);
+  return element;
 }
 
 function redraw(): void {
-  show(placeOf('verdict'), verdict(view, lostSince));
+  render(byId('health'), health(view, lostSince));
   document.body.classList.toggle('lost', lostSince !== null);
   if (view === null || view.nodes.length === 0) return;
-  show(placeOf('plots'), plots(view, redraw));
-  show(placeOf('drawing'), drawing(view));
-  show(placeOf('nodes'), nodesTable(view));
-  show(placeOf('membership'), membership(view));
-  show(placeOf('imprint'), imprint(view));
+  render(byId('plots'), plots(view, redraw));
+  render(byId('diagram'), diagram(view));
+  render(byId('nodes'), nodesTable(view));
+  render(byId('membership'), membership(view));
+  render(byId('footer'), footer(view));
 }
 
-async function look(): Promise<void> {
+async function poll(): Promise<void> {
   if (!document.hidden) {
     try {
-      const answer = await fetch('/dashboard/nodes', {
+      const response = await fetch('/dashboard/nodes', {
         headers: { Accept: 'application/json' },
         signal: AbortSignal.timeout(TIMEOUT_MS),
       });
-      if (!answer.ok) throw new Error(answer.statusText);
-      view = model.take(await answer.json(), performance.now());
+      if (!response.ok) throw new Error(response.statusText);
+      view = model.update(await response.json(), performance.now());
       lostSince = null;
-      counters.know(view.nodes);
+      counters.setNodes(view.nodes);
     } catch {
       lostSince ??= Date.now();
     }
     redraw();
   }
-  setTimeout(look, Math.max(PAUSE_MS, PAUSE_A_NODE_MS * (view?.nodes.length ?? 0)));
+  setTimeout(poll, Math.max(POLL_INTERVAL_MS, POLL_INTERVAL_PER_NODE_MS * (view?.nodes.length ?? 0)));
 }
 
-void look();
+void poll();

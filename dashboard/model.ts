@@ -1,23 +1,23 @@
-/** What the nodes tell, and what follows from it. It knows no browser, so that tests can run it. */
+/** Derives the dashboard's view from the nodes' status. It doesn't use the DOM, so the CLI and the tests can q it. */
 import type { Status } from '../src/http/status-routes.ts';
 
-/** What the node that serves the page knows: of itself, and of the others as far as they answer it. */
-export interface Told {
+/** The response of `GET /dashboard/nodes`: the serving node's status, and each peer's, or null if it didn't respond. */
+export interface ClusterStatus {
   readonly own: Status;
   readonly others: Readonly<Record<string, Status | null>>;
 }
 
 export interface NodeView {
-  /** As in the drawing, from 1 on. */
+  /** The node's label in the diagram, starting at 1. */
   readonly number: number;
   readonly address: string;
   readonly isOwn: boolean;
-  /** `cut off`: other nodes reach it, the one that serves the page does not. */
+  /** `cut off` means that other nodes can reach it, but the serving node can't. */
   readonly state: 'up' | 'cut off' | 'down';
-  /** Since when it is not up, in milliseconds since 1970. */
+  /** When it became unreachable, as a Unix time in milliseconds. */
   readonly since: number | null;
   readonly carriedOver: number;
-  /** Null while the node does not answer. */
+  /** Null while the node is unreachable. */
   readonly status: Status | null;
   readonly rates: Rates | null;
 }
@@ -29,7 +29,7 @@ export interface LinkView {
   readonly since: number | null;
 }
 
-/** A second. Seconds for times; null if there was nothing to measure. */
+/** Throughput per second, and latencies in seconds. A latency is null if there were no samples. */
 export interface Rates {
   readonly increments: number;
   readonly reads: number;
@@ -38,24 +38,24 @@ export interface Rates {
   readonly flush: number | null;
 }
 
-/** All nodes together at one time. */
+/** Cluster-wide figures at one point in time. */
 export interface Point extends Omit<Rates, 'flush'> {
-  /** Milliseconds. */
+  /** Milliseconds on the monotonic clock. */
   readonly at: number;
   readonly waiting: number;
   readonly pending: number;
 }
 
 export interface View {
-  readonly told: Told;
+  readonly cluster: ClusterStatus;
   readonly nodes: readonly NodeView[];
   readonly links: readonly LinkView[];
   readonly points: readonly Point[];
 }
 
-/** Milliseconds that plots show. */
-export const SHOWN_MS = 120_000;
-/** Rates are those of the last second. Quantiles need more requests. */
+/** The time range of the graphs. */
+export const MAX_RANGE_MS = 120_000;
+/** Rates cover the last second. Quantiles use a longer window, because they need more samples. */
 const RATE_MS = 1_000;
 const QUANTILE_MS = 3_000;
 
@@ -65,20 +65,20 @@ interface Sample {
 }
 
 export class Model {
-  /** Of the last QUANTILE_MS, by address, the oldest first. */
+  /** Each address's samples from the last QUANTILE_MS, oldest first. */
   readonly #samples = new Map<string, Sample[]>();
   #points: Point[] = [];
-  #began: number | null = null;
+  #startedAt: number | null = null;
 
-  /** `now`: milliseconds of a clock that never goes back. */
-  take(told: Told, now: number): View {
-    const { own } = told;
+  /** Adds a sample and returns the updated view. `now` is a monotonic time in milliseconds. */
+  update(cluster: ClusterStatus, now: number): View {
+    const { own } = cluster;
     const statuses = new Map<string, Status>();
     for (const { address, reachableSince } of own.nodes) {
-      const status = address === own.node ? own : (told.others[address] ?? null);
-      if (status !== null) this.#note(address, { at: now, status });
+      const status = address === own.node ? own : (cluster.others[address] ?? null);
+      if (status !== null) this.#addSample(address, { at: now, status });
       const latest = this.#samples.get(address)?.at(-1);
-      // A node may be late once. Its link tells when it is gone.
+      // Tolerate a late response as long as the node's link is up.
       if (latest !== undefined && reachableSince !== undefined && now - latest.at < RATE_MS)
         statuses.set(address, latest.status);
     }
@@ -98,36 +98,36 @@ export class Model {
         rates: status === null ? null : ratesOf([this.#samples.get(address) ?? []]),
       };
     });
-    const answering = nodes.filter(({ status }) => status !== null);
-    const { flush, ...rates } = ratesOf(answering.map(({ address }) => this.#samples.get(address) ?? []));
+    const responding = nodes.filter(({ status }) => status !== null);
+    const { flush, ...rates } = ratesOf(responding.map(({ address }) => this.#samples.get(address) ?? []));
     const point = {
       ...rates,
       at: now,
-      waiting: answering.reduce((sum, { address }) => sum + this.#waiting(address, now), 0),
-      pending: answering.reduce((sum, { status }) => sum + (status?.pending ?? 0), 0),
+      waiting: responding.reduce((sum, { address }) => sum + this.#waiting(address, now), 0),
+      pending: responding.reduce((sum, { status }) => sum + (status?.pending ?? 0), 0),
     };
-    this.#began ??= now;
-    // Before that there are no rates.
-    if (now - this.#began >= RATE_MS)
-      this.#points = [...this.#points.filter(({ at }) => now - at <= SHOWN_MS), point];
-    return { told, nodes, links: linksOf(nodes), points: this.#points };
+    this.#startedAt ??= now;
+    // Rates need a full window of samples.
+    if (now - this.#startedAt >= RATE_MS)
+      this.#points = [...this.#points.filter(({ at }) => now - at <= MAX_RANGE_MS), point];
+    return { cluster, nodes, links: linksOf(nodes), points: this.#points };
   }
 
-  /** On average over the last second: the number itself jumps. */
+  /** Averaged over the last second, because the instantaneous value is noisy. */
   #waiting(address: string, now: number): number {
     const samples = (this.#samples.get(address) ?? []).filter(({ at }) => now - at <= RATE_MS);
     return samples.reduce((sum, { status }) => sum + status.waiting, 0) / Math.max(1, samples.length);
   }
 
-  #note(address: string, sample: Sample): void {
+  #addSample(address: string, sample: Sample): void {
     const isSameProcess = ({ status }: Sample) => status.started === sample.status.started;
-    const former = (this.#samples.get(address) ?? []).filter(isSameProcess);
-    const first = former.findLastIndex(({ at }) => sample.at - at >= QUANTILE_MS);
-    this.#samples.set(address, [...former.slice(Math.max(0, first)), sample]);
+    const earlier = (this.#samples.get(address) ?? []).filter(isSameProcess);
+    const first = earlier.findLastIndex(({ at }) => sample.at - at >= QUANTILE_MS);
+    this.#samples.set(address, [...earlier.slice(Math.max(0, first)), sample]);
   }
 }
 
-/** Undefined if that node does not know of the address. */
+/** Whether a node can reach the address, or undefined if the address isn't in its configuration. */
 function reaches({ nodes }: Status, address: string): boolean | undefined {
   const node = nodes.find((one) => one.address === address);
   return node === undefined ? undefined : node.reachableSince !== undefined;
@@ -156,7 +156,7 @@ const isAt =
   (node: { readonly address: string }) =>
     node.address === address;
 
-/** Of several nodes together. */
+/** Aggregates the samples of several nodes. */
 function ratesOf(nodes: readonly (readonly Sample[])[]): Rates {
   let [increments, reads] = [0, 0];
   const times: { [kind in 'increments' | 'flushes']: number[] } = { increments: [], flushes: [] };
@@ -171,9 +171,9 @@ function ratesOf(nodes: readonly (readonly Sample[])[]): Rates {
     reads += (readsOf(last.status) - readsOf(first.status)) / seconds;
     bounds = last.status.times.bounds;
     for (const kind of ['increments', 'flushes'] as const)
-      last.status.times[kind].forEach((count, place) => {
-        const more = count - (oldest.status.times[kind][place] ?? 0);
-        times[kind][place] = (times[kind][place] ?? 0) + more;
+      last.status.times[kind].forEach((count, index) => {
+        const added = count - (oldest.status.times[kind][index] ?? 0);
+        times[kind][index] = (times[kind][index] ?? 0) + added;
       });
   }
   return {
@@ -188,52 +188,54 @@ function ratesOf(nodes: readonly (readonly Sample[])[]): Rates {
 const changesOf = ({ increments }: Status) => increments.counted + increments.recorded;
 const readsOf = ({ reads }: Status) => reads.local + reads.linearizable;
 
-/** Interpolated within its bucket, as Prometheus does it. */
-export function quantile(share: number, counts: readonly number[], bounds: readonly number[]): number | null {
-  const wanted = share * counts.reduce((sum, count) => sum + count, 0);
-  if (wanted === 0) return null;
+/** Estimates a quantile by linear interpolation within its bucket, like Prometheus' histogram_quantile. */
+export function quantile(q: number, counts: readonly number[], bounds: readonly number[]): number | null {
+  const rank = q * counts.reduce((sum, count) => sum + count, 0);
+  if (rank === 0) return null;
   let below = 0;
-  for (const [place, count] of counts.entries()) {
-    const [from = 0, to = from] = [bounds[place - 1], bounds[place]];
-    if (below + count >= wanted) return from + (to - from) * ((wanted - below) / count);
+  for (const [index, count] of counts.entries()) {
+    const [from = 0, to = from] = [bounds[index - 1], bounds[index]];
+    if (below + count >= rank) return from + (to - from) * ((rank - below) / count);
     below += count;
   }
   return bounds.at(-1) ?? null;
 }
 
-export interface Verdict {
-  readonly isWell: boolean;
+export interface Health {
+  readonly isHealthy: boolean;
   readonly headline: string;
   readonly detail: string;
 }
 
-/** The state of the cluster in two sentences. */
-export function verdictOn({ told: { own }, nodes, links }: View): Verdict {
+/** Summarizes the health of the cluster. */
+export function healthOf({ cluster: { own }, nodes, links }: View): Health {
   const down = nodes.filter(({ state }) => state === 'down');
   const cutOff = nodes.filter(({ state }) => state === 'cut off');
   const stateOf = (number: number) => nodes[number - 1]?.state;
-  const cuts = links.filter(
+  const brokenLinks = links.filter(
     ({ from, to, state }) => state === 'down' && stateOf(from) !== 'down' && stateOf(to) !== 'down',
   );
   const up = nodes.length - down.length;
   const detail = own.ready
-    ? 'Increments are counted: a majority answers.'
+    ? 'A majority is available, and writes are being committed.'
     : `${own.reason.charAt(0).toUpperCase()}${own.reason.slice(1)}.`;
-  if (own.nodes.length === 0) return { isWell: true, headline: 'This node has no config yet', detail: '' };
+  if (own.nodes.length === 0)
+    return { isHealthy: true, headline: 'This node is not configured yet', detail: '' };
   if (down.length > 0) {
     const who =
-      down.length === 1 ? `Node ${down[0]?.number} does` : `${down.length} of ${nodes.length} nodes do`;
-    return { isWell: false, headline: `${who} not answer`, detail };
+      down.length === 1 ? `Node ${down[0]?.number} is` : `${down.length} of ${nodes.length} nodes are`;
+    return { isHealthy: false, headline: `${who} unreachable`, detail };
   }
-  const [cut] = cuts;
-  if (cut !== undefined) {
+  const [link] = brokenLinks;
+  if (link !== undefined) {
     const headline =
-      cuts.length === 1
-        ? `Nodes ${cut.from} and ${cut.to} do not reach each other`
-        : `${cuts.length} links are cut`;
-    return { isWell: false, headline, detail };
+      brokenLinks.length === 1
+        ? `Nodes ${link.from} and ${link.to} cannot reach each other`
+        : `${brokenLinks.length} links are down`;
+    return { isHealthy: false, headline, detail };
   }
-  if (cutOff.length > 0 || !own.ready) return { isWell: false, headline: 'Not all nodes are ready', detail };
-  const headline = nodes.length === 1 ? 'One node, ready' : `All ${up} nodes reach each other`;
-  return { isWell: true, headline, detail };
+  if (cutOff.length > 0 || !own.ready)
+    return { isHealthy: false, headline: 'Not all nodes are ready', detail };
+  const headline = nodes.length === 1 ? 'One node, ready' : `All ${up} nodes are connected`;
+  return { isHealthy: true, headline, detail };
 }

@@ -1,44 +1,44 @@
-/** The upper half of the page: the state of the cluster, plots, and the nodes with their links. */
+/** The upper half of the page: cluster health, graphs, and the nodes with their links. */
 import { type Child, h } from './dom.ts';
 import { ago, count, roundTime, time } from './format.ts';
-import { type NodeView, type Point, type View, verdictOn } from './model.ts';
+import { healthOf, type NodeView, type Point, type View } from './model.ts';
 import { plot } from './plot.ts';
 
-/** More nodes than these have too many links to draw: then only those that are cut. */
-const DRAWN = 12;
+/** Above this many nodes, the diagram shows only the links that are down. */
+const MAX_DRAWN_NODES = 12;
 
-export function verdict(view: View | null, lostSince: number | null): Child {
+export function health(view: View | null, lostSince: number | null): Child {
   if (view === null) {
-    const text = lostSince === null ? 'Asking the node…' : 'The node does not answer';
+    const text = lostSince === null ? 'Connecting…' : 'The node is not responding';
     return h('h1', { class: lostSince === null ? null : 'bad' }, text);
   }
-  const { own } = view.told;
+  const { own } = view.cluster;
   if (lostSince !== null) {
     const others = view.nodes.filter(({ isOwn, state }) => !isOwn && state === 'up');
     return [
-      h('h1', { class: 'bad' }, `${own.node} does not answer`),
+      h('h1', { class: 'bad' }, `${own.node} is not responding`),
       h(
         'p',
         {},
-        `What you see is from ${ago(lostSince)} ago. `,
+        `Last updated ${ago(lostSince)} ago. `,
         others.length === 0
           ? null
-          : ['Ask another node: ', others.map(({ address }) => [linkTo(address), ' '])],
+          : ['Try another node: ', others.map(({ address }) => [linkTo(address), ' '])],
       ),
     ];
   }
-  const { isWell, headline, detail } = verdictOn(view);
+  const { isHealthy, headline, detail } = healthOf(view);
   const setup = [
-    'Tell one node the addresses of all: ',
+    'To form a cluster, send the addresses of all nodes to any one of them: ',
     h('code', {}, `curl -d '{"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}' ${location.origin}/config`),
   ];
   return [
-    h('h1', { class: isWell ? null : 'bad' }, headline),
+    h('h1', { class: isHealthy ? null : 'bad' }, headline),
     h('p', {}, own.nodes.length === 0 ? setup : detail),
   ];
 }
 
-/** An address without a port has 7777. */
+/** Links to a node's dashboard. The default port is 7777. */
 function linkTo(address: string): Child {
   const hasPort = /^\[.*\]:\d+$|^[^:]+:\d+$/.test(address);
   const host = hasPort || !address.includes(':') ? address : `[${address}]`;
@@ -56,7 +56,7 @@ export function plots({ points }: View, redraw: () => void): Child {
     plot(
       {
         title: 'Increments',
-        caption: latest(({ increments }) => figure(count(increments), 'a second')),
+        caption: latest(({ increments }) => figure(count(increments), 'per second')),
         points,
         lines: [({ increments }) => increments],
         scale: count,
@@ -66,7 +66,7 @@ export function plots({ points }: View, redraw: () => void): Child {
     plot(
       {
         title: 'Reads',
-        caption: latest(({ reads }) => figure(count(reads), 'a second')),
+        caption: latest(({ reads }) => figure(count(reads), 'per second')),
         points,
         lines: [({ reads }) => reads],
         scale: count,
@@ -75,10 +75,10 @@ export function plots({ points }: View, redraw: () => void): Child {
     ),
     plot(
       {
-        title: 'Time of an increment',
+        title: 'Increment latency',
         caption: latest(({ median, p99 }) => [
           figure(...time(median)),
-          h('small', { class: 'second' }, `99th percentile ${time(p99).join(' ')}`),
+          h('small', { class: 'second' }, `p99 ${time(p99).join(' ')}`),
         ]),
         points,
         lines: [({ median }) => median, ({ p99 }) => p99],
@@ -102,16 +102,16 @@ export function plots({ points }: View, redraw: () => void): Child {
   ];
 }
 
-export function drawing({ nodes, links }: View): Child {
-  const place = (number: number) => {
+export function diagram({ nodes, links }: View): Child {
+  const position = (number: number) => {
     const angle = (2 * Math.PI * (number - 1)) / nodes.length - Math.PI / 2;
     const radius = nodes.length === 1 ? 0 : 74;
     return { x: 100 + radius * Math.cos(angle), y: 100 + radius * Math.sin(angle) };
   };
-  const size = nodes.length > DRAWN ? 7 : 17;
-  const heights = nodes.map(({ number }) => place(number).y);
+  const size = nodes.length > MAX_DRAWN_NODES ? 7 : 17;
+  const heights = nodes.map(({ number }) => position(number).y);
   const [top, bottom] = [Math.min(...heights) - size - 2, Math.max(...heights) + size + 2];
-  const shown = links.filter(({ state }) => nodes.length <= DRAWN || state === 'down');
+  const shown = links.filter(({ state }) => nodes.length <= MAX_DRAWN_NODES || state === 'down');
   const isDown = (number: number) => nodes[number - 1]?.state === 'down';
   return h(
     'svg',
@@ -122,32 +122,32 @@ export function drawing({ nodes, links }: View): Child {
       'aria-label': 'Nodes and their links',
     },
     shown.map(({ from, to, state }) => {
-      const [a, b] = [place(from), place(to)];
-      // A link to a node that is down says nothing more.
+      const [a, b] = [position(from), position(to)];
+      // Don't highlight the links of a node that is itself down.
       const kind = isDown(from) || isDown(to) ? 'unknown' : state;
       return h('line', { class: `link ${kind}`, x1: a.x, y1: a.y, x2: b.x, y2: b.y });
     }),
     nodes.map(({ number, state, isOwn, address }) => {
-      const { x, y } = place(number);
+      const { x, y } = position(number);
       return h(
         'g',
         { class: `node ${state.replace(' ', '-')}${isOwn ? ' own' : ''}` },
         h('title', {}, address),
         h('circle', { cx: x, cy: y, r: size }),
-        nodes.length > DRAWN ? null : h('text', { x, y }, number),
+        nodes.length > MAX_DRAWN_NODES ? null : h('text', { x, y }, number),
       );
     }),
   );
 }
 
 export function nodesTable(view: View): Child {
-  const heads: readonly (readonly [string, string])[] = [
+  const headings: readonly (readonly [string, string])[] = [
     ['Node', 'name'],
     ['Reaches', 'reach'],
     ['Leads', 'number wide'],
     ['Increments/s', 'number'],
     ['Reads/s', 'number wide'],
-    ['99th percentile', 'number wide'],
+    ['p99 latency', 'number wide'],
     ['Disk flush', 'number wide'],
   ];
   return h(
@@ -159,7 +159,7 @@ export function nodesTable(view: View): Child {
       h(
         'tr',
         {},
-        heads.map(([head, kind]) => h('th', { class: kind, scope: 'col' }, head)),
+        headings.map(([heading, kind]) => h('th', { class: kind, scope: 'col' }, heading)),
       ),
     ),
     h(
@@ -194,47 +194,47 @@ function row(node: NodeView, view: View): Child {
 }
 
 function reach({ number, state, since }: NodeView, { links, nodes }: View): Child {
-  if (state === 'down') return `does not answer${since === null ? '' : ` for ${ago(since)}`}`;
+  if (state === 'down') return `unreachable${since === null ? '' : ` for ${ago(since)}`}`;
   if (nodes.length === 1) return 'itself';
   const lost = links.filter((link) => link.state === 'down' && (link.from === number || link.to === number));
   if (lost.length === 0) return 'all';
   const others = lost.map(({ from, to }) => (from === number ? to : from));
-  const cuts = lost.filter((_, place) => nodes[(others[place] ?? 0) - 1]?.state !== 'down');
-  const latest = Math.max(...cuts.map((link) => link.since ?? 0));
-  return `all but ${others.join(', ')}${cuts.length === 0 ? '' : ` for ${ago(latest)}`}`;
+  const brokenLinks = lost.filter((_, index) => nodes[(others[index] ?? 0) - 1]?.state !== 'down');
+  const latest = Math.max(...brokenLinks.map((link) => link.since ?? 0));
+  return `all but ${others.join(', ')}${brokenLinks.length === 0 ? '' : ` for ${ago(latest)}`}`;
 }
 
-/** How far a change of the nodes is; null if none is under way. */
-export function membership({ told: { own }, nodes }: View): Child {
+/** The progress of a membership change, or null if none is in progress. */
+export function membership({ cluster: { own }, nodes }: View): Child {
   const behind = nodes.filter(({ carriedOver }) => carriedOver < 1);
   const leaving = own.leavers.filter(({ drained }) => !drained);
   if (behind.length === 0 && leaving.length === 0) return null;
   return h(
     'section',
     { class: 'change' },
-    h('h2', {}, 'The nodes are changing'),
+    h('h2', {}, 'Membership change in progress'),
     behind.map(({ number, carriedOver }) =>
       h(
         'label',
         {},
         h('span', {}, `Node ${number}`),
         h('progress', { value: carriedOver, max: 1 }),
-        h('span', { class: 'number' }, `${Math.floor(100 * carriedOver)} %`),
+        h('span', { class: 'number' }, `${Math.floor(100 * carriedOver)}%`),
       ),
     ),
     behind.length === 0
       ? null
-      : h('p', {}, 'A bar shows the share of the counters that the node has taken over.'),
+      : h('p', {}, 'Each bar shows how many of the counters the node has transferred.'),
     leaving.map(({ address }) =>
-      h('p', {}, `${address} was removed. Let it run: some of its increments are not counted yet.`),
+      h('p', {}, `${address} was removed. Keep it running until its pending increments are applied.`),
     ),
   );
 }
 
-export function imprint({ told: { own } }: View): Child {
+export function footer({ cluster: { own } }: View): Child {
   const { version, epoch, node } = own;
   return [
-    `Quorate ${version}, as ${node ?? 'a node without a config'} sees it. Epoch ${epoch}, ${counters(own.counters)}. `,
+    `Quorate ${version}, as seen from ${node ?? 'an unconfigured node'}. Epoch ${epoch}, ${counters(own.counters)}. `,
     ['/status', '/metrics', '/openapi.json'].map((path) => [h('a', { href: path }, path), ' ']),
   ];
 }

@@ -1,35 +1,35 @@
-/** Lines over the last two minutes, the first one with an area below it. */
+/** A line graph of the last two minutes. */
 import { type Child, h } from './dom.ts';
-import { SHOWN_MS } from './model.ts';
+import { MAX_RANGE_MS } from './model.ts';
 
-/** Milliseconds that a plot shows at least, so that it does not begin with a jagged line. */
-const LEAST_SHOWN_MS = 30_000;
+/** The minimum time range, so that the first few points aren't stretched across the whole graph. */
+const MIN_RANGE_MS = 30_000;
 const [WIDTH, HEIGHT] = [240, 64];
 
 export interface PlotOptions<P> {
   readonly title: string;
-  /** The latest values, or those at the pointer. */
+  /** Renders the latest point, or the one under the pointer. */
   readonly caption: (point: P | undefined) => Child;
   readonly points: readonly P[];
-  /** Null: there is nothing to draw at that time. The first one has the area. */
+  /** One accessor per line; null leaves a gap. The area under the first line is filled. */
   readonly lines: readonly ((point: P) => number | null)[];
   readonly scale: (value: number) => string;
 }
 
-/** The time that the pointer is at, in all plots; null if it is in none. */
-let pointed: number | null = null;
+/** The pointer's horizontal position from 0 to 1, shared by all graphs, or null if it isn't over one. */
+let pointerPosition: number | null = null;
 
 export function plot<P extends { readonly at: number }>(options: PlotOptions<P>, redraw: () => void): Child {
   const { title, caption, points, lines, scale } = options;
   const end = points.at(-1)?.at ?? 0;
-  const shown = Math.min(SHOWN_MS, Math.max(LEAST_SHOWN_MS, end - (points[0]?.at ?? end)));
-  const most = roundedUp(Math.max(0, ...points.flatMap((point) => lines.map((line) => line(point) ?? 0))));
+  const shown = Math.min(MAX_RANGE_MS, Math.max(MIN_RANGE_MS, end - (points[0]?.at ?? end)));
+  const max = roundedUp(Math.max(0, ...points.flatMap((point) => lines.map((line) => line(point) ?? 0))));
   const x = ({ at }: P) => WIDTH * (1 - (end - at) / shown);
-  const y = (value: number) => HEIGHT * (1 - value / most);
-  const near = pointed === null ? undefined : nearest(points, end - (1 - pointed) * shown);
+  const y = (value: number) => HEIGHT * (1 - value / max);
+  const near = pointerPosition === null ? undefined : nearest(points, end - (1 - pointerPosition) * shown);
   const point = (event: PointerEvent) => {
     const { left, width } = (event.currentTarget as Element).getBoundingClientRect();
-    pointed = event.type === 'pointerleave' ? null : (event.clientX - left) / width;
+    pointerPosition = event.type === 'pointerleave' ? null : (event.clientX - left) / width;
     redraw();
   };
   return h(
@@ -39,20 +39,20 @@ export function plot<P extends { readonly at: number }>(options: PlotOptions<P>,
     h(
       'div',
       { class: 'plot', onpointermove: point, onpointerleave: point },
-      h('span', { class: 'scale' }, scale(most)),
+      h('span', { class: 'scale' }, scale(max)),
       h(
         'svg',
         { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
-        lines.flatMap((line, place) => {
-          const drawn = runs(points, line).map((run) => run.map(([at, value]) => `${x(at)} ${y(value)}`));
+        lines.flatMap((line, index) => {
+          const drawn = segments(points, line).map((run) => run.map(([at, value]) => `${x(at)} ${y(value)}`));
           const area = drawn.map((run) => {
             const [from = '', to = ''] = [run[0]?.split(' ')[0], run.at(-1)?.split(' ')[0]];
             return `M${from} ${HEIGHT}L${run.join('L')}L${to} ${HEIGHT}Z`;
           });
           const path = drawn.map((run) => `M${run.join('L')}`).join('');
           return [
-            place === 0 ? h('path', { class: 'area', d: area.join('') }) : null,
-            h('path', { class: place === 0 ? 'line' : 'line second', d: path }),
+            index === 0 ? h('path', { class: 'area', d: area.join('') }) : null,
+            h('path', { class: index === 0 ? 'line' : 'line second', d: path }),
           ];
         }),
         near === undefined ? null : h('path', { class: 'pointer', d: `M${x(near)} 0V${HEIGHT}` }),
@@ -61,8 +61,8 @@ export function plot<P extends { readonly at: number }>(options: PlotOptions<P>,
   );
 }
 
-/** The parts of a line without gaps. */
-function runs<P>(points: readonly P[], line: (point: P) => number | null): (readonly [P, number])[][] {
+/** Splits a line into segments at its gaps. */
+function segments<P>(points: readonly P[], line: (point: P) => number | null): (readonly [P, number])[][] {
   const found: (readonly [P, number])[][] = [[]];
   for (const point of points) {
     const value = line(point);
@@ -76,7 +76,7 @@ function nearest<P extends { readonly at: number }>(points: readonly P[], at: nu
   return points.find((point) => point.at >= at) ?? points.at(-1);
 }
 
-/** To 1, 2 or 5 and zeros. */
+/** Rounds up to 1, 2 or 5 times a power of ten. */
 function roundedUp(value: number): number {
   if (value === 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));

@@ -105,7 +105,7 @@ test.serial('status tells who is there, and ends with 1 if nothing is counted', 
   await fresh.start();
   const unconfigured = await quorate('status', '--node', fresh.node);
   t.is(unconfigured.code, 1);
-  t.regex(unconfigured.output, /^This node has no config yet\. Tell it .*quorate members add/);
+  t.regex(unconfigured.output, /^This node is not configured yet\. Tell it .*quorate members add/);
 });
 
 test.serial('status --watch prints JSON, too', async (t) => {

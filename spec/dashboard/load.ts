@@ -15,39 +15,39 @@ const NAMES = [
   'votes/yes',
 ];
 const CLIENTS = 24;
-/** Milliseconds that a client does nothing after each answer, on average. */
-const THINKING_MS = 8;
+/** The average pause between a response and the client's next request. */
+const THINK_TIME_MS = 8;
 
-/** Clients that count and read as people do: some counters more than others, and not all the time. */
+/** A realistic-looking workload of increments and reads, with skewed counters and a rate that varies over time. */
 export class Load {
   readonly #agent = new Agent({ keepAlive: true });
-  #hasEnded = false;
+  #isStopped = false;
 
   constructor(urls: readonly string[]) {
     for (let client = 0; client < CLIENTS; client += 1) void this.#run(urls[client % urls.length] ?? '');
   }
 
   end(): void {
-    this.#hasEnded = true;
+    this.#isStopped = true;
     this.#agent.destroy();
   }
 
   async #run(url: string): Promise<void> {
-    while (!this.#hasEnded) {
+    while (!this.#isStopped) {
       const name = NAMES[Math.floor(Math.random() ** 2 * NAMES.length)] ?? '';
       const isRead = Math.random() < 0.4;
-      await this.#ask(`${url}/counter/${encodeURIComponent(name)}`, isRead ? null : '1');
-      const mood = 1 + 0.6 * Math.sin(performance.now() / 9_000);
-      await pause(2 * Math.random() * THINKING_MS * mood);
+      await this.#send(`${url}/counter/${encodeURIComponent(name)}`, isRead ? null : '1');
+      const slowdown = 1 + 0.6 * Math.sin(performance.now() / 9_000);
+      await pause(2 * Math.random() * THINK_TIME_MS * slowdown);
     }
   }
 
-  #ask(url: string, body: string | null): Promise<void> {
+  #send(url: string, body: string | null): Promise<void> {
     return new Promise((resolve) => {
-      const asked = request(url, { agent: this.#agent, method: body === null ? 'GET' : 'POST' });
-      asked.on('response', (response) => response.resume().on('close', resolve));
-      asked.on('error', () => setTimeout(resolve, 100));
-      asked.end(body ?? undefined);
+      const outgoing = request(url, { agent: this.#agent, method: body === null ? 'GET' : 'POST' });
+      outgoing.on('response', (response) => response.resume().on('close', resolve));
+      outgoing.on('error', () => setTimeout(resolve, 100));
+      outgoing.end(body ?? undefined);
     });
   }
 }

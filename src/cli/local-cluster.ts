@@ -195,7 +195,7 @@ function ratesOf(members: readonly Member[], requestPeer: RequestPeer): () => Pr
     const member = members.find((one) => !hasExited(one));
     const response = member === undefined ? null : await requestPeer(member.node, '/dashboard/nodes');
     if (response?.status !== 200) return '';
-    const latest = model.take(JSON.parse(response.body), performance.now()).points.at(-1);
+    const latest = model.update(JSON.parse(response.body), performance.now()).points.at(-1);
     return latest === undefined
       ? ''
       : ` · ${formatCount(latest.increments)} increments/s · ${formatCount(latest.reads)} reads/s`;

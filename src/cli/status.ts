@@ -1,7 +1,7 @@
 /** `quorate status`: the state of a cluster, as one of its nodes sees it. The dashboard shows the same. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { ago, count, time } from '../../dashboard/format.ts';
-import { Model, type NodeView, type Told, type View, verdictOn } from '../../dashboard/model.ts';
+import { type ClusterStatus, healthOf, Model, type NodeView, type View } from '../../dashboard/model.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { exitOnOutputError } from './exit.ts';
 import { table } from './output.ts';
@@ -24,8 +24,8 @@ export async function showStatus({ node, json, watch }: StatusOptions): Promise<
   const model = new Model();
   const poll = async () => {
     const { body } = await requestOk(node, '/dashboard/nodes');
-    const told: Told = JSON.parse(body);
-    return model.take(told, performance.now());
+    const told: ClusterStatus = JSON.parse(body);
+    return model.update(told, performance.now());
   };
   for (let polls = 1; ; polls += 1) {
     const view = await poll().catch((error: unknown) => {
@@ -34,10 +34,10 @@ export async function showStatus({ node, json, watch }: StatusOptions): Promise<
     });
     const isLast = json || view?.nodes.length === 0 || polls >= POLLS;
     if (view !== null && !watch && isLast) {
-      console.log(json ? JSON.stringify(view.told) : formatStatus(view, node));
-      return view.told.own.ready ? 0 : 1;
+      console.log(json ? JSON.stringify(view.cluster) : formatStatus(view, node));
+      return view.cluster.own.ready ? 0 : 1;
     }
-    if (json) console.log(JSON.stringify(view?.told ?? { error: `${node} does not answer` }));
+    if (json) console.log(JSON.stringify(view?.cluster ?? { error: `${node} does not answer` }));
     else if (watch && polls >= POLLS)
       redraw(view === null ? `${node} does not answer.` : formatStatus(view, node));
     await pause(POLL_INTERVAL_MS);
@@ -50,7 +50,7 @@ function redraw(text: string): void {
 }
 
 function formatStatus(view: View, node: Address): string {
-  const { headline, detail } = verdictOn(view);
+  const { headline, detail } = healthOf(view);
   if (view.nodes.length === 0)
     return `${headline}. Tell it the nodes of the cluster: quorate members add ADDRESS… --node ${node}`;
   const rows = view.nodes.map(({ address, state, since, status, rates }: NodeView) => [
@@ -65,7 +65,7 @@ function formatStatus(view: View, node: Address): string {
     '',
     table([['NODE', 'STATE', 'LEADS', 'INCREMENTS/S', 'READS/S', 'P99'], ...rows]),
     '',
-    `Counters: ${count(view.told.own.counters)}. In a browser: ${urlOf(node, '/')}`,
+    `Counters: ${count(view.cluster.own.counters)}. In a browser: ${urlOf(node, '/')}`,
   ].join('\n');
 }
 
