@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { mock } from 'node:test';
 import test from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
 import { firstConfiguration } from '../../src/cluster/configuration.ts';
@@ -7,7 +8,6 @@ import {
   GOSSIP_INTERVAL_MS,
   MAX_INVITATION_BODY,
   MAX_NODES,
-  PEER_REQUEST_TIMEOUT_MS,
   ticks,
 } from '../../src/limits.ts';
 import { linkTimings } from '../../src/transport/timings.ts';
@@ -91,19 +91,20 @@ test('a peer that has lost its link hears a hello within a second, unless the cl
   for (const nodes of [2, 5, 21, MAX_NODES]) t.true(hellosASecond(nodes) <= 5, `${nodes} nodes`);
 });
 
-test('one telling at a time, and none that is under way outlives close()', async (t) => {
+test.serial('only one invitation per peer is in flight, and close() aborts it', async (t) => {
+  // With timers frozen the request cannot time out, so only an abort lets close() return.
+  mock.timers.enable({ apis: ['setTimeout'] });
+  t.teardown(() => mock.timers.reset());
   const mute = await peerAt('127.0.0.3', () => {});
+  t.teardown(() => mute.close());
   const b = await startNode('127.0.0.2');
   b.configure([b.node, mute.node]);
   tick(ticks(GOSSIP_DELAY_MS) + 1, b);
   await until(() => mute.told.length === 1);
-  const told = performance.now();
   tick(5 * ticks(GOSSIP_INTERVAL_MS), b);
   await turns(20);
   t.is(mute.told.length, 1);
   await b.kill();
-  t.true(performance.now() - told < PEER_REQUEST_TIMEOUT_MS, 'it did not wait for an answer');
-  mute.close();
 });
 
 test('a node without a config is handed the invitation, and its answer is the answer', async (t) => {
