@@ -1,15 +1,50 @@
+import { globSync } from 'node:fs';
+
+const ALL = ['spec/**/*.test.ts'];
+
+/**
+ * The test files that are too expensive for `npm test`, mostly because they start many processes. CI runs them with
+ * `npm run test:extended`. Every file that is not listed here is part of `npm test`.
+ */
+const EXTENDED = [
+  'spec/{cluster-addresses,cluster-command,examples,package,signals}.test.ts',
+  'spec/bench/*.test.ts',
+  'spec/challenge/artifact.test.ts',
+  'spec/cli/{counters,export,import,members,tokens}.test.ts',
+  'spec/client/{cluster,package}.test.ts',
+  'spec/cluster/!(configuration|many|stock).test.ts',
+  'spec/harness/*.test.ts',
+  'spec/mutants/*.test.ts',
+  'spec/resp/clients/*.test.ts',
+  'spec/search/{model,search}.test.ts',
+  'spec/simulation/{changes,pages}.test.ts',
+  'spec/store/{check,crash,damage,exclusion,full-disk}.test.ts',
+  'spec/tla/tla.test.ts',
+  'spec/trace/{changes,gaps}.test.ts',
+  'spec/transport/{chaos,congestion}.test.ts',
+];
+
+const TIERS = {
+  quick: [...ALL, ...globSync(EXTENDED).map((file) => `!${file}`)],
+  extended: globSync(EXTENDED),
+};
+
 export default {
-  // Bundling strips types by a function that Node calls experimental.
+  // Without a tier, as in `npx ava spec/store`, every file can be selected.
+  files: TIERS[process.env.QUORATE_TESTS] ?? ALL,
+  // The bundler strips types with a function that Node.js marks as experimental.
   nodeArguments: ['--disable-warning=ExperimentalWarning'],
-  // Else `fetch` asks a company's proxy for nodes on this machine.
-  environmentVariables: { NODE_USE_ENV_PROXY: '0' },
-  files: ['spec/**/*.test.ts'],
-  // Node itself strips the types: no loader, no compiler.
+  environmentVariables: {
+    // Otherwise `fetch` would send requests for local nodes to a configured HTTP proxy.
+    NODE_USE_ENV_PROXY: '0',
+    NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE ?? `${import.meta.dirname}/node_modules/.cache/tests`,
+  },
+  // Node.js strips the types itself, so no loader is needed.
   extensions: ['ts'],
-  // Each file in a process of its own: a native crash then fails that file and not the whole run.
+  // Run each file in its own process, so that a native crash fails only that file.
   workerThreads: false,
-  // Files at a time; the machines that run this have two cores, and many tests wait.
+  // CI has two cores, and many tests spend their time waiting.
   concurrency: 4,
-  // Not how long a test may take but how long nothing may finish: every test that ends starts it anew.
+  // This is an idle timeout: it resets whenever any test finishes.
   timeout: '5m',
 };

@@ -1,6 +1,6 @@
 /**
- * The builds that the tests run. `npm test` builds once for all test files, because a bundled node starts with a third
- * less CPU. A test file that is run on its own uses the sources, and builds whatever else it needs.
+ * The builds that the tests run. `npm run test:built` builds once for all test files, because a bundled node starts with
+ * a third less CPU. Other runs use the sources, and build only what a test needs.
  */
 import { execFile, execFileSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,10 +1,10 @@
 /**
- * `npm test` has to end within minutes on two slow cores. `npm run test:full` adds more seeds, larger models, slow
- * variants of scenarios, and the tests of the tools that measure.
+ * `npm run test:full` goes beyond what CI runs: it adds more seeds, larger models, slow variants of scenarios, and the
+ * tests of the benchmarks. ava.config.mjs defines the two tiers that CI does run.
  */
 import test from 'ava';
 
 export const isFull = process.env.QUORATE_TESTS === 'full';
 
-/** Declares a test that only `npm run test:full` runs. `npm test` lists it as skipped. */
+/** Declares a test that only `npm run test:full` runs. Other runs list it as skipped. */
 export const slowTest = isFull ? test.serial : test.serial.skip;
