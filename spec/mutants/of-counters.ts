@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts';
 export const OF_COUNTERS: readonly Mutant[] = [
   {
     name: '202 before it is recorded',
-    breaks: 'What an increment is answered',
+    breaks: 'Responses',
     file: 'counter/sum-batcher.ts',
     from: "return [persist('records', 'now'), ...replies];",
     to: 'return replies;',
@@ -13,7 +13,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'a refused increment stays in its batch',
-    breaks: 'What an increment is answered',
+    breaks: 'Responses',
     file: 'counter/sum-batcher.ts',
     from: 'batch.amount -= takenBack;',
     to: '',
@@ -22,7 +22,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'an increment that has left is refused',
-    breaks: 'What an increment is answered',
+    breaks: 'Responses',
     file: 'counter/sum-batcher.ts',
     from: 'const hasLeft = batch === this.#underWay;',
     to: 'const hasLeft = false;',
@@ -31,7 +31,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'pending increment dropped at a restart',
-    breaks: 'What an increment is answered',
+    breaks: 'Responses',
     file: 'counter/sum-batcher.ts',
     from: 'this.#underWay = pending?.sealed ?',
     to: 'this.#underWay = false ?',
@@ -40,7 +40,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'recorded batch leaves before its final amount is recorded',
-    breaks: 'What an increment is answered: a number is never used for other content',
+    breaks: 'Responses: a number is never used for other content',
     file: 'counter/sum-batcher.ts',
     from: "return this.#underWay.isRecorded ? [persist('records', 'now'), ...effects] : effects;",
     to: 'return effects;',
@@ -49,7 +49,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'recorded batch settled by the word of the proposer',
-    breaks: 'Where the code is more precise: pending increments',
+    breaks: 'Implementation details: pending increments',
     file: 'counter/sum-batcher.ts',
     from: 'if (batch.isRecorded && !isLearned) return replies;',
     to: '',
@@ -58,7 +58,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'records not sent again at a restart',
-    breaks: 'What an increment is answered',
+    breaks: 'Responses',
     file: 'engine/resubmission.ts',
     from: '    this.#after = null;',
     to: '',
@@ -67,7 +67,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'batch numbers reused after a restart',
-    breaks: 'Words: batch',
+    breaks: 'Terminology: batch',
     file: 'node/core.ts',
     from: 'incarnation: store.incarnation,',
     to: 'incarnation: 1,',
@@ -94,7 +94,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'value of a chosen vote that is not durable',
-    breaks: 'value',
+    breaks: 'Local reads',
     file: 'engine/values.ts',
     from: 'const isDurable = engine.failure !== null || entry.counter.chosen === entry.durable.register.chosen;',
     to: 'const isDurable = true; entry.durable = { ...entry.durable, register: { ...entry.durable.register, chosen: entry.counter.chosen } };',
@@ -112,7 +112,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'how far it has caught up durable before the chosen votes',
-    breaks: 'Learning and catching up',
+    breaks: 'Catch-up',
     file: 'engine/group-commit.ts',
     from: 'if (this.#deferredMembership === null || oldest <= this.#deferredMembership.at) return;',
     to: 'if (this.#deferredMembership === null) return;',
@@ -121,7 +121,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'change keeps the number of the one before',
-    breaks: 'Learning and catching up',
+    breaks: 'Catch-up',
     file: 'engine/group-commit.ts',
     from: 'if (register.chosen !== written.register.chosen) entry.change',
     to: 'if (entry.change === 0) entry.change',
@@ -130,7 +130,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'page that answers an earlier life taken',
-    breaks: 'Learning and catching up',
+    breaks: 'Catch-up',
     file: 'sync/catch-up.ts',
     from: 'if (since > known) return;',
     to: '',
@@ -139,7 +139,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'steps are taken as often as they come',
-    breaks: 'Steps',
+    breaks: 'Operations',
     file: 'counter/state.ts',
     from: 'return last !== undefined && compareNumbers(command.number, last.number) <= 0;',
     to: 'return false;',
@@ -148,7 +148,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'steps are answered from the value after them',
-    breaks: 'Steps',
+    breaks: 'Operations',
     file: 'counter/state.ts',
     from: 'const batches = [...others, { origin, number, before, time }];',
     to: 'const batches = [...others, { origin, number, before: value, time }];',
@@ -166,7 +166,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
   },
   {
     name: 'a refusal is told before it is chosen',
-    breaks: 'Steps',
+    breaks: 'Operations',
     file: 'paxos/proposer.ts',
     from: 'if (nothingNew)',
     to: 'if (latest !== null && state.total === base.total)',

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts';
 const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'votes in a new epoch without carrying the counter over',
-    breaks: 'Changing the nodes: carrying over',
+    breaks: 'Membership changes: transfer',
     file: 'paxos/transfer.ts',
     from: 'return epoch === 1 || (promise !== null && epochOf(promise) === epoch) || this.#isBehindCursor();',
     to: 'return true;',
@@ -13,7 +13,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a counter is carried over from one former voter, not from a majority',
-    breaks: 'Changing the nodes: carrying over',
+    breaks: 'Membership changes: transfer',
     file: 'paxos/transfer.ts',
     from: 'isMajority(before, [...replies.keys()])',
     to: 'replies.size > 0',
@@ -22,7 +22,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a page is carried over from one former voter, not from a majority',
-    breaks: 'Changing the nodes: carrying over',
+    breaks: 'Membership changes: transfer',
     file: 'sync/state-transfer.ts',
     from: 'if (done === undefined && !isMajority(before, [...this.#pages.keys()])) return;',
     to: 'if (this.#pages.size === 0) return;',
@@ -31,7 +31,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a new node takes a page without a look at its store',
-    breaks: 'Changing the nodes: carrying over',
+    breaks: 'Membership changes: transfer',
     file: 'engine/cache.ts',
     from: '[...stored.flat(), ...this.#entries.keys()]',
     to: '[...this.#entries.keys()]',
@@ -40,7 +40,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a new node overlooks the counters in its memory',
-    breaks: 'Changing the nodes: carrying over',
+    breaks: 'Membership changes: transfer',
     file: 'engine/cache.ts',
     from: '[...stored.flat(), ...this.#entries.keys()]',
     to: 'stored.flat()',
@@ -49,7 +49,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a page is done when its new counters are durable',
-    breaks: 'Changing the nodes: carrying over',
+    breaks: 'Membership changes: transfer',
     file: 'engine/group-commit.ts',
     from: 'known.length === 0 && this.#bulk !== null',
     to: 'this.#bulk !== null',
@@ -58,7 +58,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'the first page is taken for the last',
-    breaks: 'Changing the nodes: carrying over',
+    breaks: 'Membership changes: transfer',
     file: 'store/stored-page.ts',
     from: 'if (first === null || name === null) return first ?? name;',
     to: 'if (first === null || name === null) return null;',
@@ -67,7 +67,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'the pages of the last epoch count for this one',
-    breaks: 'Changing the nodes: carrying over',
+    breaks: 'Membership changes: transfer',
     file: 'membership/members.ts',
     from: "next: EMPTY_REGISTER, cursor: '' }",
     to: 'next: EMPTY_REGISTER }',
@@ -76,7 +76,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a newcomer shows 0 for a counter whose chosen vote it has not heard',
-    breaks: 'Changing the nodes: carrying over',
+    breaks: 'Membership changes: transfer',
     file: 'engine/values.ts',
     from: 'return !cache.isTransferred(counter) || cache.register(counter).vote !== null;',
     to: 'return false;',
@@ -85,7 +85,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'votes of an epoch that was closed are taken',
-    breaks: 'Changing the nodes: one epoch',
+    breaks: 'Membership changes: one epoch',
     file: 'paxos/replica.ts',
     from: 'return epochOf(message.vote.ballot) === epoch ? this.#accept(from, message.vote) : [];',
     to: 'return this.#accept(from, message.vote);',
@@ -94,7 +94,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a node tells what it holds before it has closed the epoch',
-    breaks: 'Changing the nodes: closing',
+    breaks: 'Membership changes: closing',
     file: 'paxos/replica.ts',
     from: `if (message.epoch !== epoch || !(isTransferred || before.includes(self))) return [];
         return [send(from, { type: 'transferReply', epoch, vote, chosen: this.chosen, isTransferred })];`,
@@ -106,7 +106,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a configuration is in force before it is durable',
-    breaks: 'Changing the nodes: closing',
+    breaks: 'Membership changes: closing',
     file: 'membership/members.ts',
     from: `this.#engine.whenDurable(() => {
       if (this.#membership.configuration !== configuration) return;`,
@@ -117,7 +117,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'the next change does not wait until a majority has carried all over',
-    breaks: 'Changing the nodes: the next configuration',
+    breaks: 'Membership changes: the next configuration',
     file: 'membership/next-configuration.ts',
     from: 'if (isVote && !this.#options.isCaughtUp()) return;',
     to: '',
@@ -126,7 +126,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a driver proposes its own change though it finds another one',
-    breaks: 'Changing the nodes: the next configuration',
+    breaks: 'Membership changes: the next configuration',
     file: 'cluster/configuration-register.ts',
     from: 'state ?? configuration',
     to: 'configuration',
@@ -135,7 +135,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a proposal that was left behind stays undecided',
-    breaks: 'Changing the nodes: the next configuration',
+    breaks: 'Membership changes: the next configuration',
     file: 'membership/next-configuration.ts',
     from: 'const isLeftBehind = !this.#isDecided && compareVotes(vote, chosen) > 0;',
     to: 'const isLeftBehind = false;',
@@ -144,7 +144,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'batches of nodes that are gone are counted',
-    breaks: 'Changing the nodes: origins',
+    breaks: 'Membership changes: origins',
     file: 'paxos/proposer.ts',
     from: 'return nodes.includes(origin) || leavers.includes(origin);',
     to: 'return true;',
@@ -153,7 +153,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'batches of removed nodes are refused',
-    breaks: 'Changing the nodes: origins',
+    breaks: 'Membership changes: origins',
     file: 'paxos/proposer.ts',
     from: 'return nodes.includes(origin) || leavers.includes(origin);',
     to: 'return nodes.includes(origin);',
@@ -162,7 +162,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'what a state keeps of a removed node is dropped before that has drained',
-    breaks: 'Changing the nodes: origins',
+    breaks: 'Membership changes: origins',
     file: 'paxos/proposer.ts',
     from: 'this.#machine.without(latest?.state ?? this.#machine.zero, gone)',
     to: 'this.#machine.without(latest?.state ?? this.#machine.zero, [...gone, ...this.#environment.leavers])',
@@ -171,7 +171,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a removed node ends with pending increments',
-    breaks: 'Changing the nodes: leavers',
+    breaks: 'Membership changes: departing nodes',
     file: 'membership/members.ts',
     from: 'if (isLeaver ? this.#hasPending() : !gone.includes(self)) return;',
     to: 'if (!isLeaver && !gone.includes(self)) return;',
@@ -180,7 +180,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a removed node ends before a majority knows that it has drained',
-    breaks: 'Changing the nodes: leavers',
+    breaks: 'Membership changes: departing nodes',
     file: 'membership/members.ts',
     from: 'const unaware = isLeaver ? nodes.filter((node) => !this.#confirmed.has(node)) : [];',
     to: 'const unaware: NodeId[] = [];',
@@ -189,7 +189,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a removed node ends before a majority has carried all over',
-    breaks: 'Changing the nodes: leavers',
+    breaks: 'Membership changes: departing nodes',
     file: 'membership/members.ts',
     from: 'this.carriedOver(node) === 1 && !unaware.includes(node)',
     to: '!unaware.includes(node)',
@@ -198,7 +198,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a read is answered before the counter is carried over',
-    breaks: 'Changing the nodes: reads',
+    breaks: 'Membership changes: reads',
     file: 'paxos/transfer.ts',
     from: "return query.type === 'read' ? this.#isInCurrentEpoch(this.#durable().promise) : this.isDone;",
     to: "return query.type === 'read' || this.isDone;",
@@ -207,7 +207,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a read takes votes that were carried over for accepted ones',
-    breaks: 'Changing the nodes: reads',
+    breaks: 'Membership changes: reads',
     file: 'paxos/reader.ts',
     from: 'epochOf(highest.ballot) === epoch &&',
     to: '',
@@ -216,7 +216,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a read takes only the watermark of a removed node',
-    breaks: 'Changing the nodes: reads',
+    breaks: 'Membership changes: reads',
     file: 'paxos/reader.ts',
     from: 'if (!round.floor.has(from)) round.floor.set(from, answer);',
     to: `const isVoter = this.#environment.nodes.includes(from);
@@ -226,7 +226,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
   {
     name: 'a member that the driver has not met keeps its address for an id',
-    breaks: 'Changing the nodes: the first configuration',
+    breaks: 'Admission',
     file: 'cluster/configuration.ts',
     from: '?? [member];',
     to: '?? [{ address, id: id ?? address }];',

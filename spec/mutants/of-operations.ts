@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.ts';
 
 const isOfOperations = true;
 
-/** Rules of docs/protocol.md, "Steps" and "Idempotency keys". */
+/** Rules of docs/protocol.md, "Operations" and "Idempotency keys". */
 export const OF_OPERATIONS: readonly Mutant[] = [
   {
     name: 'keys are forgotten without a horizon',
@@ -26,7 +26,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   },
   {
     name: 'steps are answered by another clock than the one that took them',
-    breaks: 'Steps, 2',
+    breaks: 'Operations, 2',
     file: 'counter/state.ts',
     from: 'const batches = [...others, { origin, number, before, time }];',
     to: 'const batches = [...others, { origin, number, before, time: 0 }];',
@@ -36,7 +36,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   },
   {
     name: 'a batch forgets what was spent',
-    breaks: 'Steps, 1',
+    breaks: 'Operations, 1',
     file: 'counter/state.ts',
     from: 'const given = valueIn(state);',
     to: 'const given = { ...valueIn(state), spent: [] };',
@@ -46,7 +46,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   },
   {
     name: 'a counter exists when its window is over',
-    breaks: 'Steps, 5',
+    breaks: 'Operations, 5',
     file: 'counter/operation.ts',
     from: 'if (period !== null && now >= period.ends) return NOTHING;',
     to: 'if (period !== null && now >= period.ends) return { ...NOTHING, exists: true };',
@@ -56,7 +56,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   },
   {
     name: 'a deleted counter does not exist again when it is added to',
-    breaks: 'Steps, 5',
+    breaks: 'Operations, 5',
     file: 'counter/state.ts',
     from: 'steps: { ...state.steps, exists: true }',
     to: 'steps: { ...state.steps }',
@@ -66,7 +66,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   },
   {
     name: 'a step counts though the counter is not what it demands',
-    breaks: 'Steps, 6',
+    breaks: 'Operations, 6',
     file: 'counter/operation.ts',
     from: "if (!step.only.every((condition) => isMet(condition, value, period))) return refused('not met', null);",
     to: '',
@@ -85,7 +85,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   },
   {
     name: 'a window begins anew with each step',
-    breaks: 'Steps, 7',
+    breaks: 'Operations, 7',
     file: 'counter/operation.ts',
     from: "if (period !== null && (expiry.type === 'window' || expiry.keepsFirst)) return period;",
     to: '',
@@ -95,7 +95,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
   },
   {
     name: 'an end at a given time counts from the step',
-    breaks: 'Steps, 7',
+    breaks: 'Operations, 7',
     file: 'counter/operation.ts',
     from: "const from = expiry.type === 'at' ? 0 : now;",
     to: 'const from = now;',

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts';
 export const OF_PAXOS: readonly Mutant[] = [
   {
     name: 'a majority of one',
-    breaks: 'Words: chosen',
+    breaks: 'Terminology: chosen',
     file: 'paxos/environment.ts',
     from: 'return Math.floor(nodes / 2) + 1;',
     to: 'return 1;',
@@ -13,7 +13,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'half is a majority',
-    breaks: 'Words: chosen',
+    breaks: 'Terminology: chosen',
     file: 'paxos/environment.ts',
     from: 'return Math.floor(nodes / 2) + 1;',
     to: 'return Math.ceil(nodes / 2);',
@@ -58,7 +58,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'a read is told what is not durable',
-    breaks: 'consistent_value, 1',
+    breaks: 'Linearizable reads, 1',
     file: 'paxos/replica.ts',
     from: 'const { promise: promised, vote } = this.#durable();',
     to: 'const { promise: promised, vote } = this.#acceptor;',
@@ -122,7 +122,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'votes ordered by slot, then ballot',
-    breaks: 'Words: vote',
+    breaks: 'Terminology: vote',
     file: 'paxos/ballot.ts',
     from: 'return compareBallots(a.ballot, b.ballot) || a.slot - b.slot;',
     to: 'return a.slot - b.slot || compareBallots(a.ballot, b.ballot);',
@@ -140,7 +140,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'only the quorum is ever asked for a vote',
-    breaks: 'Where the code is more precise: Phase 2, 4',
+    breaks: 'Implementation details: Phase 2, 4',
     file: 'paxos/proposer.ts',
     from: "this.#toOthers({ type: 'accept', vote: accepting.vote }, accepted)",
     to: '[]',
@@ -167,7 +167,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'at least as high: a read that knows a higher chosen vote takes its own for chosen',
-    breaks: 'consistent_value, 2',
+    breaks: 'Linearizable reads, 2',
     file: 'paxos/reader.ts',
     from: 'const known = replies.some(({ chosen }) => isHighest(chosen));',
     to: 'const known = replies.some(({ chosen }) => compareVotes(chosen, highest) >= 0);',
@@ -176,7 +176,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'at least m: a majority has the slot, in whatever ballot',
-    breaks: 'consistent_value, 2',
+    breaks: 'Linearizable reads, 2',
     file: 'paxos/reader.ts',
     from: 'replies.filter(({ vote }) => isHighest(vote)).length',
     to: 'replies.filter(({ vote }) => vote !== null && vote.slot >= highest.slot).length',
@@ -185,7 +185,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'highest vote of a majority returned, chosen or not',
-    breaks: 'consistent_value, 2',
+    breaks: 'Linearizable reads, 2',
     file: 'paxos/reader.ts',
     from: "return known || held ? { type: 'chosen', vote: highest }",
     to: "return true ? { type: 'chosen', vote: highest }",
@@ -194,7 +194,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'read joins a round that was sent',
-    breaks: 'consistent_value, last line',
+    breaks: 'Linearizable reads: shared rounds',
     file: 'paxos/reader.ts',
     from: "for (const round of this.#rounds.values()) if (round.all === all && round.stage === 'asking') return [];",
     to: `for (const sent of this.#rounds.values()) if (sent.all === all && sent.stage === 'asking') sent.requests.push(...waiting.splice(0));
@@ -204,7 +204,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'answers to a round of an earlier life taken',
-    breaks: 'consistent_value, last line',
+    breaks: 'Linearizable reads: shared rounds',
     file: 'paxos/reader.ts',
     from: 'return round !== undefined && round.id.incarnation === id.incarnation ? round : null;',
     to: 'return round ?? null;',
@@ -213,7 +213,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'read that leaves out watermarks',
-    breaks: 'consistent_value, 4',
+    breaks: 'Linearizable reads, 4',
     file: 'paxos/reader.ts',
     from: '} else if (watermark !== null && !this.#machine.covers(state, node, watermark)) {',
     to: '} else if (false) {',
@@ -222,7 +222,7 @@ export const OF_PAXOS: readonly Mutant[] = [
   },
   {
     name: 'read below a chosen vote that it was told of',
-    breaks: 'Where the code is more precise: consistent_value, 4',
+    breaks: 'Implementation details: Linearizable reads, 4',
     file: 'paxos/reader.ts',
     from: 'if (chosen !== null && compareVotes(vote, chosen) < 0) {',
     to: 'if (false) {',

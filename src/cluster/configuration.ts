@@ -1,4 +1,4 @@
-/** The numbered configurations of a cluster (docs/protocol.md, "Changing the nodes"). */
+/** The numbered configurations of a cluster (docs/protocol.md, "Membership changes"). */
 import { interned, type NodeId } from '../paxos/ballot.ts';
 
 /** A node's network address, as listed in POST /config: `10.0.0.1` or `10.0.0.1:7778`. */

@@ -48,7 +48,7 @@ interface Status {
 
 /**
  * This node's view of the membership. When it learns of the next configuration, it closes the current epoch, starts
- * the state transfer, and notifies the other nodes (docs/protocol.md, "Changing the nodes").
+ * the state transfer, and notifies the other nodes (docs/protocol.md, "Membership changes").
  */
 export class Members {
   readonly #options: MembersOptions;

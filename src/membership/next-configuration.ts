@@ -22,8 +22,7 @@ interface NextConfigurationOptions {
 }
 
 /**
- * The Paxos instance in which an epoch's voters choose the next configuration (docs/protocol.md, "Changing the
- * nodes").
+ * The Paxos instance in which an epoch's voters choose the next configuration (docs/protocol.md, "Membership changes").
  */
 export class NextConfiguration {
   readonly #options: NextConfigurationOptions;

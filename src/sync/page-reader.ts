@@ -58,7 +58,7 @@ interface Round {
 
 /**
  * Reads a page of counters with one request per node. Each counter follows the rules of a read round
- * (docs/protocol.md, "consistent_value"). If the responses are inconclusive for a counter, it is read individually.
+ * (docs/protocol.md, "Linearizable reads"). If the responses are inconclusive for a counter, it is read individually.
  */
 export class PageReader {
   readonly #options: PageReaderOptions;

@@ -1,4 +1,4 @@
-/** Batches at their origin, and the answers to clients (protocol.md, "What an increment is answered"). */
+/** Batches at their origin, and the answers to clients (protocol.md, "Responses"). */
 import { compareNumbers } from '../../../src/counter/state.ts';
 import { numberText } from '../../../src/trace/events.ts';
 import { amountOf, type Part, partOf } from '../names.ts';

@@ -1,4 +1,4 @@
-/** Read rounds and `value` (protocol.md, "consistent_value" and "value"). */
+/** Read rounds and `value` (protocol.md, "Linearizable reads" and "Local reads"). */
 import { compareNumbers, counts, zero } from '../../../src/counter/state.ts';
 import { compareVotes, type NodeId } from '../../../src/paxos/ballot.ts';
 import { majority } from '../../../src/paxos/environment.ts';
