@@ -19,7 +19,8 @@ const read = (path: string) => readFileSync(join(root, path), 'utf8');
 
 const cluster = await ProcessCluster.start(1);
 test.after.always(() => cluster.dispose());
-const clusterPort = Number(new URL(cluster.nodes[0]?.url ?? '').port);
+const portOf = ({ nodes }: ProcessCluster) => Number(new URL(nodes[0]?.url ?? '').port);
+const clusterPort = portOf(cluster);
 
 const shellTest = spawnSync('curl', ['--version']).error === undefined ? test.serial : test.serial.skip;
 
@@ -90,9 +91,12 @@ for (const recipe of recipes) {
   );
 }
 
-shellTest('the README prints what it says (needs curl)', (t) =>
-  checkSession(t, withPorts(read('README.md'), Array(3).fill(clusterPort))),
-);
+shellTest('the README prints what it says (needs curl)', async (t) => {
+  // The README uses some of the same counter names as the recipes.
+  const fresh = await ProcessCluster.start(1);
+  t.teardown(() => fresh.dispose());
+  await checkSession(t, withPorts(read('README.md'), Array(3).fill(portOf(fresh))));
+});
 
 shellTest('the tutorial prints what the docs say (needs curl)', async (t) => {
   await checkSession(t, withPorts(read('docs/tutorial.md'), await freePorts(3)));
