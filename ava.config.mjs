@@ -7,21 +7,26 @@ const ALL = ['spec/**/*.test.ts'];
  * `npm run test:extended`. Every file that is not listed here is part of `npm test`.
  */
 const EXTENDED = [
-  'spec/{cluster-addresses,cluster-command,examples,package,signals}.test.ts',
+  'spec/{cli,cluster-addresses,cluster-command,examples,package,signals}.test.ts',
   'spec/bench/*.test.ts',
   'spec/challenge/artifact.test.ts',
   'spec/cli/{counters,export,import,members,tokens}.test.ts',
-  'spec/client/{cluster,package}.test.ts',
+  'spec/client/{adapters,cluster,package}.test.ts',
   'spec/cluster/!(configuration|many|stock).test.ts',
+  'spec/codec/name-table.test.ts',
+  'spec/counter/chosen.test.ts',
+  'spec/engine/overload.test.ts',
   'spec/harness/*.test.ts',
   'spec/mutants/*.test.ts',
+  'spec/net/sockets.test.ts',
   'spec/resp/clients/*.test.ts',
+  'spec/resp/keyspace.test.ts',
   'spec/search/{model,search}.test.ts',
-  'spec/simulation/{changes,pages}.test.ts',
-  'spec/store/{check,crash,damage,exclusion,full-disk}.test.ts',
+  'spec/simulation/{changes,pages,time}.test.ts',
+  'spec/store/{check,crash,damage,exclusion,full-disk,power-cut}.test.ts',
   'spec/tla/tla.test.ts',
   'spec/trace/{changes,gaps}.test.ts',
-  'spec/transport/{chaos,congestion}.test.ts',
+  'spec/transport/{chaos,congestion,link}.test.ts',
 ];
 
 const TIERS = {

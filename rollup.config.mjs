@@ -100,9 +100,9 @@ export default {
     // error. So is certificate generation, which takes as long to load as everything else combined.
     manualChunks(id) {
       if (id.endsWith('/src/quorate.mjs')) return null;
-      const isOfCertificates =
+      const isCertificateCode =
         /\/(?:src\/cli\/cert|node_modules\/(?:@peculiar|asn1js|reflect-metadata|tslib|tsyringe)\/)/;
-      return isOfCertificates.test(id) ? 'certificates' : 'program';
+      return isCertificateCode.test(id) ? 'certificates' : 'program';
     },
   },
   plugins: [
