@@ -2,9 +2,10 @@ import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import type { Client } from '../../src/auth/access.ts';
 import type { Key } from '../../src/counter/keys.ts';
-import { type Operation, RESET } from '../../src/counter/operation.ts';
+import type { Operation } from '../../src/counter/operation.ts';
+import { int64Add } from '../../src/counter/ops/add.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
 import { MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN } from '../../src/limits.ts';
-import { bounded } from '../../src/resp/operation.ts';
 import { apiOf, type StubService, stubService } from '../http/harness.ts';
 import { listOf, tokensOf } from './access.ts';
 
@@ -120,7 +121,7 @@ test("a transaction is admitted as a whole or not at all at a token's limit", (t
   const { as, service } = shared();
   for (let count = 1; count < MAX_WAITING_PER_TOKEN; count += 1) as('greedy').increment('a', 1n, () => {});
   const told: Result[] = [];
-  as('greedy').apply('b', [RESET, RESET], null, (result) => told.push(result));
+  as('greedy').apply('b', [DELETE, DELETE], null, (result) => told.push(result));
   t.deepEqual(told.map(isRefused), [true]);
   t.false(service.calls.some((call) => call.startsWith('transact')));
 });
@@ -132,11 +133,11 @@ test('only requests that can store a record use the quota of new counters', (t) 
   );
   const told: Result[] = [];
   const tell = (outcome: Result) => told.push(outcome);
-  own.apply('a', [RESET], null, tell);
+  own.apply('a', [DELETE], null, tell);
   own.increment('b', 1n, tell);
-  own.apply('c', [RESET], null, (result) => told.push(result));
-  own.apply('d', [RESET], { id: 'key', number: 1 }, tell);
-  own.apply('e', [RESET, bounded(1n)], null, (result) => told.push(result));
+  own.apply('c', [DELETE], null, (result) => told.push(result));
+  own.apply('d', [DELETE], { id: 'key', number: 1 }, tell);
+  own.apply('e', [DELETE, int64Add(1n)], null, (result) => told.push(result));
   t.deepEqual(told.map(isRefused), [false, false, false, true, true]);
 });
 

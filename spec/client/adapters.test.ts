@@ -215,7 +215,7 @@ test('both adapters report exact milliseconds, whatever the client clock says', 
   }
 });
 
-test('a retry counts once and reports the time that is left when it is answered', async (t) => {
+test('a retry counts once and reports the original result', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
   const start = Date.now();
   cluster.frozenAt = start;
@@ -227,7 +227,7 @@ test('a retry counts once and reports the time that is left when it is answered'
   };
   const storeClient = new Quorate({ nodes: cluster.urls, timeout: 60_000, fetch: loseFirstResponse });
   const limiter = new RateLimiterQuorate({ storeClient, points: 5, duration: 1 });
-  t.like(await limiter.consume('me'), { consumedPoints: 1, msBeforeNext: 750 });
+  t.like(await limiter.consume('me'), { consumedPoints: 1, msBeforeNext: 1_000 });
 });
 
 const LONG = 'eyJ'.repeat(2_000);

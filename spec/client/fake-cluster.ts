@@ -1,11 +1,11 @@
 /** Nodes of one cluster in this process: the real HTTP, the real rules of steps and keys, and one state for all. */
 import type { ExecutionContext } from 'ava';
 import { NO_TOKENS } from '../../src/auth/access.ts';
-import { type Key, type Keys, NO_KEYS, takeKeyed, verdictOn } from '../../src/counter/keys.ts';
+import type { Key } from '../../src/counter/keys.ts';
 import type { Operation } from '../../src/counter/operation.ts';
-import { digestOf, NOTHING, type Value } from '../../src/counter/operation.ts';
-import { zero } from '../../src/counter/state.ts';
+import { type CounterState, zero } from '../../src/counter/state.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
+import { type Replayed, run } from '../counter/batches.ts';
 import type { Outcome } from '../http/harness.ts';
 import { serve } from '../http/harness.ts';
 
@@ -20,16 +20,10 @@ export interface Received {
 /** `lost`: the node never sees the request. `answer lost`: it counts, and the client does not learn it. */
 export type Fault = 'lost' | 'answer lost' | 'refused';
 
-interface Counter {
-  keys: Keys;
-  value: Value;
-  slot: number;
-}
-
 export class FakeCluster {
   readonly urls: string[] = [];
   readonly asked: Received[] = [];
-  readonly #counters = new Map<string, Counter>();
+  readonly #counters = new Map<string, CounterState>();
   /** Chooses the fault of a request; null for none. */
   fault: (asked: Received) => Fault | null = () => null;
   /** Is called with each request before it is answered. */
@@ -72,12 +66,11 @@ export class FakeCluster {
   }
 
   value(name: string): bigint {
-    return this.#counters.get(name)?.value.total ?? 0n;
+    return this.#counters.get(name)?.total ?? 0n;
   }
 
   #read(name: string): Outcome {
-    const { total, ...rest } = this.#counters.get(name)?.value ?? NOTHING;
-    const state = { ...zero, total, steps: { ...rest, batches: [], keys: NO_KEYS } };
+    const state = this.#counters.get(name) ?? zero;
     return {
       type: 'read',
       vote: { ballot: { round: 1, node: 'a' }, slot: 1, state },
@@ -86,21 +79,12 @@ export class FakeCluster {
     };
   }
 
-  #apply({ name, step, key }: Received) {
-    const counter = this.#counters.get(name) ?? {
-      keys: NO_KEYS,
-      value: NOTHING,
-      slot: 0,
-    };
-    this.#counters.set(name, counter);
-    const use = { ...key, digest: digestOf(step) };
-    if (verdictOn(counter.keys, use) === null) {
-      const taken = takeKeyed(counter.keys, counter.value, { ...use, origin: 'a', step }, this.now);
-      if (taken === null) throw new TypeError('the counter has no room for a key');
-      Object.assign(counter, { keys: taken.keys, value: taken.value, slot: counter.slot + 1 });
-    }
-    const verdict = verdictOn(counter.keys, use);
-    if (verdict === null) throw new TypeError('a step that was taken has a verdict');
-    return { type: 'keyed', verdict, slot: counter.slot, use } as const;
+  #apply({ name, step, key }: Received): Outcome {
+    const { state, results } = run(this.#counters.get(name) ?? zero, this.now, { ...step, key });
+    this.#counters.set(name, state);
+    const result = results[0] as Replayed;
+    const number = state.ops?.batches[0]?.number ?? { incarnation: 1, sequence: 0 };
+    if (!('value' in result)) return { type: 'key error', error: result.type, number, place: 0 };
+    return { type: 'applied', result, slot: number.sequence, time: result.time, number, place: 0 };
   }
 }

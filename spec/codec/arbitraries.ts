@@ -1,28 +1,31 @@
 /** Generators for all values of the protocol's types, and some beyond. */
 
 import fc from 'fast-check';
-import type { KeptAnswer, KeyedOperation, Keys, KeyVerdict } from '../../src/counter/keys.ts';
-import type { KeyOutcome } from '../../src/counter/machine.ts';
 import {
-  CONDITIONS,
-  HIGHEST,
-  LOWEST,
-  type Operation,
-  type Period,
-  type Spent,
-  type Value,
-} from '../../src/counter/operation.ts';
+  type BatchedOperation,
+  KEY_ERRORS,
+  type Keys,
+  type KeyVerdict,
+  NO_KEYS,
+  withResult,
+} from '../../src/counter/keys.ts';
+import { type OperationResult, rejected, succeeded } from '../../src/counter/kind.ts';
+import type { Operation } from '../../src/counter/operation.ts';
+import { HIGHEST, int64Add, LOWEST } from '../../src/counter/ops/add.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
+import { GET } from '../../src/counter/ops/get.ts';
 import type {
   AppliedBatch,
-  Batch,
   BatchNumber,
+  Command,
   Counted,
   CounterState,
-  OperationBatch,
   OperationRecords,
+  Outcome,
 } from '../../src/counter/state.ts';
+import { CONDITIONS, NOTHING, type Period, type Spent, type Value } from '../../src/counter/value.ts';
+import { MAX_KEYS_BYTES } from '../../src/limits.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
-import { keysOf } from '../counter/kept.ts';
 import { originsOf } from '../counter/origins.ts';
 
 export const natural = fc.oneof(fc.nat(), fc.maxSafeNat());
@@ -47,8 +50,7 @@ export const node = fc.oneof(fc.ipV4(), fc.string({ unit: 'grapheme' }), fc.cons
 export const ballot: fc.Arbitrary<Ballot> = fc.record({ round: natural, node });
 export const voteId: fc.Arbitrary<VoteId> = fc.record({ ballot, slot: natural });
 export const batchNumber: fc.Arbitrary<BatchNumber> = fc.record({ incarnation: natural, sequence: natural });
-export const counted: fc.Arbitrary<Counted> = fc.record({ number: batchNumber, total: integer });
-export const batch: fc.Arbitrary<Batch> = fc.record({ origin: node, number: batchNumber, amount: integer });
+const counted: fc.Arbitrary<Counted> = fc.record({ number: batchNumber, total: integer });
 const time = fc.nat();
 const period: fc.Arbitrary<Period> = fc.record({ from: time, ends: time }).map(({ from, ends }) => ({
   from,
@@ -63,86 +65,106 @@ const windows = {
   spent: fc.array(spent, { maxLength: 4 }),
 };
 const value: fc.Arbitrary<Value> = fc.record({ total: signed, ...windows });
-export const appliedBatch: fc.Arbitrary<AppliedBatch> = fc.record({
-  number: batchNumber,
-  before: value,
-  time,
+const replayInput = { number: batchNumber, before: value, time };
+const appliedBatch: fc.Arbitrary<AppliedBatch> = fc.record({
+  ...replayInput,
+  origin: node,
+  skipped: integer,
 });
-const use = {
-  id: fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => Buffer.from(bytes).toString('latin1')),
-  number: natural,
-  digest: natural,
-};
-export const answer: fc.Arbitrary<KeptAnswer> = fc.record({
-  ...use,
-  age: time,
-  type: fc.constantFrom('counted', 'out of bounds', 'not met', 'too many windows', 'too large'),
-  before: fc.option(signed, { nil: null }),
-  total: fc.option(signed, { nil: null }),
-  ends: fc.option(time, { nil: null }),
-});
-export const keyOutcome: fc.Arbitrary<KeyOutcome> = fc.record({
-  ...use,
-  verdict: fc.oneof(
-    fc.record({ type: fc.constant('answered' as const), answer }),
-    fc.constantFrom({ type: 'other content' }, { type: 'superseded' }, { type: 'too old' }, {
-      type: 'no room',
-    } as const),
-  ) as fc.Arbitrary<KeyVerdict>,
-});
-const keys: fc.Arbitrary<Keys> = fc
-  .record({ kept: fc.array(answer, { maxLength: 5 }), horizon: natural })
-  .map(({ kept, horizon }) => keysOf(kept, horizon));
-const operationRecords: fc.Arbitrary<OperationRecords> = fc.record({
-  keys,
-  ...windows,
-  batches: fc.array(
-    fc.tuple(node, appliedBatch).map(([origin, batch]) => ({ origin, ...batch })),
-    { maxLength: 5 },
+const expiry = fc.option(
+  fc.oneof(
+    fc.constant({ type: 'never' } as const),
+    fc.record({ type: fc.constantFrom('in', 'at'), time, keepsFirst: fc.boolean() }),
+    fc.record({ type: fc.constant('window' as const), time }),
   ),
-});
-const always = {
-  expiry: fc.option(
-    fc.oneof(
-      fc.constant({ type: 'never' } as const),
-      fc.record({ type: fc.constantFrom('in', 'at'), time, keepsFirst: fc.boolean() }),
-      fc.record({ type: fc.constant('window' as const), time }),
-    ),
-    { nil: null },
-  ),
-  only: fc.array(fc.constantFrom(...CONDITIONS), { maxLength: 4 }),
-};
-const step: fc.Arbitrary<Operation> = fc.oneof(
-  fc.record({ ...always, type: fc.constant('set' as const), total: fc.option(signed, { nil: null }) }),
-  fc.record({
-    ...always,
-    type: fc.constant('set' as const),
-    total: signed,
-    spent: fc.array(spent, { minLength: 1, maxLength: 4 }),
-  }),
-  fc.record(
-    {
-      ...always,
-      type: fc.constant('add' as const),
+  { nil: null },
+);
+const only = fc.array(fc.constantFrom(...CONDITIONS), { maxLength: 4 });
+const times = fc.integer({ min: 1, max: 100_000 });
+
+/** The type makes the compiler ask for a generator when a new kind of operation is added. */
+export const operations: {
+  readonly [T in Operation['type']]: fc.Arbitrary<Operation & { readonly type: T }>;
+} = {
+  add: fc.oneof(
+    fc.tuple(signed, times).map(([amount, count]) => int64Add(amount, count)),
+    fc.record({
+      type: fc.constant('add'),
       amount: signed,
       min: fc.oneof(fc.constant(LOWEST), fc.option(signed, { nil: null })),
       max: fc.oneof(fc.constant(HIGHEST), fc.option(signed, { nil: null })),
       saturates: fc.boolean(),
       limits: fc.array(fc.record({ max: integer, window: time }), { maxLength: 4 }),
-      times: fc.integer({ min: 2, max: 100_000 }),
-    },
-    { requiredKeys: ['expiry', 'only', 'type', 'amount', 'min', 'max', 'saturates', 'limits'] },
+      expiry,
+      only,
+      times,
+    }),
   ),
+  set: fc.record({ type: fc.constant('set'), total: signed, expiry, only }),
+  expire: fc.record({ type: fc.constant('expire'), expiry, only }),
+  delete: fc.constant(DELETE),
+  get: fc.constant(GET),
+  restore: fc.record({ type: fc.constant('restore'), value, overwrite: fc.boolean() }),
+};
+const operation: fc.Arbitrary<Operation> = fc.oneof(...Object.values(operations));
+const key = fc.record({
+  id: fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => Buffer.from(bytes).toString('latin1')),
+  number: natural,
+});
+const batched: fc.Arbitrary<BatchedOperation> = fc.oneof(
+  operation,
+  fc.tuple(operation, key).map(([one, itsKey]) => ({ ...one, key: itsKey })),
 );
-export const keyedStep: fc.Arbitrary<KeyedOperation> = fc.record({ ...use, origin: node, step });
-export const operationBatch: fc.Arbitrary<OperationBatch> = fc.record({
-  origin: node,
-  number: batchNumber,
-  steps: fc.array(step, { maxLength: 5 }),
+export const command: fc.Arbitrary<Command> = fc.oneof(
+  fc.record({ type: fc.constant('sum'), origin: node, number: batchNumber, amount: integer }),
+  fc.record({
+    type: fc.constant('ops'),
+    origin: node,
+    number: batchNumber,
+    operations: fc.array(batched, { maxLength: 5 }),
+  }),
+);
+const existing = value.map((one) => ({ ...one, exists: true }));
+const result: fc.Arbitrary<OperationResult> = fc.oneof(
+  fc
+    .tuple(fc.oneof(existing, fc.constant(NOTHING)), value)
+    .map(([before, after]) => succeeded(before, after)),
+  fc
+    .tuple(
+      fc.constantFrom('out of bounds', 'not met', 'too many windows', 'too large'),
+      value,
+      fc.option(time, { nil: null }),
+    )
+    .map((fields) => rejected(...fields)),
+);
+const verdict: fc.Arbitrary<KeyVerdict> = fc.oneof(
+  fc.record({ type: fc.constant('duplicate'), result, time }),
+  fc.record({ type: fc.constantFrom(...KEY_ERRORS) }),
+);
+export const outcome: fc.Arbitrary<Outcome> = fc.oneof(
+  fc.record({ type: fc.constant('sum'), number: batchNumber, total: integer }),
+  fc.record({
+    type: fc.constant('ops'),
+    ...replayInput,
+    skipped: fc.array(fc.record({ index: natural, verdict }), { maxLength: 3 }),
+  }),
+);
+const keys: fc.Arbitrary<Keys> = fc
+  .tuple(fc.array(fc.tuple(key, fc.record({ result, time })), { maxLength: 5 }), natural)
+  .map(([entries, horizon]) =>
+    entries.reduce<Keys>(
+      (table, [one, stored]) => withResult(table, one, GET, stored, MAX_KEYS_BYTES) ?? table,
+      { ...NO_KEYS, horizon },
+    ),
+  );
+const operationRecords: fc.Arbitrary<OperationRecords> = fc.record({
+  keys,
+  ...windows,
+  batches: fc.array(appliedBatch, { maxLength: 5 }),
 });
 const plainState = { origins: fc.array(fc.tuple(node, counted), { maxLength: 20 }).map(originsOf) };
 export const state: fc.Arbitrary<CounterState> = fc.oneof(
   fc.record({ total: integer, ...plainState }),
-  fc.record({ total: signed, ...plainState, steps: operationRecords }),
+  fc.record({ total: signed, ...plainState, ops: operationRecords }),
 );
 export const vote: fc.Arbitrary<Vote<CounterState>> = fc.record({ ballot, slot: natural, state });

@@ -129,7 +129,7 @@ const malformed: readonly [string, Buffer, RegExp][] = [
     /^origins of a state: expected each origin once/,
   ],
   ['more origins than there are', fields(3, c, id, 4, 100), /expected more bytes/],
-  ['a node beyond the list as the origin of a batch', fields(9, c, 0, 3, 1, 1, 2), /^origin of a batch: /],
+  ['a node beyond the list as the origin of a batch', fields(9, c, 0, 0, 3, 1, 1, 2), /^origin of a batch: /],
   ['a leader that is none of two', fields(9, c, 2, ballot, 1, 1, 1, 2), /^leader: .* below 2, found 2/],
   [
     'a chosen vote that is the same as no vote',

@@ -3,7 +3,6 @@ import fc from 'fast-check';
 import { ByteReader, type ByteWriter, MalformedError } from '../../src/bytes.ts';
 import { byName } from '../../src/codec/node-names.ts';
 import { decodeNumber, encodeNumber } from '../../src/codec/number.ts';
-import * as steps from '../../src/codec/operations.ts';
 import * as codec from '../../src/codec/protocol.ts';
 import { digest } from '../../src/trace/events.ts';
 import * as arbitrary from './arbitraries.ts';
@@ -44,12 +43,8 @@ roundTrip('ballot and slot', arbitrary.voteId, codec.encodeVoteId, codec.decodeV
 roundTrip('vote', arbitrary.vote, codec.encodeVote, codec.decodeVote);
 roundTrip('state', arbitrary.state, codec.encodeState, codec.decodeState);
 roundTrip('number of a batch', arbitrary.batchNumber, encodeNumber, decodeNumber);
-roundTrip('steps', arbitrary.operationBatch, steps.encodeOperationBatch, steps.decodeOperationBatch);
-roundTrip('operations applied', arbitrary.appliedBatch, steps.encodeAppliedBatch, steps.decodeAppliedBatch);
-roundTrip('step with a key', arbitrary.keyedStep, steps.encodeKeyedStep, steps.decodeKeyedStep);
-roundTrip('verdict on a key', arbitrary.keyOutcome, steps.encodeKeyOutcome, steps.decodeKeyOutcome);
-roundTrip('batch counted', arbitrary.counted, codec.encodeCounted, codec.decodeCounted);
-roundTrip('batch', arbitrary.batch, codec.encodeBatch, codec.decodeBatch);
+roundTrip('command', arbitrary.command, codec.encodeCommand, codec.decodeCommand);
+roundTrip('outcome', arbitrary.outcome, codec.encodeOutcome, codec.decodeOutcome);
 
 for (const [what, decode, encoded, message] of [
   ['a node that is in no list', codec.decodeBallot, fields(1, 10), /^node of a ballot: .* found 10$/],
@@ -75,27 +70,33 @@ for (const [what, decode, encoded, message] of [
   ],
   [
     'a batch without an amount',
-    codec.decodeBatch,
-    fields(0, 'a', 1, 1),
+    codec.decodeCommand,
+    fields(0, 0, 'a', 1, 1),
     /^amount of a batch: expected more bytes/,
   ],
   [
     'a condition of a later version',
-    steps.decodeOperationBatch,
-    fields(0, 'a', 1, 1, 1, 0, 0, 1, 6),
-    /^condition of a step: expected a whole number below 6, found 6$/,
+    codec.decodeCommand,
+    fields(1, 0, 'a', 1, 1, 1, 2, 0, 1, 6),
+    /^condition: expected a whole number below 6, found 6$/,
   ],
   [
     'an expiry after the last time',
-    steps.decodeOperationBatch,
-    fields(0, 'a', 1, 1, 1, 0, 1, 2, 2 ** 52),
-    /^time of an expiry: expected a whole number below 4503599627370496, found 4503599627370496$/,
+    codec.decodeCommand,
+    fields(1, 0, 'a', 1, 1, 1, 2, 3, 2 ** 52),
+    /^expiry time: expected a whole number below 4503599627370496, found 4503599627370496$/,
   ],
   [
     'a window after the last time',
-    steps.decodeAppliedBatch,
-    fields(1, 1, 0, 1, 1, 5, 2 ** 52),
+    codec.decodeOutcome,
+    fields(1, 1, 1, 0, 3, 5, 2 ** 52),
     /^length of a window: expected a whole number below 4503599627370496/,
+  ],
+  [
+    'an unknown kind of operation',
+    codec.decodeCommand,
+    fields(1, 0, 'a', 1, 1, 1, 99),
+    /^operation code: .* found 99$/,
   ],
   ['nothing', codec.decodeVote, fields(), /^round of a ballot: expected more bytes/],
 ] as const) {

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { Counter } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
-import { apply, type Batch, zero } from '../../src/counter/state.ts';
+import { apply, type SumBatch, zero } from '../../src/counter/state.ts';
 import type { Pending } from '../../src/counter/sum-batcher.ts';
 import type { Register } from '../../src/paxos/message.ts';
 import { ballot, worldOf } from '../paxos/notes.ts';
@@ -20,7 +20,7 @@ function counter(register = NOTHING, pending: Pending | null = null, incarnation
   return { world, counter: own };
 }
 
-const batch: Batch = { origin: 'a', number: number('1.1'), amount: 5n };
+const batch: SumBatch = { type: 'sum', origin: 'a', number: number('1.1'), amount: 5n };
 const vote = { ballot: ballot('1.b'), slot: 1, state: apply(zero, batch, 0) };
 
 function count(on: Counter, request: number): string[] {
@@ -48,7 +48,7 @@ test('told by the proposer, the origin answers before it knows the chosen vote',
   const told = own.step({
     type: 'message',
     from: 'b',
-    message: { type: 'counted', slot: 7, outcome: { number: number('1.1'), total: 12n } },
+    message: { type: 'counted', slot: 7, outcome: { type: 'sum', number: number('1.1'), total: 12n } },
   });
   t.deepEqual(lines(told), ['reply 1: counted 12, slot 7']);
 });

@@ -1,179 +1,202 @@
 import test from 'ava';
 import { encodeState } from '../../src/codec/protocol.ts';
-import { birthOf, NO_KEYS } from '../../src/counter/keys.ts';
-import { counterMachine } from '../../src/counter/machine.ts';
-import { digestOf, NOTHING, type Operation, RESET } from '../../src/counter/operation.ts';
-import { apply, type Command, type CounterState, zero } from '../../src/counter/state.ts';
-import { KEY_RETENTION_MS, MAX_IMPORT_DIGITS, MAX_KEYS_BYTES, MAX_WINDOW_MS } from '../../src/limits.ts';
+import { type BatchedOperation, createdAt, verdictOn } from '../../src/counter/keys.ts';
+import type { Operation } from '../../src/counter/operation.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
+import { GET } from '../../src/counter/ops/get.ts';
+import { apply, type Command, type CounterState, without, zero } from '../../src/counter/state.ts';
+import {
+  KEY_RETENTION_MS,
+  KEYS_PER_BATCH,
+  MAX_IMPORT_DIGITS,
+  MAX_KEYS_BYTES,
+  MAX_WINDOW_MS,
+} from '../../src/limits.ts';
 import { numbered } from '../codec/numbered.ts';
 import { written } from '../codec/written.ts';
 import { SeededRandom } from '../history/random.ts';
+import { opsBatch, resultsIn, run, sumBatch } from './batches.ts';
 import { keyBorn, uuidBorn } from './born.ts';
-import { add, repeated, type State, says, taken, window } from './operations.ts';
+import { add, randomRetries, window } from './operations.ts';
 
-test('a key remembers its time of birth, to the millisecond', (t) => {
-  for (const birth of [1, 255, 1_798_000_000_123, 2 ** 48 - 1]) t.is(birthOf(keyBorn(birth, 7)), birth);
+const NOW = 1_798_000_000_000;
+const LONG = 10n ** 999n;
+
+/** `operation` with the key `seed`, which was created `seed` milliseconds after NOW. */
+function keyed(operation: Operation, seed: number, number = 1): BatchedOperation {
+  return { ...operation, key: { id: keyBorn(NOW + seed, seed), number } };
+}
+
+/** Sends `count` increments with new keys at `time`, one per batch. */
+function withKeys(count: number, time = NOW + 1_000, state = zero, operation = add(1n)): CounterState {
+  let next = state;
+  for (let seed = 0; seed < count; seed += 1) next = run(next, time, keyed(operation, seed)).state;
+  return next;
+}
+
+const keysIn = (state: CounterState) => state.ops?.keys.lengths.length ?? 0;
+
+test('a key carries its creation time in milliseconds', (t) => {
+  for (const time of [1, 255, 1_798_000_000_123, 2 ** 48 - 1]) t.is(createdAt(keyBorn(time, 7)), time);
 });
 
-test('a step that is repeated with its key counts once, and gets its first answer, also if that was a refusal', (t) => {
-  const key = keyBorn(1_000, 1);
-  const once = taken({ keys: NO_KEYS, value: NOTHING }, key, 1, add(8n, 10n), 1_000);
-  if (once === null) return t.fail();
-  t.is(once.value.total, 8n);
-  t.like(says(once, key, 1, add(8n, 10n)), { type: 'answered', answer: { type: 'counted', total: 8n } });
-  const twice = taken(once, key, 2, add(8n, 10n), 1_001);
-  if (twice === null) return t.fail();
-  t.is(twice.value.total, 8n);
-  t.like(says(twice, key, 2, add(8n, 10n)), {
-    type: 'answered',
-    answer: { type: 'out of bounds', total: 8n },
-  });
-  t.deepEqual(says(twice, key, 1, add(8n, 10n)), { type: 'superseded' });
-  t.deepEqual(says(twice, key, 2, add(9n, 10n)), { type: 'other content' });
-  t.is(says(twice, key, 3, add(9n, 10n)), null);
-  t.is(says(twice, keyBorn(1_000, 2), 1, add(1n)), null);
-});
-
-test('without room, the oldest key that was not used for a while makes room; older ones are refused from then on', (t) => {
-  const room = 3 * 26;
-  let state: State = { keys: NO_KEYS, value: NOTHING };
-  const keys = [0, 1, 2, 3, 4].map((at) => keyBorn(1_000 + at, at));
-  for (const key of keys) {
-    const next = taken(state, key, 1, add(1n), 1_100, room);
-    if (next === null) break;
-    state = next;
+test('a retry gets the whole original result and its time, even if it was a rejection, and writes nothing', (t) => {
+  const limited = { ...add(8n), limits: [{ max: 10n, window: 60_000 }], expiry: window(90_000) };
+  let state = zero;
+  for (const [number, type] of [
+    [1, 'counted'],
+    [2, 'out of bounds'],
+  ] as const) {
+    // The key is 5 s ahead of the proposer's clock.
+    const operation = keyed(limited, 5_000, number);
+    const first = run(state, NOW + number, operation);
+    t.like(first.results, [{ type, time: NOW + number, value: { total: 8n, spent: [{ amount: 8n }] } }]);
+    const retry = run(first.state, NOW + 30_000, operation);
+    t.deepEqual(retry.results, first.results);
+    t.is(retry.state, first.state);
+    ({ state } = first);
   }
-  const { length } = state.keys.lengths;
-  t.true(length >= 2 && length < 5, `${length}`);
-  const [first = '', second = ''] = keys;
-  const late = keyBorn(1_100 + KEY_RETENTION_MS, 9);
-  t.is(
-    taken(state, late, 1, add(1n), 1_100 + KEY_RETENTION_MS, room),
-    null,
-    'all are too young to be forgotten',
+});
+
+test('a key rejects an earlier number, and a different operation under the same number', (t) => {
+  const { state } = run(zero, NOW, keyed(add(8n), 0, 2));
+  const { results } = run(state, NOW, keyed(add(8n), 0, 1), keyed(add(9n), 0, 2), keyed(add(8n), 1, 2));
+  t.like(results, [{ type: 'superseded' }, { type: 'reused' }, { type: 'counted', value: { total: 16n } }]);
+});
+
+test('retries in a batch are skipped, and the operations around them are applied in order', (t) => {
+  const [old, fresh] = [keyed(add(100n), 0), keyed(add(10n), 1)];
+  const { state, results } = run(run(zero, NOW, old).state, NOW, add(1n), old, fresh, fresh, add(1n));
+  t.is(state.total, 112n);
+  t.like(
+    results,
+    [101n, 100n, 111n, 111n, 112n].map((total) => ({ value: { total } })),
   );
-  const next = taken(state, late, 1, add(1n), 1_101 + KEY_RETENTION_MS, room);
-  if (next === null) return t.fail();
-  t.is(next.value.total, BigInt(length + 1));
-  t.is(next.keys.horizon, 1_000);
-  t.deepEqual(says(next, first, 1, add(1n)), { type: 'too old' });
-  t.deepEqual(says(next, keyBorn(1_000, 77), 1, add(1n)), { type: 'too old' }, 'whoever was born as early');
-  t.is(says(next, second, 1, add(1n))?.type, 'answered');
 });
 
-test('a counter has room for more than 400 keys, and none is lost while it is young', (t) => {
-  let state: CounterState = zero;
-  const take = (at: number, time: number) => {
-    const step = add(1n);
-    const command = { origin: 'a', id: keyBorn(1_000_000 + at, at), number: 1, digest: digestOf(step), step };
-    state = apply(state, command, time);
-  };
-  for (let at = 0; at < 1_000; at += 1) take(at, 1_001_000);
-  const kept = Number(state.total);
-  t.true(kept > 400 && kept < 480, `${kept}`);
-  t.is(state.steps?.keys.lengths.length, kept);
-  take(5_000, 1_001_000 + 2 * KEY_RETENTION_MS);
-  t.is(Number(state.total), kept + 1);
+test('a key that two nodes send at the same time is applied once, and both get its result', (t) => {
+  const batches = ['a', 'b'].map((origin) => opsBatch(origin, 1, keyed(add(5n), 0), add(1n)));
+  const state = batches.reduce((before, batch) => apply(before, batch, NOW), zero);
+  t.like(
+    batches.map((batch) => resultsIn(state, batch)),
+    [6n, 7n].map((total) => [{ value: { total: 5n } }, { value: { total } }]),
+  );
 });
 
-test('keys whose answers are long take the room that they need', (t) => {
-  const now = 1_000_000;
-  let state: CounterState = zero;
-  let refused = 0;
-  for (let at = 0; at < 200; at += 1) {
-    const number = { incarnation: 1, sequence: at + 1 };
-    const command = { origin: 'a', id: keyBorn(now, at), number: 1, digest: digestOf(RESET), step: RESET };
-    const huge = apply(state, { origin: 'a', number, amount: 10n ** 999n }, now);
-    state = apply(huge, command, now);
-    if (state === huge) refused += 1;
+test('bytes inside a stored result are not mistaken for a key', (t) => {
+  const id = 'a'.repeat(16);
+  const total = BigInt(`0x${'61'.repeat(16)}`);
+  const operation = { type: 'set', total, expiry: null, only: [] } as const;
+  const { ops } = run(zero, NOW, { ...operation, key: { id: `b${id.slice(1)}`, number: 1 } }).state;
+  if (ops === undefined) return t.fail();
+  t.true(ops.keys.packed.includes(id));
+  t.is(verdictOn(ops.keys, { id, number: 1 }, operation), null);
+});
+
+test('a full key table rejects new keys until the oldest one is idle, then evicts it and rejects keys as old', (t) => {
+  const full = withKeys(1_000);
+  t.log(`${keysIn(full)} keys`);
+  t.true(keysIn(full) > 400 && keysIn(full) < 480);
+  t.is(full.total, BigInt(keysIn(full)));
+  const late = keyed(add(1n), 5_000);
+  const idleAt = NOW + 1_001 + KEY_RETENTION_MS;
+  t.deepEqual(run(full, idleAt - 1, late).results, [{ type: 'table full' }]);
+  const { state } = run(full, idleAt, late);
+  t.is(state.total, full.total + 1n);
+  const asOld = { ...add(1n), key: { id: keyBorn(NOW, 77), number: 1 } };
+  t.like(run(state, idleAt, keyed(add(1n), 0), asOld, keyed(add(1n), 9)).results, [
+    { type: 'too old' },
+    { type: 'too old' },
+    { type: 'counted', value: { total: 10n } },
+  ]);
+});
+
+test('long results count toward the size of the key table', (t) => {
+  let state = zero;
+  let rejected = 0;
+  for (let seed = 0; seed < 200; seed += 1) {
+    const next = run(apply(state, sumBatch('a', seed + 1, LONG), NOW), NOW, keyed(DELETE, seed));
+    if (next.results[0]?.type === 'table full') rejected += 1;
+    ({ state } = next);
   }
-  t.true(refused > 100, `${refused}`);
-  t.true((state.steps?.keys.packed.length ?? Infinity) <= MAX_KEYS_BYTES);
+  t.true(rejected > 50, `${rejected}`);
   t.true(written((to) => encodeState(to, state, numbered(['a']))).length < MAX_KEYS_BYTES + 1_000);
 });
 
-test('keys that a clock far ahead has noted make room by the clock of the next leader', (t) => {
-  const now = 1_000_000;
-  const room = 2 * 29;
-  let state: State | null = { keys: NO_KEYS, value: NOTHING };
-  const use = (at: number, time: number) => {
-    state = state && taken(state, keyBorn(now + at, at), 1, add(1n), time, room);
-  };
-  use(1, now + 3_600_000);
-  use(2, now + 3_600_000);
-  use(20_000, now + 20_000);
-  t.is(state?.value.total, 3n);
+test('keys that were recorded by a clock far in the future can still be evicted', (t) => {
+  const full = withKeys(500, NOW + 3_600_000);
+  t.like(run(full, NOW + 20_000, keyed(add(1n), 20_000)).results, [{ type: 'counted' }]);
 });
 
-test('whatever is repeated, late or with other content: a key and its number count once', (t) => {
-  for (let seed = 0; seed < 1_000; seed += 1) t.notThrows(() => repeated(seed), `seed ${seed}`);
+test('each key and number is applied once under delayed, duplicated and altered retries', (t) => {
+  for (let seed = 0; seed < 1_000; seed += 1) t.notThrows(() => randomRetries(seed), `seed ${seed}`);
 });
 
-test('a state stays below 16 kB when 25 nodes are sent the longest numbers, windows and keys', (t) => {
+const ORIGINS = Array.from({ length: 25 }, (_, node) => uuidBorn(NOW, node));
+const LIMITS = [1, 2, 3, 4].map((window) => ({ max: 10n ** 29n, window: MAX_WINDOW_MS - window }));
+const LIMITED = { ...add(10n ** 28n), limits: LIMITS, expiry: window(MAX_WINDOW_MS) };
+/** Operations that are all skipped, which makes the record of their batch as long as it can be. */
+const TOO_OLD = Array.from({ length: KEYS_PER_BATCH }, () => ({
+  ...GET,
+  key: { id: keyBorn(0, 0), number: 1 },
+}));
+const sizeOf = (state: CounterState) => written((to) => encodeState(to, state, numbered(ORIGINS))).length;
+
+test('a state stays below 16 kB when 25 nodes send the longest numbers, windows and keys', (t) => {
   const random = new SeededRandom(1);
-  const limits = [1, 2, 3, 4].map((window) => ({ max: 10n ** 29n, window: MAX_WINDOW_MS - window }));
-  const nodes = numbered(Array.from({ length: 25 }, (_, node) => uuidBorn(1_798_000_000_000, node)));
-  let state: CounterState = zero;
+  let state = zero;
   let largest = 0;
-  const now = 1_798_000_000_000;
-  for (let round = 0; round < 5_000; round += 1) {
-    const number = { incarnation: 1, sequence: round + 1 };
-    const origin = uuidBorn(now, round % 25);
-    const step = { ...add(10n ** 28n + BigInt(round)), limits, expiry: window(MAX_WINDOW_MS) };
+  for (let round = 1; round <= 3_000; round += 1) {
+    const origin = ORIGINS[round % 25] ?? '';
     const kind = random.below(12);
-    if (kind < 1) state = apply(state, { origin, number, amount: 10n ** (round < 3_000 ? 28n : 999n) }, now);
-    else if (kind < 4) state = apply(state, { origin, number, steps: [step] }, now);
-    else if (kind < 5 && round % 100 === 0) state = apply(state, { origin, number, steps: [RESET] }, now);
-    else {
-      const id = keyBorn(now + round, round);
-      state = apply(state, { origin, id, number: 1, digest: digestOf(step), step }, now);
-    }
-    const bytes = written((to) => encodeState(to, state, nodes));
-    largest = Math.max(largest, bytes.length);
+    const command =
+      kind < 1
+        ? sumBatch(origin, round, round < 2_000 ? 10n ** 28n : LONG)
+        : opsBatch(origin, round, round % 100 === 0 ? DELETE : kind < 4 ? LIMITED : keyed(LIMITED, round));
+    state = apply(state, command, NOW);
+    largest = Math.max(largest, sizeOf(state));
   }
-  t.log(`${largest} bytes`);
   t.true(largest > 10_000 && largest < 16_000, `${largest}`);
 });
 
-/** The bytes of the largest state when each of 25 nodes adds the longest amount, and deletes or reads it. */
+/** The size of the largest state when each of 25 nodes writes the longest total, and then deletes or reads it. */
 function largestState(sign: bigint, isRestored = false): number {
-  const now = 1_798_000_000_000;
-  const origins = Array.from({ length: 25 }, (_, node) => uuidBorn(now, node));
-  const limits = [1, 2, 3, 4].map((window) => ({ max: 10n ** 29n, window: MAX_WINDOW_MS - window }));
-  const limited = { ...add(10n ** 28n), limits, expiry: window(MAX_WINDOW_MS) };
-  const read = { ...add(0n), only: ['existing'] } as const;
-  let state: CounterState = zero;
+  let state = withKeys(500, NOW, zero, LIMITED);
   let sequence = 2 ** 32;
   let largest = 0;
-  const take = (command: Command) => {
-    state = apply(state, command, now);
-    largest = Math.max(largest, written((to) => encodeState(to, state, numbered(origins))).length);
+  const commit = (command: Command) => {
+    state = apply(state, { ...command, number: { incarnation: 1_000, sequence: ++sequence } }, NOW);
+    largest = Math.max(largest, sizeOf(state));
   };
-  const next = (origin: string) => ({ origin, number: { incarnation: 1_000, sequence: ++sequence } });
+  const send = (origin: string, ...operations: Operation[]) =>
+    commit(opsBatch(origin, 0, ...operations, ...TOO_OLD));
   const total = sign * 9n * 10n ** BigInt(MAX_IMPORT_DIGITS - 1);
-  const spent = limits.map(({ max, window }) => ({
+  const spent = LIMITS.map(({ max, window }) => ({
     length: window,
-    from: now,
-    ends: now + window,
+    from: NOW,
+    ends: NOW + window,
     amount: max,
   }));
-  const restore: Operation = { type: 'set', total, spent, expiry: window(MAX_WINDOW_MS), only: [] };
-  const addLongest = (origin: string) =>
-    take(isRestored ? { ...next(origin), steps: [restore] } : { ...next(origin), amount: total });
-  for (let at = 0; at < 500; at += 1) {
-    const key = { id: keyBorn(now + at, at), number: 1, digest: digestOf(limited) };
-    take({ origin: origins[0] ?? '', ...key, step: limited });
+  const value = { total, exists: true, spent, period: { from: NOW, ends: NOW + MAX_WINDOW_MS } };
+  const writeLongest = (origin: string) =>
+    isRestored
+      ? send(origin, { type: 'restore', value, overwrite: true })
+      : commit(sumBatch(origin, 0, total));
+  state = without(state, ['a']);
+  for (const origin of ORIGINS) {
+    commit(sumBatch(origin, 0, 10n ** 28n));
+    send(origin, LIMITED);
   }
-  for (const last of [RESET, read]) {
-    for (const origin of origins) {
-      take({ ...next(origin), steps: [RESET, limited] });
-      addLongest(origin);
-      take({ ...next(origin), steps: [last] });
+  for (const last of [DELETE, GET]) {
+    for (const origin of ORIGINS) {
+      send(origin, DELETE, LIMITED);
+      writeLongest(origin);
+      send(origin, last);
     }
   }
-  for (const origin of [...origins, ...origins]) take({ ...next(origin), steps: [RESET, limited] });
-  addLongest(origins[0] ?? '');
-  take({ ...next(origins[0] ?? ''), steps: [read] });
+  for (const origin of [...ORIGINS, ...ORIGINS]) send(origin, DELETE, LIMITED);
+  writeLongest(ORIGINS[0] ?? '');
+  send(ORIGINS[0] ?? '', GET);
   return largest;
 }
 
@@ -182,61 +205,29 @@ test('a state stays below 16 kB when 25 nodes delete and read the longest totals
     t.true(bytes < 16_000, `${bytes}`);
 });
 
-test('a batch whose long result was forgotten has no outcome, and does not count again', (t) => {
-  const number = { incarnation: 1, sequence: 1 };
-  const resets = Array.from({ length: 25 }, (_, node) => ({ origin: `${node}`, number, steps: [RESET] }));
-  let state: CounterState = zero;
-  for (const reset of resets) {
-    const added = apply(state, { origin: reset.origin, number, amount: 10n ** 999n }, 0);
-    state = apply(added, reset, 0);
-    t.like(counterMachine.outcome(state, reset), { before: { total: 10n ** 999n } }, 'the last one is kept');
+test('a batch whose saved value was dropped has no outcome, and is not applied again', (t) => {
+  const deletes = ORIGINS.map((origin) => opsBatch(origin, 1, DELETE));
+  let state = zero;
+  for (const batch of deletes) {
+    state = apply(apply(state, sumBatch(batch.origin, 1, LONG), 0), batch, 0);
+    t.like(resultsIn(state, batch), [{ before: LONG }], 'the latest batch keeps its value');
   }
-  t.deepEqual(
-    resets.slice(0, 2).map((reset) => counterMachine.outcome(state, reset)),
-    [null, null],
-  );
-  for (const reset of resets) t.is(apply(state, reset, 0), state);
+  for (const batch of deletes.slice(0, 2)) t.is(resultsIn(state, batch), null);
+  for (const batch of deletes) t.is(apply(state, batch, 0), state);
 });
 
-test('a key that gives way to long totals does not count again', (t) => {
-  const now = 1_000_000;
-  const step = add(1n);
-  const commands = Array.from({ length: 400 }, (_, at) => ({
-    origin: 'a',
-    id: keyBorn(now + at, at),
-    number: 1,
-    digest: digestOf(step),
-    step,
-  }));
-  const repeat = (from: CounterState) =>
-    commands.reduce((state, command) => apply(state, command, now), from);
-  const number = { incarnation: 1, sequence: 1 };
-  let state = repeat(zero);
+test('a key that was evicted to make space for long totals is not applied again', (t) => {
+  let state = withKeys(400);
   t.is(state.total, 400n);
-  for (const origin of 'abcdefgh') state = apply(state, { origin, number, amount: 10n ** 999n }, now);
-  t.true((state.steps?.keys.lengths.length ?? Infinity) < 400);
-  state = apply(state, { origin: 'a', number, steps: [RESET] }, now);
-  for (const origin of 'abcdefgh')
-    state = apply(state, { origin, number: { ...number, sequence: 2 }, amount: 0n }, now);
-  t.is(repeat(state).total, 0n);
+  for (const origin of 'abcdefgh') state = apply(state, sumBatch(origin, 1, LONG), NOW);
+  t.true(keysIn(state) < 400);
+  ({ state } = run(state, NOW, DELETE));
+  for (const origin of 'abcdefgh') state = apply(state, sumBatch(origin, 2, 0n), NOW);
+  t.is(withKeys(400, NOW, state).total, 0n);
 });
 
-test('keys give way to a long total that is restored, as they do to one that is added', (t) => {
-  const now = 1_000_000;
-  const step = add(1n);
-  let full = zero;
-  for (let at = 0; at < 500; at += 1)
-    full = apply(
-      full,
-      { origin: 'a', id: keyBorn(now + at, at), number: 1, digest: digestOf(step), step },
-      now,
-    );
-  const restore: Operation = { type: 'set', total: 10n ** 999n, expiry: null, only: [] };
-  const restored = apply(
-    full,
-    { origin: 'a', number: { incarnation: 1, sequence: 1 }, steps: [restore] },
-    now,
-  );
-  const keysIn = (state: CounterState) => state.steps?.keys.lengths.length ?? 0;
-  t.true(keysIn(restored) < keysIn(full));
+test('keys are also evicted to make space for a long total that is set rather than added', (t) => {
+  const full = withKeys(500);
+  const { state } = run(full, NOW, { type: 'set', total: LONG, expiry: null, only: [] });
+  t.true(keysIn(state) < keysIn(full));
 });

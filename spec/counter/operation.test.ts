@@ -1,20 +1,14 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { NO_KEYS } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
-import {
-  applyAll,
-  applyOperation,
-  NOTHING,
-  type Operation,
-  RESET,
-  type Value,
-  valueAt,
-} from '../../src/counter/operation.ts';
+import { applyOperation, type Operation } from '../../src/counter/operation.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
 import { lastAppliedBatch, totalAt, zero } from '../../src/counter/state.ts';
+import { NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
 import { MAX_WINDOWS } from '../../src/limits.ts';
+import { opsBatch, run, sumBatch } from './batches.ts';
 import { keyBorn } from './born.ts';
-import { changingLeaders, PLAIN, says, step, taken, window } from './operations.ts';
+import { anyOperation, changingLeaders, PLAIN, window } from './operations.ts';
 import { besideRedis } from './redis.ts';
 
 const of = (total: bigint): Value => ({ ...NOTHING, total, exists: true });
@@ -86,10 +80,10 @@ test('a rejection starts no window if waiting would not help, or if the expiry i
 
 test('a rejection with an idempotency key starts the window, and a retry reports the same end', (t) => {
   const step = { ...PLAIN, max: 5n, expiry: window(100) };
-  const id = keyBorn(1_000, 1);
-  const state = taken({ keys: NO_KEYS, value: of(5n) }, id, 1, step, 1_000);
-  t.deepEqual(state?.value.period, { from: 1_000, ends: 1_100 });
-  t.like(state && says(state, id, 1, step), { answer: { type: 'out of bounds', ends: 1_100 } });
+  const keyed = { ...step, key: { id: keyBorn(1_000, 1), number: 1 } };
+  const { state } = run(counterMachine.apply(zero, sumBatch('a', 1, 5n), 0), 1_000, keyed);
+  t.deepEqual(state.ops?.period, { from: 1_000, ends: 1_100 });
+  t.like(run(state, 1_050, keyed).results, [{ type: 'out of bounds', retryAt: 1_100 }]);
 });
 
 test('a clock that is behind the one that began a window moves the window, with the same length', (t) => {
@@ -139,11 +133,16 @@ test('a reset ends all windows', (t) => {
     { ...PLAIN, expiry: window(10), limits: [{ max: 1n, window: 5 }] },
     0,
   );
-  t.deepEqual(applyOperation(value, RESET, 1), { type: 'counted', before: 1n, value: NOTHING, applied: -1n });
+  t.deepEqual(applyOperation(value, DELETE, 1), {
+    type: 'counted',
+    before: 1n,
+    value: NOTHING,
+    applied: -1n,
+  });
 });
 
 test('whatever is asked: bounds and limits hold after each counted step, and a refused one changes nothing', (t) => {
-  const moments = fc.array(fc.tuple(step, fc.nat(15)), { maxLength: 30 });
+  const moments = fc.array(fc.tuple(anyOperation, fc.nat(15)), { maxLength: 30 });
   fc.assert(
     fc.property(moments, (all) => {
       let value = NOTHING;
@@ -154,12 +153,13 @@ test('whatever is asked: bounds and limits hold after each counted step, and a r
         const result = applyOperation(value, one, now);
         ({ value } = result);
         if (result.type !== 'counted') {
-          const mayStartWindow = one.expiry?.type === 'window' && before.exists && before.period === null;
+          const mayStartWindow =
+            one.type === 'add' && one.expiry?.type === 'window' && before.exists && before.period === null;
           t.deepEqual(mayStartWindow ? { ...value, period: null } : value, before);
           continue;
         }
         t.is(value.total, before.total + result.applied);
-        if (one.type === 'set') continue;
+        if (one.type !== 'add') continue;
         t.true((one.min ?? value.total) <= value.total);
         // With saturation, a lower bound above the upper one gives way.
         t.true(
@@ -199,12 +199,8 @@ test('an end at a given time stays, whatever the clock of the next leader says',
 });
 
 test('a plain batch adds to what is there at its time', (t) => {
-  const first = {
-    origin: 'a',
-    number: { incarnation: 1, sequence: 1 },
-    steps: [{ ...PLAIN, expiry: window(10) }],
-  };
-  const plain = { origin: 'a', number: { incarnation: 1, sequence: 2 }, amount: 5n };
+  const first = opsBatch('a', 1, { ...PLAIN, expiry: window(10) });
+  const plain = sumBatch('a', 2, 5n);
   const begun = counterMachine.apply(zero, first, 0);
   t.is(totalAt(begun, 9), 1n);
   t.is(totalAt(begun, 10), 0n);
@@ -214,13 +210,11 @@ test('a plain batch adds to what is there at its time', (t) => {
 });
 
 test('a removed node leaves the state with both kinds of its batches', (t) => {
-  const batch = { origin: 'a', number: { incarnation: 1, sequence: 1 } };
-  const steps = counterMachine.apply(zero, { ...batch, steps: [PLAIN] }, 0);
-  const both = counterMachine.apply(steps, { ...batch, amount: 1n }, 0);
+  const both = counterMachine.apply(run(zero, 0, PLAIN).state, sumBatch('a', 1, 1n), 0);
   const left = counterMachine.without(both, ['a']);
   t.is(left.total, 2n);
   t.is(left.origins.size, 0);
-  t.is(lastAppliedBatch(left, 'a'), null);
+  t.is(lastAppliedBatch(left, 'a'), undefined);
 });
 
 test('a repeated addition ends where the same additions, one by one, end', (t) => {
@@ -247,7 +241,9 @@ test('a repeated addition ends where the same additions, one by one, end', (t) =
         const value = { ...NOTHING, total, exists: true };
         t.deepEqual(
           applyOperation(value, { ...step, times }, 0).value,
-          applyAll(value, Array<Operation>(times).fill(step), 0).value,
+          Array<Operation>(times)
+            .fill(step)
+            .reduce((last, one) => applyOperation(last, one, 0).value, value),
         );
       },
     ),

@@ -1,38 +1,18 @@
-/** Random runs of steps and keys on one counter, under changing leaders, wrong clocks and an unreliable network. */
+/** Randomized runs of operations and keys on one counter, with changing leaders, skewed clocks and a lossy network. */
 import { deepStrictEqual } from 'node:assert/strict';
 import fc from 'fast-check';
-import {
-  type Keys,
-  type KeyUse,
-  type KeyVerdict,
-  NO_KEYS,
-  takeKeyed,
-  verdictOn,
-} from '../../src/counter/keys.ts';
+import { type Key, NO_KEYS, verdictOn, withResult } from '../../src/counter/keys.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
-import {
-  applyAll,
-  CONDITIONS,
-  digestOf,
-  type Expiry,
-  NOTHING,
-  type Operation,
-  RESET,
-  type Value,
-} from '../../src/counter/operation.ts';
-import {
-  type CounterState,
-  lastAppliedBatch,
-  type OperationBatch,
-  valueIn,
-  zero,
-} from '../../src/counter/state.ts';
+import { applyOperation, type Operation } from '../../src/counter/operation.ts';
+import type { Add } from '../../src/counter/ops/add.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
+import { GET } from '../../src/counter/ops/get.ts';
+import { type CounterState, type OperationBatch, valueIn, zero } from '../../src/counter/state.ts';
+import { CONDITIONS, type Expiry, NOTHING } from '../../src/counter/value.ts';
 import { SeededRandom } from '../history/random.ts';
 import { must, Violation } from '../simulation/violation.ts';
+import { opsBatch, resultsIn } from './batches.ts';
 import { keyBorn } from './born.ts';
-import { answersIn } from './kept.ts';
-
-export type Add = Operation & { readonly type: 'add' };
 
 export const PLAIN: Add = {
   type: 'add',
@@ -78,46 +58,43 @@ const addition: fc.Arbitrary<Add> = fc.record({
     selector: ({ window }) => window,
   }),
 });
-export const step: fc.Arbitrary<Operation> = fc.oneof(
+export const anyOperation: fc.Arbitrary<Operation> = fc.oneof(
   { weight: 9, arbitrary: addition },
   { weight: 1, arbitrary: fc.record({ ...always, type: fc.constant('set'), total: small }) },
-  { weight: 1, arbitrary: fc.constant(RESET) },
+  { weight: 1, arbitrary: fc.record({ ...always, type: fc.constant('expire') }) },
+  { weight: 2, arbitrary: fc.constantFrom(DELETE, GET) },
 );
 
-/** Milliseconds. */
-const WINDOW = 200;
+const WINDOW_MS = 200;
 
-/** A leader that fails may leave its last vote behind. The next one finds it, or works the batches out anew. */
+/** A failed leader may leave its last vote behind. The next leader either finds that vote or applies the batches again. */
 export function changingLeaders(seed: number): void {
   const random = new SeededRandom(seed);
-  const clocks = [0, 1, 2].map(() => 10_000 + random.below(3 * WINDOW));
+  const clocks = [0, 1, 2].map(() => 10_000 + random.below(3 * WINDOW_MS));
   const nodes = ['a', 'b', 'c'].map((origin) => ({
     origin,
     sequence: 0,
-    waits: null as OperationBatch | null,
+    inFlight: null as OperationBatch | null,
   }));
   const limited: Operation = random.chance(0.5)
-    ? { ...PLAIN, max: 5n, expiry: window(WINDOW) }
-    : { ...PLAIN, limits: [{ max: 5n, window: WINDOW }] };
+    ? { ...PLAIN, max: 5n, expiry: window(WINDOW_MS) }
+    : { ...PLAIN, limits: [{ max: 5n, window: WINDOW_MS }] };
   const isLimited = random.chance(0.5);
-  const drawn = (): Operation[] =>
-    isLimited ? [limited] : fc.sample(step, { numRuns: 1 + random.below(3), seed: random.below(2 ** 31) });
+  const draw = (): Operation[] =>
+    isLimited
+      ? [limited]
+      : fc.sample(anyOperation, { numRuns: 1 + random.below(3), seed: random.below(2 ** 31) });
   const network: OperationBatch[] = [];
-  const taken = new Map<string, string>();
   let state: CounterState = zero;
   let leader = 0;
   let changes = 0;
-  let counted = 0n;
+  let admitted = 0n;
   let now = 0;
   for (let round = 0; round < 80; round += 1) {
     now += random.below(30);
     const node = random.pick(nodes);
-    if (node.waits === null) {
-      node.sequence += 1;
-      const number = { incarnation: 1, sequence: node.sequence };
-      node.waits = { origin: node.origin, number, steps: drawn() };
-    }
-    network.push(node.waits);
+    node.inFlight ??= opsBatch(node.origin, ++node.sequence, ...draw());
+    network.push(node.inFlight);
     if (random.chance(0.1)) {
       leader = random.below(3);
       changes += 1;
@@ -125,72 +102,43 @@ export function changingLeaders(seed: number): void {
     const time = (clocks[leader] ?? 0) + now;
     const batches = network.splice(0, random.below(4)).sort(() => random.below(3) - 1);
     const next = batches.reduce((before, batch) => counterMachine.apply(before, batch, time), state);
-    // The vote is lost: no client got an answer from it.
+    // The vote is lost before any client gets a response from it.
     if (random.chance(0.3)) {
       network.push(...batches);
       continue;
     }
     state = next;
     for (const one of nodes) {
-      const last = lastAppliedBatch(state, one.origin);
-      if (one.waits === null || last?.number.sequence !== one.waits.number.sequence) continue;
-      const { value, results } = applyAll(last.before, one.waits.steps, last.time);
-      const name = `${one.origin} ${last.number.sequence}`;
-      const told = results.map(({ type, value: { total } }) => `${type} ${total}`).join();
-      if (taken.has(name)) throw new Violation('once', `${name} is taken twice`);
-      taken.set(name, told);
-      if (isLimited && results[0]?.type === 'counted') counted += 1n;
-      // The origin that was counted last sees the value that all see.
-      if (state.steps?.batches.at(-1)?.origin === one.origin)
+      const last = one.inFlight === null ? undefined : resultsIn(state, one.inFlight)?.at(-1);
+      if (last === undefined || !('value' in last)) continue;
+      if (isLimited && last.type === 'counted') admitted += 1n;
+      // The results of the latest batch must lead to the value that every node sees.
+      if (state.ops?.batches.at(-1)?.origin === one.origin)
         must('answers', () =>
-          deepStrictEqual(value, valueIn(state), `${name}: its results lead to another value`),
+          deepStrictEqual(last.value, valueIn(state), `${one.origin} replayed another value`),
         );
-      one.waits = null;
+      one.inFlight = null;
     }
   }
-  // Clocks are up to three windows apart. A change of the leader may end a window early, nothing else may.
-  const most = 5n * BigInt(Math.floor(now / WINDOW) + 2 + changes);
-  if (isLimited && counted > most)
-    throw new Violation('limits', `${counted} were counted in place of ${most}`);
-}
-
-export interface State {
-  readonly keys: Keys;
-  readonly value: Value;
-}
-
-/** Null: there is no room. `room`: bytes for keys. */
-export function taken(
-  { keys, value }: State,
-  id: string,
-  number: number,
-  step: Operation,
-  time: number,
-  room?: number,
-) {
-  const command = { origin: 'a', id, number, digest: digestOf(step), step };
-  return takeKeyed(keys, value, command, time, room);
-}
-
-export function says({ keys }: State, id: string, number: number, step: Operation): KeyVerdict | null {
-  return verdictOn(keys, { id, number, digest: digestOf(step) });
+  // Clocks are up to three windows apart, so a leader change may end a window early. Nothing else may.
+  const most = 5n * BigInt(Math.floor(now / WINDOW_MS) + 2 + changes);
+  if (isLimited && admitted > most)
+    throw new Violation('limits', `${admitted} were admitted, but at most ${most} may be`);
 }
 
 interface Sent {
-  readonly id: string;
-  readonly number: number;
-  readonly step: Add;
+  readonly key: Key;
+  readonly operation: Add;
 }
 
-/** Clients repeat requests late, doubled and with other content, while leaders with other clocks come and go. */
-export function repeated(seed: number): void {
+/** Clients send delayed, duplicated and altered retries to a tiny key table, while leaders with skewed clocks take turns. */
+export function randomRetries(seed: number): void {
   const random = new SeededRandom(seed);
-  const room = (2 + random.below(6)) * 28;
+  const capacity = (2 + random.below(6)) * 28;
   const clocks = [0, 1, 2].map(() => 1_000_000 + random.below(4_000));
   const clients = Array.from({ length: 4 }, (_, at) => ({ at, last: null as Sent | null }));
   const network: Sent[] = [];
-  const truth = new Map<string, string>();
-  let state: State = { keys: NO_KEYS, value: NOTHING };
+  let state = { keys: NO_KEYS, value: NOTHING, applied: [] as string[] };
   let leader = 0;
   let now = 0;
   for (let round = 0; round < 150; round += 1) {
@@ -199,36 +147,33 @@ export function repeated(seed: number): void {
     const { last } = client;
     if (last === null || random.chance(0.4)) {
       const isNew = last === null || random.chance(0.5);
-      const id = isNew ? keyBorn(1_000_000 + now, 1_000 * client.at + round) : last.id;
-      const step = add(BigInt(1 + random.below(5)), random.chance(0.5) ? BigInt(random.below(200)) : null);
-      client.last = { id, number: isNew ? 1 : last.number + 1, step };
-    } else if (random.chance(0.1)) network.push({ ...last, step: add(1_000n) });
+      const id = isNew ? keyBorn(1_000_000 + now, 1_000 * client.at + round) : last.key.id;
+      const operation = add(
+        BigInt(1 + random.below(5)),
+        random.chance(0.5) ? BigInt(random.below(200)) : null,
+      );
+      client.last = { key: { id, number: isNew ? 1 : last.key.number + 1 }, operation };
+    } else if (random.chance(0.1)) network.push({ ...last, operation: add(1_000n) });
     if (client.last !== null) network.push(client.last);
     if (random.chance(0.1)) leader = random.below(3);
     const before = state;
     const delivered: Sent[] = [];
-    for (let count = random.below(4); count > 0 && network.length > 0; count -= 1) {
-      const [one] = network.splice(random.below(network.length), 1);
-      if (one === undefined) break;
-      delivered.push(one);
-      if (says(state, one.id, one.number, one.step) !== null) continue;
-      state = taken(state, one.id, one.number, one.step, (clocks[leader] ?? 0) + now, room) ?? state;
+    for (let count = random.below(4); count > 0 && network.length > 0; count -= 1)
+      delivered.push(...network.splice(random.below(network.length), 1));
+    for (const { key, operation } of delivered) {
+      if (verdictOn(state.keys, key, operation) !== null) continue;
+      const time = (clocks[leader] ?? 0) + now;
+      const result = applyOperation(state.value, operation, time);
+      const keys = withResult(state.keys, key, operation, { result, time }, capacity);
+      if (keys === null) continue;
+      const name = `${Buffer.from(key.id, 'latin1').toString('hex')}/${key.number}`;
+      if (state.applied.includes(name)) throw new Violation('keys', `${name} was applied twice`);
+      state = { keys, value: result.value, applied: [...state.applied, name] };
     }
     if (random.chance(0.2)) {
-      // The vote is lost, and its requests come again.
+      // The vote is lost, so its requests are sent again.
       state = before;
       network.push(...delivered);
-      continue;
     }
-    for (const { id, number, digest, type, total } of answersIn(state.keys))
-      answeredAs({ id, number, digest }, `${type} ${total}`);
-  }
-
-  function answeredAs({ id, number, digest }: KeyUse, answer: string): void {
-    const name = `${id}/${number}`;
-    const known = truth.get(name);
-    if (known !== undefined && known !== `${digest} ${answer}`)
-      throw new Violation('keys', `${name} was ${known}, and is ${digest} ${answer}`);
-    truth.set(name, `${digest} ${answer}`);
   }
 }

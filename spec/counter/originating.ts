@@ -1,6 +1,6 @@
 /** An origin by itself, with its effects as lines of text. It is `a` of a, b and c. */
 
-import { apply, type Batch, type BatchNumber, zero } from '../../src/counter/state.ts';
+import { apply, type BatchNumber, type SumBatch, zero } from '../../src/counter/state.ts';
 import {
   type Pending,
   type RecordedBatch,
@@ -63,7 +63,7 @@ export class Originating {
 
   /** A chosen vote whose state has this batch of a as the last; `before` is the total without it. */
   learned(name: string, amount: number | bigint, before: number | bigint = 0, slot = 1): string[] {
-    const batch: Batch = { origin: 'a', number: number(name), amount: BigInt(amount) };
+    const batch: SumBatch = { type: 'sum', origin: 'a', number: number(name), amount: BigInt(amount) };
     const state = apply({ ...zero, total: BigInt(before) }, batch, 0);
     return this.#lines(this.origin.learn(state, slot));
   }

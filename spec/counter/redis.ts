@@ -1,19 +1,14 @@
 /** A model of Redis commands on an integer key, and the step that does the same to a counter. */
-import { resultKept } from '../../src/counter/keys.ts';
+import type { OperationResult } from '../../src/counter/kind.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
-import {
-  applyAll,
-  type Condition,
-  digestOf,
-  type Expiry,
-  type Operation,
-  type OperationResult,
-  RESET,
-  valueAt,
-} from '../../src/counter/operation.ts';
-import { type CounterState, lastAppliedBatch, valueIn, zero } from '../../src/counter/state.ts';
+import type { Operation } from '../../src/counter/operation.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
+import { GET } from '../../src/counter/ops/get.ts';
+import { type CounterState, valueIn, zero } from '../../src/counter/state.ts';
+import { type Condition, type Expiry, valueAt } from '../../src/counter/value.ts';
 import { SeededRandom } from '../history/random.ts';
 import { Violation } from '../simulation/violation.ts';
+import { run, sumBatch } from './batches.ts';
 import { keyBorn } from './born.ts';
 import { PLAIN } from './operations.ts';
 
@@ -46,11 +41,11 @@ export type Command =
 const NEVER: Expiry = { type: 'never' };
 const EXISTS = { NX: ['new'], XX: ['existing'] } as const;
 const EXPIRES_IF = {
-  '': ['existing'],
-  NX: ['existing', 'endless'],
+  '': [],
+  NX: ['endless'],
   XX: ['ending'],
   GT: ['sooner'],
-  LT: ['existing', 'later'],
+  LT: ['later'],
   'XX LT': ['ending', 'later'],
 } as const satisfies Record<string, readonly Condition[]>;
 
@@ -74,11 +69,11 @@ export function operationOf(command: Command): Operation {
       return { type: 'set', total, expiry, only: command.only === null ? [] : EXISTS[command.only] };
     }
     case 'DEL':
-      return RESET;
+      return DELETE;
     case 'EXPIRE':
-      return { ...PLAIN, amount: 0n, expiry: expiryOf(command.ending), only: EXPIRES_IF[command.only] };
+      return { type: 'expire', expiry: expiryOf(command.ending), only: EXPIRES_IF[command.only] };
     case 'PERSIST':
-      return { ...PLAIN, amount: 0n, expiry: NEVER, only: ['ending'] };
+      return { type: 'expire', expiry: NEVER, only: ['ending'] };
   }
 }
 
@@ -206,23 +201,16 @@ function askCounter(
   sequence: number,
   hasKey: boolean,
 ): readonly [string, CounterState] {
-  const step = operationOf(command);
-  const number = { incarnation: 1, sequence };
   if (command.name === 'INCRBY' && hasKey) {
-    const after = counterMachine.apply(state, { origin: 'a', number, amount: command.by }, now);
+    const after = counterMachine.apply(state, sumBatch('a', sequence, command.by), now);
     return [`${after.total}`, after];
   }
-  if (hasKey) {
-    const keyed = { origin: 'a', id: keyBorn(now, sequence), number: 1, digest: digestOf(step), step };
-    const after = counterMachine.apply(state, keyed, now);
-    const outcome = counterMachine.outcome(after, keyed);
-    if (outcome === null || !('verdict' in outcome) || outcome.verdict.type !== 'answered')
-      throw new Violation('redis', 'a key is not answered');
-    return [answerOf(command, resultKept(outcome.verdict.answer)), after];
-  }
-  const after = counterMachine.apply(state, { origin: 'a', number, steps: [step] }, now);
-  const last = lastAppliedBatch(after, 'a');
-  const [result] = last === null ? [] : applyAll(last.before, [step], last.time).results;
-  if (result === undefined) throw new Violation('redis', 'a step is not taken');
-  return [answerOf(command, result), after];
+  const operation = operationOf(command);
+  const keyed = { ...operation, key: { id: keyBorn(now, sequence), number: 1 } };
+  const first = run(state, now, hasKey ? keyed : operation);
+  // With a key, check the stored result that a retry gets in a batch with another operation.
+  const [result] = (hasKey ? run(first.state, now, keyed, GET) : first).results;
+  if (result === undefined || !('value' in result))
+    throw new Violation('redis', 'an operation was not applied');
+  return [answerOf(command, result), first.state];
 }

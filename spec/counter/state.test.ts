@@ -3,11 +3,11 @@ import fc from 'fast-check';
 import { counterMachine } from '../../src/counter/machine.ts';
 import {
   apply,
-  type Batch,
   type CounterState,
   compareNumbers,
   counts,
   Origins,
+  type SumBatch,
   zero,
 } from '../../src/counter/state.ts';
 import { holds } from '../paxos/properties.ts';
@@ -19,19 +19,23 @@ const amounts = fc.oneof(
   fc.bigInt({ min: -(10n ** 1_000n) + 1n, max: 10n ** 1_000n - 1n }),
 );
 const numbers = fc.record({ incarnation: fc.integer({ min: 1, max: 3 }), sequence: fc.nat(4) });
-const batches: fc.Arbitrary<Batch> = fc.record({
+const batches: fc.Arbitrary<SumBatch> = fc.record({
+  type: fc.constant('sum'),
   origin: fc.constantFrom(...ORIGINS),
   number: numbers,
   amount: amounts,
 });
 
 /** What an origin sends has one content under one number. */
-const nameOf = ({ origin, number }: Batch) => `${origin} ${number.incarnation}.${number.sequence}`;
-const distinct = (all: readonly Batch[]) => [...new Map(all.map((batch) => [nameOf(batch), batch])).values()];
+const nameOf = ({ origin, number }: SumBatch) => `${origin} ${number.incarnation}.${number.sequence}`;
+const distinct = (all: readonly SumBatch[]) => [
+  ...new Map(all.map((batch) => [nameOf(batch), batch])).values(),
+];
 
-const replay = (all: readonly Batch[]) => all.reduce(apply, zero);
-const sum = (all: readonly Batch[]) => all.reduce((total, { amount }) => total + amount, 0n);
-const isInOrder = (a: Batch, b: Batch) => a.origin !== b.origin || compareNumbers(a.number, b.number) < 0;
+const replay = (all: readonly SumBatch[]) => all.reduce(apply, zero);
+const sum = (all: readonly SumBatch[]) => all.reduce((total, { amount }) => total + amount, 0n);
+const isInOrder = (a: SumBatch, b: SumBatch) =>
+  a.origin !== b.origin || compareNumbers(a.number, b.number) < 0;
 
 /** Batches whose numbers grow at each origin, in some interleaving of the origins. */
 const inOrder = fc
@@ -63,7 +67,7 @@ test('a batch counts at most once, whatever is doubled, reordered or replayed', 
       const all = distinct(sent);
       const named = new Map(all.map((batch) => [nameOf(batch), batch]));
       const arriving = sent.flatMap((batch) => named.get(nameOf(batch)) ?? []);
-      const taken: Batch[] = [];
+      const taken: SumBatch[] = [];
       let state: CounterState = zero;
       for (const batch of arriving) {
         const next = apply(state, batch, 0);
@@ -90,48 +94,64 @@ test('what is counted stays counted: applied again, in any order, it leaves the 
 });
 
 test('an older number of the origin never counts, though it was never counted itself', (t) => {
-  const newer: Batch = { origin: 'a', number: { incarnation: 2, sequence: 1 }, amount: 3n };
+  const newer: SumBatch = { type: 'sum', origin: 'a', number: { incarnation: 2, sequence: 1 }, amount: 3n };
   const state = apply(zero, newer, 0);
   for (const number of [
     { incarnation: 1, sequence: 9 },
     { incarnation: 2, sequence: 0 },
   ]) {
-    t.is(apply(state, { origin: 'a', number, amount: 5n }, 0), state);
+    t.is(apply(state, { type: 'sum', origin: 'a', number, amount: 5n }, 0), state);
   }
-  t.is(apply(state, { origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 5n }, 0).total, 8n);
+  t.is(
+    apply(state, { type: 'sum', origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 5n }, 0).total,
+    8n,
+  );
 });
 
 test('the origin’s entry is the counter’s value right after its batch', (t) => {
   const state = replay([
-    { origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 3n },
-    { origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 10n },
+    { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 3n },
+    { type: 'sum', origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 10n },
   ]);
   t.is(state.origins.get('a')?.total, 3n);
   t.is(state.origins.get('b')?.total, 13n);
 });
 
 test('a batch of nothing counts too: its origin waits to be told', (t) => {
-  const batch: Batch = { origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 0n };
+  const batch: SumBatch = { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 0n };
   t.true(counts(apply(zero, batch, 0), 'a', batch.number));
   t.not(apply(zero, batch, 0), zero);
 });
 
 test('all arithmetic is exact at 1,000 digits and beyond', (t) => {
   const digits = 10n ** 1_000n - 1n;
-  const all = Array.from({ length: 12 }, (_, i) => ({
-    origin: 'a',
-    number: { incarnation: 1, sequence: i + 1 },
-    amount: digits,
-  }));
+  const all = Array.from(
+    { length: 12 },
+    (_, i): SumBatch => ({
+      type: 'sum',
+      origin: 'a',
+      number: { incarnation: 1, sequence: i + 1 },
+      amount: digits,
+    }),
+  );
   t.is(replay(all).total.toString(), `11${'9'.repeat(998)}88`);
-  const back = { origin: 'a', number: { incarnation: 2, sequence: 1 }, amount: -12n * digits };
+  const back = {
+    type: 'sum' as const,
+    origin: 'a',
+    number: { incarnation: 2, sequence: 1 },
+    amount: -12n * digits,
+  };
   t.is(apply(replay(all), back, 0).total, 0n);
 });
 
 test('apply changes no state that somebody holds', (t) => {
-  const first = apply(zero, { origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 3n }, 0);
-  apply(first, { origin: 'a', number: { incarnation: 1, sequence: 2 }, amount: 4n }, 0);
-  apply(first, { origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 4n }, 0);
+  const first = apply(
+    zero,
+    { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 3n },
+    0,
+  );
+  apply(first, { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 2 }, amount: 4n }, 0);
+  apply(first, { type: 'sum', origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 4n }, 0);
   t.is(first.total, 3n);
   t.deepEqual([...first.origins], [['a', { number: { incarnation: 1, sequence: 1 }, total: 3n }]]);
   t.deepEqual(zero, { total: 0n, origins: new Origins() });
@@ -148,15 +168,19 @@ test('numbers are ordered by incarnation, then sequence', (t) => {
 });
 
 test('the outcome of a batch is known as long as it is the last of its origin', (t) => {
-  const first: Batch = { origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 3n };
-  const second: Batch = { origin: 'a', number: { incarnation: 1, sequence: 2 }, amount: 4n };
+  const first: SumBatch = { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 3n };
+  const second: SumBatch = { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 2 }, amount: 4n };
   t.is(counterMachine.outcome(zero, first), null);
-  t.deepEqual(counterMachine.outcome(replay([first]), first), { number: first.number, total: 3n });
+  t.deepEqual(counterMachine.outcome(replay([first]), first), {
+    type: 'sum',
+    number: first.number,
+    total: 3n,
+  });
   t.is(counterMachine.outcome(replay([first, second]), first), null);
 });
 
 test('a state covers a watermark if it counts that number of that node, or a later one', (t) => {
-  const state = replay([{ origin: 'a', number: { incarnation: 2, sequence: 2 }, amount: 3n }]);
+  const state = replay([{ type: 'sum', origin: 'a', number: { incarnation: 2, sequence: 2 }, amount: 3n }]);
   t.true(counterMachine.covers(state, 'a', { incarnation: 2, sequence: 2 }));
   t.true(counterMachine.covers(state, 'a', { incarnation: 1, sequence: 9 }));
   t.false(counterMachine.covers(state, 'a', { incarnation: 2, sequence: 3 }));

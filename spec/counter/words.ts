@@ -2,7 +2,6 @@ import type { CounterEffect, CounterReply } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
 import type { BatchNumber } from '../../src/counter/state.ts';
 import type { Pending, RecordedBatch } from '../../src/counter/sum-batcher.ts';
-import { keyText } from '../../src/trace/events.ts';
 import { effectWords, readWords, type Words } from '../paxos/words.ts';
 
 /** `1.4` is the fourth number of the first incarnation. */
@@ -15,14 +14,14 @@ export const counting: Words<CounterShape> = {
     return last.length === 0 ? `${total}` : `${total} {${last.join(' ')}}`;
   },
   command: (command) => {
-    if ('id' in command) return `${command.origin} ${keyText(command)}`;
     const name = `${command.origin}#${numberWords(command.number)}`;
-    return 'steps' in command ? `${name} ${command.steps.length} steps` : `${name} +${command.amount}`;
+    return command.type === 'ops'
+      ? `${name} ${command.operations.length} operations`
+      : `${name} +${command.amount}`;
   },
   outcome: (outcome) => {
-    if ('id' in outcome) return `${keyText(outcome)} ${outcome.verdict.type}`;
     const name = `#${numberWords(outcome.number)}`;
-    return 'before' in outcome
+    return outcome.type === 'ops'
       ? `${name} on ${outcome.before.total} at ${outcome.time}`
       : `${name} in total ${outcome.total}`;
   },

@@ -8,7 +8,7 @@ import { PLAIN } from '../counter/operations.ts';
 import { TestCluster } from './test-cluster.ts';
 
 const TTL = { type: 'in', time: 1_000, keepsFirst: false } as const;
-const RENEW: Operation = { ...PLAIN, amount: 0n, expiry: TTL, only: ['existing'] };
+const RENEW: Operation = { type: 'expire', expiry: TTL, only: [] };
 
 /** Three nodes with the counter `k`, which `a` leads and which expires at time 1,000. */
 function expiring() {
@@ -18,7 +18,7 @@ function expiring() {
     for (const node of cluster.nodes.values()) node.time = time;
   };
   const step = (one: Operation) => {
-    cluster.testNode('a').core.step('k', one, null, () => {});
+    cluster.testNode('a').core.apply('k', one, () => {});
     cluster.quiet();
   };
   /** Holds back the matching messages until the returned function is called. */
@@ -76,7 +76,7 @@ for (const [kind, begin] of Object.entries(READS)) {
     at(999);
     const release = delay((_, type) => type === 'accept');
     const leader = cluster.testNode('a');
-    leader.core.step('k', RENEW, null, () => {});
+    leader.core.apply('k', RENEW, () => {});
     leader.turn();
     // The leader's disk is slow too, so no node has a durable vote for the renewal.
     const { quiet } = leader;
@@ -131,7 +131,7 @@ test("a proposer whose clock isn't synchronized leaves windows alone, and still 
   const leader = cluster.testNode('a');
   const replies: string[] = [];
   const send = (counter: string, step: Operation) => {
-    leader.core.step(counter, step, null, (reply) => {
+    leader.core.apply(counter, step, (reply) => {
       replies.push(`${counter}: ${reply.type === 'applied' ? reply.result.value.total : reply.type}`);
     });
     cluster.quiet();
@@ -173,9 +173,7 @@ test('without cluster time, an export still succeeds, and has the stored expiry 
   const { cluster, delay } = expiring();
   // Node `c` misses this counter, so it has to read it separately.
   delay((to) => to === 'c');
-  cluster
-    .testNode('a')
-    .core.step('missed', { type: 'set', total: 1n, expiry: TTL, only: [] }, null, () => {});
+  cluster.testNode('a').core.apply('missed', { type: 'set', total: 1n, expiry: TTL, only: [] }, () => {});
   cluster.quiet();
   cluster.isLost = () => false;
   const node = cluster.testNode('c');

@@ -16,7 +16,7 @@ export function voteOf(id: string, total: number, origin: NodeId = 'z'): Vote<Co
   return {
     ballot: ballot(name),
     slot: Number(slot),
-    state: apply(zero, { origin, number, amount: BigInt(total) }, 0),
+    state: apply(zero, { type: 'sum', origin, number, amount: BigInt(total) }, 0),
   };
 }
 

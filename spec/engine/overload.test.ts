@@ -1,5 +1,6 @@
 import test from 'ava';
 import { Counter } from '../../src/counter/counter.ts';
+import { int64Add } from '../../src/counter/ops/add.ts';
 import {
   INPUTS_PER_TURN,
   MAX_IN_FLIGHT,
@@ -10,7 +11,6 @@ import {
   MIN_INPUTS_PER_TURN,
   SLOW_DISK_TICKS,
 } from '../../src/limits.ts';
-import { bounded } from '../../src/resp/operation.ts';
 import { about, accepted, ask, prepare, promise } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
 import { instanceOn, TestNode } from './test-node.ts';
@@ -74,8 +74,8 @@ test('counters still count as in flight after their 202, so a node whose peers h
   node.quiet();
   t.deepEqual(tally(node), { recorded: MAX_IN_FLIGHT });
   node.increment('new', 1);
-  node.core.step('new', bounded(1n), null, ({ type }) => node.answers.push(`step: ${type}`));
-  node.core.transact('new', [bounded(1n)], ([one]) => node.answers.push(`transaction: ${one?.type}`));
+  node.core.apply('new', int64Add(1n), ({ type }) => node.answers.push(`step: ${type}`));
+  node.core.transact('new', [int64Add(1n)], ([one]) => node.answers.push(`transaction: ${one?.type}`));
   node.increment('c0', 1);
   node.read('new');
   t.deepEqual(tally(node), { overloaded: 3 }, 'but not reads, or changes that join a counter in flight');
@@ -122,7 +122,7 @@ test('a node whose flush hangs stops taking on counters from its peers, and resu
     names(MAX_UNFLUSHED).map((name) => prepare(name, '1.b')),
   );
   work(node);
-  const command = { origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 1n };
+  const command = { type: 'sum' as const, origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 1n };
   const more = [prepare('x', '1.b'), about('y', { type: 'submit', leader: null, command })];
   node.core.receive('b', more);
   t.is(node.core.cache.size, MAX_UNFLUSHED + 1);

@@ -15,8 +15,9 @@ import type {
 import type { Api, NodeService } from '../../src/api/service.ts';
 import { type Key, NO_KEYS } from '../../src/counter/keys.ts';
 import { compareNames } from '../../src/counter/name-order.ts';
-import { applyOperation, type Operation, type Value } from '../../src/counter/operation.ts';
+import { applyOperation, type Operation } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/state.ts';
+import type { Value } from '../../src/counter/value.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/handler.ts';
 import { createHttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
@@ -78,8 +79,8 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOC
   const read = (name: string): Outcome => {
     const { value, slot, windows } = look(name);
     if (windows === undefined) return readOutcome(value, slot);
-    const steps = { ...windows, batches: [], keys: NO_KEYS };
-    const state = { ...zero, total: value, steps };
+    const ops = { ...windows, batches: [], keys: NO_KEYS };
+    const state = { ...zero, total: value, ops };
     return {
       type: 'read',
       vote: { ballot: { round: 1, node: 'a' }, slot, state },
@@ -109,7 +110,7 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOC
       const outcomes: Outcome[] = [];
       const collect = (outcome: Outcome) => {
         if (outcomes.push(outcome) < operations.length) return;
-        const isApplied = outcome.type === 'applied' || outcome.type === 'keyed';
+        const isApplied = outcome.type === 'applied' || outcome.type === 'key error';
         done(isApplied ? { type: 'applied', replies: outcomes as AppliedReply[] } : outcome);
       };
       for (const operation of operations) service.step(counter, operation, key, collect);

@@ -1,6 +1,7 @@
 import test from 'ava';
+import { FakeCluster } from '../client/fake-cluster.ts';
 import { uuidBorn } from '../counter/born.ts';
-import { ask, type StubService, serve } from './harness.ts';
+import { ask, serve } from './harness.ts';
 
 const now = () => uuidBorn(Date.now(), 7);
 
@@ -24,54 +25,43 @@ for (const [what, written, number] of [
   });
 }
 
-const keyed =
-  (verdict: object): StubService['step'] =>
-  (_name, _step, _key, done) =>
-    done({ type: 'keyed', verdict, slot: 3, use: { id: '', number: 1, digest: 0 } } as never);
-
-const KEPT = { id: '', number: 1, digest: 0, age: 0, applied: 5n, ends: null };
-
-test('a retry gets the original response, even if that was a rejection', async (t) => {
-  const answered = (type: string) => keyed({ type: 'answered', answer: { ...KEPT, type, total: 7n } });
-  const headers = { 'Idempotency-Key': now() };
-  const counted = await serve(t, { step: answered('counted') });
-  t.like(await ask(counted.port, 'POST', '/counter/c', { body: '5', headers }), { status: 200, text: '7' });
-  const rejected = await serve(t, { step: answered('out of bounds') });
-  const answer = await ask(rejected.port, 'POST', '/counter/c?max=10', { body: '5', headers });
-  t.is(answer.status, 409);
-  t.is(answer.text, 'the value is 7: adding 5 would exceed max=10; nothing was changed\n');
+test('a retry at another node gets the same status, body and headers, however much later it arrives', async (t) => {
+  const cluster = await FakeCluster.start(t, 2);
+  const send = async (node: number, method: string, query: string, key: string) => {
+    const port = Number(new URL(cluster.urls[node] ?? '').port);
+    const sent = { body: '5', headers: { 'Idempotency-Key': key } };
+    const { status, text, headers } = await ask(port, method, `/counter/c${query}`, sent);
+    return { status, text, headers: { ...headers, date: undefined } };
+  };
+  const start = Date.now();
+  for (const [number, method, query, status, headers] of [
+    [1, 'POST', '?limit=9/1m', 200, { ratelimit: '"1m";r=4;t=60', 'ratelimit-policy': '"1m";q=9;w=60' }],
+    [2, 'POST', '?limit=9/1m', 409, { ratelimit: '"1m";r=4;t=60', 'retry-after': '60' }],
+    [3, 'POST', '?max=7&saturate', 200, { 'counter-applied': '2' }],
+    [4, 'PUT', '?ttl=30s', 200, { 'counter-ttl-ms': '30000' }],
+    [5, 'DELETE', '', 200, {}],
+  ] as const) {
+    const key = `${uuidBorn(start, 7)}/${number}`;
+    cluster.frozenAt = start;
+    const first = await send(0, method, query, key);
+    t.like(first, { status, headers: { ...headers, date: undefined } });
+    for (const delay of [5_000, 120_000]) {
+      cluster.frozenAt = start + delay;
+      t.deepEqual(await send(1, method, query, key), first, `${method} ${query}`);
+    }
+  }
 });
 
-for (const [type, query, says] of [
-  ['out of bounds', 'limit=9/1m', 'adding 5 would exceed a limit'],
-  [
-    'too many windows',
-    'limit=9/1m',
-    'this counter has 0 active limits with other windows, and the maximum is 4',
-  ],
-  [
-    'too large',
-    '',
-    'this counter has more than 30 digits, so it does not support bounds or idempotency keys',
-  ],
-]) {
-  test(`a keyed write that was rejected as "${type}" explains why`, async (t) => {
-    const { port } = await serve(t, {
-      step: keyed({ type: 'answered', answer: { ...KEPT, type, total: 7n } }),
-    });
-    const headers = { 'Idempotency-Key': now() };
-    const answer = await ask(port, 'POST', `/counter/c?${query}`, { body: '5', headers });
-    t.like(answer, { status: 409, text: `${says}; nothing was changed\n` });
-  });
-}
-
 for (const [verdict, status, outcome, type] of [
-  ['other content', 422, 'not-counted', '/problems/key-reused'],
+  ['reused', 422, 'not-counted', '/problems/key-reused'],
   ['superseded', 409, 'unknown', '/problems/key-superseded'],
   ['too old', 409, 'unknown', '/problems/key-too-old'],
 ] as const) {
   test(`a key with the verdict "${verdict}" returns ${status} and the cluster time`, async (t) => {
-    const { port } = await serve(t, { step: keyed({ type: verdict }) });
+    const { port } = await serve(t, {
+      step: (_name, _operation, _key, done) =>
+        done({ type: 'key error', error: verdict, number: { incarnation: 1, sequence: 1 }, place: 0 }),
+    });
     const headers = { 'Idempotency-Key': now(), Accept: 'application/json' };
     const answer = await ask(port, 'POST', '/counter/c', { body: '5', headers });
     t.is(answer.status, status);
@@ -116,20 +106,4 @@ test('a keyed request that was not attempted has outcome unknown, since an earli
   const ahead = { 'Idempotency-Key': uuidBorn(Date.now() + 60_000, 7) };
   const rejected = await ask(port, 'POST', '/counter/c', { body: '5', headers: ahead });
   t.is(rejected.headers['counter-outcome'], 'unknown');
-});
-
-test('a retried rejection has Retry-After until its window ends, and then asks for a new sequence number', async (t) => {
-  const rejected = (ends: number) =>
-    keyed({ type: 'answered', answer: { ...KEPT, type: 'out of bounds', before: 7n, total: 7n, ends } });
-  const headers = { 'Idempotency-Key': now() };
-  const path = '/counter/c?max=10&window=60s';
-  const full = await serve(t, { step: rejected(Date.now() + 60_000) });
-  const first = await ask(full.port, 'POST', path, { body: '5', headers });
-  t.true(Number(first.headers['retry-after']) > 50);
-  const over = await serve(t, { step: rejected(Date.now() - 1) });
-  const again = await ask(over.port, 'POST', path, { body: '5', headers });
-  t.is(again.status, 409);
-  t.is(again.headers['retry-after'], undefined);
-  t.is(again.headers.ratelimit, undefined);
-  t.regex(again.text, /that window has ended, so retry with the next Idempotency-Key sequence number\n$/);
 });

@@ -3,6 +3,7 @@ import { registerSchema, validate } from '@hyperjump/json-schema/openapi-3-1';
 import type Router from '@koa/router';
 import test, { type ExecutionContext } from 'ava';
 import { NO_TOKENS } from '../../src/auth/access.ts';
+import type { KeyError } from '../../src/counter/keys.ts';
 import { ERRORS } from '../../src/error-codes.ts';
 import { createApp } from '../../src/http/app.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
@@ -132,9 +133,11 @@ function answering(outcome: Outcome): Sent {
 const UNAVAILABLE = { type: 'unavailable', reason: 'no majority' } as const;
 const KEY = { 'Idempotency-Key': '0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d' };
 
-function keyed(type: 'other content' | 'superseded' | 'too old' | 'no room'): Sent {
-  const use = { id: '', number: 1, digest: 0 };
-  return { ...answering({ type: 'keyed', verdict: { type }, slot: 1, use }), headers: KEY };
+function keyed(error: KeyError): Sent {
+  return {
+    ...answering({ type: 'key error', error, number: { incarnation: 1, sequence: 1 }, place: 0 }),
+    headers: KEY,
+  };
 }
 
 const LOST_KEYS = [keyed('superseded'), keyed('too old')];
@@ -160,8 +163,8 @@ const NO_STREAM: Sent = {
 };
 const CHANGES = [
   { path: '/counter/%zz' },
-  keyed('other content'),
-  keyed('no room'),
+  keyed('reused'),
+  keyed('table full'),
   answering(UNAVAILABLE),
   ...LOST_KEYS,
 ];

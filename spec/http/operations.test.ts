@@ -1,5 +1,5 @@
 import test from 'ava';
-import { RESET } from '../../src/counter/operation.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
 import { operationsText } from '../../src/trace/events.ts';
 import { ask, serve } from './harness.ts';
 
@@ -87,7 +87,7 @@ test('DELETE resets a counter to 0 and returns its previous value', async (t) =>
   await ask(port, 'POST', '/counter/c', { body: '7' });
   t.like(await ask(port, 'DELETE', '/counter/c'), { status: 200, text: '7' });
   t.like(await ask(port, 'DELETE', '/counter/c'), { status: 200, text: '0' });
-  t.deepEqual(service.calls.slice(1), Array(2).fill(`step c ${operationsText([RESET])}`));
+  t.deepEqual(service.calls.slice(1), Array(2).fill(`step c ${operationsText([DELETE])}`));
 });
 
 test('an operation returns 503 without a majority, and 520 if its outcome is unknown', async (t) => {

@@ -44,11 +44,11 @@ async function simulation({ areNodesChanged, isOfTime }: Mutant): Promise<(seed:
 }
 
 async function operations(): Promise<(seed: number) => void> {
-  const { changingLeaders, repeated } = await import('../counter/operations.ts');
+  const { changingLeaders, randomRetries } = await import('../counter/operations.ts');
   const { besideRedis } = await import('../counter/redis.ts');
   return (seed) => {
     changingLeaders(seed);
-    repeated(seed);
+    randomRetries(seed);
     besideRedis(seed);
   };
 }

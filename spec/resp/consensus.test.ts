@@ -1,11 +1,11 @@
 /** Redis commands against the real loops of an in-process cluster: atomicity, no-op commands and overflow. */
 import test, { type ExecutionContext } from 'ava';
 import type { CounterRequest, CounterResult } from '../../src/api/execute.ts';
-import { HIGHEST, LOWEST, RESET } from '../../src/counter/operation.ts';
+import { HIGHEST, int64Add, LOWEST } from '../../src/counter/ops/add.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { MAX_WAITING, OPERATIONS_PER_BATCH } from '../../src/limits.ts';
 import { submit } from '../../src/node/service.ts';
-import { bounded } from '../../src/resp/operation.ts';
 import { uuidBorn } from '../counter/born.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import type { Outcome } from '../http/harness.ts';
@@ -57,9 +57,9 @@ test('a transaction that exceeds the limit of waiting requests is rejected as a 
 test('a batch never splits a transaction, so a timeout cannot either', (t) => {
   const cluster = connected();
   const { core } = cluster.testNode('a');
-  for (let i = 1; i < OPERATIONS_PER_BATCH; i += 1) core.step('k', bounded(1n), null, () => {});
+  for (let i = 1; i < OPERATIONS_PER_BATCH; i += 1) core.apply('k', int64Add(1n), () => {});
   const types: string[] = [];
-  core.transact('k', [bounded(1n), bounded(1n)], (all) => types.push(...all.map(({ type }) => type)));
+  core.transact('k', [int64Add(1n), int64Add(1n)], (all) => types.push(...all.map(({ type }) => type)));
   // Only the first batch gets through.
   cluster.isLost = (_from, _to, sent) =>
     sent.type === 'counter' && sent.message.type === 'accept' && sent.message.vote.slot > 1;
@@ -124,17 +124,17 @@ test('an operation that arrives during a read is not answered from it', (t) => {
   const [a, c] = [cluster.testNode('a'), cluster.testNode('c')];
   const before: unknown[] = [];
   const note = (reply: CoreReply) => before.push(reply.type === 'applied' ? reply.result.before : reply.type);
-  c.core.step('k', RESET, null, note);
+  c.core.apply('k', DELETE, note);
   // The replies to c's read are delayed until a has created the counter.
   cluster.isLost = (_from, to) => to === 'c';
   cluster.quiet();
   const late = cluster.sent.filter(
     ({ message }) => message.type === 'counter' && message.message.type === 'readReply',
   );
-  a.core.step('k', bounded(7n), null, () => {});
+  a.core.apply('k', int64Add(7n), () => {});
   cluster.quiet();
   cluster.isLost = () => false;
-  c.core.step('k', RESET, null, note);
+  c.core.apply('k', DELETE, note);
   for (const { from, message } of late) c.core.receive(from, [message]);
   cluster.quiet();
   t.deepEqual(before, [null, 7n]);
@@ -145,10 +145,10 @@ test('a no-op whose read gets no majority is rejected, and later operations proc
   const { core } = cluster.testNode('a');
   const types: string[] = [];
   cluster.isLost = () => true;
-  core.step('k', RESET, null, ({ type }) => types.push(type));
+  core.apply('k', DELETE, ({ type }) => types.push(type));
   cluster.tick(101);
   cluster.isLost = () => false;
-  core.step('k', bounded(1n), null, ({ type }) => types.push(type));
+  core.apply('k', int64Add(1n), ({ type }) => types.push(type));
   cluster.quiet();
   t.deepEqual(types, ['operation rejected', 'applied']);
 });

@@ -1,12 +1,12 @@
 import test from 'ava';
 import { ByteReader } from '../../src/bytes.ts';
-import { decodeOperationBatch, encodeOperationBatch } from '../../src/codec/operations.ts';
-import { decodeState, encodeState } from '../../src/codec/protocol.ts';
-import { digestOf, type Operation } from '../../src/counter/operation.ts';
+import { decodeCommand, decodeState, encodeCommand, encodeState } from '../../src/codec/protocol.ts';
+import type { Operation } from '../../src/counter/operation.ts';
 import { apply, zero } from '../../src/counter/state.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../../src/limits.ts';
 import { numbered } from '../codec/numbered.ts';
 import { written } from '../codec/written.ts';
+import { opsBatch, sumBatch } from '../counter/batches.ts';
 import { keyBorn } from '../counter/born.ts';
 import { command, serveResp } from './harness.ts';
 
@@ -30,15 +30,14 @@ test('peers and the store can decode each step that a command makes, and the sta
   const lines = COMMANDS.flatMap((line) => EDGES.map((edge) => `${line} ${edge}`));
   client.write([...lines, 'PING'].map(command).join(''));
   await client.received('+PONG');
-  const [origin, number, now] = ['a', { incarnation: 1, sequence: 1 }, 1_798_000_000_000];
-  const nodes = numbered([origin]);
-  const existing = apply(zero, { origin, number, amount: 1n }, now);
+  const now = 1_798_000_000_000;
+  const nodes = numbered(['a']);
+  const existing = apply(zero, sumBatch('a', 1, 1n), now);
   for (const step of steps) {
-    const batch = { origin, number, steps: [step] };
-    const keyed = { origin, id: keyBorn(now, 1), number: 1, digest: digestOf(step), step };
-    const state = apply(apply(existing, keyed, now), batch, now);
+    const batch = opsBatch('a', 1, { ...step, key: { id: keyBorn(now, 1), number: 1 } }, step);
+    const state = apply(existing, batch, now);
     t.notThrows(() => {
-      decodeOperationBatch(new ByteReader(written((to) => encodeOperationBatch(to, batch, nodes))), nodes);
+      decodeCommand(new ByteReader(written((to) => encodeCommand(to, batch, nodes))), nodes);
       decodeState(new ByteReader(written((to) => encodeState(to, state, nodes))), nodes);
     });
   }

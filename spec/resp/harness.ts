@@ -1,7 +1,9 @@
 /** A server of the Redis protocol on a free port of the loopback, and a service in memory behind it. */
 import type { ExecutionContext } from 'ava';
 import { type Access, NO_TOKENS } from '../../src/auth/access.ts';
-import { applyOperation, HIGHEST, NOTHING } from '../../src/counter/operation.ts';
+import { applyOperation } from '../../src/counter/operation.ts';
+import { HIGHEST, int64Add } from '../../src/counter/ops/add.ts';
+import { NOTHING } from '../../src/counter/value.ts';
 import {
   ConnectionLimits,
   type ConnectionLimitsOptions,
@@ -9,7 +11,6 @@ import {
 } from '../../src/net/connection-limits.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
 import type { Eviction } from '../../src/resp/connection.ts';
-import { bounded } from '../../src/resp/operation.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';
 import { operationsText } from '../../src/trace/events.ts';
 import type { Handlers } from '../http/harness.ts';
@@ -64,7 +65,7 @@ function interceptIncr({ increment, step: other }: Partial<Handlers>): Partial<H
       increment(name, amount, (outcome) => {
         if (outcome.type !== 'counted') return done(outcome);
         const result = applyOperation({ ...NOTHING, total: outcome.value - amount }, step, 0);
-        done({ type: 'applied', result, slot: outcome.slot, step, time: 0 });
+        done({ type: 'applied', result, slot: outcome.slot, time: 0, number: null, operation: step });
       });
     },
   };
@@ -72,7 +73,7 @@ function interceptIncr({ increment, step: other }: Partial<Handlers>): Partial<H
 
 /** How `calls` shows `times` pipelined INCRBYs. */
 export function incrCall(name: string, amount = 1n, times = 1): string {
-  return `step ${name} ${operationsText([{ ...bounded(amount), ...(times > 1 && { times }) }])}`;
+  return `step ${name} ${operationsText([{ ...int64Add(amount), ...(times > 1 && { times }) }])}`;
 }
 
 /** The bytes that a client sends for `line`, whose words are separated by spaces. */

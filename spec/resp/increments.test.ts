@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Client } from '../../src/auth/access.ts';
-import { HIGHEST } from '../../src/counter/operation.ts';
+import { HIGHEST } from '../../src/counter/ops/add.ts';
 import { Increments } from '../../src/resp/increments.ts';
 import { OVERFLOW } from '../../src/resp/operation.ts';
 import { apiOf, type StubService, stubService } from '../http/harness.ts';

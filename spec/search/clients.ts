@@ -69,8 +69,7 @@ function answerOf(reply: CounterReply): Pick<Operation, 'outcome' | 'value' | 'u
       return { outcome: 'refused', value: 0n, unheard: [] };
     case 'applied':
     case 'operation unknown':
-    case 'keyed':
-    case 'key unknown':
+    case 'key error':
     case 'operation rejected':
       throw new TypeError('search clients only increment and read');
     default:

@@ -256,15 +256,9 @@ export const NO_ACTION = [
   },
   {
     action: 'Quorate.tla models only sums: spec/counter/operation.test.ts tests operations',
-    steps: ['Counter step', 'Counter transaction'],
+    steps: ['Counter operation', 'Counter transaction'],
     takes: [],
-    gives: [
-      'reply applied',
-      'reply operation unknown',
-      'reply operation rejected',
-      'reply keyed',
-      'reply key unknown',
-    ],
+    gives: ['reply applied', 'reply operation unknown', 'reply operation rejected', 'reply key error'],
     events: [
       'operations sealed',
       'operations submitted',

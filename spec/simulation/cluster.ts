@@ -1,9 +1,13 @@
 import { restoreOperation } from '../../src/api/backup.ts';
 import { type Configuration, formerNode, type Member, nameOf } from '../../src/cluster/configuration.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import { type Key, resultKept } from '../../src/counter/keys.ts';
-import type { Expiry, OperationResult, Operation as Step } from '../../src/counter/operation.ts';
+import type { Key } from '../../src/counter/keys.ts';
+import type { OperationResult } from '../../src/counter/kind.ts';
+import type { Operation as Step } from '../../src/counter/operation.ts';
+import type { Add } from '../../src/counter/ops/add.ts';
+import { GET } from '../../src/counter/ops/get.ts';
 import { Origins } from '../../src/counter/state.ts';
+import type { Expiry } from '../../src/counter/value.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { MAX_WINDOW_MS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
@@ -272,11 +276,9 @@ export class Cluster {
     const ask = ({ core }: Life, answer: (reply: CoreReply) => void) => {
       if (bounds === null) core.increment(counter, amount, answer);
       else if (key !== null || placeOf(amount) % 3 !== 0)
-        core.step(counter, operationOf(amount, bounds), key, answer);
+        core.apply(counter, { ...operationOf(amount, bounds), ...(key && { key }) }, answer);
       else
-        core.transact(counter, [READ, operationOf(amount, bounds), READ], (replies) =>
-          answer(atomic(replies)),
-        );
+        core.transact(counter, [GET, operationOf(amount, bounds), GET], (replies) => answer(atomic(replies)));
     };
     this.#operate(
       'increment',
@@ -371,12 +373,8 @@ export class Cluster {
       case 'refused':
         this.#end(operation, reply.type);
         break;
-      case 'keyed':
-        if (reply.verdict.type === 'answered') this.#stepped(operation, resultKept(reply.verdict.answer));
-        else this.#end(operation, 'unknown');
-        break;
       case 'operation unknown':
-      case 'key unknown':
+      case 'key error':
         this.#end(operation, 'unknown');
         break;
       case 'operation rejected':
@@ -473,7 +471,6 @@ export class Cluster {
 }
 
 const ADD = { type: 'add', min: 0n, saturates: false, limits: [] } as const;
-const READ: Step = { ...ADD, amount: 0n, max: null, expiry: null, only: ['existing'] };
 
 /** Checks the replies to a change between two reads in one transaction, and returns that of the change. */
 function atomic(replies: readonly CoreReply[]): CoreReply {
@@ -504,7 +501,7 @@ function keyOf(amount: bigint, now: number): Key | null {
  * Every other increment has bounds. Amounts are powers of 8, so the sum of all earlier ones is below `amount`: a bound of twice the
  * amount is in the way only of those that were overtaken.
  */
-function boundsOf(amount: bigint): (Pick<Step, 'only' | 'expiry'> & { readonly max: bigint | null }) | null {
+function boundsOf(amount: bigint): (Pick<Add, 'only' | 'expiry'> & { readonly max: bigint | null }) | null {
   const place = placeOf(amount);
   // The total is too large for bounds soon.
   if (place > 30) return null;

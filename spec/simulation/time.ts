@@ -1,7 +1,8 @@
 /** Runs in which a minority of the wall clocks is wrong, while clients use a limit, a window and a lock with a TTL. */
 
-import { NOTHING, type Operation, type Value, valueAt } from '../../src/counter/operation.ts';
+import type { Operation } from '../../src/counter/operation.ts';
 import { valueIn } from '../../src/counter/state.ts';
+import { NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { CLOCK_PROBE_INTERVAL_MS, MAX_CLOCK_SKEW_MS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
@@ -91,7 +92,7 @@ interface Observed {
 const TTL = { type: 'in', time: WINDOW, keepsFirst: false } as const;
 const LIMITED: Operation = { ...PLAIN, limits: [{ max: 3n, window: WINDOW }] };
 const WINDOWED: Operation = { ...PLAIN, max: 3n, expiry: { type: 'window', time: WINDOW } };
-const RENEW: Operation = { ...PLAIN, amount: 0n, expiry: TTL, only: ['existing'] };
+const RENEW: Operation = { type: 'expire', expiry: TTL, only: [] };
 
 class Clients {
   readonly observed: Observed[] = [];
@@ -161,7 +162,7 @@ class Clients {
       if (type === 'counted') this.#observe(counter, start, kindOf(value), value);
       else this.#observe(counter, start, value.exists ? 'found' : 'missed', value);
     };
-    host.run(host.life, ({ core }) => core.step(counter, operation, null, done));
+    host.run(host.life, ({ core }) => core.apply(counter, operation, done));
   }
 
   #observe(counter: string, start: number, kind: Observed['kind'], { total }: Value): void {

@@ -6,7 +6,12 @@ import { PLAIN } from '../counter/operations.ts';
 
 test('a local export includes a vote that the node has accepted but not learned to be chosen', (t) => {
   const ballot = { round: 1, node: 'lost' };
-  const batch = (sequence: number) => ({ origin: 'lost', number: { incarnation: 1, sequence }, amount: 5n });
+  const batch = (sequence: number) => ({
+    type: 'sum' as const,
+    origin: 'lost',
+    number: { incarnation: 1, sequence },
+    amount: 5n,
+  });
   const first = { ballot, slot: 1, state: apply(zero, batch(1), 0) };
   const second = { ballot, slot: 2, state: apply(first.state, batch(2), 0) };
   const counters = new Map([
@@ -27,7 +32,11 @@ test("a local export without cluster time keeps TTLs and windows as stored, what
     expiry: { type: 'window', time: 100 },
     limits: [{ max: 3n, window: 50 }],
   };
-  const vote = { ballot, slot: 1, state: apply(zero, { origin: 'a', number, steps: [step] }, 1_000) };
+  const vote = {
+    ballot,
+    slot: 1,
+    state: apply(zero, { type: 'ops', origin: 'a', number, operations: [step] }, 1_000),
+  };
   const counters = new Map([['k', { register: { promise: ballot, vote, chosen: vote }, pending: null }]]);
   const endsAt = (now: number, isSet: boolean) =>
     valuesAlone(counters, 'a', { now, isSet }).map(([, { period, spent }]) => [period?.ends, spent[0]?.ends]);

@@ -1,22 +1,18 @@
 import test from 'ava';
 import { encodeOne } from '../../src/codec/messages.ts';
-import type { KeptAnswer } from '../../src/counter/keys.ts';
-import { NOTHING } from '../../src/counter/operation.ts';
+import { GET } from '../../src/counter/ops/get.ts';
 import { type CounterState, zero } from '../../src/counter/state.ts';
 import { BYTES_PER_PAGE, COUNTERS_PER_PAGE } from '../../src/limits.ts';
 import { merged, pageOfStates } from '../../src/sync/state-transfer.ts';
-import { keysOf } from '../counter/kept.ts';
+import { run } from '../counter/batches.ts';
+import { keyBorn } from '../counter/born.ts';
 
 const ballot = { round: 1, node: 'a' };
 
-const kept = Array.from({ length: 400 }, (_, at): KeptAnswer => {
-  const id = String(at).padStart(16, '\0');
-  return { id, number: 1, digest: 1, age: 1, type: 'counted', before: 1n, total: 2n, ends: null };
-});
-const keys = keysOf(kept);
+const keyed = Array.from({ length: 400 }, (_, at) => ({ ...GET, key: { id: keyBorn(1, at), number: 1 } }));
 
 const LARGE: Readonly<Record<string, CounterState>> = {
-  'full of keys': { ...zero, steps: { ...NOTHING, batches: [], keys } },
+  'full of keys': run(zero, 1, ...keyed).state,
   'with long totals': { ...zero, total: 10n ** 10_000n },
 };
 

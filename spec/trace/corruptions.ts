@@ -1,9 +1,12 @@
+import { int64Add } from '../../src/counter/ops/add.ts';
+import { operationsText } from '../../src/trace/events.ts';
 import { ofWrites } from './corruptions-of-writes.ts';
 import {
   accepts,
   advance,
   any,
   type Case,
+  type Corruption,
   change,
   type Forged,
   forge,
@@ -14,6 +17,28 @@ import {
   slotUp,
   text,
 } from './forgery.ts';
+import { operationsOf } from './names.ts';
+
+/** Adds 1 to the value in the first 200 response to an operation with a key, or without one. */
+function changeResult(isKeyed: boolean): Corruption {
+  return (lines, ...rest) => {
+    const matches = ({ node, counter, batch, place, status }: Forged) => {
+      if (status !== 200) return false;
+      const sealed = lines.find(
+        (one) =>
+          one.event === 'operations sealed' &&
+          one.node === node &&
+          one.counter === counter &&
+          one.batch === batch,
+      );
+      return (operationsOf(text(sealed?.operations))[Number(place)]?.key !== undefined) === isKeyed;
+    };
+    return change('operations answered', matches, ({ value }) => ({ value: `${BigInt(text(value)) + 1n}` }))(
+      lines,
+      ...rest,
+    );
+  };
+}
 
 export const corruptions: readonly Case[] = [
   [
@@ -63,11 +88,7 @@ export const corruptions: readonly Case[] = [
   ],
   [
     'a step is answered otherwise than it was taken',
-    change(
-      'operations answered',
-      ({ status, batch }) => status === 200 && !text(batch).includes('#'),
-      ({ value }) => ({ value: `${BigInt(text(value)) + 1n}` }),
-    ),
+    changeResult(false),
     /the answer follows from the state before the batch/,
   ],
   [
@@ -81,11 +102,7 @@ export const corruptions: readonly Case[] = [
   ],
   [
     'a step that would create the counter is answered from a read',
-    change('operation read', any, ({ step }) => ({
-      step: text(step)
-        .replace('["existing"]', '[]')
-        .replace(/"max":"\d+n"/, '"max":null'),
-    })),
+    change('operation read', any, () => ({ operation: operationsText([int64Add(1n)]) })),
     /an unwritten step changes nothing/,
   ],
   [
@@ -93,22 +110,10 @@ export const corruptions: readonly Case[] = [
     change('operation read', any, () => ({ value: '7' })),
     /the answer follows from the state that was read/,
   ],
-  [
-    'a key gets another answer',
-    change(
-      'operations answered',
-      ({ status, batch }) => status === 200 && text(batch).includes('#'),
-      ({ value }) => ({ value: `${BigInt(text(value)) + 1n}` }),
-    ),
-    /a key gets its first answer/,
-  ],
+  ['a key gets another answer', changeResult(true), /a key gets its first answer/],
   [
     'steps that no node sealed',
-    change(
-      'operations applied',
-      ({ batch }) => !text(batch).includes('#'),
-      ({ batch }) => ({ batch: `${text(batch)}9` }),
-    ),
+    change('operations applied', any, ({ batch }) => ({ batch: `${text(batch)}9` })),
     /a chosen state includes it/,
   ],
   [

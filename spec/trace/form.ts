@@ -40,11 +40,7 @@ const named =
 const amount = like(/^(0|-?[1-9]\d*|-?0x[1-9a-f][\da-f]*)$/);
 const number = like(/^[1-9]\d*\.(0|[1-9]\d*)$/);
 const batch = like(/^[1-9]\d*\.(0|[1-9]\d*)\+(0|[1-9]\d*|0x[1-9a-f][\da-f]*)$/);
-const sent = named(
-  /^(?<node>\S+) ([1-9]\d*\.(0|[1-9]\d*)(\+(0|[1-9]\d*|0x[1-9a-f][\da-f]*))?|[\w-]{22}\/[1-9]\d*#\d+)$/,
-);
-/** The name of a batch of steps, or of a step with a key. */
-const steps = like(/^([1-9]\d*\.(0|[1-9]\d*)|[\w-]{22}\/[1-9]\d*#\d+)$/);
+const sent = named(/^(?<node>\S+) [1-9]\d*\.(0|[1-9]\d*)(\+(0|[1-9]\d*|0x[1-9a-f][\da-f]*))?$/);
 const ballot = named(/^(([2-9]|[1-9]\d+):)?(0|[1-9]\d*)\.(?<node>[^/]+)$/);
 const id = named(/^(([2-9]|[1-9]\d+):)?(0|[1-9]\d*)\.(?<node>[^/]+)\/[1-9]\d*$/);
 const vote = named(/^(([2-9]|[1-9]\d+):)?(0|[1-9]\d*)\.(?<node>[^/]+)\/[1-9]\d*#[\da-z]+$/);
@@ -63,7 +59,7 @@ const FORMS: {
 } = {
   started: { address: text, nodes: list(text), store: text, after: orNull(like(/^\d+\.\d+$/)) },
   ended: {},
-  'operation read': { status: oneOf(200, 409), step: text, at: natural, value: amount },
+  'operation read': { status: oneOf(200, 409), operation: text, at: natural, value: amount },
   failed: { reason: (value) => typeof value === 'string' },
   'link up': { peer: node },
   'link down': { peer: node },
@@ -91,9 +87,9 @@ const FORMS: {
   sealed: { batch },
   submit: { to: node, origin: node, batch },
   counted: { to: node, batch: number, total: amount, slot: positive },
-  'operations sealed': { batch: steps, steps: text },
-  'operations submitted': { to: node, origin: node, batch: steps },
-  'operations applied': { to: node, batch: steps, slot: positive },
+  'operations sealed': { batch: number, operations: text },
+  'operations submitted': { to: node, origin: node, batch: number },
+  'operations applied': { to: node, batch: number, slot: positive },
   'read begun': { round: number, asked: number, reads: positive },
   'read answered': {
     to: node,
@@ -167,7 +163,7 @@ function operationAnswered({ status }: Line & { readonly event: 'operations answ
   const isTaken = status === 200 || status === 409;
   return {
     status: oneOf(200, 409, 422, 520),
-    batch: steps,
+    batch: number,
     place: natural,
     ...(isTaken ? { value: amount, slot: positive } : {}),
   };

@@ -1,7 +1,6 @@
 /** The texts of `src/trace/events.ts`, read back. */
 
-import type { KeyUse } from '../../src/counter/keys.ts';
-import type { Operation } from '../../src/counter/operation.ts';
+import type { BatchedOperation } from '../../src/counter/keys.ts';
 import type { BatchNumber } from '../../src/counter/state.ts';
 import { type Ballot, startOf, type VoteId } from '../../src/paxos/ballot.ts';
 import { Refusal } from './refusal.ts';
@@ -59,40 +58,23 @@ export function partOf(text: string): Part {
   return { number: numberOf(text.slice(0, plus)), amount: amountOf(text.slice(plus + 1)) };
 }
 
-/** Whether it is the name of a step with an idempotency key. */
-export function isKey(batch: string): boolean {
-  return batch.includes('#');
-}
-
-/** `KEY/1#DIGEST` */
-export function useOf(name: string): KeyUse {
-  const [slash, hash] = [name.indexOf('/'), name.indexOf('#')];
-  const [number, digest] = [naturalOf(name.slice(slash + 1, hash)), naturalOf(name.slice(hash + 1))];
-  const id = Buffer.from(name.slice(0, slash), 'base64url').toString('latin1');
-  return { id, number, digest };
-}
-
-/** `10.0.0.1 1.7+100`, `10.0.0.1 1.8` of a batch of steps, or `10.0.0.1 KEY/1#DIGEST`, whose number is null. */
+/** Parses `10.0.0.1 1.7+100` (a sum) or `10.0.0.1 1.8` (a batch of operations, whose amount is null). */
 export function sentOf(text: string): {
   readonly origin: string;
-  readonly name: string;
-  readonly number: BatchNumber | null;
+  readonly number: BatchNumber;
   readonly amount: bigint | null;
 } {
   const space = text.indexOf(' ');
   const origin = text.slice(0, space);
   const name = text.slice(space + 1);
-  if (isKey(name)) return { origin, name, number: null, amount: null };
-  return name.includes('+')
-    ? { origin, name, ...partOf(name) }
-    : { origin, name, number: numberOf(name), amount: null };
+  return name.includes('+') ? { origin, ...partOf(name) } : { origin, number: numberOf(name), amount: null };
 }
 
 /** As `operationsText` writes them. */
-export function stepsOf(text: string): Operation[] {
+export function operationsOf(text: string): BatchedOperation[] {
   const revive = (_: string, value: unknown) =>
     typeof value === 'string' && /^-?\d+n$/.test(value) ? BigInt(value.slice(0, -1)) : value;
-  return JSON.parse(text, revive) as Operation[];
+  return JSON.parse(text, revive) as BatchedOperation[];
 }
 
 export function amountOf(text: string): bigint {

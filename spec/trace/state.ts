@@ -1,6 +1,6 @@
 /** The specification's state of one counter at one moment of the trace. Bounded, however long the trace is. */
 
-import type { Operation } from '../../src/counter/operation.ts';
+import type { BatchedOperation } from '../../src/counter/keys.ts';
 import {
   type AppliedBatch,
   type BatchNumber,
@@ -8,7 +8,6 @@ import {
   compareNumbers,
   counts,
   lastAppliedBatch,
-  type OperationBatch,
 } from '../../src/counter/state.ts';
 import {
   type Ballot,
@@ -69,7 +68,7 @@ export interface Seal extends Part {
 export interface OperationSeal {
   readonly number: BatchNumber;
   readonly text: string;
-  readonly steps: readonly Operation[];
+  readonly operations: readonly BatchedOperation[];
   /** The places of the steps that were answered. */
   readonly answered: Set<number>;
 }
@@ -132,8 +131,6 @@ const NOTHING: Disk = { promise: null, vote: null, chosen: null, sealed: null, o
 /** How many proposals and batches are kept. Older ones are forgotten, and events about them are believed. */
 const PROPOSALS = 128;
 export const BATCHES = 8;
-/** Steps with keys. */
-const KEYED = 512;
 
 export class CounterSpec {
   readonly epochs: Epochs;
@@ -142,9 +139,7 @@ export class CounterSpec {
   /** The highest chosen vote. */
   chosen: Proposal | null = null;
   readonly #counted = new Map<NodeId, CountedBatch[]>();
-  readonly #keyed = new Map<string, Operation>();
-  #hasForgottenKeys = false;
-  readonly #steps = new Map<NodeId, (AppliedBatch & { slot: number })[]>();
+  readonly #applied = new Map<NodeId, (AppliedBatch & { slot: number })[]>();
   /** The highest number that was ever counted of each node: a state forgets those that are gone. */
   readonly #last = new Map<NodeId, BatchNumber>();
   /** By epoch. */
@@ -252,29 +247,12 @@ export class CounterSpec {
     return batches.find((batch) => compareNumbers(batch.number, number) === 0) ?? null;
   }
 
-  /** A step with an idempotency key was sent. Any node may send it. */
-  seal(name: string, step: Operation): void {
-    this.#keyed.set(name, step);
-    const [first] = this.#keyed.keys();
-    if (this.#keyed.size > KEYED && first !== undefined) {
-      this.#keyed.delete(first);
-      this.#hasForgottenKeys = true;
-    }
-  }
-
-  /** Null: it was forgotten. */
-  sealed(name: string): Operation | null {
-    const step = this.#keyed.get(name) ?? null;
-    demand(step !== null || this.#hasForgottenKeys, 'a step is as it was sent', () => `no node sent ${name}`);
-    return step;
-  }
-
   /** Null: it was forgotten. */
   operationsApplied(
     origin: NodeId,
     number: BatchNumber,
   ): (AppliedBatch & { readonly slot: number }) | null | 'never' {
-    const batches = this.#steps.get(origin) ?? [];
+    const batches = this.#applied.get(origin) ?? [];
     const found = batches.find((batch) => compareNumbers(batch.number, number) === 0);
     if (found !== undefined) return found;
     const [first] = batches;
@@ -283,14 +261,15 @@ export class CounterSpec {
 
   #count({ state, slot }: Proposal): void {
     if (state === null) return;
-    for (const { origin, ...counted } of state.steps?.batches ?? []) {
-      const batches = this.#steps.get(origin) ?? [];
+    for (const counted of state.ops?.batches ?? []) {
+      const { origin } = counted;
+      const batches = this.#applied.get(origin) ?? [];
       const known = batches.find(({ number }) => compareNumbers(number, counted.number) === 0);
       if (known !== undefined) known.slot = Math.min(known.slot, slot);
       else batches.push({ ...counted, slot });
       batches.sort((a, b) => compareNumbers(a.number, b.number));
       if (batches.length > BATCHES) batches.shift();
-      this.#steps.set(origin, batches);
+      this.#applied.set(origin, batches);
     }
     for (const [origin, { number, total }] of state.origins) {
       const last = this.#last.get(origin);
@@ -330,9 +309,9 @@ export function isForgotten({ forgotten }: Site, number: BatchNumber): boolean {
   return forgotten !== null && compareNumbers(number, forgotten) <= 0;
 }
 
-function isTaken(state: CounterState, { origin, number }: Omit<OperationBatch, 'steps'>): boolean {
+function isTaken(state: CounterState, { origin, number }: AppliedBatch): boolean {
   const last = lastAppliedBatch(state, origin);
-  return last !== null && compareNumbers(number, last.number) <= 0;
+  return last !== undefined && compareNumbers(number, last.number) <= 0;
 }
 
 /** Chosen states form a chain: the higher counts all that the lower counts. */
@@ -342,10 +321,10 @@ function carriesOn(lower: Proposal, higher: Proposal, gone: readonly NodeId[]): 
   const isCounted = [...before.origins].every(
     ([origin, { number }]) => gone.includes(origin) || counts(after, origin, number),
   );
-  const areTaken = (before.steps?.batches ?? []).every(
+  const areTaken = (before.ops?.batches ?? []).every(
     (batch) => gone.includes(batch.origin) || isTaken(after, batch),
   );
-  const mayFall = after.steps !== undefined;
+  const mayFall = after.ops !== undefined;
   demand(
     isCounted && areTaken && (mayFall || before.total <= after.total),
     'chosen states form a chain',

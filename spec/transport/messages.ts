@@ -64,16 +64,12 @@ export const counterMessages: { readonly [T in Type]: fc.Arbitrary<Of<T>> } = {
   submit: fc.record({
     type: type('submit'),
     leader: nullable(ballot),
-    command: fc.oneof(
-      fc.record({ origin: node, number, amount: total }),
-      arbitrary.operationBatch,
-      arbitrary.keyedStep,
-    ),
+    command: arbitrary.command,
   }),
   counted: fc.record({
     type: type('counted'),
     slot: natural,
-    outcome: fc.oneof(counted, arbitrary.appliedBatch, arbitrary.keyOutcome),
+    outcome: arbitrary.outcome,
   }),
   piggybackedRead: fc.record({
     type: type('piggybackedRead'),

@@ -1,6 +1,7 @@
 /** One counter in a backup: its JSON record, and the operation that restores it. See docs/backup.md, "File format". */
 import * as z from 'zod';
-import type { Operation, Value } from '../counter/operation.ts';
+import type { Operation } from '../counter/operation.ts';
+import type { Value } from '../counter/value.ts';
 import {
   MAX_IMPORT_DIGITS,
   MAX_NAME_BYTES,
@@ -88,13 +89,9 @@ export function restoreOperation(record: CounterRecord, overwrite: boolean, now:
     const ends = Math.min(resetsAt, now + window);
     return { length: window, from: ends - window, ends, amount: BigInt(used) };
   });
-  return {
-    type: 'set',
-    total: BigInt(value),
-    expiry: expiresAt === undefined ? { type: 'never' } : { type: 'at', time: expiresAt, keepsFirst: false },
-    spent: spent.filter(({ ends }) => ends > now),
-    only: overwrite ? [] : ['new'],
-  };
+  const period = expiresAt === undefined ? null : { from: 0, ends: expiresAt };
+  const open = spent.filter(({ ends }) => ends > now);
+  return { type: 'restore', value: { total: BigInt(value), exists: true, period, spent: open }, overwrite };
 }
 
 /** What `POST /import` did with one record. After `unavailable` and `unknown`, the record has to be sent again. */

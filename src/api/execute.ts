@@ -3,11 +3,11 @@
  * `execute`, and turn the `Result` into bytes. Metrics and quotas wrap `execute`.
  */
 import type { Address } from '../cluster/configuration.ts';
-import type { KeyedReply } from '../counter/keyed-origin.ts';
 import type { Key } from '../counter/keys.ts';
-import type { Operation, Value } from '../counter/operation.ts';
+import type { Operation } from '../counter/operation.ts';
 import type { OperationReply } from '../counter/operation-batcher.ts';
 import type { CounterState } from '../counter/state.ts';
+import type { Value } from '../counter/value.ts';
 import type { Vote } from '../paxos/ballot.ts';
 
 /** Calls `done` exactly once, possibly before it returns. A promise per request would be measurably slower. */
@@ -80,8 +80,8 @@ interface Applied {
   readonly replies: readonly AppliedReply[];
 }
 
-/** The result of one committed operation, which may be a rejection. */
-export type AppliedReply = Extract<OperationReply | KeyedReply, { readonly type: 'applied' | 'keyed' }>;
+/** The result of one committed operation, which may be a rejection, or the reason why its idempotency key stopped it. */
+export type AppliedReply = Extract<OperationReply, { readonly type: 'applied' | 'key error' }>;
 
 export interface Read {
   readonly type: 'read';

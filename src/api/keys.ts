@@ -1,6 +1,6 @@
 /** Idempotency keys, as clients send them. */
 
-import { birthOf } from '../counter/keys.ts';
+import { createdAt } from '../counter/keys.ts';
 import { KEY_RETENTION_MS } from '../limits.ts';
 
 const UUID_V7 = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/i;
@@ -15,7 +15,7 @@ export function keyId(
 ): { readonly id: string } | { readonly problem: 'no UUIDv7' | 'ahead' } {
   if (!UUID_V7.test(uuid)) return { problem: 'no UUIDv7' };
   const id = String.fromCharCode(...BYTES_AT.map((at) => 16 * digitAt(uuid, at) + digitAt(uuid, at + 1)));
-  return birthOf(id) > now + KEY_RETENTION_MS ? { problem: 'ahead' } : { id };
+  return createdAt(id) > now + KEY_RETENTION_MS ? { problem: 'ahead' } : { id };
 }
 
 /** A hexadecimal digit of either case. */

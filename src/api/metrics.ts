@@ -65,7 +65,5 @@ function countWrites(changes: ProtocolMetrics['changes'], result: Result, count:
 /** The same names as in the `Counter-Outcome` header. */
 function outcomeOf(reply: AppliedReply): keyof ProtocolMetrics['changes'] {
   if (reply.type === 'applied') return reply.result.type === 'counted' ? 'counted' : 'refused';
-  const { verdict } = reply;
-  if (verdict.type === 'answered') return verdict.answer.type === 'counted' ? 'counted' : 'refused';
-  return verdict.type === 'other content' ? 'not-counted' : 'unknown';
+  return reply.error === 'reused' ? 'not-counted' : 'unknown';
 }

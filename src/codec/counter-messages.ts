@@ -7,24 +7,14 @@ import { type Ballot, compareVotes, type Vote } from '../paxos/ballot.ts';
 import type { NodeCodec } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
 import {
-  decodeAppliedBatch,
-  decodeKeyedStep,
-  decodeKeyOutcome,
-  decodeOperationBatch,
-  encodeAppliedBatch,
-  encodeKeyedStep,
-  encodeKeyOutcome,
-  encodeOperationBatch,
-} from './operations.ts';
-import {
   decodeBallot,
-  decodeBatch,
-  decodeCounted,
+  decodeCommand,
+  decodeOutcome,
   decodeVote,
   decodeVoteId,
   encodeBallot,
-  encodeBatch,
-  encodeCounted,
+  encodeCommand,
+  encodeOutcome,
   encodeVote,
   encodeVoteId,
 } from './protocol.ts';
@@ -106,28 +96,24 @@ const codecs: { readonly [T in Type]: MessageCodec<Of<T>> } = {
     code: 9,
     encode(to, { leader, command }, nodes) {
       encodeLeader(to, leader, nodes);
-      if ('amount' in command) encodeBatch(to, command, nodes);
-      else if ('steps' in command) encodeOperationBatch(to, command, nodes);
-      else encodeKeyedStep(to, command, nodes);
+      encodeCommand(to, command, nodes);
     },
     decode: (from, nodes) => ({
       type: 'submit',
       leader: decodeLeader(from, nodes),
-      command: decodeBatch(from, nodes),
+      command: decodeCommand(from, nodes),
     }),
   },
   counted: {
     code: 10,
     encode(to, { slot, outcome }) {
       to.natural(slot);
-      if ('total' in outcome) encodeCounted(to, outcome);
-      else if ('before' in outcome) encodeAppliedBatch(to, outcome);
-      else encodeKeyOutcome(to, outcome);
+      encodeOutcome(to, outcome);
     },
     decode: (from) => ({
       type: 'counted',
       slot: from.natural('slot of a vote'),
-      outcome: decodeCounted(from),
+      outcome: decodeOutcome(from),
     }),
   },
   piggybackedRead: {
@@ -212,47 +198,6 @@ const codecs: { readonly [T in Type]: MessageCodec<Of<T>> } = {
   },
 };
 
-/** The same messages about steps. */
-const operationsSubmit: MessageCodec<Of<'submit'>> = {
-  code: 19,
-  encode: codecs.submit.encode,
-  decode: (from, nodes) => ({
-    type: 'submit',
-    leader: decodeLeader(from, nodes),
-    command: decodeOperationBatch(from, nodes),
-  }),
-};
-
-const appliedBatch: MessageCodec<Of<'counted'>> = {
-  code: 20,
-  encode: codecs.counted.encode,
-  decode: (from) => ({
-    type: 'counted',
-    slot: from.natural('slot of a vote'),
-    outcome: decodeAppliedBatch(from),
-  }),
-};
-
-const keyedSubmit: MessageCodec<Of<'submit'>> = {
-  code: 21,
-  encode: codecs.submit.encode,
-  decode: (from, nodes) => ({
-    type: 'submit',
-    leader: decodeLeader(from, nodes),
-    command: decodeKeyedStep(from, nodes),
-  }),
-};
-
-const countedKey: MessageCodec<Of<'counted'>> = {
-  code: 22,
-  encode: codecs.counted.encode,
-  decode: (from) => ({
-    type: 'counted',
-    slot: from.natural('slot of a vote'),
-    outcome: decodeKeyOutcome(from),
-  }),
-};
-
 function encodeLeader(to: ByteWriter, leader: Ballot | null, nodes: NodeCodec): void {
   to.optional(leader, (ballot) => encodeBallot(to, ballot, nodes));
 }
@@ -284,19 +229,10 @@ function decodeChosen(from: ByteReader, vote: Chosen, nodes: NodeCodec): Chosen 
 }
 
 const byCode: MessageCodec<CounterMessage>[] = [];
-for (const codec of [...Object.values(codecs), operationsSubmit, appliedBatch, keyedSubmit, countedKey])
-  byCode[codec.code] = codec;
+for (const codec of Object.values(codecs)) byCode[codec.code] = codec;
 
 export function codecOf(message: CounterMessage): MessageCodec<CounterMessage> {
-  return codecFor(message) as MessageCodec<CounterMessage>;
-}
-
-function codecFor(message: CounterMessage) {
-  if (message.type === 'submit' && !('amount' in message.command))
-    return 'steps' in message.command ? operationsSubmit : keyedSubmit;
-  if (message.type === 'counted' && !('total' in message.outcome))
-    return 'before' in message.outcome ? appliedBatch : countedKey;
-  return codecs[message.type];
+  return codecs[message.type] as MessageCodec<CounterMessage>;
 }
 
 export function decoderOf(code: number): (from: ByteReader, nodes: NodeCodec) => CounterMessage {

@@ -1,12 +1,19 @@
 /** Encodes ballots, votes and batches, for records and messages. Decoders throw a MalformedError. */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import { type Batch, type Counted, type CounterState, Origins } from '../counter/state.ts';
+import { type Command, type Counted, type CounterState, Origins, type Outcome } from '../counter/state.ts';
 import { MAX_NAME_BYTES, MAX_NODES } from '../limits.ts';
 import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';
 import type { NodeCodec } from './node-names.ts';
 import { decodeNumber, encodeNumber } from './number.ts';
-import { decodeOperationRecords, encodeOperationRecords } from './operations.ts';
+import {
+  decodeOperationOutcome,
+  decodeOperationRecords,
+  decodeOperations,
+  encodeOperationOutcome,
+  encodeOperationRecords,
+  encodeOperations,
+} from './operations.ts';
 
 /** The name of a counter. The store cannot keep one with an empty name. */
 export function decodeCounter(from: ByteReader): string {
@@ -52,19 +59,19 @@ export function decodeVote(from: ByteReader, nodes: NodeCodec): Vote<CounterStat
   };
 }
 
-/** Added to the number of origins if the records of steps follow them. */
+/** Added to the number of origins if the operation records follow them. */
 const WITH_OPERATIONS = 256;
 
-/** Writes the total, then the last counted batch of each origin, then the records of steps. */
-export function encodeState(to: ByteWriter, { total, origins, steps }: CounterState, nodes: NodeCodec): void {
+/** Writes the total, then the last counted batch of each origin, then the operation records. */
+export function encodeState(to: ByteWriter, { total, origins, ops }: CounterState, nodes: NodeCodec): void {
   to.integer(total);
-  to.natural(origins.size + (steps === undefined ? 0 : WITH_OPERATIONS));
+  to.natural(origins.size + (ops === undefined ? 0 : WITH_OPERATIONS));
   // Faster than for-of, which allocates an array per entry.
   origins.forEach((counted, origin) => {
     nodes.encode(to, origin);
     encodeCounted(to, counted);
   });
-  if (steps !== undefined) encodeOperationRecords(to, steps, nodes);
+  if (ops !== undefined) encodeOperationRecords(to, ops, nodes);
 }
 
 export function decodeState(from: ByteReader, nodes: NodeCodec): CounterState {
@@ -81,29 +88,48 @@ export function decodeState(from: ByteReader, nodes: NodeCodec): CounterState {
     origins[at] = origin;
     counted[at] = decodeCounted(from);
   }
-  const state = { total, origins: new Origins(origins, counted) };
-  return size < WITH_OPERATIONS ? state : { ...state, steps: decodeOperationRecords(from, nodes) };
+  const sums = new Origins(origins, counted);
+  if (size < WITH_OPERATIONS) return { total, origins: sums };
+  return { total, origins: sums, ops: decodeOperationRecords(from, nodes) };
 }
 
-export function encodeCounted(to: ByteWriter, { number, total }: Counted): void {
+function encodeCounted(to: ByteWriter, { number, total }: Counted): void {
   encodeNumber(to, number);
   to.integer(total);
 }
 
-export function decodeCounted(from: ByteReader): Counted {
+function decodeCounted(from: ByteReader): Counted {
   return { number: decodeNumber(from), total: from.integer('total after a batch') };
 }
 
-export function encodeBatch(to: ByteWriter, { origin, number, amount }: Batch, nodes: NodeCodec): void {
-  nodes.encode(to, origin);
-  encodeNumber(to, number);
-  to.integer(amount);
+/** Commands and their outcomes start with this tag. */
+const LANES = ['sum', 'ops'] as const;
+
+export function encodeCommand(to: ByteWriter, command: Command, nodes: NodeCodec): void {
+  to.natural(command.type === 'sum' ? 0 : 1);
+  nodes.encode(to, command.origin);
+  encodeNumber(to, command.number);
+  if (command.type === 'sum') to.integer(command.amount);
+  else encodeOperations(to, command.operations);
 }
 
-export function decodeBatch(from: ByteReader, nodes: NodeCodec): Batch {
-  return {
-    origin: nodes.decode(from, 'origin of a batch'),
-    number: decodeNumber(from),
-    amount: from.integer('amount of a batch'),
-  };
+export function decodeCommand(from: ByteReader, nodes: NodeCodec): Command {
+  const type = from.oneOf(LANES, 'type of a batch');
+  const origin = nodes.decode(from, 'origin of a batch');
+  const number = decodeNumber(from);
+  return type === 'sum'
+    ? { type, origin, number, amount: from.integer('amount of a batch') }
+    : { type, origin, number, operations: decodeOperations(from) };
+}
+
+export function encodeOutcome(to: ByteWriter, outcome: Outcome): void {
+  to.natural(outcome.type === 'sum' ? 0 : 1);
+  if (outcome.type === 'sum') encodeCounted(to, outcome);
+  else encodeOperationOutcome(to, outcome);
+}
+
+export function decodeOutcome(from: ByteReader): Outcome {
+  if (from.oneOf(LANES, 'type of a batch') === 'ops') return decodeOperationOutcome(from);
+  const { number, total } = decodeCounted(from);
+  return { type: 'sum', number, total };
 }

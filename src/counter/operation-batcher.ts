@@ -1,63 +1,59 @@
-import { OPERATIONS_PER_BATCH } from '../limits.ts';
+import { KEYS_PER_BATCH, OPERATIONS_PER_BATCH } from '../limits.ts';
 import { type Effect, observe, reply } from '../paxos/effects.ts';
 import { type Environment, earlier, majorityAlive } from '../paxos/environment.ts';
 import type { ReadReply } from '../paxos/reader.ts';
 import type { Replica } from '../paxos/replica.ts';
 import { type Delivery, submit } from './delivery.ts';
+import type { BatchedOperation, KeyError } from './keys.ts';
+import type { OperationResult } from './kind.ts';
 import type { CounterShape } from './machine.ts';
+import { applyOperation, createsNothing, isReadOnly, type Operation, setsExpiry } from './operation.ts';
 import {
-  applyAll,
-  applyOperation,
-  createsNothing,
-  isReadOnly,
-  NOTHING,
-  type Operation,
-  type OperationResult,
-  setsExpiry,
-} from './operation.ts';
-import {
-  type AppliedBatch,
   type BatchNumber,
   type CounterState,
   compareNumbers,
   dependsOnTime,
   lastAppliedBatch,
+  type OperationBatch,
+  type OperationOutcome,
+  outcomeOf,
+  replay,
   valueIn,
 } from './state.ts';
 import { StolenIdentity } from './stolen-identity.ts';
+import { NOTHING } from './value.ts';
 
-/** The result of one step. */
-export type OperationReply =
-  /** A chosen state includes the step, or its refusal. `time`: when it was applied, in milliseconds since 1970. */
-  | ({
-      readonly type: 'applied';
-      readonly result: OperationResult;
-      readonly slot: number;
-      readonly time: number;
-    } & Share)
-  /** The step changes nothing, so a linearizable read answered it: `result` is `step` applied to that state at `time`. */
-  | {
-      readonly type: 'applied';
-      readonly result: OperationResult;
-      readonly slot: number;
-      readonly step: Operation;
-      readonly time: number;
-    }
-  /** The step may be taken once, or not at all. */
-  | ({ readonly type: 'operation unknown' } & Share)
-  /** No majority could be reached. The step will not be taken. */
-  | { readonly type: 'operation rejected' };
+interface Applied {
+  readonly type: 'applied';
+  readonly result: OperationResult;
+  readonly slot: number;
+  /** The Unix time in milliseconds at which `result` was produced. For a retry, that of the original request. */
+  readonly time: number;
+}
 
-/** The batch of a step, and the step's place in it, from 0 on. */
-interface Share {
+/** Identifies an operation in traces: its batch, and its zero-based position in that batch. */
+interface Position {
   readonly number: BatchNumber;
   readonly place: number;
 }
 
-/** A step whose client waits for the answer. */
+export type OperationReply =
+  /** A chosen state includes the operation. Its result may still be a rejection. */
+  | (Applied & Position)
+  /** The operation changes nothing, so it was evaluated against a linearizable read. */
+  | (Applied & { readonly number: null; readonly operation: Operation })
+  /** The operation was not applied because of its idempotency key. */
+  | ({ readonly type: 'key error'; readonly error: KeyError } & Position)
+  /** The operation timed out after it was sent. It is applied at most once. */
+  | ({ readonly type: 'operation unknown' } & Position)
+  /** No majority was reachable. The operation was never sent, and will not be applied. */
+  | { readonly type: 'operation rejected' };
+
+export type OperationEffect = Effect<CounterShape, OperationReply>;
+
 interface Request {
   readonly request: number;
-  readonly step: Operation;
+  readonly operation: BatchedOperation;
   readonly deadline: number;
   /** False if the next request belongs to the same transaction, which a batch must not split. */
   readonly isLast: boolean;
@@ -65,31 +61,31 @@ interface Request {
   stage: 'new' | 'reading' | 'read';
 }
 
-/** The request number of the origin's own reads. Clients' numbers start at 1. */
-const OWN_READ = 0;
-
-interface UnderWay extends Delivery {
-  readonly number: BatchNumber;
-  readonly steps: readonly Operation[];
-  /** The requests that are not answered yet, each with the place of its step. */
-  waiting: readonly (readonly [number, Request])[];
+interface InFlight extends Delivery {
+  readonly command: OperationBatch;
+  /** One per operation. */
+  readonly requests: readonly Request[];
+  /** How many requests have timed out. They are always the first ones, because deadlines follow arrival order. */
+  timedOut: number;
   readonly sealedAt: number;
 }
 
-export type OperationEffect = Effect<CounterShape, OperationReply>;
+/** The request number of the batcher's own reads. Client requests start at 1. */
+const OWN_READ = 0;
 
 /**
- * Gathers this node's steps of one counter, and seals them in a batch when no other is under way. Steps are never recorded
- * for later: without a majority no node knows whether they are within their bounds.
+ * Queues this node's operations on one counter, and sends them one batch at a time. Unlike increments, operations are never
+ * stored for later: without a majority, no node can know their results.
  *
- * Even a rejected step is part of the chosen state, and would create a record on every node. So a batch that probably changes
- * nothing is tried against a linearizable read first, which writes nothing. Later steps wait behind it, to keep their order.
+ * Even a rejected operation is recorded in the chosen state, which would create the counter's record on every node. So a batch
+ * that probably changes nothing is first evaluated against a linearizable read, which writes nothing. Later operations wait
+ * behind it to preserve their order.
  */
 export class OperationBatcher {
   readonly #environment: Environment & { readonly commitTimeout: number };
   readonly #replica: Replica<CounterShape>;
-  #open: Request[] = [];
-  #underWay: UnderWay | null = null;
+  #queue: Request[] = [];
+  #inFlight: InFlight | null = null;
   #isReading = false;
 
   constructor(environment: Environment & { readonly commitTimeout: number }, replica: Replica<CounterShape>) {
@@ -98,58 +94,74 @@ export class OperationBatcher {
   }
 
   get busy(): boolean {
-    return this.#open.length > 0 || this.#underWay !== null;
+    return this.#queue.length > 0 || this.#inFlight !== null;
   }
 
   get alarm(): number | null {
-    const batch = this.#underWay;
-    const resend = batch !== null && majorityAlive(this.#environment) ? batch.resendAt : null;
-    const first = batch === null ? this.#open[0] : batch.waiting[0]?.[1];
-    return earlier(resend, first?.deadline ?? null);
+    const batch = this.#inFlight;
+    if (batch === null) return this.#queue.length === 0 ? null : (this.#queue[0] as Request).deadline;
+    const resend = majorityAlive(this.#environment) ? batch.resendAt : null;
+    return earlier(resend, batch.requests[batch.timedOut]?.deadline ?? null);
   }
 
   /**
-   * Queues one step. The steps of a transaction must be queued back to back, with `isLast` only on the final one, and
-   * be at most OPERATIONS_PER_BATCH. They share a deadline and a batch, so they are applied, rejected or timed out together.
+   * Queues one operation. A transaction's operations must be queued back to back, without keys, and with `isLast` only on
+   * the final one. They share a deadline and a batch, so they are applied, rejected or timed out together.
    */
-  take(request: number, step: Operation, isLast: boolean): void {
+  enqueue(request: number, operation: BatchedOperation, isLast: boolean): void {
     const deadline = this.#environment.now + this.#environment.commitTimeout;
-    this.#open.push({ request, step, deadline, isLast, stage: 'new' });
+    this.#queue.push({ request, operation, deadline, isLast, stage: 'new' });
   }
 
-  /** Ends a turn: seals the open steps. Without a majority, it refuses them. */
+  /** Sends the queued operations, unless a batch is in flight. Without a majority, rejects them. */
   turn(): OperationEffect[] {
-    if (this.#open.length === 0) return [];
-    if (!majorityAlive(this.#environment)) return this.#refuse(Infinity);
-    if (this.#underWay !== null || this.#isReading) return [];
-    const { now, incarnation } = this.#environment;
-    const size = this.#open.findLastIndex(({ isLast }, at) => isLast && at < OPERATIONS_PER_BATCH) + 1;
+    if (this.#queue.length === 0) return [];
+    if (!majorityAlive(this.#environment)) return this.#rejectQueued(Infinity);
+    if (this.#inFlight !== null || this.#isReading) return [];
+    const size = this.#nextBatchSize();
     if (this.#readsFirst(size)) return [];
-    const requests = this.#open.splice(0, size);
-    this.#underWay = {
-      number: { incarnation, sequence: this.#environment.nextSequence() },
-      waiting: [...requests.entries()],
-      steps: requests.map(({ step }) => step),
+    const { self, now, incarnation } = this.#environment;
+    const requests = this.#queue;
+    this.#queue = size === requests.length ? [] : requests.splice(size);
+    const number = { incarnation, sequence: this.#environment.nextSequence() };
+    const operations = requests.map(({ operation }) => operation);
+    this.#inFlight = {
+      command: { type: 'ops', origin: self, number, operations },
+      requests,
+      timedOut: 0,
       sealedAt: now,
       leftTo: null,
       awaited: null,
       resendAt: now,
       tries: 0,
     };
-    return [this.#submit(this.#underWay, false)];
+    return [this.#submit(this.#inFlight, false)];
   }
 
-  /** Begins a read for the first `size` open steps if they may all turn out to change nothing. */
+  /** The longest prefix of the queue that is within the batch limits and doesn't split a transaction. */
+  #nextBatchSize(): number {
+    let size = 0;
+    let keys = 0;
+    for (let at = 0; at < Math.min(this.#queue.length, OPERATIONS_PER_BATCH); at += 1) {
+      const { operation, isLast } = this.#queue[at] as Request;
+      if (operation.key !== undefined && ++keys > KEYS_PER_BATCH) break;
+      if (isLast) size = at + 1;
+    }
+    return size;
+  }
+
+  /** Starts a read for the first `size` queued operations if they may all turn out to change nothing. */
   #readsFirst(size: number): boolean {
     const { chosen } = this.#replica;
-    const isUnknown = chosen === null;
-    const mayChange = ({ step, stage }: Request, at: number) =>
-      at < size &&
-      (stage === 'read' ||
-        !(isReadOnly(step) || (isUnknown && createsNothing(step, this.#environment.time))));
-    if (this.#open.some(mayChange)) return false;
+    for (let at = 0; at < size; at += 1) {
+      const { operation, stage } = this.#queue[at] as Request;
+      // A keyed result must be stored, or a retried delete could remove a counter that was created in the meantime.
+      if (stage === 'read' || operation.key !== undefined) return false;
+      if (!isReadOnly(operation) && !(chosen === null && createsNothing(operation, this.#environment.time)))
+        return false;
+    }
     if (chosen !== null && isExpiring(chosen.state, this.#environment.time)) return false;
-    const requests = this.#open.slice(0, size);
+    const requests = this.#queue.slice(0, size);
     for (const request of requests) request.stage = 'reading';
     this.#isReading = true;
     const deadline = Math.max(...requests.map((request) => request.deadline));
@@ -157,7 +169,7 @@ export class OperationBatcher {
     return true;
   }
 
-  /** Looks for the result of this origin's read among the counter's `effects`, and adds what follows from it. */
+  /** Looks for the reply to the batcher's own read among the counter's `effects`, and adds the effects that follow from it. */
   afterRead<E extends Effect<CounterShape, { readonly type: string }>>(
     effects: E[],
   ): (E | OperationEffect)[] {
@@ -165,49 +177,52 @@ export class OperationBatcher {
     const own = effects.findIndex((effect) => effect.type === 'reply' && effect.request === OWN_READ);
     const read = effects[own];
     if (read?.type !== 'reply') return effects;
-    // Behind the other replies of that read round, which a trace lists back to back.
+    // The trace checker expects the replies of one read round to be adjacent.
     let end = own + 1;
     while (effects[end]?.type === 'reply') end += 1;
-    const answers = this.#answerFrom(read.reply as ReadReply<CounterShape>);
-    return [...effects.slice(0, end), ...answers, ...this.turn(), ...effects.slice(end)];
+    const replies = this.#replyFromRead(read.reply as ReadReply<CounterShape>);
+    return [...effects.slice(0, end), ...replies, ...this.turn(), ...effects.slice(end)];
   }
 
-  #answerFrom(read: ReadReply<CounterShape>): OperationEffect[] {
+  #replyFromRead(read: ReadReply<CounterShape>): OperationEffect[] {
     this.#isReading = false;
-    // The read has the latest of their deadlines, so all of its steps have timed out.
-    if (read.type !== 'read') return this.#refuse(this.#environment.now);
+    // The read had the latest of their deadlines, so all of its operations have timed out.
+    if (read.type !== 'read') return this.#rejectQueued(this.#environment.now);
     const { vote } = read;
-    const requests = this.#open.filter(({ stage }) => stage === 'reading');
-    const isTimed = dependsOnTime(vote?.state) || requests.some(({ step }) => setsExpiry(step));
+    const requests = this.#queue.filter(({ stage }) => stage === 'reading');
+    const needsTime = dependsOnTime(vote?.state) || requests.some(({ operation }) => setsExpiry(operation));
     const changesNothing =
       vote === null
-        ? requests.every(({ step }) => createsNothing(step, read.time))
-        : !isExpiring(vote.state, read.time) && requests.every(({ step }) => isReadOnly(step));
-    if (!changesNothing || (isTimed && !read.isSynchronized)) {
+        ? requests.every(({ operation }) => createsNothing(operation, read.time))
+        : !isExpiring(vote.state, read.time) && requests.every(({ operation }) => isReadOnly(operation));
+    if (!changesNothing || (needsTime && !read.isSynchronized)) {
       for (const request of requests) request.stage = 'read';
       return [];
     }
-    this.#open.splice(0, requests.length);
+    this.#queue.splice(0, requests.length);
     const [value, slot] = vote === null ? [NOTHING, 0] : [valueIn(vote.state), vote.slot];
     // The TTL may have been set after the round began.
     const time = Math.max(read.time, value.period?.from ?? 0);
-    return requests.map(({ request, step }) =>
-      reply(request, { type: 'applied', result: applyOperation(value, step, time), slot, step, time }),
-    );
+    return requests.map(({ request, operation }) => {
+      const result = applyOperation(value, operation, time);
+      return reply(request, { type: 'applied', result, slot, time, number: null, operation });
+    });
   }
 
   tick(): OperationEffect[] {
     const { now } = this.#environment;
-    const effects = this.#refuse(now);
-    const batch = this.#underWay;
+    const effects = this.#rejectQueued(now);
+    const batch = this.#inFlight;
     if (batch === null) return effects;
-    const { number } = batch;
-    for (const [place, { request, deadline }] of batch.waiting)
-      if (deadline <= now) effects.push(reply(request, { type: 'operation unknown', number, place }));
-    batch.waiting = batch.waiting.filter(([, { deadline }]) => deadline > now);
-    if (batch.waiting.length === 0) {
-      // No client waits for it any more. Once a later batch is counted, this one can no longer be.
-      this.#underWay = null;
+    const { number } = batch.command;
+    for (const { request, deadline } of batch.requests.slice(batch.timedOut)) {
+      if (deadline > now) break;
+      effects.push(reply(request, { type: 'operation unknown', number, place: batch.timedOut }));
+      batch.timedOut += 1;
+    }
+    if (batch.timedOut === batch.requests.length) {
+      // No client is waiting, so stop resending. Once a later batch is applied, this one no longer can be.
+      this.#inFlight = null;
       return [...effects, ...this.turn()];
     }
     if (now < batch.resendAt || !majorityAlive(this.#environment)) return effects;
@@ -218,56 +233,57 @@ export class OperationBatcher {
     return [...effects, this.#submit(batch, tries > 0)];
   }
 
-  /** A node became suspected or came back. The batch may have to go another way. */
+  /** A peer went down or came back, so the batch may need a different route. */
   liveness(): OperationEffect[] {
-    const effects = this.#underWay === null ? [] : [this.#submit(this.#underWay, false)];
+    const effects = this.#inFlight === null ? [] : [this.#submit(this.#inFlight, false)];
     return [...effects, ...this.turn()];
   }
 
-  /** Handles a chosen state. Throws if it includes a batch that this node has not sent. */
+  /** Handles a chosen state. Throws StolenIdentity if it includes a batch that this node never sent. */
   learn(state: CounterState, slot: number): OperationEffect[] {
     const { self, incarnation, lastSequence } = this.#environment;
-    const counted = lastAppliedBatch(state, self);
-    if (counted === null) return [];
+    const applied = lastAppliedBatch(state, self);
     const last = { incarnation, sequence: lastSequence };
-    if (compareNumbers(counted.number, last) > 0) throw new StolenIdentity(self, counted.number, last);
-    return this.counted(counted, slot);
+    if (applied !== undefined && compareNumbers(applied.number, last) > 0)
+      throw new StolenIdentity(self, applied.number, last);
+    const outcome = this.#inFlight === null ? null : outcomeOf(state, this.#inFlight.command);
+    return outcome === null ? [] : this.counted(outcome, slot);
   }
 
-  /** Works out the result of each step of the batch under way. */
-  counted({ number, before, time }: AppliedBatch, slot: number): OperationEffect[] {
-    const batch = this.#underWay;
-    if (batch === null || compareNumbers(batch.number, number) !== 0) return [];
-    this.#underWay = null;
-    const { results } = applyAll(before, batch.steps, time);
-    const replies = batch.waiting.flatMap(([place, { request }]) => {
-      const result = results[place];
-      return result === undefined
-        ? []
-        : [reply(request, { type: 'applied', result, slot, time, number, place })];
+  /** Replies to the requests of the batch in flight, and sends the next batch. */
+  counted(outcome: OperationOutcome, slot: number): OperationEffect[] {
+    const batch = this.#inFlight;
+    if (batch === null || compareNumbers(batch.command.number, outcome.number) !== 0) return [];
+    this.#inFlight = null;
+    const { number, operations } = batch.command;
+    const effects: OperationEffect[] = [
+      observe({ type: 'settled', ticks: this.#environment.now - batch.sealedAt }),
+    ];
+    replay(operations, outcome, (place, result, time) => {
+      if (place < batch.timedOut) return;
+      const { request } = batch.requests[place] as Request;
+      if (typeof result === 'string')
+        effects.push(reply(request, { type: 'key error', error: result, number, place }));
+      else effects.push(reply(request, { type: 'applied', result, slot, time, number, place }));
     });
-    const ticks = this.#environment.now - batch.sealedAt;
-    return [observe({ type: 'settled', ticks }), ...replies, ...this.turn()];
+    for (const effect of this.turn()) effects.push(effect);
+    return effects;
   }
 
-  #submit(batch: UnderWay, replacesLeader: boolean) {
-    const { number, steps } = batch;
-    const command = { origin: this.#environment.self, number, steps };
-    return submit(this.#environment, this.#replica, batch, command, {
-      replacesLeader,
-      release: 'immediately',
-    });
+  #submit(batch: InFlight, replacesLeader: boolean) {
+    const options = { replacesLeader, release: 'immediately' } as const;
+    return submit(this.#environment, this.#replica, batch, batch.command, options);
   }
 
-  /** Refuses the steps that have not left and whose deadline is not after `now`. */
-  #refuse(now: number): OperationEffect[] {
-    const over = this.#open.filter(({ deadline }) => deadline <= now);
-    if (over.length > 0) this.#open = this.#open.filter(({ deadline }) => deadline > now);
-    return over.map(({ request }) => reply(request, { type: 'operation rejected' }));
+  /** Rejects the queued operations whose deadline is at or before `now`. */
+  #rejectQueued(now: number): OperationEffect[] {
+    const expired = this.#queue.filter(({ deadline }) => deadline <= now);
+    if (expired.length > 0) this.#queue = this.#queue.filter(({ deadline }) => deadline > now);
+    return expired.map(({ request }) => reply(request, { type: 'operation rejected' }));
   }
 }
 
 /** Whether the counter has expired but `state` doesn't say so yet. That has to be committed before any client sees it. */
-function isExpiring({ steps }: CounterState, time: number): boolean {
-  return steps?.period != null && time >= steps.period.ends;
+function isExpiring({ ops }: CounterState, time: number): boolean {
+  return ops?.period != null && time >= ops.period.ends;
 }

@@ -3,7 +3,7 @@ import { type Effect, joined, observe, persist, reply, send } from '../paxos/eff
 import { type Environment, earlier, majorityAlive } from '../paxos/environment.ts';
 import { type Delivery, type ReplicaHere, submit } from './delivery.ts';
 import type { CounterShape } from './machine.ts';
-import { type Batch, type BatchNumber, type Counted, type CounterState, compareNumbers } from './state.ts';
+import { type BatchNumber, type Counted, type CounterState, compareNumbers, type SumBatch } from './state.ts';
 import { StolenIdentity } from './stolen-identity.ts';
 
 /** The result of one increment. */
@@ -240,8 +240,8 @@ export class SumBatcher {
     return [submit(this.#environment, this.#replica, batch, command, { replacesLeader, release })];
   }
 
-  #command({ number, amount }: Gathering): Batch {
-    return { origin: this.#environment.self, number, amount };
+  #command({ number, amount }: Gathering): SumBatch {
+    return { type: 'sum', origin: this.#environment.self, number, amount };
   }
 
   /** Answers the increments whose deadline is not after `now`. */

@@ -1,19 +1,8 @@
 import type { Operation } from '../counter/operation.ts';
+import { GET } from '../counter/ops/get.ts';
 import { dependsOnTime } from '../counter/state.ts';
 import type { Environment } from '../paxos/environment.ts';
 import type { Done } from './requests.ts';
-
-/** Leaves a live counter unchanged. Like any operation, it clears the state of an expired one. */
-const CHECK_EXPIRY: Operation = {
-  type: 'add',
-  amount: 0n,
-  min: null,
-  max: null,
-  saturates: false,
-  limits: [],
-  expiry: null,
-  only: ['existing'],
-};
 
 export interface ExpiringRead {
   readonly environment: Pick<Environment, 'now'>;
@@ -21,7 +10,7 @@ export interface ExpiringRead {
   readonly deadline: number;
   /** Runs one read round. */
   readonly round: (done: Done) => void;
-  readonly step: (step: Operation, done: Done) => void;
+  readonly apply: (operation: Operation, done: Done) => void;
 }
 
 /**
@@ -34,11 +23,12 @@ export interface ExpiringRead {
 export function readExpiring(read: ExpiringRead, done: Done): void {
   read.round((reply) => {
     if (reply.type !== 'read' || !dependsOnTime(reply.vote?.state)) return done(reply);
-    const { from = 0, ends = Infinity } = reply.vote?.state.steps?.period ?? {};
+    const { from = 0, ends = Infinity } = reply.vote?.state.ops?.period ?? {};
     // The TTL may have been set after the round began.
     if (reply.isSynchronized && reply.time < ends)
       return done({ ...reply, time: Math.max(reply.time, from) });
-    read.step(CHECK_EXPIRY, (checked) => {
+    // Like any operation, a get removes an expired value from the state.
+    read.apply(GET, (checked) => {
       const isGone = checked.type === 'applied' && !checked.result.value.exists;
       if (isGone && ends !== Infinity) done({ ...reply, time: ends });
       else if (checked.type === 'no time') done(checked);

@@ -9,7 +9,7 @@ import type { CounterRequest, CounterResult } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
 import type { Api, NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
-import { RESET } from '../counter/operation.ts';
+import { DELETE } from '../counter/ops/delete.ts';
 import { MAX_DIGITS, MAX_INCREMENT_BODY } from '../limits.ts';
 import {
   type Answer,
@@ -67,7 +67,7 @@ function requestOf(counter: string, { type, query, fields, body }: CounterCall, 
   return { type: 'operations', counter, operations: [OPERATIONS[type](query, body)], key };
 }
 
-const OPERATIONS = { increment: operationOf, set: setOperationOf, delete: () => RESET };
+const OPERATIONS = { increment: operationOf, set: setOperationOf, delete: () => DELETE };
 
 /** The one place where the result of a request for a counter becomes an HTTP response. */
 export function answerOf(request: CounterRequest, result: CounterResult, service: NodeService): Answer {

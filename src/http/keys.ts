@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { keyId } from '../api/keys.ts';
 import { quote } from '../api/quote.ts';
-import type { Key, KeyVerdict } from '../counter/keys.ts';
+import type { Key, KeyError } from '../counter/keys.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { type Answer, type Headers, type Here, problem } from './answer.ts';
 import { HttpProblem } from './errors.ts';
@@ -31,13 +31,11 @@ export function keyOf(headers: IncomingHttpHeaders, here: Here): Key | null {
   });
 }
 
-type KeyProblem = Exclude<KeyVerdict, { readonly type: 'answered' }>;
-
 const UNKNOWN: Headers = { 'Counter-Outcome': 'unknown' };
 const NOT_KNOWN = 'it is unknown whether this request was applied';
 
-const problems: Readonly<Record<KeyProblem['type'], readonly [ErrorCode, string, Headers?]>> = {
-  'other content': [
+const problems: Readonly<Record<KeyError, readonly [ErrorCode, string, Headers?]>> = {
+  reused: [
     'key-reused',
     'this Idempotency-Key was already used for a different request; nothing was changed',
   ],
@@ -47,7 +45,7 @@ const problems: Readonly<Record<KeyProblem['type'], readonly [ErrorCode, string,
     UNKNOWN,
   ],
   'too old': ['key-too-old', `this Idempotency-Key is too old: ${NOT_KNOWN}. Use a new one`, UNKNOWN],
-  'no room': [
+  'table full': [
     'too-many-keys',
     'this counter has too many active idempotency keys; retry later with the same key',
     { ...UNKNOWN, 'Retry-After': '1' },
@@ -55,10 +53,10 @@ const problems: Readonly<Record<KeyProblem['type'], readonly [ErrorCode, string,
 };
 
 /** `now`: milliseconds since 1970. */
-export function keyProblem({ type: verdict }: KeyProblem, now: number): Answer {
-  const [code, reason, headers] = problems[verdict];
+export function keyProblem(error: KeyError, now: number): Answer {
+  const [code, reason, headers] = problems[error];
   const time = new Date(now).toISOString();
-  return problem(code, verdict === 'too old' ? `${reason}; the cluster time is ${time}` : reason, headers, {
+  return problem(code, error === 'too old' ? `${reason}; the cluster time is ${time}` : reason, headers, {
     time,
   });
 }

@@ -3,8 +3,11 @@
 import type { AppliedReply } from '../api/execute.ts';
 import { ownString } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
-import { birthOf, resultKept } from '../counter/keys.ts';
-import type { Operation, OperationResult, Rejection, Value } from '../counter/operation.ts';
+import type { OperationResult, Rejection } from '../counter/kind.ts';
+import type { Operation } from '../counter/operation.ts';
+import type { Add } from '../counter/ops/add.ts';
+import type { SetValue } from '../counter/ops/set.ts';
+import type { Value } from '../counter/value.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { MAX_LIMITS, MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS } from '../limits.ts';
 import {
@@ -19,7 +22,7 @@ import {
 import { HttpProblem } from './errors.ts';
 import { keyProblem } from './keys.ts';
 
-type Add = Operation & { readonly type: 'add' };
+type Applied = Extract<AppliedReply, { readonly type: 'applied' }>;
 
 const SHORT_INTEGER = /^-?[0-9]{1,15}$/;
 const INTEGER = /^[\t-\r ]*([+-]?[0-9]+)[\t-\r ]*$/;
@@ -49,9 +52,9 @@ export function operationOf(query: string, body: string): Add {
 }
 
 /** The operation of a PUT. Like Redis's SET, it replaces the TTL, so a request without `ttl` removes it. */
-export function setOperationOf(query: string, body: string): Operation {
+export function setOperationOf(query: string, body: string): SetValue {
   const ttl = only(parametersOf(query, ['ttl']), 'ttl');
-  const expiry: Operation['expiry'] =
+  const expiry: SetValue['expiry'] =
     ttl === null ? { type: 'never' } : { type: 'in', time: duration('ttl', ttl), keepsFirst: false };
   return { type: 'set', total: integer('the body', body), expiry, only: [] };
 }
@@ -148,30 +151,31 @@ const NO_HEADERS: Headers = {};
 /** The highest integer of a structured field (RFC 9651, section 3.3.1). */
 const MAX_UNITS = 999_999_999_999_999n;
 
+/** Durations count from when the operation was applied, so a retry with the same key gets the same headers. */
 export function appliedAnswer(name: string, here: Here, operation: Operation, reply: AppliedReply): Answer {
+  if (reply.type === 'key error') return keyProblem(reply.error, here.now);
   switch (operation.type) {
     case 'add':
       return addAnswer(name, here, operation, reply);
     case 'set':
       return setAnswer(name, here, reply);
+    case 'delete':
+      return deleteAnswer(name, here, reply);
+    case 'expire':
+    case 'get':
+    case 'restore':
+      throw new TypeError(`no counter route sends the operation ${operation.type}`);
   }
 }
 
-function addAnswer(name: string, here: Here, step: Add, outcome: AppliedReply): Answer {
-  const { self } = here;
-  const now = timeOf(outcome, here);
-  const result = resultOf(outcome, now);
-  if ('status' in result) return result;
-  const isKeyed = outcome.type === 'keyed';
-  // A key keeps no windows of limits.
-  const limits = rateLimits(isKeyed ? { ...step, limits: [] } : step, result, now);
+function addAnswer(name: string, { self }: Here, step: Add, { result, slot, time: now }: Applied): Answer {
+  const limits = rateLimits(step, result, now);
   if (result.type !== 'counted') {
     const retryAt = fitsNoWindow(step, result.value) ? null : result.retryAt;
     const refused = refusalOf(name, step, { ...result, retryAt }, now);
-    const isOver = isKeyed && retryAt !== null && retryAt <= now;
-    return isOver ? refusedForGood(refused) : { ...refused, headers: { ...refused.headers, ...limits } };
+    return { ...refused, headers: { ...refused.headers, ...limits } };
   }
-  const answer = countedAnswer(name, self, result.value.total, outcome.slot);
+  const answer = countedAnswer(name, self, result.value.total, slot);
   const applied = step.saturates ? { 'Counter-Applied': `${result.applied}` } : NO_HEADERS;
   if (applied === NO_HEADERS && limits === NO_HEADERS) return withTtl(answer, result.value, now);
   const headers = { ...answer.headers, ...applied, ...limits, ...ttlHeader(result.value, now) };
@@ -190,34 +194,13 @@ function fitsNoWindow({ amount, max, saturates, limits }: Add, { total }: Value)
   return (max !== null && amount > max && total + amount > max) || limits.some((limit) => amount > limit.max);
 }
 
-/**
- * The time that TTLs and waits count from: when the step was applied. A keyed result may be the stored response to a
- * much earlier request, so it counts from now, but never from before its own time.
- */
-function timeOf(outcome: AppliedReply, here: Here): number {
-  if (outcome.type === 'applied') return outcome.time;
-  const { verdict } = outcome;
-  if (verdict.type !== 'answered') return here.now;
-  const { id, age } = verdict.answer;
-  // `age` is 0 if the client's clock was ahead of the proposer's.
-  return age === 0 ? here.now : Math.max(here.now, birthOf(id) + age);
+function setAnswer(name: string, { self }: Here, { result: { value }, slot, time }: Applied): Answer {
+  return withTtl(countedAnswer(name, self, value.total, slot), value, time);
 }
 
-function resultOf(outcome: AppliedReply, now: number): OperationResult | Answer {
-  if (outcome.type === 'applied') return outcome.result;
-  const { verdict } = outcome;
-  return verdict.type === 'answered' ? resultKept(verdict.answer) : keyProblem(verdict, now);
-}
-
-/** The response to a PUT, which has the new value, or to a DELETE, which has the previous one. */
-function setAnswer(name: string, here: Here, outcome: AppliedReply): Answer {
-  const now = timeOf(outcome, here);
-  const result = resultOf(outcome, now);
-  if ('status' in result) return result;
-  if (result.type !== 'counted') throw new TypeError('an unconditional set cannot be rejected');
-  const { value, before } = result;
-  if (value.exists) return withTtl(countedAnswer(name, here.self, value.total, outcome.slot), value, now);
-  const answer = countedAnswer(name, here.self, before ?? 0n, outcome.slot);
+/** A DELETE returns the previous value. */
+function deleteAnswer(name: string, { self }: Here, { result: { before }, slot }: Applied): Answer {
+  const answer = countedAnswer(name, self, before ?? 0n, slot);
   return before === null ? { ...answer, headers: { ...answer.headers, ...MISSING } } : answer;
 }
 
@@ -241,14 +224,6 @@ function refusalOf(
   return problem(code, detail, { 'Counter-Outcome': 'refused', ...wait }, { name, ...known, ...bounds });
 }
 
-/** A repeat gets the first answer, though there may be room again. */
-function refusedForGood({ headers, text, json, ...answer }: Answer): Answer {
-  const { 'Retry-After': _, ...rest } = headers;
-  const advice = 'that window has ended, so retry with the next Idempotency-Key sequence number';
-  const detail = `${text.trimEnd()}; ${advice}`;
-  return { ...answer, headers: rest, text: `${detail}\n`, json: { ...json, detail } };
-}
-
 const reasons: Readonly<Record<Rejection, (step: Add, value: Value) => string>> = {
   'out of bounds': boundInTheWay,
   'not met': (_, { total }) => `the value is ${total}: the condition is not met`,
@@ -267,7 +242,7 @@ function boundInTheWay({ amount, min, max, limits }: Add, { total, spent }: Valu
     return { added, most, window };
   });
   const full = used.filter(({ added, most }) => added + amount > most);
-  // A key keeps no windows of limits.
+  // With `saturate`, a lower bound can make the applied amount larger than the requested one.
   if (full.length === 0) return `adding ${amount} would exceed a limit`;
   return full
     .map(

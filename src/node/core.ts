@@ -4,7 +4,7 @@ import type { Instance } from '../cluster/instance.ts';
 import type { Membership, PeerMemory } from '../cluster/membership.ts';
 import type { PeerMessage, Transport } from '../cluster/messages.ts';
 import type { CounterInput } from '../counter/counter.ts';
-import type { Key } from '../counter/keys.ts';
+import type { BatchedOperation } from '../counter/keys.ts';
 import { type Operation, setsExpiry } from '../counter/operation.ts';
 import { dependsOnTime } from '../counter/state.ts';
 import { Cache } from '../engine/cache.ts';
@@ -173,48 +173,50 @@ export class Core implements LocalNode {
     }));
   }
 
-  step(counter: string, step: Operation, key: Key | null, done: Done): void {
-    const rejection = this.#lacksTime(counter, [step]) ? NO_TIME : this.#writeRejection(counter);
-    this.#request(counter, rejection, done, (request) => ({ type: 'step', request, step, key }));
+  apply(counter: string, operation: BatchedOperation, done: Done): void {
+    const rejection = this.#lacksTime(counter, [operation]) ? NO_TIME : this.#writeRejection(counter);
+    this.#request(counter, rejection, done, (request) => ({ type: 'operation', request, operation }));
   }
 
   /**
-   * Applies `steps` in order and atomically: they are admitted, batched and timed out as a unit. `done` gets one reply
-   * per step, all of the same type. Throws a RangeError unless there are 1 to OPERATIONS_PER_BATCH steps.
+   * Applies `operations` in order and atomically: they are admitted, batched and timed out as a unit. `done` gets one reply
+   * per operation, all of the same type. Throws a RangeError unless there are 1 to OPERATIONS_PER_BATCH operations.
    */
   transact(
     counter: string,
-    steps: readonly Operation[],
+    operations: readonly Operation[],
     done: (replies: readonly CoreReply[]) => void,
   ): void {
-    if (steps.length === 0 || steps.length > OPERATIONS_PER_BATCH)
+    if (operations.length === 0 || operations.length > OPERATIONS_PER_BATCH)
       throw new RangeError(
-        `a transaction needs 1 to ${OPERATIONS_PER_BATCH} operations, not ${steps.length}`,
+        `a transaction needs 1 to ${OPERATIONS_PER_BATCH} operations, not ${operations.length}`,
       );
-    const rejection = this.#lacksTime(counter, steps) ? NO_TIME : this.#writeRejection(counter, steps.length);
+    const rejection = this.#lacksTime(counter, operations)
+      ? NO_TIME
+      : this.#writeRejection(counter, operations.length);
     if (rejection !== null) {
-      done(steps.map(() => rejection));
+      done(operations.map(() => rejection));
       return;
     }
-    const replies = new Array<CoreReply>(steps.length);
-    let missing = steps.length;
-    const requests = steps.map((step, at) => {
+    const replies = new Array<CoreReply>(operations.length);
+    let missing = operations.length;
+    const requests = operations.map((operation, at) => {
       const request = this.#requests.add((reply) => {
         replies[at] = reply;
         missing -= 1;
         if (missing === 0) done(replies);
       });
-      return { request, step };
+      return { request, operation };
     });
-    this.#enqueue(counter, { type: 'transaction', steps: requests });
+    this.#enqueue(counter, { type: 'transaction', requests });
   }
 
   read(counter: string, all: boolean, done: Done): void {
     const environment = this.#environment;
     const deadline = environment.now + this.#options.readTimeout;
     const round = (next: Done) => this.#readRound(counter, all, deadline, next);
-    const step = (check: Operation, next: Done) => this.step(counter, check, null, next);
-    readExpiring({ environment, deadline, round, step }, done);
+    const apply = (check: Operation, next: Done) => this.apply(counter, check, next);
+    readExpiring({ environment, deadline, round, apply }, done);
   }
 
   /** Reads up to `limit` counters that sort after `after`, each with the same guarantees as `read`. */
@@ -333,11 +335,11 @@ export class Core implements LocalNode {
     this.#engine.schedule();
   }
 
-  /** Whether `steps` need the time and the clock has failed. During a short outage they wait for it instead. */
-  #lacksTime(counter: string, steps: readonly Operation[]): boolean {
+  /** Whether `operations` need the time and the clock has failed. During a short outage they wait for it instead. */
+  #lacksTime(counter: string, operations: readonly Operation[]): boolean {
     if (!this.#options.clock.hasFailed) return false;
     const chosen = this.#engine.attempt(() => this.#cache.chosen(counter));
-    return steps.some(setsExpiry) || dependsOnTime(chosen?.state);
+    return operations.some(setsExpiry) || dependsOnTime(chosen?.state);
   }
 
   /** Why this node can't accept requests now, or null if it can. */

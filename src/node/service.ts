@@ -31,8 +31,9 @@ import type {
   Watcher,
 } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { type Operation, valueAt } from '../counter/operation.ts';
+import type { Operation } from '../counter/operation.ts';
 import { hasTtl, valueIn } from '../counter/state.ts';
+import { valueAt } from '../counter/value.ts';
 import type { CoreReply } from '../engine/requests.ts';
 import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, STATS_MAX_AGE_MS } from '../limits.ts';
 import { reportOf, stalenessOf } from '../membership/report.ts';
@@ -233,7 +234,8 @@ export function submit(
       break;
     case 'operations': {
       const { operations, key } = request;
-      if (operations.length === 1) core.step(counter, operations[0] as Operation, key, respond);
+      const first = operations[0] as Operation;
+      if (operations.length === 1) core.apply(counter, key === null ? first : { ...first, key }, respond);
       else
         core.transact(counter, operations, (replies) => {
           // The operations succeed or fail together.

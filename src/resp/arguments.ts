@@ -1,5 +1,5 @@
 /** The arguments of commands, with the errors that Redis gives for bad ones. */
-import { HIGHEST, LOWEST } from '../counter/operation.ts';
+import { HIGHEST, LOWEST } from '../counter/ops/add.ts';
 
 /** The command was not carried out. The message begins with a code in capitals, and is for the client. */
 export class CommandError extends Error {

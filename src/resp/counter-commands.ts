@@ -3,10 +3,15 @@
 import { keyId } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
 import type { Key } from '../counter/keys.ts';
-import { LOWEST, type Operation, type OperationResult, RESET } from '../counter/operation.ts';
+import type { OperationResult } from '../counter/kind.ts';
+import type { Operation } from '../counter/operation.ts';
+import { type Add, int64Add, LOWEST } from '../counter/ops/add.ts';
+import { DELETE } from '../counter/ops/delete.ts';
+import { GET } from '../counter/ops/get.ts';
+import type { Condition, Expiry } from '../counter/value.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { expiryOf, isExpiry, NEVER } from './expiry.ts';
-import { type Action, ADD, type Add, bounded, OVERFLOW, type Prepared, together } from './operation.ts';
+import { type Action, OVERFLOW, type Prepared, together } from './operation.ts';
 import { array, bulk, integer, nothing, OK, simple, type Version } from './reply.ts';
 import type { CommandContext } from './server-commands.ts';
 
@@ -53,8 +58,8 @@ const CONDITIONS = { NX: 'new', XX: 'existing' } as const;
 const set: Prepare = (args, version) => {
   const [, key = '', value] = args;
   const options = new Options(args, 3);
-  let expiry: Operation['expiry'] = NEVER;
-  let only: Operation['only'] = [];
+  let expiry: Expiry | null = NEVER;
+  let only: readonly Condition[] = [];
   let getsFormer = false;
   while (options.areLeft) {
     const word = options.word();
@@ -100,7 +105,7 @@ function keyIn(uuid: string, text: string, now: number): Key {
  */
 const increx: Prepare = (args, _, { service: { now } }) => {
   const options = new Options(args, 2);
-  let asked: Add = bounded(1n);
+  let asked: Add = int64Add(1n);
   let key: Key | null = null;
   const number = (what: string) => integerIn(options.value(), `${what} is not an integer or out of range`);
   const seen = new Set<string>();
@@ -139,12 +144,12 @@ const increx: Prepare = (args, _, { service: { now } }) => {
   return step(args[1] ?? '', asked, reply, key);
 };
 
-const EXPIRES_IF: Readonly<Record<string, Operation['only']>> = {
-  '': ['existing'],
-  NX: ['existing', 'endless'],
+const EXPIRES_IF: Readonly<Record<string, readonly Condition[]>> = {
+  '': [],
+  NX: ['endless'],
   XX: ['ending'],
   GT: ['sooner'],
-  LT: ['existing', 'later'],
+  LT: ['later'],
   'XX GT': ['sooner'],
   'XX LT': ['ending', 'later'],
 };
@@ -163,27 +168,28 @@ function expire(command: string, unit: string): Prepare {
     const expiry = expiryOf(unit, time, command, false);
     // A time that is over deletes the key.
     const isOver = expiry.type !== 'never' && expiry.time <= 0;
-    const expires: Operation['expiry'] = isOver ? { type: 'at', time: 0, keepsFirst: false } : expiry;
-    return step(key, { ...ADD, expiry: expires, only }, isDone);
+    const expires: Expiry = isOver ? { type: 'at', time: 0, keepsFirst: false } : expiry;
+    return step(key, { type: 'expire', expiry: expires, only }, isDone);
   };
 }
 
-const persist: Prepare = ([, key = '']) => step(key, { ...ADD, expiry: NEVER, only: ['ending'] }, isDone);
+const persist: Prepare = ([, key = '']) =>
+  step(key, { type: 'expire', expiry: NEVER, only: ['ending'] }, isDone);
 
 const getex: Prepare = (args, version) => {
   const options = new Options(args, 2);
-  let expiry: Operation['expiry'] = null;
+  let expiry: Expiry | null = null;
   while (options.areLeft) {
     const word = options.word();
     if (word === 'PERSIST' && (expiry === null || expiry === NEVER)) expiry = NEVER;
     else if (isExpiry(word) && expiry === null) expiry = expiryOf(word, options.value(), 'getex');
     else throw new CommandError(SYNTAX);
   }
-  return step(args[1] ?? '', { ...ADD, expiry, only: ['existing'] }, valueIn(version));
+  return step(args[1] ?? '', expiry === null ? GET : { type: 'expire', expiry, only: [] }, valueIn(version));
 };
 
 const remove: Prepare = ([, ...keys]) => ({
-  operations: keys.flatMap((key) => step(key, RESET, existed).operations),
+  operations: keys.flatMap((key) => step(key, DELETE, existed).operations),
   join: sum,
 });
 
@@ -220,7 +226,7 @@ export const COUNTER_COMMANDS: Readonly<Record<string, Prepare>> = {
     return step(key, asked, valueIn(version));
   },
   GETEX: getex,
-  GETDEL: ([, key = ''], version) => step(key, RESET, valueIn(version)),
+  GETDEL: ([, key = ''], version) => step(key, DELETE, valueIn(version)),
   DEL: remove,
   UNLINK: remove,
   EXPIRE: expire('expire', 'EX'),

@@ -1,9 +1,7 @@
 /** Parses the times at which keys expire. */
-import type { Operation } from '../counter/operation.ts';
+import type { Expiry } from '../counter/value.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
 import { CommandError, integerIn } from './arguments.ts';
-
-type Expiry = NonNullable<Operation['expiry']>;
 
 export const NEVER: Expiry = { type: 'never' };
 

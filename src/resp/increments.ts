@@ -5,7 +5,8 @@
 import type { Result } from '../api/execute.ts';
 import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
-import { type Action, bounded, OVERFLOW, resultOf } from './operation.ts';
+import { int64Add } from '../counter/ops/add.ts';
+import { type Action, OVERFLOW, resultOf } from './operation.ts';
 import { integer } from './reply.ts';
 
 type Increment = Action & { readonly type: 'add' };
@@ -55,7 +56,7 @@ export class Increments {
     this.#last.clear();
     for (const run of runs) {
       const { client, operation, times } = run;
-      const step = times === 1 ? bounded(operation.amount) : { ...bounded(operation.amount), times };
+      const step = int64Add(operation.amount, times);
       try {
         client.limit(this.#api)(
           { type: 'operations', counter: operation.counter, operations: [step], key: null, merged: times },
@@ -77,7 +78,7 @@ export class Increments {
 function reply({ operation, times, callers }: Run, result: Result<'operations'>): void {
   const first = result.type === 'applied' ? result.replies[0] : undefined;
   if (first?.type !== 'applied' || first.result.type !== 'counted') {
-    const failure = resultOf(operation, result, 0, 0).reply;
+    const failure = resultOf(operation, result, 0).reply;
     for (const { count, done } of callers) done(failure.repeat(count));
     return;
   }

@@ -3,16 +3,13 @@
 import type { AppliedReply, Result } from '../api/execute.ts';
 import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
-import { type Key, type KeyVerdict, resultKept } from '../counter/keys.ts';
-import {
-  HIGHEST,
-  LOWEST,
-  NOTHING,
-  type Operation,
-  type OperationResult,
-  valueAt,
-} from '../counter/operation.ts';
+import type { Key, KeyError } from '../counter/keys.ts';
+import type { OperationResult } from '../counter/kind.ts';
+import type { Operation } from '../counter/operation.ts';
+import { int64Add } from '../counter/ops/add.ts';
+import { GET } from '../counter/ops/get.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
+import { NOTHING, valueAt } from '../counter/value.ts';
 import { OPERATIONS_PER_SLICE } from '../limits.ts';
 import type { Keyspace } from './keyspace.ts';
 import { error } from './reply.ts';
@@ -84,38 +81,15 @@ export function replyTo({ join }: Prepared, told: readonly ActionResult[]): stri
 
 export const OVERFLOW = error('ERR increment or decrement would overflow');
 
-export type Add = Operation & { readonly type: 'add' };
-
-/** Adds nothing, without bounds. */
-export const ADD: Add = {
-  type: 'add',
-  amount: 0n,
-  min: null,
-  max: null,
-  saturates: false,
-  limits: [],
-  expiry: null,
-  only: [],
-};
-
-/** Adds `amount` if the result has 64 bits. */
-export function bounded(amount: bigint): Add {
-  // Not a spread, which is several times slower, and every INCR gets here.
-  const { limits, only } = ADD;
-  return { type: 'add', amount, min: LOWEST, max: HIGHEST, saturates: false, limits, expiry: null, only };
-}
-
 /** In a transaction, reads and plain increments are steps, too: those of one counter take effect together. */
 export function asOperation(operation: Action): Action {
   if (operation.type === 'step') return operation;
   return { ...operation, type: 'step', step: operationOf(operation), key: null };
 }
 
-const READ: Add = { ...ADD, only: ['existing'] };
-
 function operationOf(operation: Action): Operation {
   if (operation.type === 'step') return operation.step;
-  return operation.type === 'read' ? READ : bounded(operation.amount);
+  return operation.type === 'read' ? GET : int64Add(operation.amount);
 }
 
 /**
@@ -134,7 +108,7 @@ export function carryOut(
     const group = indexes.map((index) => actions[index] as Action);
     submit(api, group, readsLocally, (result) => {
       for (const [at, action] of group.entries())
-        results[indexes[at] as number] = resultOf(action, result, at, api.service.now);
+        results[indexes[at] as number] = resultOf(action, result, at);
       missing -= group.length;
       if (missing === 0) done(results);
     });
@@ -184,18 +158,18 @@ export function* slicesOf(operations: readonly Action[]): Generator<readonly num
   if (slice.length > 0) yield slice;
 }
 
-const KEY_PROBLEMS: Readonly<Record<Exclude<KeyVerdict['type'], 'answered'>, string>> = {
-  'other content': 'this number of the key was used for another command; nothing was changed',
+const KEY_PROBLEMS: Readonly<Record<KeyError, string>> = {
+  reused: 'this number of the key was used for another command; nothing was changed',
   superseded: 'a later number of this key was used; whether this command counted is not known',
   'too old': 'this key is too old; whether this command counted is not known',
-  'no room': 'this counter has no room for another key now: send the command again as it is',
+  'table full': 'this counter has no room for another key now: send the command again as it is',
 };
 
 /** The one place where a result becomes a Redis reply. `index` is the position of `action` in its request. */
-export function resultOf(action: Action, result: RedisResult, index: number, now: number): ActionResult {
+export function resultOf(action: Action, result: RedisResult, index: number): ActionResult {
   switch (result.type) {
     case 'applied':
-      return appliedResultOf(action, result.replies[index] as AppliedReply, now);
+      return appliedResultOf(action, result.replies[index] as AppliedReply);
     case 'read': {
       const { vote, time } = result;
       return { reply: action.reply(read(vote?.state ?? null, time), time), outcome: 'answered' };
@@ -212,13 +186,10 @@ export function resultOf(action: Action, result: RedisResult, index: number, now
   }
 }
 
-function appliedResultOf(action: Action, reply: AppliedReply, now: number): ActionResult {
+function appliedResultOf(action: Action, reply: AppliedReply): ActionResult {
   if (reply.type === 'applied')
     return { reply: action.reply(reply.result, reply.time), outcome: 'answered', result: reply.result };
-  const { verdict } = reply;
-  if (verdict.type === 'answered')
-    return { reply: action.reply(resultKept(verdict.answer), now), outcome: 'answered' };
-  return { reply: error(`ERR ${KEY_PROBLEMS[verdict.type]}`), outcome: 'unknown' };
+  return { reply: error(`ERR ${KEY_PROBLEMS[reply.error]}`), outcome: 'unknown' };
 }
 
 /** A counter that is read, as if a step had left it as it was. */

@@ -1,7 +1,7 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { counts, valueIn, zero } from '../counter/state.ts';
+import { NOTHING, type Value, valueAt } from '../counter/value.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import type { Store, StoredCounter } from './store.ts';
 

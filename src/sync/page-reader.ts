@@ -1,8 +1,8 @@
 import type { ClusterTime } from '../cluster/clocks.ts';
 import type { CounterAnswer, PageAnswers, PageMessage } from '../cluster/messages.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { NOTHING, type Value, valueAt } from '../counter/operation.ts';
 import { type CounterState, counts, dependsOnTime, valueIn } from '../counter/state.ts';
+import { NOTHING, type Value, valueAt } from '../counter/value.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { CoreReply, Done } from '../engine/requests.ts';
 import { COUNTERS_PER_READ, MAX_CONCURRENT_PAGE_READS, RECENT_EXPIRY_MS } from '../limits.ts';
@@ -268,7 +268,7 @@ function exported(state: CounterState | null, time: number | null): Value {
  */
 function isExpiryUncertain(state: CounterState, { time, isSynchronized }: Round): boolean {
   if (!isSynchronized) return dependsOnTime(state);
-  const ends = state.steps?.period?.ends ?? Infinity;
+  const ends = state.ops?.period?.ends ?? Infinity;
   return ends <= time && time < ends + RECENT_EXPIRY_MS;
 }
 

@@ -419,9 +419,9 @@ function higher(a: TransferredCounter, b: TransferredCounter): TransferredCounte
 }
 
 /** Estimates the encoded size of a state in bytes. Most totals are small, but one may have thousands of digits. */
-function weightOf({ total, origins, steps }: CounterState): number {
+function weightOf({ total, origins, ops }: CounterState): number {
   const digits = total < SMALL_TOTAL && total > -SMALL_TOTAL ? 8 : total.toString(16).length / 2;
-  const ofSteps =
-    steps === undefined ? 0 : steps.keys.packed.length + steps.batches.length * (digits + WINDOWS_BYTES);
-  return (origins.size + 1) * (digits + 8) + ofSteps;
+  const ofOperations =
+    ops === undefined ? 0 : ops.keys.packed.length + ops.batches.length * (digits + WINDOWS_BYTES);
+  return (origins.size + 1) * (digits + 8) + ofOperations;
 }

@@ -8,9 +8,8 @@
  * JSON, with numbers like `5n`.
  */
 import type { Address } from '../cluster/configuration.ts';
-import type { KeyUse } from '../counter/keys.ts';
-import type { Operation } from '../counter/operation.ts';
-import type { Batch, BatchNumber, CounterState } from '../counter/state.ts';
+import type { BatchedOperation } from '../counter/keys.ts';
+import type { BatchNumber, CounterState, SumBatch } from '../counter/state.ts';
 import { type Ballot, epochOf, type NodeId, roundInEpoch, type Vote, type VoteId } from '../paxos/ballot.ts';
 import type { CounterRegister, Pending } from '../store/store.ts';
 
@@ -112,7 +111,7 @@ export type CounterEvent =
       readonly slot: number;
     }
   /** The same events of a batch of steps. */
-  | { readonly event: 'operations sealed'; readonly batch: string; readonly steps: string }
+  | { readonly event: 'operations sealed'; readonly batch: string; readonly operations: string }
   | {
       readonly event: 'operations submitted';
       readonly to: NodeId;
@@ -138,7 +137,7 @@ export type CounterEvent =
   | {
       readonly event: 'operation read';
       readonly status: 200 | 409;
-      readonly step: string;
+      readonly operation: string;
       readonly at: number;
       readonly value: string;
     }
@@ -230,17 +229,12 @@ export function numberText({ incarnation, sequence }: BatchNumber): string {
   return `${incarnation}.${sequence}`;
 }
 
-export function batchText({ number, amount }: Omit<Batch, 'origin'>): string {
+export function batchText({ number, amount }: Pick<SumBatch, 'number' | 'amount'>): string {
   return `${numberText(number)}+${amountText(amount)}`;
 }
 
-/** The name of a step with an idempotency key. */
-export function keyText({ id, number, digest }: KeyUse): string {
-  return `${Buffer.from(id, 'latin1').toString('base64url')}/${number}#${digest}`;
-}
-
-export function operationsText(steps: readonly Operation[]): string {
-  return JSON.stringify(steps, withBigInts);
+export function operationsText(operations: readonly BatchedOperation[]): string {
+  return JSON.stringify(operations, withBigInts);
 }
 
 /** For JSON.stringify: the same text for equal values, whatever the order of their properties. */
@@ -265,8 +259,8 @@ export function digest(state: CounterState): string {
   const origins = [...state.origins].map(
     ([origin, { number, total }]) => `${origin} ${numberText(number)} ${remainder(total)}`,
   );
-  const steps = state.steps === undefined ? [] : [JSON.stringify(state.steps, withBigInts)];
-  const text = hash([remainder(state.total), ...origins.sort(), ...steps].join('\n'));
+  const ops = state.ops === undefined ? [] : [JSON.stringify(state.ops, withBigInts)];
+  const text = hash([remainder(state.total), ...origins.sort(), ...ops].join('\n'));
   digests.set(state, text);
   return text;
 }

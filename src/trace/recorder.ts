@@ -22,7 +22,7 @@ import {
   type Tracer,
   voteText,
 } from './events.ts';
-import { batchName, operationAnswered } from './operations.ts';
+import { operationAnswered } from './operations.ts';
 
 type Sent = Extract<OutputEffect, { type: 'send' }>;
 type Replied = Extract<OutputEffect, { type: 'reply' }>;
@@ -153,9 +153,13 @@ export class TraceRecorder {
         break;
       }
       case 'counted': {
-        if (!('total' in message.outcome)) {
-          if (!('verdict' in message.outcome) || message.outcome.verdict.type !== 'no room')
-            note({ event: 'operations applied', to, batch: batchName(message.outcome), slot: message.slot });
+        if (message.outcome.type === 'ops') {
+          note({
+            event: 'operations applied',
+            to,
+            batch: numberText(message.outcome.number),
+            slot: message.slot,
+          });
           break;
         }
         const { number, total } = message.outcome;
@@ -198,14 +202,14 @@ export class TraceRecorder {
 
   #submitted(to: NodeId, command: Command, isSealed: boolean, note: (event: CounterEvent) => void): void {
     const { origin } = command;
-    if ('amount' in command) {
+    if (command.type === 'sum') {
       const batch = batchText(command);
       if (isSealed) note({ event: 'sealed', batch });
       if (to !== this.#self) note({ event: 'submit', to, origin, batch });
     } else {
-      const batch = batchName(command);
-      const steps = 'steps' in command ? command.steps : [command.step];
-      if (isSealed) note({ event: 'operations sealed', batch, steps: operationsText(steps) });
+      const batch = numberText(command.number);
+      if (isSealed)
+        note({ event: 'operations sealed', batch, operations: operationsText(command.operations) });
       if (to !== this.#self) note({ event: 'operations submitted', to, origin, batch });
     }
   }
@@ -227,10 +231,10 @@ export class TraceRecorder {
       const base = nullable(traceInfo.base, idText);
       if (promised !== null) note({ event: 'elected', ballot: ballotText(vote.ballot), promised, base });
       const batches = commands.map((one) => {
-        return `${one.origin} ${'amount' in one ? batchText(one) : batchName(one)}`;
+        return `${one.origin} ${one.type === 'sum' ? batchText(one) : numberText(one.number)}`;
       });
       const total = amountText(vote.state.total);
-      const at = vote.state.steps === undefined ? {} : { at: traceInfo.time };
+      const at = vote.state.ops === undefined ? {} : { at: traceInfo.time };
       note({ event: 'accept', vote: voteText(vote), base, batches, total, ...at });
     } else if (message.type === 'learn' && traceInfo?.type === 'chosen') {
       note({ event: 'chosen', vote: voteText(message.chosen), accepted: traceInfo.accepted });
@@ -257,8 +261,7 @@ export class TraceRecorder {
         note({ event: 'answered', status: 503, batch: null });
         break;
       case 'applied':
-      case 'keyed':
-      case 'key unknown':
+      case 'key error':
       case 'operation unknown':
       case 'operation rejected':
         note(operationAnswered(reply));

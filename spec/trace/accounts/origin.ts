@@ -2,7 +2,7 @@
 import { type BatchNumber, compareNumbers, counts, zero } from '../../../src/counter/state.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { numberText } from '../../../src/trace/events.ts';
-import { isKey, numberOf, type Part, partOf } from '../names.ts';
+import { numberOf, type Part, partOf } from '../names.ts';
 import { type CounterSpec, type Disk, isForgotten, type Site } from '../state.ts';
 import { type Account, type Accounts, agree, Recent } from './account.ts';
 
@@ -57,7 +57,7 @@ export const originAccounts: Accounts = {
   },
 
   'operations submitted'(spec, _site, line) {
-    if (!isKey(line.batch)) isReceived(spec, line, numberOf(line.batch));
+    isReceived(spec, line, numberOf(line.batch));
   },
 
   answered(spec, site, line) {

@@ -1,50 +1,41 @@
-/** Steps with idempotency keys: each sender gets the verdict of a chosen state on its key. */
-import { type KeyUse, type KeyVerdict, NO_KEYS, verdictOn } from '../../../src/counter/keys.ts';
-import { digestOf } from '../../../src/counter/operation.ts';
-import type { CounterEvent } from '../../../src/trace/events.ts';
-import { amountOf, stepsOf, useOf } from '../names.ts';
+/** Idempotency keys: every response for a key agrees with the result that a chosen state stores for it. */
+import { type BatchedOperation, type KeyVerdict, NO_KEYS, verdictOn } from '../../../src/counter/keys.ts';
+import { amountOf } from '../names.ts';
 import { demand } from '../refusal.ts';
 import type { CounterSpec } from '../state.ts';
 
-type Answered = Extract<CounterEvent, { readonly event: 'operations answered' }>;
-
-export function keySealed(spec: CounterSpec, name: string, text: string): void {
-  const [step, ...more] = stepsOf(text);
-  const { digest } = useOf(name);
+/** Checks a 200 or 409 response to `operation`. */
+export function keyAnswered(
+  spec: CounterSpec,
+  operation: BatchedOperation,
+  status: number,
+  value: string,
+): void {
+  const verdict = chosenVerdict(spec, operation);
+  // Since the response, the stored result may have been replaced by that of a later number, or evicted.
+  if (verdict === null || verdict.type === 'superseded' || verdict.type === 'too old') return;
   demand(
-    step !== undefined && more.length === 0 && digestOf(step) === digest,
-    'a key names its content',
-    () => `${name} is not the name of ${text}`,
-  );
-  spec.seal(name, step);
-}
-
-export function keyAnswered(spec: CounterSpec, name: string, { status, value = '' }: Answered): void {
-  if (status === 520) return;
-  const verdict = keyDecided(spec, useOf(name));
-  if (verdict === null) return;
-  const isTaken = status === 200 || status === 409;
-  if (!isTaken || verdict.type !== 'answered') {
-    demand(
-      !isTaken || verdict.type === 'superseded',
-      'a key is answered as a state says',
-      () => verdict.type,
-    );
-    return;
-  }
-  const { type, total } = verdict.answer;
-  demand(
-    (total ?? 0n) === amountOf(value) && (type === 'counted') === (status === 200),
+    verdict.type === 'duplicate' &&
+      verdict.result.value.total === amountOf(value) &&
+      (verdict.result.type === 'counted') === (status === 200),
     'a key gets its first answer',
-    () => `that is ${type} at ${total}`,
+    () =>
+      verdict.type === 'duplicate'
+        ? `that is ${verdict.result.type} at ${verdict.result.value.total}`
+        : verdict.type,
   );
 }
 
-/** Null if the highest chosen state is forgotten. */
-export function keyDecided({ chosen }: CounterSpec, use: KeyUse): KeyVerdict | null {
+/** The verdict of the highest chosen state, which must have one. Null without a key, or if the checker lacks that state. */
+export function chosenVerdict({ chosen }: CounterSpec, operation: BatchedOperation): KeyVerdict | null {
   const state = chosen?.state ?? null;
-  if (state === null) return null;
-  const verdict = verdictOn(state.steps?.keys ?? NO_KEYS, use);
-  demand(verdict !== null, 'a chosen state includes it', () => `nothing is chosen for the key ${use.id}`);
+  if (state === null || operation.key === undefined) return null;
+  const verdict = verdictOn(state.ops?.keys ?? NO_KEYS, operation.key, operation);
+  demand(verdict !== null, 'a chosen state includes it', () => 'no chosen state has this key');
   return verdict;
+}
+
+/** Whether a batch may consist only of retries, in which case no state records it. */
+export function areAllKeyed(operations: readonly BatchedOperation[]): boolean {
+  return operations.every(({ key }) => key !== undefined);
 }

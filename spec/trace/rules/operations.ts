@@ -1,12 +1,15 @@
 /** Batches of steps: the answer to each step of a batch follows from the state before it. */
 
-import { applyAll, applyOperation, createsNothing, isReadOnly } from '../../../src/counter/operation.ts';
-import { type BatchNumber, compareNumbers, valueIn } from '../../../src/counter/state.ts';
+import { NO_KEYS } from '../../../src/counter/keys.ts';
+import { applyOperation, createsNothing, isReadOnly } from '../../../src/counter/operation.ts';
+import { type BatchNumber, compareNumbers, valueIn, zero } from '../../../src/counter/state.ts';
+import { NOTHING } from '../../../src/counter/value.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
-import { amountOf, isKey, numberOf, stepsOf, useOf } from '../names.ts';
+import { resultsIn } from '../../counter/batches.ts';
+import { amountOf, numberOf, operationsOf } from '../names.ts';
 import { demand } from '../refusal.ts';
 import { BATCHES, type CounterSpec, type OperationSeal } from '../state.ts';
-import { keyAnswered, keyDecided, keySealed } from './keys.ts';
+import { areAllKeyed, chosenVerdict, keyAnswered } from './keys.ts';
 import type { Rules } from './rule.ts';
 
 export const operationRules: Rules<
@@ -17,14 +20,10 @@ export const operationRules: Rules<
   | 'operation read'
 > = {
   'operations sealed'(spec, site, line) {
-    if (isKey(line.batch)) {
-      keySealed(spec, line.batch, line.steps);
-      return;
-    }
     const number = numberOf(line.batch);
     const known = site.operationSeals.find((one) => compareNumbers(one.number, number) === 0);
     demand(
-      known === undefined || known.text === line.steps,
+      known === undefined || known.text === line.operations,
       'a batch number is never used for other content',
       () => `${line.batch} was sealed with ${known?.text}`,
     );
@@ -36,22 +35,27 @@ export const operationRules: Rules<
       'batch numbers grow',
       () => `${line.batch} is not after the last`,
     );
-    site.operationSeals.push({ number, text: line.steps, steps: stepsOf(line.steps), answered: new Set() });
+    site.operationSeals.push({
+      number,
+      text: line.operations,
+      operations: operationsOf(line.operations),
+      answered: new Set(),
+    });
     if (site.operationSeals.length > BATCHES) site.operationSeals.shift();
   },
 
   'operations submitted'(spec, _site, line) {
-    if (isKey(line.batch)) spec.sealed(line.batch);
-    else operationsSealed(spec, line.origin, numberOf(line.batch));
+    operationsSealed(spec, line.origin, numberOf(line.batch));
   },
 
   'operations applied'(spec, _site, line) {
-    if (isKey(line.batch)) keyDecided(spec, useOf(line.batch));
-    else isTaken(spec, line.to, numberOf(line.batch));
+    const number = numberOf(line.batch);
+    const seal = spec.site(line.to).operationSeals.find((one) => compareNumbers(one.number, number) === 0);
+    recordOf(spec, line.to, number, seal ?? null);
   },
 
   'operation read'(_spec, { lastRead }, line) {
-    const [step] = stepsOf(line.step);
+    const [step] = operationsOf(line.operation);
     demand(
       lastRead !== null && step !== undefined,
       'an unwritten step follows a read',
@@ -60,7 +64,7 @@ export const operationRules: Rules<
     demand(
       isReadOnly(step) || (lastRead.isMissing && createsNothing(step, line.at)),
       'an unwritten step changes nothing',
-      () => `${line.step} can`,
+      () => `${line.operation} can`,
     );
     if (lastRead.state === null) return;
     const result = applyOperation(valueIn(lastRead.state), step, line.at);
@@ -76,27 +80,37 @@ export const operationRules: Rules<
       demand(line.status === 503, 'what is answered is in a batch', () => `${line.status} names none`);
       return;
     }
-    if (isKey(line.batch)) {
-      keyAnswered(spec, line.batch, line);
-      return;
-    }
     const number = numberOf(line.batch);
     const seal = operationsSealed(spec, site.node, number);
     const place = line.place ?? -1;
     if (seal !== null) {
-      const isNew = seal.steps[place] !== undefined && !seal.answered.has(place);
+      const isNew = seal.operations[place] !== undefined && !seal.answered.has(place);
       demand(isNew, 'each step is answered once', () => `${line.batch} has no step ${place} to answer`);
       seal.answered.add(place);
     }
-    if (line.status === 520) return;
-    const counted = isTaken(spec, site.node, number);
-    if (seal === null || counted === null) return;
-    const result = applyAll(counted.before, seal.steps, counted.time).results[place];
+    const operation = seal?.operations[place];
+    if (line.status === 520 || seal === null || operation === undefined) return;
+    if (line.status === 422) {
+      demand(operation.key !== undefined, 'only a key causes a key error', () => 'the operation has none');
+      return;
+    }
+    keyAnswered(spec, operation, line.status, line.value ?? '');
+    const counted = recordOf(spec, site.node, number, seal);
+    if (counted === null) return;
+    const state = { ...zero, ops: { ...NOTHING, keys: NO_KEYS, batches: [counted] } };
+    const result = resultsIn(state, {
+      type: 'ops',
+      origin: site.node,
+      number,
+      operations: seal.operations,
+    })?.[place];
+    // The batch skipped this retry, and its stored result was checked above.
+    if (result === undefined || !('value' in result)) return;
     demand(
-      result?.value.total === amountOf(line.value ?? '') &&
+      result.value.total === amountOf(line.value ?? '') &&
         (result.type === 'counted') === (line.status === 200),
       'the answer follows from the state before the batch',
-      () => `that is ${result?.type} at ${result?.value.total}`,
+      () => `that is ${result.type} at ${result.value.total}`,
     );
     demand(
       (line.slot ?? 0) >= counted.slot,
@@ -125,9 +139,13 @@ export function operationsSealed(
   return seal ?? null;
 }
 
-/** Null: it was forgotten. */
-function isTaken(spec: CounterSpec, origin: NodeId, number: BatchNumber) {
+/** The batch's record in a chosen state. Null if the checker has dropped it, or the batch contained only retries. */
+function recordOf(spec: CounterSpec, origin: NodeId, number: BatchNumber, seal: OperationSeal | null) {
   const counted = spec.operationsApplied(origin, number);
+  if (counted === 'never' && seal !== null && areAllKeyed(seal.operations)) {
+    for (const operation of seal.operations) chosenVerdict(spec, operation);
+    return null;
+  }
   demand(
     counted !== 'never',
     'a chosen state includes it',

@@ -15,10 +15,11 @@ import {
   type NodeId,
 } from '../../../src/paxos/ballot.ts';
 import { ballotText, digest, numberText } from '../../../src/trace/events.ts';
-import { amountOf, ballotOf, numberOf, type Part, sentOf, useOf, votedOf, votedOrNone } from '../names.ts';
+import { amountOf, ballotOf, numberOf, type Part, sentOf, votedOf, votedOrNone } from '../names.ts';
 import { demand, Refusal } from '../refusal.ts';
 import { type CounterSpec, isForgotten, type Leading, type Site } from '../state.ts';
 import { isOfItsEpoch } from './acceptor.ts';
+import { areAllKeyed } from './keys.ts';
 import { operationsSealed } from './operations.ts';
 import type { Rules } from './rule.ts';
 
@@ -186,24 +187,21 @@ function applied(
     const command = commandOf(spec, text);
     if (state === null || command === null) return null;
     // Two nodes may bring the same key at once.
-    const isNew = 'id' in command || !counterMachine.counts(state, command);
+    const isNew =
+      (command.type === 'ops' && areAllKeyed(command.operations)) || !counterMachine.counts(state, command);
     demand(isNew, 'a batch counts once', () => `${text} is counted in the base`);
     return counterMachine.apply(state, command, time);
   }, before);
 }
 
 function commandOf(spec: CounterSpec, text: string): Command | null {
-  const { origin, name, number, amount } = sentOf(text);
-  if (number === null) {
-    const step = spec.sealed(name);
-    return step === null ? null : { origin, ...useOf(name), step };
-  }
+  const { origin, number, amount } = sentOf(text);
   if (amount === null) {
-    const steps = operationsSealed(spec, origin, number)?.steps;
-    return steps === undefined ? null : { origin, number, steps };
+    const operations = operationsSealed(spec, origin, number)?.operations;
+    return operations === undefined ? null : { type: 'ops', origin, number, operations };
   }
   isSealed(spec, origin, { number, amount });
-  return { origin, number, amount };
+  return { type: 'sum', origin, number, amount };
 }
 
 /** Numbers that may be forgotten are not checked. */

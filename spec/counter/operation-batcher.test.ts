@@ -1,7 +1,7 @@
 import test from 'ava';
 import { Counter, type CounterEffect, type CounterReply } from '../../src/counter/counter.ts';
 import type { CounterShape } from '../../src/counter/machine.ts';
-import { KEY_RETENTION_MS, MAX_KEYS_IN_FLIGHT } from '../../src/limits.ts';
+import { KEY_RETENTION_MS, KEYS_PER_BATCH } from '../../src/limits.ts';
 import type { Register } from '../../src/paxos/message.ts';
 import { worldOf } from '../paxos/notes.ts';
 import { keyBorn } from './born.ts';
@@ -9,7 +9,11 @@ import { add } from './operations.ts';
 
 /** A counter at the only node of a cluster. */
 class Alone {
-  readonly world = { ...worldOf('a', 'a'), minority: 'accept' as const, commitTimeout: 100, time: 1_000_000 };
+  readonly world = Object.assign(worldOf('a', 'a'), {
+    minority: 'accept' as const,
+    commitTimeout: 100,
+    time: 1_000_000,
+  });
   readonly counter: Counter;
   readonly replies = new Map<number, CounterReply>();
   submitted = 0;
@@ -26,7 +30,7 @@ class Alone {
   ask(from: number, to: number): void {
     for (let request = from; request < to; request += 1) {
       const key = { id: keyBorn(this.world.time, request), number: 1 };
-      this.counter.step({ type: 'step', request, key, step: add(1n) });
+      this.counter.step({ type: 'operation', request, operation: { ...add(1n), key } });
     }
     const effects: CounterEffect[] = this.counter.step({ type: 'turn' });
     for (const effect of effects) {
@@ -37,45 +41,34 @@ class Alone {
     }
   }
 
-  /** How many were told that. */
-  told(verdict: string): number {
-    return [...this.replies.values()].filter((one) => one.type === 'keyed' && one.verdict.type === verdict)
-      .length;
+  /** The number of replies that were `applied`, or had this key error. */
+  count(kind: string): number {
+    return [...this.replies.values()].filter(
+      (one) => (one.type === 'key error' ? one.error : one.type) === kind,
+    ).length;
   }
 }
 
-test('new keys beyond what a counter can remember are answered at once, and leave no work behind', (t) => {
+test('keys that overflow the key table get an error immediately and leave no work behind', (t) => {
   const alone = new Alone();
   alone.ask(0, 1_000);
   t.is(alone.replies.size, 1_000);
-  const counted = alone.told('answered');
+  const counted = alone.count('applied');
   t.true(counted > 400 && counted < 480, `${counted}`);
-  t.is(alone.told('no room'), 1_000 - counted);
-  t.is(alone.submitted, 1_000, 'each is sent once');
+  t.is(alone.count('table full'), 1_000 - counted);
+  t.is(alone.submitted, Math.ceil(1_000 / KEYS_PER_BATCH), 'each batch is full, and is sent once');
   t.false(alone.counter.isBusy);
   alone.world.time += 2 * KEY_RETENTION_MS;
   alone.ask(1_000, 1_010);
-  t.is(alone.told('answered'), counted + 10);
+  t.is(alone.count('applied'), counted + 10);
 });
 
-test('a node has some requests with keys under way for a counter, and the others wait for those', (t) => {
-  const { counter } = new Alone();
-  for (let request = 0; request < 1_000; request += 1)
-    counter.step({
-      type: 'step',
-      request,
-      key: { id: keyBorn(1_000_000, request), number: 1 },
-      step: add(1n),
-    });
-  const sent = counter.step({ type: 'turn' }).filter(({ type }) => type === 'send');
-  t.is(sent.length, MAX_KEYS_IN_FLIGHT);
-});
-
-test('repeats of a step are sent once, whether it waits or is under way, and each is answered', (t) => {
+test('retries that arrive while the original is queued or in flight all get its result', (t) => {
   const { counter } = new Alone();
   const key = { id: keyBorn(1_000_000, 1), number: 1 };
   const effects = [[1, 2], [3]].flatMap((requests) => {
-    for (const request of requests) counter.step({ type: 'step', request, key, step: add(1n) });
+    for (const request of requests)
+      counter.step({ type: 'operation', request, operation: { ...add(1n), key } });
     return counter.step({ type: 'turn' });
   });
   t.is(effects.length, 1);
@@ -84,7 +77,15 @@ test('repeats of a step are sent once, whether it waits or is under way, and eac
       effects.push(...counter.step({ type: 'message', from: 'a', message: effect.message }));
   }
   t.deepEqual(
-    effects.flatMap((effect) => (effect.type === 'reply' ? effect.request : [])),
-    [1, 2, 3],
+    effects.flatMap((effect) =>
+      effect.type === 'reply' && effect.reply.type === 'applied'
+        ? [[effect.request, effect.reply.result.value.total]]
+        : [],
+    ),
+    [
+      [1, 1n],
+      [2, 1n],
+      [3, 1n],
+    ],
   );
 });

@@ -1,0 +1,35 @@
+import { type Kind, rejected, succeeded } from '../kind.ts';
+import {
+  type Condition,
+  decodeConditions,
+  decodeExpiry,
+  type Expiry,
+  encodeConditions,
+  encodeExpiry,
+  meets,
+  periodAfter,
+  setsTtl,
+} from '../value.ts';
+
+/** Sets or removes the TTL. It is rejected if the counter doesn't exist. */
+export interface Expire {
+  readonly type: 'expire';
+  readonly expiry: Expiry | null;
+  readonly only: readonly Condition[];
+}
+
+export const expire: Kind<Expire> = {
+  code: 2,
+  right: 'add',
+  apply(value, { expiry, only }, now) {
+    const period = periodAfter(value.period, expiry, now);
+    if (!value.exists || !meets(value, only, period)) return rejected('not met', value);
+    return succeeded(value, { total: value.total, exists: true, period, spent: value.spent });
+  },
+  setsExpiry: ({ expiry }) => setsTtl(expiry),
+  encode(to, { expiry, only }) {
+    encodeExpiry(to, expiry);
+    encodeConditions(to, only);
+  },
+  decode: (from) => ({ type: 'expire', expiry: decodeExpiry(from), only: decodeConditions(from) }),
+};
