@@ -101,7 +101,7 @@ test.serial(
     await node.start();
     const { code, output } = await run(['start', '1', '--data', data, '--listen', '127.0.0.1:0']);
     t.not(code, 0);
-    t.regex(output, /another process.*uses this data directory/);
+    t.regex(output, /another process is using this data directory/);
     t.true(output.includes(join(data, '1')));
     t.is(await node.stop('SIGTERM'), 0);
     await node.start();

@@ -106,6 +106,6 @@ slowTest('a hung disk does not prevent a node from exiting on SIGTERM', async (t
   t.is(await node.stop('SIGTERM'), null);
   t.like(lastLine(node), {
     message: 'ended by a failure',
-    reason: 'the disk has not answered for 10000 ms',
+    reason: 'the disk has not responded for 10000 ms',
   });
 });

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { explain } from '../../src/observe/explain.ts';
 
-test('an error is told with its causes, each once', (t) => {
+test('explain joins an error with its causes, without repeating any', (t) => {
   const deepest = new Error('ENOSPC: no space left on device, write');
   const cause = new Error('the journal cannot be written', { cause: deepest });
   t.is(

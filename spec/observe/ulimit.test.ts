@@ -9,9 +9,9 @@ import { temporaryDirectory } from '../store/temporary.ts';
 const OPEN = fileURLToPath(new URL('../store/programs/open.ts', import.meta.url));
 
 (process.platform === 'linux' ? test : test.skip)(
-  'where address space is limited a store is opened all the same',
+  'a store opens even when ulimit -v limits the address space',
   async (t) => {
-    t.false(isAddressSpaceLimited(), 'not here');
+    t.false(isAddressSpaceLimited(), 'the test process itself is not limited');
     const directory = join(await temporaryDirectory(t), 'data');
     const script = 'ulimit -v 4000000 && exec "$@"';
     const command = ['-c', script, 'sh', process.execPath, OPEN, directory];

@@ -1,4 +1,6 @@
-/** What damage it finds is held against what a start says, in damage.test.ts and journal.test.ts. */
+/**
+ * Tests of `quorate check`. damage.test.ts and journal.test.ts verify that it finds the same damage as a start does.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,7 +11,7 @@ import { quorate } from '../cli/quorate.ts';
 import { allPendingOf, chosen, counterWrite, pending, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
-/** The data of a node `1` in a cluster of two, as a process that is killed leaves them. */
+/** The data directory of node `1` in a two-node cluster, as a killed process would leave it. */
 async function killed(t: ExecutionContext) {
   const data = await temporaryDirectory(t);
   const running = join(data, 'running');
@@ -18,7 +20,7 @@ async function killed(t: ExecutionContext) {
   await persist(store, { ...writeOf(), membership });
   await persist(store, writeOf(counterWrite('a', chosen(1), 1), counterWrite('b', chosen(1), 2)));
   await persist(store, allPendingOf({ counter: 'c', pending: pending(1) }));
-  // Not by this process: to close a file would drop its locks.
+  // Copy in a child process, because closing the manifest here would drop this process's lock on it.
   execFileSync('cp', ['-r', running, join(data, '1')]);
   return { data, home: join(data, '1'), running, identity: store.identity, store };
 }
@@ -32,7 +34,7 @@ async function filesOf(directory: string) {
   return Promise.all(names.map(read));
 }
 
-test('sound data are told in numbers, with the command to start them, and nothing is changed', async (t) => {
+test('check summarizes intact data, prints the start command and changes nothing', async (t) => {
   const { data, home, identity, running, store } = await killed(t);
   const before = await filesOf(home);
   const { code, output, errors } = await quorate('check', '1', '--data', data);
@@ -52,7 +54,7 @@ test('sound data are told in numbers, with the command to start them, and nothin
   await store.close();
 });
 
-test('damaged data are told with the way back into the cluster, and with what is left of them', async (t) => {
+test('for damaged data, check explains how to rejoin the cluster, and export saves what is left', async (t) => {
   const { data, home, store } = await killed(t);
   await store.close();
   const file = join(home, 'journal-0');
@@ -75,10 +77,10 @@ test('damaged data are told with the way back into the cluster, and with what is
   t.regex(left.errors, /^Left out: .*journal-0: the journal is damaged/);
 });
 
-test('data that are not there, or not whole yet, are no damage', async (t) => {
+test('missing, half-written or old-format data is not reported as damage', async (t) => {
   const { data, home, store } = await killed(t);
   await store.close();
-  const refused = async (...args: readonly string[]) => {
+  const failure = async (...args: readonly string[]) => {
     const { code, output, errors } = await quorate('check', ...args, '--data', data);
     t.deepEqual([code, output], [1, '']);
     return errors;
@@ -88,14 +90,14 @@ test('data that are not there, or not whole yet, are no damage', async (t) => {
     "CREATE TABLE x (a)'); for (let i = 0; i < 99; i += 1) d.exec('INSERT INTO x VALUES (zeroblob(3000))'); " +
     "process.kill(process.pid, 'SIGKILL')";
   spawnSync(process.execPath, ['--eval', interrupted, join(home, 'quorate.sqlite')]);
-  t.regex(await refused('1'), /the last start of this node was interrupted\. Start it again\n$/);
+  t.regex(await failure('1'), /the last start of this node was interrupted\. Start it again\n$/);
   t.regex(
-    await refused('2'),
-    /^quorate: .*2: there are no data of a node\. If it had some, its disk is lost/,
+    await failure('2'),
+    /^quorate: .*2: no node data found\. If this node had data, treat its disk as lost/,
   );
   for (const name of ['quorate.sqlite', 'quorate.mdb']) await rm(join(home, name));
-  t.regex(await refused('1'), /there are no data of a node/);
+  t.regex(await failure('1'), /no node data found/);
   await writeFile(join(home, 'quorate.json'), '{}');
   await writeFile(join(home, 'quorate.mdb'), '');
-  t.regex(await refused('1'), /store format 7, .* `quorate export`/);
+  t.regex(await failure('1'), /store format 7, .* `quorate export`/);
 });

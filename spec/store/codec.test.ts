@@ -32,7 +32,7 @@ function decodeRecord<V>(key: string, record: Buffer, decoder: Decoder<V>): V {
 }
 
 function roundTrip<V>(title: string, format: RecordFormat<V>, values: fc.Arbitrary<V>): void {
-  test(`${title}: what is decoded is what was encoded`, (t) => {
+  test(`${title}: records survive an encode and decode round trip`, (t) => {
     fc.assert(
       fc.property(values, fc.string(), (value, key) => {
         const record = encodeRecord(TABLE, key, encodeContent(format, value));
@@ -63,7 +63,7 @@ const memberships: fc.Arbitrary<Membership> = fc
   })
   .map(({ nodes, self, peers }) => ({ ...membershipOf(self, nodes), peers }));
 
-for (const [names, nodes] of Object.entries({ byName, 'by places': new NodeDictionary() })) {
+for (const [names, nodes] of Object.entries({ byName, 'by index': new NodeDictionary() })) {
   roundTrip(`counter, ${names}`, counterRecords(nodes), fc.record({ register, change: natural }));
 }
 const counterOf = counterRecords(byName);
@@ -80,7 +80,7 @@ roundTrip(
   fc.record({ identity: fc.uuid(), incarnation: natural, membership: orNull(memberships) }),
 );
 
-test('a chosen vote that is the vote costs no second state, and is the same object again', (t) => {
+test('a chosen vote that equals the latest vote is stored once and decodes to the same object', (t) => {
   const bytes = (register: CounterRegister) => encodeContent(counterOf, { register, change: 1 });
   const same = bytes(chosen(5));
   t.true(same.length < bytes({ ...chosen(5), chosen: sampleVote(4) }).length - 20);
@@ -88,7 +88,7 @@ test('a chosen vote that is the vote costs no second state, and is the same obje
   t.is(register.chosen, register.vote);
 });
 
-test('the head of a record has ballot and slot of its vote', (t) => {
+test('the ballot and slot of a vote can be decoded without the rest of the record', (t) => {
   fc.assert(
     fc.property(register, (one) => {
       const record = encodeRecord(TABLE, 'k', encodeContent(counterOf, { register: one, change: 1 }));
@@ -113,7 +113,7 @@ test('the checksum matches the CRC-32 of zlib', (t) => {
 const record = encodeRecord(TABLE, 'hits', encodeContent(counterOf, { register: chosen(5), change: 1 }));
 const decode = (key: string, bytes: Buffer) => decodeRecord(key, bytes, counterOf);
 
-test('any flipped bit is found, and the error names file and key', (t) => {
+test('any flipped bit is detected, and the error names the file and the key', (t) => {
   for (let bit = 0; bit < record.length * 8; bit += 1) {
     const flipped = Buffer.from(record);
     flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
@@ -126,28 +126,28 @@ test('any flipped bit is found, and the error names file and key', (t) => {
   }
 });
 
-test('a record that was cut off is found', (t) => {
+test('a truncated record is detected', (t) => {
   for (let length = 0; length < record.length; length += 1) {
     t.throws(() => decode('hits', record.subarray(0, length)), { instanceOf: CorruptStoreError });
   }
 });
 
-test("another key's record is found", (t) => {
+test('a record stored under the wrong key is detected', (t) => {
   t.throws(() => decode('miss', record), { instanceOf: CorruptStoreError });
 });
 
 for (const [what, content, cause] of [
-  ['of other content', fields(7, 'not a counter'), /vote: expected a whole number below 2, found 7/],
-  ['that says too little', fields(0, 0, 0), /change of a chosen: expected more bytes/],
-  ['that says too much', fields(0, 0, 0, 1, 1), /record: expected its end, found "more bytes"/],
-  ['of a promise that is that of no vote', fields(0, 1, 0, 1), /promise: expected a vote, as it is the same/],
+  ['unrelated content', fields(7, 'not a counter'), /vote: expected a whole number below 2, found 7/],
+  ['a missing field', fields(0, 0, 0), /change number: expected more bytes/],
+  ['trailing bytes', fields(0, 0, 0, 1, 1), /record: expected its end, found "more bytes"/],
+  ['a promise that refers to a missing vote', fields(0, 1, 0, 1), /promise: expected a vote to refer to/],
   [
-    'of a chosen vote that is no vote',
+    'a chosen vote that refers to a missing vote',
     fields(0, 0, 1, 1),
-    /chosen: expected a vote, as it is the same, found null/,
+    /chosen: expected a vote to refer to, found null/,
   ],
 ] as const) {
-  test(`a whole record ${what} is found, and the cause tells what is wrong with it`, (t) => {
+  test(`a record with a valid checksum but ${what} is rejected with the cause`, (t) => {
     const other = encodeRecord(TABLE, 'hits', content.toString('latin1'));
     const error = t.throws(() => decode('hits', other), { instanceOf: CorruptStoreError });
     t.regex(String(error.cause), cause);

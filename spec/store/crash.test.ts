@@ -5,7 +5,7 @@ import { kill, lines, start } from './programs/child.ts';
 import { pending } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
-/** In the small journal LMDB takes over every few writes, so that most kills come while it does. */
+/** A small journal checkpoints every few writes, so most kills interrupt a checkpoint. */
 const stores = [
   { durability: 'disk', journalBytes: JOURNAL_BYTES },
   { durability: 'disk', journalBytes: 4_096 },
@@ -13,31 +13,31 @@ const stores = [
 ] as const;
 
 for (const { durability, journalBytes } of stores) {
-  const title = `killed in the middle of writes, durable on ${durability}, a journal of ${journalBytes} bytes`;
-  test(`${title}: all that was acknowledged is there`, async (t) => {
+  const title = `durability ${durability}, ${journalBytes}-byte journal`;
+  test(`${title}: every acknowledged write survives kill -9`, async (t) => {
     const directory = await temporaryDirectory(t);
     let incarnation = 0;
     let acknowledged = 0;
-    for (const enough of [1, 2, 30, 177, 500]) {
+    for (const killAfter of [1, 2, 30, 177, 500]) {
       const child = start(t, 'write', directory, durability, String(journalBytes));
-      let heard = 0;
+      let received = 0;
       for await (const line of lines(child)) {
         acknowledged = Number(line);
-        heard += 1;
-        if (heard === enough) child.kill('SIGKILL');
+        received += 1;
+        if (received === killAfter) child.kill('SIGKILL');
       }
       await kill(child);
       incarnation += 2;
 
       const store = await openLmdbStore({ directory, durability, journalBytes });
-      t.is(store.incarnation, incarnation, 'one for the killed life, one for this');
+      t.is(store.incarnation, incarnation, 'one for the killed process, one for this open');
       const slots = ['a', 'b', 'c'].map((name) => store.load(name)?.register.chosen?.slot ?? 0);
       const [slot = 0] = slots;
       t.true(
         slot === acknowledged || slot === acknowledged + 1,
         `acknowledged ${acknowledged}, found ${slot}`,
       );
-      t.deepEqual(slots, [slot, slot, slot], 'a write is whole or not there');
+      t.deepEqual(slots, [slot, slot, slot], 'writes are atomic');
       t.deepEqual(store.load('a')?.pending, pending(slot));
       t.deepEqual(
         store.changes(0, 10).map(({ number, counter }) => [number, counter]),

@@ -1,4 +1,4 @@
-/** Whatever has become of the files: an error that names the file, or the data as they were; never a crash, never less. */
+/** However its files are damaged, the store either reads all its data or fails with an error that names the file. */
 import { cp, mkdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -17,8 +17,8 @@ const PAGE = 4_096;
 const COUNTERS = 300;
 
 const template = await createDirectory();
-test.before('a store of several pages, some of them overflow pages', () => createStore(template));
-test.after.always('it is removed', () => rm(template, { recursive: true, force: true }));
+test.before('create a store with several pages, including overflow pages', () => createStore(template));
+test.after.always('remove the store', () => rm(template, { recursive: true, force: true }));
 
 async function createStore(directory: string): Promise<void> {
   const store = await openLmdbStore({ directory, durability: 'disk' });
@@ -30,15 +30,15 @@ async function createStore(directory: string): Promise<void> {
     });
     await persist(store, writeOf(...counters));
   }
-  // What is small fits into pages that are free by now: so the file ends with the overflow pages of what is large.
+  // The small record fits into freed pages, so the file ends with the overflow pages of the large one.
   await persist(store, writeOf(counterWrite('c1', chosen(2, 1n), COUNTERS + 2, COUNTERS + 2)));
   await persist(store, writeOf(counterWrite('large', chosen(1, 10n ** 100_000n), 2 * COUNTERS + 1)));
   await store.close();
-  // Opened again, LMDB has all of it.
+  // Reopening checkpoints everything into LMDB.
   await (await openLmdbStore({ directory, durability: 'disk' })).close();
 }
 
-/** Of which six digits are read: without the large ones. */
+/** The sum is modulo 10^6, to which the large totals contribute nothing. */
 const intact = { outcome: 'read', counters: COUNTERS + 1, sum: String((299 * 300) / 2 - 300) };
 
 async function copy(t: ExecutionContext): Promise<{ directory: string; file: string; content: Buffer }> {
@@ -66,68 +66,74 @@ async function outcome(
   t.is(end, 0, 'no crash');
   const found = JSON.parse(lines.join());
   const [fileOf = '']: string[] = found.message.split(': ');
-  t.true(found.damages.length === 1 && found.damages[0].startsWith(`${fileOf}: `), 'a check names it, too');
+  t.true(
+    found.damages.length === 1 && found.damages[0].startsWith(`${fileOf}: `),
+    'checkStore names the same file',
+  );
   return found;
 }
 
 const damages: Record<string, { damage: (content: Buffer) => Buffer; message: RegExp }> = {
-  emptied: { damage: () => Buffer.alloc(0), message: /it is empty/ },
-  'cut to a byte': { damage: (content) => content.subarray(0, 1), message: /it was truncated/ },
-  'cut to its first page': { damage: (content) => content.subarray(0, PAGE), message: /it was truncated/ },
-  'cut to its meta pages': {
+  empty: { damage: () => Buffer.alloc(0), message: /it is empty/ },
+  'truncated to one byte': { damage: (content) => content.subarray(0, 1), message: /it was truncated/ },
+  'truncated to its first page': {
+    damage: (content) => content.subarray(0, PAGE),
+    message: /it was truncated/,
+  },
+  'truncated to its meta pages': {
     damage: (content) => content.subarray(0, 2 * PAGE),
     message: /it was truncated/,
   },
-  'cut in half': {
+  'truncated to half its size': {
     damage: (content) => content.subarray(0, content.length / 2),
     message: /it was truncated/,
   },
-  zeroed: { damage: (content) => Buffer.alloc(content.length), message: /no meta page of LMDB at byte 0/ },
-  'zeroed but for its first page': {
+  zeroed: { damage: (content) => Buffer.alloc(content.length), message: /no LMDB meta page at byte 0/ },
+  'zeroed except for its first page': {
     damage: (content) => Buffer.concat([content.subarray(0, PAGE), Buffer.alloc(content.length - PAGE)]),
-    message: /no meta page of LMDB at byte 4096/,
+    message: /no LMDB meta page at byte 4096/,
   },
-  'zeroed but for its meta pages': {
+  'zeroed except for its meta pages': {
     damage: (content) =>
       Buffer.concat([content.subarray(0, 2 * PAGE), Buffer.alloc(content.length - 2 * PAGE)]),
-    message: /is not what was written there/,
+    message: /has an invalid header/,
   },
   'overwritten with garbage': {
     damage: (content) => garbage(content.length),
-    message: /no meta page of LMDB/,
+    message: /no LMDB meta page/,
   },
-  'replaced by a text': {
+  'replaced by text': {
     damage: () => Buffer.from('hello '.repeat(9_999)),
-    message: /no meta page of LMDB/,
+    message: /no LMDB meta page/,
   },
-  'of another version of LMDB': {
+  'from another LMDB version': {
     damage(content) {
       content.writeUInt32LE(1, 28);
       return content;
     },
-    message: /expected version 2 of LMDB's format, found 1/,
+    message: /expected LMDB data version 2, found 1/,
   },
 };
 
 for (const [what, { damage, message }] of Object.entries(damages)) {
-  test(`a data file ${what} is refused, and named`, async (t) => {
+  test(`a data file that is ${what} is rejected with its path`, async (t) => {
     const { directory, file, content } = await copy(t);
     await writeFile(file, damage(content));
-    const refused = await outcome(t, directory);
-    t.is(refused.outcome, 'refused');
-    t.true(refused.message.startsWith(`${file}: the data file is damaged: `), refused.message);
-    t.regex(refused.message, message);
+    const rejected = await outcome(t, directory);
+    t.is(rejected.outcome, 'rejected');
+    t.true(rejected.message.startsWith(`${file}: the data file is damaged: `), rejected.message);
+    t.regex(rejected.message, message);
   });
 }
 
-test('a data file that is gone is refused, and named', async (t) => {
+test('a missing data file is rejected with its path', async (t) => {
   const { directory, file } = await copy(t);
   await rm(file);
-  const refused = await outcome(t, directory);
-  t.true(refused.message.startsWith(`${file}: the data file cannot be opened`), refused.message);
+  const rejected = await outcome(t, directory);
+  t.true(rejected.message.startsWith(`${file}: the data file cannot be opened`), rejected.message);
 });
 
-test("a data file of SQLite, another store's, and any other of LMDB are refused, and named", async (t) => {
+test("an SQLite file, another store's data file and an unrelated LMDB file are all rejected", async (t) => {
   const { directory, file } = await copy(t);
   const other = join(await temporaryDirectory(t), 'other');
   await rm(file);
@@ -135,28 +141,28 @@ test("a data file of SQLite, another store's, and any other of LMDB are refused,
   sqlite.exec('CREATE TABLE a (b)');
   sqlite.close();
   const message = async () => (await outcome(t, directory)).message;
-  t.regex(await message(), /quorate\.mdb: .*no meta page of LMDB at byte 0/);
+  t.regex(await message(), /quorate\.mdb: .*no LMDB meta page at byte 0/);
   await createStore(other);
   await cp(join(other, 'quorate.mdb'), file);
   t.regex(
     await message(),
-    /quorate\.mdb: expected the store [0-9a-f-]+ of quorate\.sqlite, found [0-9a-f-]+$/,
+    /quorate\.mdb: expected store [0-9a-f-]+ \(from quorate\.sqlite\), found [0-9a-f-]+$/,
   );
   await rm(file);
   const foreign = open(file, {});
   await foreign.put('a', 'b');
   await foreign.close();
-  t.regex(await message(), /quorate\.mdb: expected the store [0-9a-f-]+ of quorate\.sqlite, found none/);
+  t.regex(await message(), /quorate\.mdb: expected store [0-9a-f-]+ \(from quorate\.sqlite\), found none/);
 });
 
-/** The damaged pages one by one, in as few processes as there are crashes, that is: in one. */
+/** Damages each page in its own copy of the store, and opens all copies in one child process, which must not crash. */
 async function everyPage(
   t: ExecutionContext,
   damage: (content: Buffer, page: number) => Buffer,
 ): Promise<void> {
-  const above = await temporaryDirectory(t);
+  const parent = await temporaryDirectory(t);
   const content = await readFile(join(template, 'quorate.mdb'));
-  const directories = Array.from({ length: content.length / PAGE }, (_, page) => join(above, String(page)));
+  const directories = Array.from({ length: content.length / PAGE }, (_, page) => join(parent, String(page)));
   for (const [page, directory] of directories.entries()) {
     await mkdir(directory);
     for (const name of ['quorate.sqlite', 'journal-0', 'journal-1']) {
@@ -167,28 +173,28 @@ async function everyPage(
   const { lines, end } = await run(t, 'open', ...directories);
   t.is(end, 0, `it crashed on page ${lines.length}`);
   const outcomes = lines.map((line) => JSON.parse(line));
-  const refused = outcomes.filter((each) => each.outcome === 'refused');
-  t.true(refused.length > 5);
-  for (const { message, damages } of refused) {
+  const rejected = outcomes.filter((each) => each.outcome === 'rejected');
+  t.true(rejected.length > 5);
+  for (const { message, damages } of rejected) {
     t.regex(message, /quorate\.mdb: /);
     t.deepEqual(damages, [message]);
   }
-  // What is still read, in spite of the damage to an unused page, is everything.
-  for (const each of outcomes) if (!refused.includes(each)) t.like(each, { ...intact, damages: [] });
+  // If the store opens, the damage hit an unused page, and all data must be there.
+  for (const each of outcomes) if (!rejected.includes(each)) t.like(each, { ...intact, damages: [] });
 }
 
-slowTest('cut after any page: refused, or all is read', (t) =>
+slowTest('a data file truncated after any page is either rejected or read in full', (t) =>
   everyPage(t, (content, page) => content.subarray(0, page * PAGE)),
 );
 
-slowTest('any page zeroed: refused, or all is read', (t) =>
+slowTest('a data file with any one page zeroed is either rejected or read in full', (t) =>
   everyPage(t, (content, page) => content.fill(0, page * PAGE, (page + 1) * PAGE)),
 );
 
-test('any page overwritten with garbage: refused, or all is read', (t) =>
+test('a data file with garbage in any one page is either rejected or read in full', (t) =>
   everyPage(t, (content, page) => content.fill(garbage(PAGE), page * PAGE, (page + 1) * PAGE)));
 
-test('any page that lost its last entry: refused, or all is read', (t) =>
+test('a data file in which any one page lost its last entry is either rejected or read in full', (t) =>
   everyPage(t, (content, page) => {
     const flags = content.readUInt16LE(page * PAGE + 18);
     const end = content.readUInt16LE(page * PAGE + 20);
@@ -196,9 +202,9 @@ test('any page that lost its last entry: refused, or all is read', (t) =>
     return content;
   }));
 
-test('a flipped bit in a record is found by its checksum when that is read; others are read', async (t) => {
+test('a flipped bit in a record fails its checksum on read, and other records stay readable', async (t) => {
   const { directory, file, content } = await copy(t);
-  // Only this counter has this total behind that slot.
+  // This byte sequence (slot 2, total 234) occurs only in the record of c234.
   const total = written((to) => {
     to.natural(2);
     to.integer(234n);
@@ -222,22 +228,22 @@ test('a flipped bit in a record is found by its checksum when that is read; othe
 
 const OTHER = '0b0c9a52-7f7f-4c1c-8a64-0a94a3b2f7d1';
 
-const markers: Record<string, { readonly edit: string; readonly message: RegExp }> = {
+const manifests: Record<string, { readonly edit: string; readonly message: RegExp }> = {
   empty: {
     edit: 'PRAGMA user_version = 0; DROP TABLE store',
-    message: /quorate\.mdb: quorate\.sqlite is missing beside it: it was removed$/,
+    message: /quorate\.mdb: quorate\.sqlite is missing from its directory$/,
   },
-  'without identity': {
+  'missing its identity': {
     edit: `UPDATE store SET identification = json_remove(identification, '$.identity')`,
-    message: /quorate\.sqlite: expected the manifest of a store of Quorate: .*\n.*identity/,
+    message: /quorate\.sqlite: not a valid Quorate manifest: .*\n.*identity/,
   },
-  'without a row': {
+  'missing its row': {
     edit: 'DELETE FROM store',
-    message: /quorate\.sqlite: expected the manifest of a store of Quorate/,
+    message: /quorate\.sqlite: not a valid Quorate manifest/,
   },
-  'of another store': {
+  'from another store': {
     edit: `UPDATE store SET identification = json_set(identification, '$.identity', '${OTHER}')`,
-    message: new RegExp(`quorate.mdb: expected the store ${OTHER} of quorate.sqlite, found [0-9a-f-]+$`),
+    message: new RegExp(`quorate.mdb: expected store ${OTHER} \\(from quorate.sqlite\\), found [0-9a-f-]+$`),
   },
 };
 
@@ -247,23 +253,23 @@ function edit(directory: string, statements: string): void {
   manifest.close();
 }
 
-async function refusal(t: ExecutionContext, directory: string): Promise<string> {
+async function openError(t: ExecutionContext, directory: string): Promise<string> {
   const { damages } = await checkStore(directory);
   const opened = openLmdbStore({ directory, durability: 'disk' });
   const { message } = await t.throwsAsync(opened, { instanceOf: StoreError });
   t.deepEqual(
     damages.map((damage) => damage.message),
     [message],
-    'a check says the same',
+    'checkStore reports the same error',
   );
   return message;
 }
 
-for (const [what, { edit: statements, message }] of Object.entries(markers)) {
-  test(`a manifest that is ${what} is refused`, async (t) => {
+for (const [what, { edit: statements, message }] of Object.entries(manifests)) {
+  test(`a manifest that is ${what} is rejected`, async (t) => {
     const { directory } = await copy(t);
     edit(directory, statements);
-    t.regex(await refusal(t, directory), message);
+    t.regex(await openError(t, directory), message);
   });
 }
 
@@ -279,24 +285,26 @@ for (const [format, remedy] of [
   });
 }
 
-test('a manifest that is no database, or is cut, is refused', async (t) => {
+test('a manifest that is truncated or not a database is rejected', async (t) => {
   const { directory } = await copy(t);
   const file = join(directory, 'quorate.sqlite');
   const content = await readFile(file);
   await writeFile(file, garbage(10_000));
-  t.is(await refusal(t, directory), `${file}: expected the manifest of a store of Quorate`);
+  t.is(await openError(t, directory), `${file}: not a valid Quorate manifest`);
   await writeFile(file, content.subarray(0, PAGE));
-  t.regex(await refusal(t, directory), /quorate\.sqlite: /);
+  t.regex(await openError(t, directory), /quorate\.sqlite: /);
 });
 
-test('a data file without its manifest is refused, again and again', async (t) => {
+test('a data file without its manifest is rejected on every attempt', async (t) => {
   const { directory, file } = await copy(t);
   await rm(join(directory, 'quorate.sqlite'));
   for (const _ of [1, 2])
-    t.true((await refusal(t, directory)).startsWith(`${file}: quorate.sqlite is missing beside it`));
+    t.true(
+      (await openError(t, directory)).startsWith(`${file}: quorate.sqlite is missing from its directory`),
+    );
 });
 
-test('a creation that was interrupted starts over', async (t) => {
+test('an interrupted store creation starts over', async (t) => {
   const { directory, file } = await copy(t);
   const changes = `'$.identity', '${OTHER}', '$.state', 'creating', '$.incarnation', 0`;
   edit(directory, `UPDATE store SET identification = json_set(identification, ${changes})`);
@@ -311,7 +319,7 @@ test('a creation that was interrupted starts over', async (t) => {
   await again.close();
 });
 
-test('a directory is made where there is none, for this user only', async (t) => {
+test('a missing data directory is created with mode 0700', async (t) => {
   const directory = join(await temporaryDirectory(t), 'a', 'b');
   const store = await openLmdbStore({ directory, durability: 'disk' });
   await store.close();
@@ -319,12 +327,12 @@ test('a directory is made where there is none, for this user only', async (t) =>
   t.is(mode & 0o777, 0o700);
 });
 
-test('a file, or a link to nowhere, in place of the directory is said', async (t) => {
-  const above = await temporaryDirectory(t);
-  const file = join(above, 'file');
-  const link = join(above, 'link');
+test('a file or a dangling symlink in place of the data directory is reported', async (t) => {
+  const parent = await temporaryDirectory(t);
+  const file = join(parent, 'file');
+  const link = join(parent, 'link');
   await writeFile(file, '');
-  await symlink(join(above, 'nowhere', 'at all'), link);
+  await symlink(join(parent, 'nowhere', 'at all'), link);
   for (const directory of [file, join(file, 'below'), link]) {
     const error = await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), {
       instanceOf: StoreError,

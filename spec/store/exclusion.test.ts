@@ -8,47 +8,47 @@ import { firstLine, kill, run, start } from './programs/child.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
-test('a second process is refused, and told which directory is in use', async (t) => {
+test('a second process cannot open the store, and the error names the directory', async (t) => {
   const directory = await temporaryDirectory(t);
   const store = await openLmdbStore({ directory, durability: 'disk' });
   const { lines } = await run(t, 'open', directory, directory);
   t.is(lines.length, 2);
   for (const line of lines) {
     const { outcome, name, message } = JSON.parse(line);
-    t.deepEqual([outcome, name], ['refused', 'StoreInUseError']);
+    t.deepEqual([outcome, name], ['rejected', 'StoreInUseError']);
     t.true(message.startsWith(`${directory}: another process`));
   }
   await store.close();
 });
 
-test('a second store of the same process is refused', async (t) => {
+test('the same process cannot open a store twice', async (t) => {
   const directory = await temporaryDirectory(t);
   const store = await openLmdbStore({ directory, durability: 'disk' });
   const again = () => openLmdbStore({ directory, durability: 'disk' });
   const error = await t.throwsAsync(again, { instanceOf: StoreInUseError });
   t.is(error.directory, directory);
-  t.regex((await t.throwsAsync(again)).message, /uses this data directory/);
+  t.regex((await t.throwsAsync(again)).message, /is using this data directory/);
   await store.close();
 });
 
-test('a refused store takes nothing from the one that is open', async (t) => {
+test('a failed open does not release the lock of the open store', async (t) => {
   const directory = await temporaryDirectory(t);
   const store = await openLmdbStore({ directory, durability: 'disk' });
   await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }));
   const { lines } = await run(t, 'open', directory);
-  t.regex(lines.join(), /StoreInUseError/, 'still excluded');
+  t.regex(lines.join(), /StoreInUseError/, 'still locked');
   await store.close();
   t.is((await openAndClose(directory)).incarnation, 2);
 });
 
-test('a closed store can be opened at once', async (t) => {
+test('a closed store can be reopened immediately', async (t) => {
   const directory = await temporaryDirectory(t);
   for (const incarnation of [1, 2, 3]) t.is((await openAndClose(directory)).incarnation, incarnation);
   const files = ['journal-0', 'journal-1', 'quorate.mdb', 'quorate.mdb-lock', 'quorate.sqlite'];
   t.deepEqual((await readdir(directory)).sort(), files);
 });
 
-test("a killed process's store can be opened at once", async (t) => {
+test("a killed process's store can be reopened immediately", async (t) => {
   const directory = await temporaryDirectory(t);
   for (const incarnation of [1, 3]) {
     const child = start(t, 'hold', directory);
@@ -59,25 +59,25 @@ test("a killed process's store can be opened at once", async (t) => {
   }
 });
 
-test('two directories are two stores', async (t) => {
-  const above = await temporaryDirectory(t);
-  const one = await openLmdbStore({ directory: join(above, 'one'), durability: 'disk' });
-  const two = await openLmdbStore({ directory: join(above, 'two'), durability: 'disk' });
+test('stores in different directories have different identities', async (t) => {
+  const parent = await temporaryDirectory(t);
+  const one = await openLmdbStore({ directory: join(parent, 'one'), durability: 'disk' });
+  const two = await openLmdbStore({ directory: join(parent, 'two'), durability: 'disk' });
   t.not(one.identity, two.identity);
   await Promise.all([one.close(), two.close()]);
 });
 
-test('nobody gets in by removing a file; the store whose file it was fails, and says so', async (t) => {
+test('deleting the manifest does not bypass the lock, and fails the running store', async (t) => {
   const directory = await temporaryDirectory(t);
   const store = await openLmdbStore({ directory, durability: 'disk' });
   const manifest = join(directory, 'quorate.sqlite');
   await rm(manifest);
   for (const _ of [1, 2]) {
     const { lines } = await run(t, 'open', directory);
-    t.regex(lines.join(), /quorate.sqlite is missing beside it/);
+    t.regex(lines.join(), /quorate.sqlite is missing from its directory/);
   }
   const error = await failure(store);
-  t.regex(error.message, /quorate.sqlite: this file was removed or replaced while a node used it/);
+  t.regex(error.message, /quorate.sqlite: this file was removed or replaced while the node was running/);
   await store.close();
 });
 
@@ -89,10 +89,10 @@ test('a store whose directory is removed fails', async (t) => {
   await store.close();
 });
 
-test('the incarnation grows although a power cut took all that --durability process leaves to the system', async (t) => {
-  const above = await temporaryDirectory(t);
-  const directory = join(above, 'store');
-  const before = join(above, 'before');
+test('with --durability process, the incarnation increases even if a power failure lost all unflushed data', async (t) => {
+  const parent = await temporaryDirectory(t);
+  const directory = join(parent, 'store');
+  const before = join(parent, 'before');
   const open = () => openLmdbStore({ directory, durability: 'process' });
   await (await open()).close();
   await cp(directory, before, { recursive: true });
@@ -105,7 +105,7 @@ test('the incarnation grows although a power cut took all that --durability proc
   await store.close();
 });
 
-/** Writes until the store has failed: it looks at its files once a second. */
+/** Writes until the store fails. It checks its manifest once per second. */
 async function failure(store: Store): Promise<Error> {
   for (let change = 1; ; change += 1) {
     try {

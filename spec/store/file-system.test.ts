@@ -7,23 +7,23 @@ import { temporaryDirectory } from './temporary.ts';
 
 const execute = promisify(execFile);
 
-test('where a store works a trial of it does, and leaves nothing', async (t) => {
+test('checkFileSystem accepts a usable directory and leaves no files behind', async (t) => {
   const directory = await temporaryDirectory(t);
   await t.notThrowsAsync(checkFileSystem(directory));
   t.deepEqual(await readdir(directory), []);
 });
 
-test('where there is no directory it says so', async (t) => {
+test('checkFileSystem rejects a missing directory', async (t) => {
   const directory = await temporaryDirectory(t);
   await t.throwsAsync(checkFileSystem(`${directory}/gone`), { code: 'ENOENT' });
 });
 
-test('where there is no room it says so, and leaves nothing', async (t) => {
+test('checkFileSystem rejects a full disk and leaves no files behind', async (t) => {
   const directory = await temporaryDirectory(t);
   try {
     await execute('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'none', directory]);
   } catch (error) {
-    t.log('SKIPPED: it takes root to mount a disk', String(error));
+    t.log('SKIPPED: mounting a disk requires root', String(error));
     t.pass();
     return;
   }

@@ -10,7 +10,7 @@ import { temporaryDirectory } from './temporary.ts';
 
 const execute = promisify(execFile);
 
-/** Runs `body` with a disk of its own, where this user may mount one. */
+/** Runs `body` on a new tmpfs, or skips it if this user cannot mount one. */
 async function withDisk(
   t: ExecutionContext,
   options: string,
@@ -21,7 +21,7 @@ async function withDisk(
   try {
     await execute('mount', ['-t', 'tmpfs', '-o', options, 'none', disk]);
   } catch (error) {
-    t.log('SKIPPED: it takes root to mount a disk', String(error));
+    t.log('SKIPPED: mounting a disk requires root', String(error));
     t.pass();
     return;
   }
@@ -32,18 +32,15 @@ async function withDisk(
   }
 }
 
-for (const way of ['journal', 'bulk']) {
-  test(`a full disk fails the write and the store, reads go on, and nothing acknowledged is lost: ${way}`, (t) =>
+for (const mode of ['journal', 'bulk']) {
+  test(`a full disk fails writes but not reads, and loses nothing acknowledged: ${mode}`, (t) =>
     withDisk(t, 'size=24m', async (disk) => {
       const directory = join(disk, 'data');
-      const filled = await run(t, 'fill', directory, way);
-      t.is(filled.end, 0, 'neither an unhandled rejection nor a crash of LMDB');
+      const filled = await run(t, 'fill', directory, mode);
+      t.is(filled.end, 0, 'no unhandled rejection and no LMDB crash');
       const report = JSON.parse(filled.lines.join());
       t.true(report.acknowledged > 0);
-      t.regex(
-        report.message,
-        /nothing more is written: (Input\/output error|No space left on device|ENOSPC)/,
-      );
+      t.regex(report.message, /accepts no more writes: (Input\/output error|No space left on device|ENOSPC)/);
       t.true(report.sameErrorNext);
       t.is(report.readSlot, report.acknowledged);
       t.deepEqual(report.readChanges, [report.acknowledged]);
@@ -57,22 +54,22 @@ for (const way of ['journal', 'bulk']) {
     }));
 }
 
-for (const [disk, lack] of [
+for (const [disk, needed] of [
   ['size=64k', '16777216 bytes of free space, found '],
   ['size=60m,nr_inodes=2', '8 free inodes, found '],
   ['size=60m,nr_inodes=5', '8 free inodes, found '],
 ] as const) {
-  test(`a new store says where it has no room, and how much it needs: ${disk}`, (t) =>
+  test(`creating a store on a full disk reports the path and the space needed: ${disk}`, (t) =>
     withDisk(t, disk, async (path) => {
       const directory = join(path, 'data');
       const { lines, end } = await run(t, 'open', directory);
-      t.is(end, 0, 'LMDB does not get to crash');
+      t.is(end, 0, 'LMDB does not crash');
       const { message } = JSON.parse(lines.join());
-      t.true(message.startsWith(`${directory}: the disk is full: expected at least ${lack}`), message);
+      t.true(message.startsWith(`${directory}: the disk is full: expected at least ${needed}`), message);
     }));
 }
 
-test('a store that is there says so, too, with what came of it', (t) =>
+test('reopening a store on a full disk reports the full disk and the underlying error', (t) =>
   withDisk(t, 'size=24m', async (disk) => {
     const directory = join(disk, 'data');
     t.is((await run(t, 'fill', directory)).end, 0);
@@ -83,7 +80,7 @@ test('a store that is there says so, too, with what came of it', (t) =>
     t.regex(message, /found \d+: (Input\/output error|No space left on device|ENOSPC)/);
   }));
 
-test('a disk that cannot be written is said', (t) =>
+test('a read-only disk is reported', (t) =>
   withDisk(t, 'ro', async (directory) => {
     const opened = openLmdbStore({ directory, durability: 'disk' });
     const error = await t.throwsAsync(opened, { instanceOf: StoreError });

@@ -7,7 +7,7 @@ import { firstLine, start } from './programs/child.ts';
 import { chosen, counterWrite, persist, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
-/** A store of which LMDB takes nothing over any more. The journal has room for so much. */
+/** Opens a store whose checkpoints hang, because another process holds LMDB's write lock. */
 async function openHanging(t: ExecutionContext, journalBytes: number) {
   t.timeout(30_000);
   const directory = await temporaryDirectory(t);
@@ -16,8 +16,8 @@ async function openHanging(t: ExecutionContext, journalBytes: number) {
   return { directory, store };
 }
 
-test('a process that was stopped for long does not take its disk for hanging', async (t) => {
-  // As a disk that is asked for something, the process does not end before it has its answer.
+test('time during which the process was suspended does not count toward the disk timeout', async (t) => {
+  // Keep the process alive, as real disk I/O would.
   const timer = setInterval(() => {}, 1_000);
   t.teardown(() => clearInterval(timer));
   const { promise, resolve } = Promise.withResolvers<string>();
@@ -27,7 +27,7 @@ test('a process that was stopped for long does not take its disk for hanging', a
   t.is(await waiting, 'done');
 });
 
-test('a disk that hangs is a failing disk: reads go on, nothing more is written, the store stays locked', async (t) => {
+test('when the disk hangs, writes fail, reads continue and the store stays locked', async (t) => {
   const { directory, store } = await openHanging(t, 4_096);
   let slot = 0;
   let error: unknown = null;
@@ -39,18 +39,18 @@ test('a disk that hangs is a failing disk: reads go on, nothing more is written,
       (cause: unknown) => cause,
     );
   }
-  t.regex(String(error), /disk has not answered for 1000 ms/);
+  t.regex(String(error), /disk has not responded for 1000 ms/);
   t.is(await t.throwsAsync(persist(store, writeOf(counterWrite('a', chosen(9_999))))), error as Error);
   t.is(store.load('a')?.register.vote?.slot, slot - 1);
-  t.true(slot > 4, 'what the journal has room for is written');
+  t.true(slot > 4, 'writes succeed until the journal is full');
   t.is(await t.throwsAsync(store.close()), error as Error);
   await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), { instanceOf: StoreInUseError });
 });
 
-test('closing does not wait for a disk that hangs, and says so; the store stays locked', async (t) => {
+test('close rejects instead of waiting for a hung disk, and the store stays locked', async (t) => {
   const { directory, store } = await openHanging(t, 1);
-  // It begins a generation, and LMDB is to take over the one before.
+  // This write starts a new generation, and with it a checkpoint.
   await persist(store, writeOf(counterWrite('a', chosen(1))));
-  await t.throwsAsync(store.close(), { message: 'the disk has not answered for 1000 ms' });
+  await t.throwsAsync(store.close(), { message: 'the disk has not responded for 1000 ms' });
   await t.throwsAsync(openLmdbStore({ directory, durability: 'disk' }), { instanceOf: StoreInUseError });
 });

@@ -1,4 +1,4 @@
-/** Whatever has become of the journal: an error that names the file, or all that was acknowledged. */
+/** However the journal is damaged, the store either recovers every acknowledged write or names the damaged file. */
 import { cp, open, readdir, readFile, readlink, rm, symlink, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -13,24 +13,24 @@ import { createDirectory, temporaryDirectory } from './temporary.ts';
 
 const WRITES = 5;
 const JOURNAL = 8_192;
-/** Generation 1 is that of the creation, 2 that of the first opening. */
+/** Creating the store uses generation 1, and the first open starts generation 2. */
 const FILE = 'journal-0';
 
 const template = await createDirectory();
-/** Where each entry of its journal ends, the first one of the generation first. */
+/** The end offset of each journal entry, starting with the preamble. */
 const ends: number[] = [];
 
-test.before('a store whose last writes are in its journal only', async () => {
+test.before('create a store whose latest writes are only in the journal', async () => {
   const store = await reopen(template);
   for (let slot = 1; slot <= WRITES; slot += 1) await persist(store, write(slot));
-  // Copied as a process that is killed leaves it.
+  // A copy made before close looks like the store of a killed process.
   await cp(template, `${template}-killed`, { recursive: true });
   await store.close();
   const content = await readFile(join(`${template}-killed`, FILE));
   for (let at = 0; content.readUInt32BE(at) > 0; ends.push(at)) at += 16 + content.readUInt32BE(at);
 });
 
-test.after.always('it is removed', async () => {
+test.after.always('remove the store', async () => {
   for (const directory of [template, `${template}-killed`])
     await rm(directory, { recursive: true, force: true });
 });
@@ -53,27 +53,30 @@ async function slotIn(directory: string): Promise<number> {
   return slot;
 }
 
-async function refused(t: ExecutionContext, directory: string): Promise<string> {
+async function openError(t: ExecutionContext, directory: string): Promise<string> {
   const { damages } = await checkStore(directory);
   const error = await t.throwsAsync(reopen(directory), { instanceOf: StoreError });
-  t.is(damages[0]?.message, error.message, 'a check says the same');
+  t.is(damages[0]?.message, error.message, 'checkStore reports the same error');
   return error.message;
 }
 
-test('an entry whose checksum holds, but that makes no sense, is refused', async (t) => {
+test('an entry that has a valid checksum but cannot be decoded is rejected', async (t) => {
   const { directory, file, content } = await copy(t);
   const manifest = new Manifest(directory);
   const identity = manifest.read()?.identity ?? '';
   manifest.release();
   const [at = 0, end] = ends.slice(-2);
-  // The length of a table's name.
+  // Corrupt the length of the table name.
   content[at + 16] = 0x7f;
   content.writeUInt32BE(crc32(content.subarray(at + 8, end), crc32(identity)), at + 4);
   await writeFile(file, content);
-  t.regex(await refused(t, directory), /journal-0: .* entry 5 cannot be decoded: table: expected more bytes/);
+  t.regex(
+    await openError(t, directory),
+    /journal-0: .* entry 5 cannot be decoded: table: expected more bytes/,
+  );
 });
 
-test('what is in the journal only is there when the store is opened again, and again', async (t) => {
+test('writes that are only in the journal survive repeated restarts', async (t) => {
   const { directory } = await copy(t);
   t.is(ends.length, WRITES + 1);
   t.is(await slotIn(directory), WRITES);
@@ -87,10 +90,10 @@ test('what is in the journal only is there when the store is opened again, and a
   t.is(await slotIn(directory), WRITES + 1);
 });
 
-/** Bytes from one damage to the next. */
+/** The distance in bytes between the offsets that are tested. */
 const STRIDE = isFull ? 1 : 3;
 
-test('an entry that was cut off anywhere is as if it had not been begun', async (t) => {
+test('a torn last entry is ignored, wherever it was cut off', async (t) => {
   const { directory, file, content } = await copy(t);
   const [start = 0, end = 0] = ends.slice(-2);
   for (let cut = start; cut < end; cut += STRIDE) {
@@ -101,59 +104,59 @@ test('an entry that was cut off anywhere is as if it had not been begun', async 
   }
 });
 
-test('a flipped bit in front of the last entry is found', async (t) => {
+test('a flipped bit anywhere before the last entry is detected', async (t) => {
   const { directory, file, content } = await copy(t);
   const last = ends.at(-2) ?? 0;
   for (let at = 0; at < last; at += STRIDE) {
     const damaged = Buffer.from(content);
     damaged[at] = (content[at] ?? 0) ^ (1 << (at % 8));
     await writeFile(file, damaged);
-    const message = await refused(t, directory);
+    const message = await openError(t, directory);
     t.true(message.startsWith(`${file}: the journal is damaged: `), message);
     t.regex(message, /entry \d is damaged, entry \d is not/);
   }
 });
 
 const damages: Record<string, { damage: (file: string) => Promise<void>; message: RegExp }> = {
-  gone: { damage: (file) => rm(file), message: /generation 2 is missing/ },
-  emptied: { damage: (file) => truncate(file), message: /it is empty/ },
+  missing: { damage: (file) => rm(file), message: /generation 2 is missing/ },
+  empty: { damage: (file) => truncate(file), message: /it is empty/ },
   zeroed: {
     damage: (file) => writeFile(file, Buffer.alloc(JOURNAL)),
     message: /generation 2 is missing/,
   },
-  'cut after its entries': {
+  'truncated after its entries': {
     damage: (file) => truncate(file, JOURNAL - 1),
-    message: /it has 8191 bytes and was made with 8192: it was truncated/,
+    message: /expected 8192 bytes, found 8191: it was truncated/,
   },
-  'replaced by a text': {
+  'replaced by text': {
     damage: (file) => writeFile(file, 'hello '.repeat(2_000)),
     message: /generation 2 is missing/,
   },
 };
 
 for (const [what, { damage, message }] of Object.entries(damages)) {
-  test(`a journal that is ${what} is refused, and named`, async (t) => {
+  test(`a journal that is ${what} is rejected with its path`, async (t) => {
     const { directory, file } = await copy(t);
     await damage(file);
-    const said = await refused(t, directory);
-    t.true(said.startsWith(`${file}: the journal is damaged: `), said);
-    t.regex(said, message);
+    const error = await openError(t, directory);
+    t.true(error.startsWith(`${file}: the journal is damaged: `), error);
+    t.regex(error, message);
   });
 }
 
 for (const [what, { damage, message }] of Object.entries({
-  gone: { damage: (file: string) => rm(file), message: /journal-1: .*it cannot be read$/ },
-  emptied: { damage: (file: string) => truncate(file), message: /journal-1: .*it is empty$/ },
+  missing: { damage: (file: string) => rm(file), message: /journal-1: .*it cannot be read$/ },
+  empty: { damage: (file: string) => truncate(file), message: /journal-1: .*it is empty$/ },
 })) {
-  test(`the other file of the journal is refused, too, when it is ${what}`, async (t) => {
+  test(`the store does not open if the spare journal file is ${what}`, async (t) => {
     const { directory } = await copy(t);
     await damage(join(directory, 'journal-1'));
-    // LMDB has all before generation 2, and so generation 3 would be there.
-    t.regex(await refused(t, directory), message);
+    // Recovery starts at generation 2, so this file could have held generation 3.
+    t.regex(await openError(t, directory), message);
   });
 }
 
-test('a name of a counter that looks like an entry of a later generation is not taken for one', async (t) => {
+test('a counter name that mimics an entry of a later generation is not replayed', async (t) => {
   const directory = await temporaryDirectory(t);
   const killed = join(await temporaryDirectory(t), 'killed');
   const store = await reopen(directory);
@@ -169,7 +172,7 @@ test('a name of a counter that looks like an entry of a later generation is not 
   await again.close();
 });
 
-/** Of no content, with a checksum that is ASCII as all of it. */
+/** An empty entry whose bytes, including the checksum, are all ASCII. */
 function forgedEntry(generation: number): string {
   const bytes = Buffer.alloc(16);
   bytes.writeUInt32BE(generation, 8);
@@ -185,17 +188,17 @@ async function openFiles(): Promise<string[]> {
   return Promise.all(descriptors.map((file) => readlink(`/proc/self/fd/${file}`).catch(() => '')));
 }
 
-test('both files of the journal are open from the start: later there may be no descriptor left', async (t) => {
+test('both journal files are opened at startup, because descriptors may run out later', async (t) => {
   const directory = await temporaryDirectory(t);
-  for (const life of ['first', 'second']) {
+  for (const run of ['first', 'second']) {
     const store = await reopen(directory);
     const files = await openFiles();
-    for (const file of ['journal-0', 'journal-1']) t.true(files.includes(join(directory, file)), life);
+    for (const file of ['journal-0', 'journal-1']) t.true(files.includes(join(directory, file)), run);
     await store.close();
   }
 });
 
-test('a journal whose file cannot be written, or not flushed, keeps nothing open', async (t) => {
+test('a journal that fails to write or fsync its file leaks no descriptor', async (t) => {
   const { directory } = await copy(t);
   const full = '/dev/full';
   await symlink(full, join(directory, 'journal-1.new'));
@@ -205,24 +208,24 @@ test('a journal whose file cannot be written, or not flushed, keeps nothing open
   ] as const) {
     const opened = openLmdbStore({ directory, durability: 'disk', journalBytes });
     t.like((await t.throwsAsync(opened)).cause, { code });
-    t.false((await openFiles()).includes(full), `room for ${journalBytes} bytes`);
+    t.false((await openFiles()).includes(full), `a journal of ${journalBytes} bytes`);
   }
   await rm(join(directory, 'journal-1.new'));
   t.is(await slotIn(directory), WRITES);
 });
 
-test("another store's journal is refused", async (t) => {
+test("another store's journal is rejected", async (t) => {
   const { directory, file } = await copy(t);
   const other = await temporaryDirectory(t);
   await (await reopen(other)).close();
   await cp(join(other, FILE), file);
-  t.regex(await refused(t, directory), /journal-0: .*it belongs to the store [0-9a-f-]+$/);
+  t.regex(await openError(t, directory), /journal-0: .*it belongs to store [0-9a-f-]+$/);
 });
 
-test('stopped between the begin of a generation and what LMDB takes over: both generations are read', async (t) => {
+test('after a crash between starting a generation and checkpointing, both generations are replayed', async (t) => {
   const { directory, content } = await copy(t);
   const [begun = 0] = ends;
-  // As the next generation begins: in the other file, with the number after, with an entry of its own.
+  // Start generation 3 in the other file, without the checkpoint that normally follows.
   const next = join(directory, 'journal-1');
   const follower = await temporaryDirectory(t);
   await cp(`${template}-killed`, follower, { recursive: true });
@@ -237,12 +240,12 @@ test('stopped between the begin of a generation and what LMDB takes over: both g
   await cp(directory, both, { recursive: true });
   t.is(await slotIn(directory), WRITES);
   t.is(await slotIn(directory), WRITES);
-  // The next one has begun, so that the last entry of this one was whole.
+  // Because generation 3 has started, a bad last entry in generation 2 cannot be a torn write.
   const damaged = Buffer.from(content);
   const last = (ends.at(-1) ?? 0) - 1;
   damaged[last] = (content[last] ?? 0) ^ 1;
   await writeFile(join(both, FILE), damaged);
-  t.regex(await refused(t, both), /journal-0: .*it has 5 whole entries, but had 6 when it was complete$/);
+  t.regex(await openError(t, both), /journal-0: .*expected 6 valid entries, found 5$/);
 });
 
 test('a write larger than the whole journal is kept', async (t) => {

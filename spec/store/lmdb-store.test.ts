@@ -11,7 +11,7 @@ import { MemoryDisk, MemoryStore } from './memory-store.ts';
 import { chosen, counterWrite, pending, persist, vote, writeOf } from './samples.ts';
 import { createDirectory, temporaryDirectory } from './temporary.ts';
 
-/** Of one byte: every write begins a generation. */
+/** With a one-byte journal, every write starts a new generation. */
 const journals = [
   { durability: 'disk', journalBytes: JOURNAL_BYTES },
   { durability: 'process', journalBytes: JOURNAL_BYTES },
@@ -19,7 +19,7 @@ const journals = [
 ] as const;
 
 for (const { durability, journalBytes } of journals) {
-  storeContract(`lmdb, durable on ${durability}, a journal of ${journalBytes} bytes`, async () => {
+  storeContract(`lmdb, durability ${durability}, ${journalBytes}-byte journal`, async () => {
     const directory = await createDirectory();
     return {
       open: () => openLmdbStore({ directory, durability, journalBytes }),
@@ -39,7 +39,7 @@ const step = fc.record({
 });
 const bytes = fc.constantFrom(1, 1_000, JOURNAL_BYTES);
 
-test('any sequence of writes and openings leaves in LMDB what it leaves in memory', async (t) => {
+test('LmdbStore matches MemoryStore after any sequence of writes and restarts', async (t) => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 12 }), bytes, async (steps, journalBytes) => {
       const directory = await createDirectory();
@@ -104,7 +104,7 @@ test('any sequence of writes and openings leaves in LMDB what it leaves in memor
 
 const MAPS = '/proc/self/maps';
 
-(existsSync(MAPS) ? test : test.skip)('LMDB has one map of its file, however much that grows', async (t) => {
+(existsSync(MAPS) ? test : test.skip)('the data file is mapped only once, even as it grows', async (t) => {
   const directory = await temporaryDirectory(t);
   const store = await openLmdbStore({ directory, durability: 'process', journalBytes: 1 });
   t.teardown(() => store.close());

@@ -8,8 +8,8 @@ storeContract('memory', async () => {
   return { open: async () => new MemoryStore(disk), remove: async () => {} };
 });
 
-/** Keeps what is to complete, as a simulated disk does. */
-function heldBack() {
+/** Collects the completion callbacks, so that a test decides when and how each write ends. */
+function manualScheduler() {
   const finishes: (() => void)[] = [];
   const fails: ((error: Error) => void)[] = [];
   return {
@@ -24,19 +24,19 @@ function heldBack() {
 
 const first = writeOf(counterWrite('a', chosen(1), 1));
 
-test('a write becomes durable, and done is called, when the scheduler says so', (t) => {
-  const { finishes, complete } = heldBack();
+test('a write becomes durable and calls done only when the scheduler completes it', (t) => {
+  const { finishes, complete } = manualScheduler();
   const disk = new MemoryDisk('a store');
   const store = new MemoryStore(disk, { complete });
-  const answers: (Error | null)[] = [];
-  store.write(first, (error) => answers.push(error));
-  t.deepEqual([answers, store.load('a')], [[], null]);
+  const results: (Error | null)[] = [];
+  store.write(first, (error) => results.push(error));
+  t.deepEqual([results, store.load('a')], [[], null]);
   finishes[0]?.();
-  t.deepEqual([answers, store.load('a')?.register], [[null], chosen(1)]);
+  t.deepEqual([results, store.load('a')?.register], [[null], chosen(1)]);
 });
 
-test('a write that was not finished before the crash is lost, whatever is called later', (t) => {
-  const { finishes, complete } = heldBack();
+test('a write that was unfinished at a crash is lost, even if it is completed later', (t) => {
+  const { finishes, complete } = manualScheduler();
   const disk = new MemoryDisk('a store');
   new MemoryStore(disk, { complete }).write(first, () => t.fail());
   const next = new MemoryStore(disk);
@@ -45,8 +45,8 @@ test('a write that was not finished before the crash is lost, whatever is called
   t.is(next.incarnation, 2);
 });
 
-test('a killed process is told nothing, but its write may still reach the disk', (t) => {
-  const { finishes, complete } = heldBack();
+test('a killed store calls no callbacks, but its write may still reach the disk', (t) => {
+  const { finishes, complete } = manualScheduler();
   const disk = new MemoryDisk('a store');
   const store = new MemoryStore(disk, { complete });
   store.write(first, () => t.fail());
@@ -57,8 +57,8 @@ test('a killed process is told nothing, but its write may still reach the disk',
   t.deepEqual(new MemoryStore(disk).load('a')?.register, chosen(1));
 });
 
-test('a failing disk fails the store for good', async (t) => {
-  const { fails, complete } = heldBack();
+test('a disk failure fails the store permanently', async (t) => {
+  const { fails, complete } = manualScheduler();
   const store = new MemoryStore(new MemoryDisk('a store'), { complete });
   const written = persist(store, first);
   const cause = new Error('no space left on device');
@@ -69,12 +69,14 @@ test('a failing disk fails the store for good', async (t) => {
   t.is(store.load('a'), null);
 });
 
-test('completing twice, or before write returns, is a broken invariant', (t) => {
-  const { finishes, complete } = heldBack();
+test('completing a write twice, or before write returns, throws', (t) => {
+  const { finishes, complete } = manualScheduler();
   const store = new MemoryStore(new MemoryDisk('a store'), { complete });
   store.write(first, () => {});
   finishes[0]?.();
   t.throws(() => finishes[0]?.(), { message: /completed twice/ });
-  const hasty = new MemoryStore(new MemoryDisk('a store'), { complete: (finish) => finish() });
-  t.throws(() => hasty.write(first, () => t.fail()), { message: /before the call that began it returned/ });
+  const synchronous = new MemoryStore(new MemoryDisk('a store'), { complete: (finish) => finish() });
+  t.throws(() => synchronous.write(first, () => t.fail()), {
+    message: /before the call that began it returned/,
+  });
 });

@@ -1,4 +1,4 @@
-/** A store in memory, for tests and the simulation. Its MemoryDisk survives it. */
+/** An in-memory store for tests and the simulation. Its MemoryDisk outlives it. */
 import type { Membership } from '../../src/cluster/membership.ts';
 import type { CounterRecord } from '../../src/store/codec.ts';
 import { StoreError } from '../../src/store/errors.ts';
@@ -14,7 +14,7 @@ import type {
 } from '../../src/store/store.ts';
 import { assertValidName } from '../../src/store/store.ts';
 
-/** The content that survives a power cut. Records are immutable, so they are not copied. */
+/** The data that survives a power failure. Records are immutable, so they are not copied. */
 export class MemoryDisk {
   readonly identity: string;
   incarnation = 0;
@@ -41,12 +41,12 @@ export interface MemoryStoreOptions {
 
 type Done = (error: Error | null) => void;
 
-type Condition =
+type State =
   | { readonly kind: 'idle' | 'writing' | 'killed' }
   | { readonly kind: 'failed' | 'closed'; readonly error: StoreError };
 
-const IDLE: Condition = { kind: 'idle' };
-const WRITING: Condition = { kind: 'writing' };
+const IDLE: State = { kind: 'idle' };
+const WRITING: State = { kind: 'writing' };
 const NO_REGISTER = { promise: null, vote: null, chosen: null };
 
 export class MemoryStore implements Store {
@@ -56,7 +56,7 @@ export class MemoryStore implements Store {
   readonly #disk: MemoryDisk;
   readonly #complete: Complete;
   readonly #closing: (() => void)[] = [];
-  #condition: Condition = IDLE;
+  #state: State = IDLE;
 
   constructor(disk: MemoryDisk, { complete = queueMicrotask }: MemoryStoreOptions = {}) {
     disk.incarnation += 1;
@@ -129,78 +129,78 @@ export class MemoryStore implements Store {
   }
 
   write(write: StoreWrite, done: Done): void {
-    const condition = this.#condition;
-    switch (condition.kind) {
+    const state = this.#state;
+    switch (state.kind) {
       case 'idle':
         this.#begin(write, done);
         break;
       case 'writing':
-        throw new Error('a write is under way: call this only after its `done`');
+        throw new Error('a write is in flight: wait for its `done` callback');
       case 'killed':
         break;
       default:
-        queueMicrotask(() => done(condition.error));
+        queueMicrotask(() => done(state.error));
     }
   }
 
-  /** Simulates the end of the process: calls no `done` any more. `finish` still makes a write durable. */
+  /** Simulates a killed process: `done` is never called again, but `finish` can still make a write durable. */
   kill(): void {
-    this.#condition = { kind: 'killed' };
+    this.#state = { kind: 'killed' };
   }
 
   async close(): Promise<void> {
-    if (this.#condition.kind === 'writing') await new Promise<void>((resolve) => this.#closing.push(resolve));
-    if (this.#condition.kind !== 'killed') {
-      this.#condition = { kind: 'closed', error: new StoreError('the store is closed') };
+    if (this.#state.kind === 'writing') await new Promise<void>((resolve) => this.#closing.push(resolve));
+    if (this.#state.kind !== 'killed') {
+      this.#state = { kind: 'closed', error: new StoreError('the store is closed') };
     }
   }
 
   #begin(write: StoreWrite, done: Done): void {
-    if (write.isBulk) expectBulk(this.#disk, write);
+    if (write.isBulk) assertBulk(this.#disk, write);
     try {
       for (const { counter } of write.counters) assertValidName(counter);
       for (const { counter } of write.allPending) assertValidName(counter);
     } catch (error) {
       queueMicrotask(() => this.#fail(error, done));
-      this.#condition = WRITING;
+      this.#state = WRITING;
       return;
     }
     this.#complete(
       () => this.#finish(write, done),
       (error) => this.#fail(error, done),
     );
-    this.#condition = WRITING;
+    this.#state = WRITING;
   }
 
   #finish(write: StoreWrite, done: Done): void {
     // A new process has opened the disk, so this write is lost.
     if (this.#disk.incarnation !== this.incarnation) return;
-    if (this.#condition.kind !== 'killed') this.#expectWriting();
+    if (this.#state.kind !== 'killed') this.#assertWriting();
     persist(this.#disk, write);
-    if (this.#condition.kind !== 'killed') this.#settle(IDLE, () => done(null));
+    if (this.#state.kind !== 'killed') this.#settle(IDLE, () => done(null));
   }
 
   #fail(cause: unknown, done: Done): void {
-    if (this.#condition.kind === 'killed') return;
-    this.#expectWriting();
-    const error = new StoreError('a write failed, so nothing more is written', { cause });
+    if (this.#state.kind === 'killed') return;
+    this.#assertWriting();
+    const error = new StoreError('a write failed, so the store accepts no more writes', { cause });
     this.#settle({ kind: 'failed', error }, () => done(error));
   }
 
-  #expectWriting(): void {
-    if (this.#condition.kind === 'writing') return;
+  #assertWriting(): void {
+    if (this.#state.kind === 'writing') return;
     throw new Error('a write was completed twice, or before the call that began it returned');
   }
 
-  #settle(condition: Condition, tell: () => void): void {
-    this.#condition = condition;
-    tell();
+  #settle(state: State, notify: () => void): void {
+    this.#state = state;
+    notify();
     for (const resolve of this.#closing.splice(0)) resolve();
   }
 }
 
 /** The real store relies on this, and would lose a vote otherwise. */
-function expectBulk(disk: MemoryDisk, { counters, allPending, membership }: StoreWrite): void {
+function assertBulk(disk: MemoryDisk, { counters, allPending, membership }: StoreWrite): void {
   const held = counters.find(({ counter, change }) => disk.counters.has(counter) || change > 0);
   if (held !== undefined) throw new Error(`a bulk write has ${held.counter}, which is not new`);
   if (allPending.length > 0 || membership !== null) throw new Error('a bulk write has more than registers');
@@ -221,7 +221,7 @@ function persist(disk: MemoryDisk, { counters, allPending, membership }: StoreWr
   if (membership !== null) disk.membership = membership;
 }
 
-/** Orders names by their bytes in UTF-8. JavaScript orders strings by UTF-16 units. */
+/** Orders names by their UTF-8 bytes, whereas JavaScript compares UTF-16 code units. */
 function compareBytes(a: string, b: string): number {
   return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }

@@ -5,7 +5,7 @@ import { Memtable } from '../../src/store/memtable.ts';
 const keysOf = (memtable: Memtable<number>, after: number | null) =>
   [...memtable.from(after)].map(({ key }) => key);
 
-test('a memtable tells its keys in order, however they came and went between the pages', (t) => {
+test('a memtable yields its keys in order after any mix of inserts, deletes and range reads', (t) => {
   const keys = fc.uniqueArray(fc.nat(5_000), { maxLength: 1_500, size: 'max' });
   fc.assert(
     fc.property(
@@ -32,7 +32,7 @@ test('a memtable tells its keys in order, however they came and went between the
   );
 });
 
-test('pages of ascending keys cost few comparisons each, also below a key that was there first', (t) => {
+test('ascending inserts need few comparisons, even below an existing key', (t) => {
   let comparisons = 0;
   const memtable = new Memtable<number>((a, b) => {
     comparisons += 1;

@@ -8,7 +8,7 @@ import { fields, written } from '../codec/written.ts';
 import { chosen, counterWrite, persist, vote, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
-test('a node has one place, in the order in which they were met', (t) => {
+test('each node gets one index, in order of first use', (t) => {
   const dictionary = new NodeDictionary();
   t.deepEqual(
     ['b', 'a', 'b', '__proto__', 'a'].map((node) => dictionary.intern(node)),
@@ -23,7 +23,7 @@ test('a node has one place, in the order in which they were met', (t) => {
   }
 });
 
-test('what is no place of a node is refused', (t) => {
+test('an unassigned or missing index is rejected', (t) => {
   const dictionary = new NodeDictionary();
   dictionary.intern('a');
   for (const [bytes, found] of [
@@ -40,7 +40,7 @@ test('what is no place of a node is refused', (t) => {
   }
 });
 
-test('each place is taken once', (t) => {
+test('takeNew returns each entry once', (t) => {
   const dictionary = new NodeDictionary();
   t.deepEqual(dictionary.takeNew(), []);
   dictionary.intern('a');
@@ -55,31 +55,31 @@ test('each place is taken once', (t) => {
   t.deepEqual(dictionary.takeNew(), [[2, 'c']]);
 });
 
-const held = (node: string) => {
+const registerOf = (node: string) => {
   const register = chosen(1);
   const last = { ...vote(1), ballot: { round: 1, node } };
   return { ...register, promise: last.ballot, vote: last, chosen: last };
 };
 
-test('in each life the nodes of the lives before are known, and new ones are met', async (t) => {
+test('the dictionary survives restarts and keeps accepting new nodes', async (t) => {
   const directory = await temporaryDirectory(t);
-  const met = ['10.0.0.7', '10.0.0.5', '10.0.0.9', '10.0.0.5:7778'];
-  for (const [life, node] of met.entries()) {
+  const nodes = ['10.0.0.7', '10.0.0.5', '10.0.0.9', '10.0.0.5:7778'];
+  for (const [run, node] of nodes.entries()) {
     const store = await openLmdbStore({ directory, durability: 'disk' });
-    for (const [before, other] of met.slice(0, life).entries()) {
-      t.deepEqual(store.load(`c${before}`)?.register, held(other));
+    for (const [before, other] of nodes.slice(0, run).entries()) {
+      t.deepEqual(store.load(`c${before}`)?.register, registerOf(other));
     }
-    await persist(store, writeOf(counterWrite(`c${life}`, held(node))));
-    t.deepEqual(store.load(`c${life}`)?.register, held(node));
+    await persist(store, writeOf(counterWrite(`c${run}`, registerOf(node))));
+    t.deepEqual(store.load(`c${run}`)?.register, registerOf(node));
     await store.close();
   }
 });
 
-test('a place that is missing before others is damage: what comes behind would be read as another node', async (t) => {
+test('a gap in the dictionary is damage, because later indexes would resolve to the wrong node', async (t) => {
   const directory = await temporaryDirectory(t);
-  for (const life of [1, 2]) {
+  for (const run of [1, 2]) {
     const store = await openLmdbStore({ directory, durability: 'disk' });
-    if (life === 1) await persist(store, writeOf(counterWrite('hits', held('10.0.0.7'))));
+    if (run === 1) await persist(store, writeOf(counterWrite('hits', registerOf('10.0.0.7'))));
     await store.close();
   }
   const root = open({ path: `${directory}/quorate.mdb`, encoding: 'binary' });
@@ -93,6 +93,6 @@ test('a place that is missing before others is damage: what comes behind would b
   t.is(error.key, 'nodes/1');
   t.regex(
     error.message,
-    /quorate\.mdb: the record nodes\/1 is damaged: a place before it is missing, or has the same node/,
+    /quorate\.mdb: the record nodes\/1 is damaged: an earlier entry is missing or has the same node ID/,
   );
 });

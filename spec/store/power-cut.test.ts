@@ -1,7 +1,7 @@
 /**
- * One life of a store after the other, each of them cut short anywhere: by a kill, which leaves what is not flushed in memory
- * for the next life, or by a power cut, which leaves any part of it. Whatever was acknowledged, or seen by a store that had
- * opened, is there in every later life, and each write is whole or not there.
+ * Runs a store many times in a row, and interrupts each run at a random point: with a kill, which leaves unflushed data
+ * in the page cache, or with a power failure, which keeps any part of it. Every later run must see each write that was
+ * acknowledged or was visible after an open, and every write must be atomic.
  */
 
 import { rm } from 'node:fs/promises';
@@ -18,15 +18,15 @@ recordEverything();
 const { openLmdbStore } = await import('../../src/store/lmdb-store.ts');
 
 const SEEDS = isFull ? 8 : 2;
-const LIVES = 40;
+const RUNS = 40;
 const JOURNAL = 12_288;
-const DURABLE: ReadonlySet<string> = new Set(['flushed', 'directory flushed', 'LMDB has it']);
-/** More records than LMDB takes over at once. */
+const DURABLE: ReadonlySet<string> = new Set(['flushed', 'directory flushed', 'LMDB committed']);
+/** Enough counters to make a write span many pages. */
 const MANY = 300;
 
 const reopen = (directory: string) => openLmdbStore({ directory, durability: 'disk', journalBytes: JOURNAL });
 
-function drawing(seed: number): Draw {
+function seededRandom(seed: number): Draw {
   let state = seed;
   return (bound) => {
     state = (state + 0x6d2b79f5) | 0;
@@ -36,7 +36,7 @@ function drawing(seed: number): Draw {
   };
 }
 
-/** What the writes so far come to: the slot of each counter and the number of its last change. */
+/** The expected contents: each counter's slot and change number. */
 interface Content {
   readonly counters: ReadonlyMap<string, { readonly slot: number; readonly change: number }>;
   readonly lastChange: number;
@@ -44,7 +44,7 @@ interface Content {
 
 const empty: Content = { counters: new Map(), lastChange: 0 };
 
-/** The counter `last` is in every write and tells which one was the last. */
+/** Every write includes the counter `last`, whose slot identifies the latest write. */
 function nextWrite({ counters, lastChange }: Content, slot: number, draw: Draw) {
   const names = ['last', `c${draw(8)}`];
   if (draw(12) === 0) names.push(...Array.from({ length: MANY }, (_, at) => `many${at}`));
@@ -78,26 +78,27 @@ function contentOf(store: Store): Content {
 }
 
 for (let seed = 1; seed <= SEEDS; seed += 1) {
-  test.serial(`kills and power cuts, seed ${seed}`, async (t) => {
+  test.serial(`no acknowledged write is lost across kills and power failures, seed ${seed}`, async (t) => {
     t.timeout(60_000);
-    const above = await temporaryDirectory(t);
-    const draw = drawing(seed);
-    const first = join(above, 'first');
+    const parent = await temporaryDirectory(t);
+    const draw = seededRandom(seed);
+    const first = join(parent, 'first');
     await (await reopen(first)).close();
     const disk = new SimulatedDisk(first);
     recorded();
-    /** By the slot of its last write: what may be there. Slots are never used twice. */
+    /** The contents that the next run may find, keyed by the slot of their last write. Slots are never reused. */
     const possible = new Map([[0, empty]]);
     let slot = 0;
     let incarnation = 1;
-    for (let life = 0; life < LIVES; life += 1) {
-      const directory = join(above, String(life));
+    for (let run = 0; run < RUNS; run += 1) {
+      const directory = join(parent, String(run));
       await disk.show(directory);
       const store = await reopen(directory);
       t.true(store.incarnation > incarnation, `incarnation ${store.incarnation} after ${incarnation}`);
       const found = store.load('last')?.register.vote?.slot ?? 0;
       let content = possible.get(found);
-      if (content === undefined) return t.fail(`life ${life}: write ${found}, of ${[...possible.keys()]}`);
+      if (content === undefined)
+        return t.fail(`run ${run}: found write ${found}, expected one of ${[...possible.keys()]}`);
       t.deepEqual(sorted(contentOf(store)), sorted(content));
       for (const [name, each] of content.counters)
         t.is(store.load(name)?.register.vote?.slot, each.slot, name);
@@ -112,14 +113,14 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
         record({ type: 'begun', number: slot });
         await persist(store, next.write);
         record({ type: 'acknowledged', number: slot });
-        // While LMDB takes over, too.
+        // Reads must also be correct during a checkpoint.
         t.deepEqual(sorted(contentOf(store)), sorted(content));
       }
       await store.close();
       const events = recorded();
       const cut = cutOf(events, draw);
       const past = events.slice(0, cut);
-      const coming = events.slice(cut).find((event) => event.type === 'LMDB has it');
+      const coming = events.slice(cut).find((event) => event.type === 'LMDB committed');
       disk.kill(past, coming?.content ?? null, draw);
       if (draw(2) === 0) disk.cutPower(draw);
       for (const event of past) {
@@ -135,26 +136,26 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
 }
 
 test.serial(
-  'a bulk write that was acknowledged survives a power cut, and so do the names of its nodes',
+  'an acknowledged bulk write survives a power failure, along with its dictionary entries',
   async (t) => {
-    const above = await temporaryDirectory(t);
-    const first = join(above, 'first');
+    const parent = await temporaryDirectory(t);
+    const first = join(parent, 'first');
     await (await reopen(first)).close();
     const disk = new SimulatedDisk(first);
-    const draw = drawing(1);
+    const draw = seededRandom(1);
     const written = new Map<string, CounterRegister>();
-    for (let life = 0; life < 6; life += 1) {
-      const directory = join(above, String(life));
+    for (let run = 0; run < 6; run += 1) {
+      const directory = join(parent, String(run));
       await disk.show(directory);
       recorded();
       const store = await reopen(directory);
       for (const [name, register] of written) t.deepEqual(store.load(name)?.register, register, name);
       // Every other write has a new node.
-      const register = { ...chosen(life + 1), promise: { round: 9, node: `node ${life >> 1}` } };
-      await persist(store, { ...writeOf(counterWrite(`c${life}`, register)), isBulk: true });
-      written.set(`c${life}`, register);
+      const register = { ...chosen(run + 1), promise: { round: 9, node: `node ${run >> 1}` } };
+      await persist(store, { ...writeOf(counterWrite(`c${run}`, register)), isBulk: true });
+      written.set(`c${run}`, register);
       const events = recorded();
-      t.is(events.at(-1)?.type, life % 2 === 0 ? 'flushed' : 'LMDB has it');
+      t.is(events.at(-1)?.type, run % 2 === 0 ? 'flushed' : 'LMDB committed');
       await store.close();
       disk.kill(events, null, draw);
       disk.cutPower(draw);
@@ -162,23 +163,23 @@ test.serial(
   },
 );
 
-test.serial('before a start uses a file of the journal again, LMDB has durably what it says', async (t) => {
+test.serial('startup makes the last checkpoint durable before it reuses a journal file', async (t) => {
   const directory = await temporaryDirectory(t);
   await (await reopen(directory)).close();
   recorded();
-  // That LMDB has the generation before may be in memory only: a process that was killed has not waited for its flush.
+  // A killed process may have left its last checkpoint in the page cache only.
   await (await reopen(directory)).close();
   const order = recorded().map(({ type }) => type);
-  t.true(order.indexOf('LMDB has it') >= 0);
-  t.true(order.indexOf('LMDB has it') < order.indexOf('created'), order.join(', '));
+  t.true(order.indexOf('LMDB committed') >= 0);
+  t.true(order.indexOf('LMDB committed') < order.indexOf('created'), order.join(', '));
 });
 
-test.serial('a generation has durably begun before LMDB takes over the one before', async (t) => {
+test.serial('a new generation is durable before the previous one is checkpointed', async (t) => {
   const directory = await temporaryDirectory(t);
   const store = await reopen(directory);
   recorded();
   const total = 10n ** 10_000n;
-  // Two generations in files that are made for them, and two in those same files.
+  // Enough writes for two generations in new files, and two more that reuse them.
   for (let slot = 1; slot <= 12; slot += 1) {
     await persist(store, {
       counters: [counterWrite('a', chosen(slot, total), slot, slot - 1)],
@@ -189,7 +190,7 @@ test.serial('a generation has durably begun before LMDB takes over the one befor
   }
   await store.close();
   const order = recorded().map(({ type }) => type);
-  // Of each two transactions, the first has the records, the second says which generation is next.
+  // Each checkpoint has two transactions: first the records, then the generation.
   const begins = order
     .flatMap((type, at) => (type === 'LMDB begins' ? [at] : []))
     .filter((_, at) => at % 2 === 0);
@@ -200,7 +201,7 @@ test.serial('a generation has durably begun before LMDB takes over the one befor
   }
 });
 
-/** After so many events. Every other time before the store has opened; mostly just before something would be durable. */
+/** Picks how many events precede the crash. Half of the crashes hit startup, and most come just before an fsync. */
 function cutOf(events: ReturnType<typeof recorded>, draw: Draw): number {
   const until = draw(2) === 0 ? events.findIndex(({ type }) => type === 'opened') : events.length;
   const risky = events.flatMap(({ type }, at) => (at < until && DURABLE.has(type) ? [at] : []));

@@ -10,7 +10,7 @@ export function open(file: string, options: RootDatabaseOptionsWithPath): RootDa
     record({ type: 'LMDB begins' });
     const result = await batch(action);
     await root.flushed;
-    record({ type: 'LMDB has it', content: readFileSync(file) });
+    record({ type: 'LMDB committed', content: readFileSync(file) });
     return result;
   };
   return root;

@@ -1,4 +1,4 @@
-/** Registers and writes for the tests of the stores. */
+/** Sample registers and writes for the store tests. */
 import { type CounterState, Origins } from '../../src/counter/state.ts';
 import type { Vote } from '../../src/paxos/ballot.ts';
 import type {

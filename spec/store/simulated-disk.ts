@@ -1,7 +1,6 @@
 /**
- * The contents that a disk may hold after a kill or a power cut. The store runs on real files, and its writes to the
- * journal and to LMDB are recorded. LMDB's transactions are trusted: each is durable as a whole once it has been
- * flushed.
+ * Models what a disk may hold after a kill or a power failure. The store runs on real files while its writes to the
+ * journal and to LMDB are recorded. LMDB is trusted: each transaction is atomic, and durable once it is flushed.
  */
 import fs from 'node:fs';
 import fsPromises from 'node:fs/promises';
@@ -13,7 +12,7 @@ const PAGE = 4_096;
 const DATA = 'quorate.mdb';
 const MANIFEST = 'quorate.sqlite';
 
-/** A file of the journal: its durable bytes, and the later writes in order. */
+/** A journal file: its durable bytes, and the unflushed writes in order. */
 interface File {
   durable: Buffer;
   pending: Write[];
@@ -31,7 +30,7 @@ type Event =
   | { readonly type: 'directory flushed' }
   | { readonly type: 'manifest written'; readonly content: Buffer }
   | { readonly type: 'LMDB begins' }
-  | { readonly type: 'LMDB has it'; readonly content: Buffer }
+  | { readonly type: 'LMDB committed'; readonly content: Buffer }
   /** Events that the test itself records. */
   | { readonly type: 'opened' | 'begun' | 'acknowledged'; readonly number: number };
 
@@ -44,7 +43,7 @@ export function record(event: Event): void {
   if (event.type !== 'written') watch();
 }
 
-/** `listener` is called after each step of a store, but not within the journal's files. */
+/** Calls `listener` after each recorded event, except for writes to journal files. */
 export function watchRecords(listener: () => void): void {
   watch = listener;
 }
@@ -56,7 +55,7 @@ export function recorded(): Event[] {
   return all;
 }
 
-/** To be called before the store is imported. */
+/** Call this before importing the store. */
 export function recordEverything(): void {
   const { openSync, writeSync, closeSync } = fs;
   const { rename, open } = fsPromises;
@@ -122,18 +121,18 @@ export function recordEverything(): void {
   });
 }
 
-/** Draws a natural number below `bound`. */
+/** Returns a random integer from 0 to `bound` - 1. */
 export type Draw = (bound: number) => number;
 
 export class SimulatedDisk {
-  /** Directory entries: in memory, and those that are durable. */
+  /** Directory entries, as cached and as on disk. */
   #names = new Map<string, File>();
   #durableNames = new Map<string, File>();
   #data: { cached: Buffer; durable: Buffer };
   /** SQLite's transactions are trusted, too. */
   #manifest: Buffer;
 
-  /** Begins with the files of `directory`, all durable. */
+  /** Starts with the files in `directory`, all durable. */
   constructor(directory: string) {
     const read = (name: string) => fs.readFileSync(join(directory, name));
     for (const name of ['journal-0', 'journal-1'])
@@ -157,13 +156,10 @@ export class SimulatedDisk {
     await write(MANIFEST, this.#manifest);
   }
 
-  /**
-   * Applies the events of a process that was killed. LMDB's transaction under way may be there: in memory only, or
-   * durably.
-   */
+  /** Applies the events of a killed process. An LMDB transaction in flight may be lost, cached or durable. */
   kill(past: readonly Event[], next: Buffer | null, draw: Draw): void {
     const open = new Map<number, File>();
-    let isUnderWay = false;
+    let isInFlight = false;
     for (const event of past) {
       switch (event.type) {
         case 'created': {
@@ -174,7 +170,7 @@ export class SimulatedDisk {
         }
         case 'found': {
           const file = this.#names.get(event.name);
-          if (file === undefined) throw new Error('a file is found that was not made');
+          if (file === undefined) throw new Error('opened an unknown file');
           open.set(event.descriptor, file);
           break;
         }
@@ -183,14 +179,14 @@ export class SimulatedDisk {
           break;
         case 'flushed': {
           const file = open.get(event.descriptor);
-          if (file === undefined) throw new Error('a file is flushed that was not made');
+          if (file === undefined) throw new Error('flushed an unknown file');
           file.durable = after(file.durable, file.pending, () => file.pending.length);
           file.pending = [];
           break;
         }
         case 'renamed': {
           const file = this.#names.get(event.from);
-          if (file === undefined) throw new Error('a file is renamed that was not made');
+          if (file === undefined) throw new Error('renamed an unknown file');
           this.#names.set(event.to, file);
           this.#names.delete(event.from);
           break;
@@ -202,16 +198,16 @@ export class SimulatedDisk {
           this.#manifest = event.content;
           break;
         case 'LMDB begins':
-          isUnderWay = true;
+          isInFlight = true;
           break;
-        case 'LMDB has it':
-          isUnderWay = false;
+        case 'LMDB committed':
+          isInFlight = false;
           this.#data = { cached: event.content, durable: event.content };
           break;
         default:
       }
     }
-    if (!isUnderWay || next === null) return;
+    if (!isInFlight || next === null) return;
     const reached = draw(3);
     if (reached > 0) this.#data.cached = next;
     if (reached > 1) this.#data.durable = next;
@@ -234,7 +230,7 @@ export class SimulatedDisk {
   }
 }
 
-/** The content after the first `count()` of these writes, which is asked for each page. */
+/** The content after the first `count()` writes. `count` is called once per page. */
 function after(before: Buffer, writes: readonly Write[], count: () => number): Buffer {
   const length = Math.max(before.length, ...writes.map(({ at, bytes }) => at + bytes.length));
   const content = Buffer.alloc(length);

@@ -12,12 +12,12 @@ import { temporaryDirectory } from './temporary.ts';
 
 type Change = readonly [number, string | null];
 
-async function place(t: ExecutionContext): Promise<() => Database> {
+async function opener(t: ExecutionContext): Promise<() => Database> {
   const directory = await temporaryDirectory(t);
   return () => openDatabase(join(directory, 'data'), 'process');
 }
 
-/** Puts a change, or removes it. */
+/** Puts each entry into the change index, or removes it if its counter is null. */
 function change(database: Database, ...changes: Change[]): void {
   const { changes: table } = database;
   const operations = changes.map(([key, counter]) =>
@@ -28,8 +28,8 @@ function change(database: Database, ...changes: Change[]): void {
 
 const all = ({ changes }: Database) => changes.entries({ after: null, limit: Infinity });
 
-test('what was put and removed since the last checkpoint is not written to LMDB', async (t) => {
-  const database = (await place(t))();
+test('a key that is put and removed between checkpoints never reaches LMDB', async (t) => {
+  const database = (await opener(t))();
   await checkpoint(database, 1);
   change(database, [1, 'a'], [2, 'b'], [1, null], [3, 'a']);
   t.deepEqual(all(database), [
@@ -40,8 +40,8 @@ test('what was put and removed since the last checkpoint is not written to LMDB'
   await database.root.close();
 });
 
-test('what LMDB has, or gets in a checkpoint, is removed there', async (t) => {
-  const database = (await place(t))();
+test('a key is removed from LMDB if it was checkpointed or is being checkpointed', async (t) => {
+  const database = (await opener(t))();
   change(database, [1, 'a'], [2, 'b']);
   await checkpoint(database, 1);
   change(database, [1, null], [3, 'a'], [4, 'c']);
@@ -59,8 +59,8 @@ test('what LMDB has, or gets in a checkpoint, is removed there', async (t) => {
   await database.root.close();
 });
 
-test('a counter is among the changes once, also if LMDB got an earlier move of the same journal', async (t) => {
-  const open = await place(t);
+test('after a replay, a counter is in the change index once, even if an earlier move was checkpointed', async (t) => {
+  const open = await opener(t);
   const moved = ({ registers }: Database, from: number, to: number) => [
     registers.put('a', { register: { promise: null, vote: null, chosen: null }, change: to }, { from, to }),
   ];
@@ -76,8 +76,8 @@ test('a counter is among the changes once, also if LMDB got an earlier move of t
   await database.root.close();
 });
 
-test('the remains of an interrupted checkpoint are removed when its journal is read again', async (t) => {
-  const open = await place(t);
+test('replaying the journal removes the leftovers of an interrupted checkpoint', async (t) => {
+  const open = await opener(t);
   const before = open();
   change(before, [1, 'a'], [2, 'b']);
   await checkpoint(before, 1);
@@ -93,8 +93,8 @@ test('the remains of an interrupted checkpoint are removed when its journal is r
   await database.root.close();
 });
 
-test('each transaction of a checkpoint has time of its own; one that takes too long ends it', async (t) => {
-  const database = (await place(t))();
+test('each transaction of a checkpoint has its own timeout, and a timeout aborts the checkpoint', async (t) => {
+  const database = (await opener(t))();
   const many = Array.from(
     { length: 2 * RECORDS_PER_CHECKPOINT_COMMIT + 1 },
     (_, index): Change => [index + 1, 'a'],
@@ -105,16 +105,16 @@ test('each transaction of a checkpoint has time of its own; one that takes too l
     transactions += 1;
     return transaction;
   });
-  t.is(transactions, 4, 'three of records, one of how far it has come');
+  t.is(transactions, 4, 'three for the records, one for the generation');
   change(database, ...many);
   const late = checkpoint(database, 2, () => Promise.reject(new Error('too late')));
   await t.throwsAsync(late, { message: 'too late' });
-  t.is(all(database).length, many.length, 'a record that is not checkpointed is read all the same');
+  t.is(all(database).length, many.length, 'records stay readable after a failed checkpoint');
   await database.root.close();
 });
 
-test('LMDB gives back names of any bytes and records of any length', async (t) => {
-  const database = (await place(t))();
+test('LMDB returns keys with any bytes and records of any length unchanged', async (t) => {
+  const database = (await opener(t))();
   const { allPending } = database;
   const names = ['\0', '\0\0', '\x04', 'a', 'ä'.repeat(256), '\uffff', '😀'.repeat(128)];
   const records = names.map((name, at) => {

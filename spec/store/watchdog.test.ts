@@ -1,4 +1,3 @@
-/** By a clock that moves by checkpoint. */
 import { mock } from 'node:test';
 import test from 'ava';
 import { Watchdog } from '../../src/store/watchdog.ts';
@@ -9,21 +8,21 @@ test.after.always(() => mock.timers.reset());
 const never = new Promise<never>(() => {});
 const watchdogOf = (milliseconds: number) => new Watchdog(milliseconds, () => new Error('too late'));
 
-/** What has become of it by now: `waits`, or why it failed. */
+/** The current state of `work`: `waits`, or its error message. */
 const stateOf = (work: Promise<unknown>) =>
   Promise.race([
     work.catch((error: Error) => error.message),
     new Promise((resolve) => setImmediate(() => resolve('waits'))),
   ]);
 
-test.serial('work that ends in time is what it comes to', async (t) => {
+test.serial('work that finishes in time passes its result or error through', async (t) => {
   const watchdog = watchdogOf(100);
   t.is(await watchdog.guard(Promise.resolve(7)), 7);
   await t.throwsAsync(watchdog.guard(Promise.reject(new Error('no'))), { message: 'no' });
   mock.timers.tick(1_000);
 });
 
-test.serial('work that never ends is late, each in its own time', async (t) => {
+test.serial('each operation times out relative to its own start', async (t) => {
   const watchdog = watchdogOf(100);
   const first = watchdog.guard(never);
   mock.timers.tick(50);
@@ -38,7 +37,7 @@ test.serial('work that never ends is late, each in its own time', async (t) => {
   t.is(await stateOf(second), 'too late');
 });
 
-test.serial('nothing is late any more when it has ended', async (t) => {
+test.serial('nothing times out after the watchdog is stopped', async (t) => {
   const watchdog = watchdogOf(100);
   const work = watchdog.guard(never);
   watchdog.stop();

@@ -224,7 +224,7 @@ function decodeChosen(from: ByteReader, vote: Chosen, nodes: NodeCodec): Chosen 
   const what = from.choice(3, 'chosen of a promise');
   if (what === NO_CHOSEN) return null;
   if (what === OTHER) return decodeVote(from, nodes);
-  if (vote === null) throw new MalformedError('chosen of a promise', 'a vote, as it is the same', vote);
+  if (vote === null) throw new MalformedError('chosen of a promise', 'a vote to refer to', vote);
   return vote;
 }
 

@@ -128,7 +128,7 @@ function decodeChanged(from: ByteReader, nodes: NodeCodec): PeerMessage {
 }
 
 function decodeIdentity(from: ByteReader): string {
-  return from.text('identity of a store', MAX_NAME_BYTES);
+  return from.text('store identity', MAX_NAME_BYTES);
 }
 
 /**

@@ -1,4 +1,4 @@
-/** An error and its causes on one line. Leaves out a cause whose text the error already ends with. */
+/** Formats an error and its causes as one line. Skips a cause that the text already ends with. */
 export function explain(error: unknown): string {
   let text = messageOf(error);
   for (let cause = causeOf(error); cause !== undefined; cause = causeOf(cause)) {

@@ -1,17 +1,20 @@
-/** The upper bound of each bucket, in seconds. They are so close that an interpolated quantile is some 10 % off. */
+/**
+ * The upper bound of each bucket, in seconds. They are close enough for an interpolated quantile to be within about
+ * 10%.
+ */
 export const BOUNDS: readonly number[] = [
   0.0001, 0.00015, 0.0002, 0.0003, 0.0005, 0.0007, 0.001, 0.0015, 0.002, 0.003, 0.005, 0.007, 0.01, 0.015,
   0.02, 0.03, 0.05, 0.07, 0.1, 0.15, 0.2, 0.3, 0.5, 0.7, 1, 1.5, 2, 3, 5, 10,
 ];
 
-/** A histogram of durations. Adding one costs some 10 ns: libraries for Prometheus take 600. */
+/** A histogram of durations. Recording a sample takes about 10 ns, versus 600 ns in Prometheus client libraries. */
 export class Histogram {
-  /** One count for each bound, and one for all longer durations. */
+  /** One count per bound, plus one for longer durations. */
   readonly counts: number[] = new Array(BOUNDS.length + 1).fill(0);
-  /** Seconds. */
+  /** In seconds. */
   sum = 0;
 
-  /** Adds `times` durations of `seconds` each. */
+  /** Records `times` samples of `seconds` each. */
   add(seconds: number, times = 1): void {
     let bucket = 0;
     while (seconds > (BOUNDS[bucket] ?? Infinity)) bucket += 1;
@@ -22,7 +25,7 @@ export class Histogram {
 
 type Labels = Readonly<Record<string, string>>;
 
-/** `counter` only goes up, and stays below 2^53. */
+/** A `counter` only increases, and stays below 2^53. */
 export type Metric = { readonly name: string; readonly help: string } & (
   | { readonly type: 'counter' | 'gauge'; readonly samples: readonly (readonly [Labels, number])[] }
   | { readonly type: 'histogram'; readonly samples: readonly (readonly [Labels, Histogram])[] }
@@ -30,6 +33,7 @@ export type Metric = { readonly name: string; readonly help: string } & (
 
 export const EXPOSITION = 'text/plain; version=0.0.4; charset=utf-8';
 
+/** Renders the Prometheus text format: https://prometheus.io/docs/instrumenting/exposition_formats/ */
 export function exposition(metrics: readonly Metric[]): string {
   return metrics
     .map((metric) => {

@@ -1,4 +1,4 @@
-/** The limits that the operating system sets for this process (`ulimit`). A call takes some 2 ms. */
+/** The resource limits of this process (`ulimit`). Each call takes about 2 ms. */
 import * as z from 'zod';
 
 const report = z.object({

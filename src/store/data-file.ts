@@ -1,7 +1,7 @@
 /**
- * Checks LMDB's file before LMDB opens it. LMDB maps the file into memory and trusts it, so damage would kill
- * the process without a message. The check covers both meta pages, and the position and header of every page
- * in use. Layout: LMDB data version 2, 64 bits, little-endian.
+ * Verifies the data file before LMDB opens it. LMDB memory-maps the file and trusts its contents, so corruption would
+ * crash the process without a message. The check covers both meta pages, and the position and header of every page in
+ * use. It assumes LMDB data version 2, 64-bit, little-endian.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { StoreError } from './errors.ts';
@@ -45,7 +45,9 @@ interface Pages {
   readonly file: DataFile;
   readonly size: number;
   readonly count: bigint;
-  /** LMDB does not write free pages at the end of the file, so a short file alone is no damage. */
+  /**
+   * The file ends before its last page. That alone is not corruption, because LMDB doesn't write trailing free pages.
+   */
   readonly short: boolean;
 }
 
@@ -87,15 +89,15 @@ function readMeta(file: DataFile, offset: number): Meta {
   const page = readBytes(file, offset, PAGE_HEADER_BYTES + META_BYTES);
   const meta = page.subarray(PAGE_HEADER_BYTES);
   if ((page.readUInt16LE(18) & META) === 0 || meta.readUInt32LE(0) !== MAGIC) {
-    throw corruption(file.name, `no meta page of LMDB at byte ${offset}`);
+    throw corruption(file.name, `no LMDB meta page at byte ${offset}`);
   }
   const version = meta.readUInt32LE(4) & 0xffff;
   if (version !== DATA_VERSION) {
-    throw corruption(file.name, `expected version ${DATA_VERSION} of LMDB's format, found ${version}`);
+    throw corruption(file.name, `expected LMDB data version ${DATA_VERSION}, found ${version}`);
   }
   const pageSize = meta.readUInt32LE(24);
   if (pageSize < 512 || pageSize > 65_536 || (pageSize & (pageSize - 1)) !== 0) {
-    throw corruption(file.name, `impossible page size ${pageSize}`);
+    throw corruption(file.name, `invalid page size ${pageSize}`);
   }
   return {
     pageSize,
@@ -112,19 +114,19 @@ type VisitNode = (node: Buffer) => void;
 function visitTree(pages: Pages, { root, depth, entries }: Tree, visitNode: VisitNode | null): void {
   const found = root === EMPTY_TREE ? 0 : visitPage(pages, root, depth, visitNode);
   if (BigInt(found) === entries) return;
-  throw corruption(pages.file.name, `expected ${entries} entries from page ${root} on, found ${found}`);
+  throw corruption(pages.file.name, `expected ${entries} entries under page ${root}, found ${found}`);
 }
 
-/** Checks the page and those below it. Returns the number of their entries. */
+/** Checks a page and its descendants, and returns the number of entries in them. */
 function visitPage(pages: Pages, number: bigint, height: number, visitNode: VisitNode | null): number {
-  if (height < 1) throw corruption(pages.file.name, `page ${number} lies deeper than its tree`);
+  if (height < 1) throw corruption(pages.file.name, `page ${number} is below the depth of its tree`);
   assertInBounds(pages, number);
-  // Of most leaves, the check needs only the header. Whole pages left the process 65 MB larger for a million counters.
+  // Most leaves need only their header. Reading whole pages grew the process by 65 MB for a million counters.
   const length = height === 1 && visitNode === null ? PAGE_HEADER_BYTES : pages.size;
   const page = readBytes(pages.file, Number(number) * pages.size, length);
   const kind = height === 1 ? LEAF : BRANCH;
   if (page.readBigUInt64LE(0) !== number || (page.readUInt16LE(18) & kind) === 0) {
-    throw corruption(pages.file.name, `page ${number} is not what was written there`);
+    throw corruption(pages.file.name, `page ${number} has an invalid header`);
   }
   if (height > 1) {
     let entries = 0;
@@ -170,7 +172,7 @@ function data(node: Buffer): Buffer {
   return node.subarray(NODE_HEADER_BYTES + node.readUInt16LE(6));
 }
 
-/** A branch node has no flags: those bits are the highest of the page number. */
+/** A branch node has no flags: that field holds the high bits of the page number. */
 function child(node: Buffer): bigint {
   return BigInt(node.readUIntLE(0, 6));
 }
@@ -180,7 +182,7 @@ function readBytes(file: DataFile, offset: number, length: number): Buffer {
   if (readSync(file.descriptor, buffer, 0, length, offset) === length) return buffer;
   throw corruption(
     file.name,
-    `it has ${file.bytes} bytes and lacks those up to ${offset + length}: it was truncated`,
+    `expected at least ${offset + length} bytes, found ${file.bytes}: it was truncated`,
   );
 }
 

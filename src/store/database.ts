@@ -1,4 +1,4 @@
-/** The LMDB database of a store: its tables, and durable transactions. */
+/** The store's LMDB database: its tables, transactions and checkpoints. */
 import { setImmediate } from 'node:timers/promises';
 import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../observe/ulimit.ts';
@@ -15,31 +15,33 @@ import { StoreError } from './errors.ts';
 import { NodeDictionary } from './node-dictionary.ts';
 import { nameKeys, numberKeys, type Operation, Table } from './table.ts';
 
-/** `disk` survives a power cut. `process` survives only the end of the process, and is faster. */
+/** `disk` survives a power failure. `process` is faster, but survives only a process crash. */
 export type Durability = 'disk' | 'process';
 
 export type Database = Readonly<ReturnType<typeof openDatabase>>;
 
-/** The only key of `meta`. */
+/** The only key in `meta`. */
 export const NODE = 'node';
-/** The only key of `progress`: the first generation of the journal that LMDB may lack. */
+/** The only key in `progress`: the first journal generation that has not been fully checkpointed. */
 export const GENERATION = 'generation';
 
 /**
- * Address space, not memory, for LMDB's file. lmdb-js doubles a map that is too small but keeps the old one,
- * and pages read through several maps count several times as memory. A map larger than the address space
- * kills the process.
+ * The address space (not memory) reserved for the data file. lmdb-js doubles a map that is too small but keeps the old
+ * one, and a page read through several maps counts several times toward RSS. A map that exceeds the process's address
+ * space limit kills the process.
  */
 const MAP_BYTES = 2 ** 32;
-/** Records per transaction of a checkpoint. A transaction blocks the main thread, so keep it short. */
+/** Building a transaction blocks the main thread, so a checkpoint is split into small ones. */
 export const RECORDS_PER_CHECKPOINT_COMMIT = 1_024;
 
-/** `readAt`: only reads, through this link to the file, beside which LMDB makes its lock file. */
+/**
+ * @param readOnlyLink Opens the file read-only through this symlink, so that LMDB puts its lock file next to the link.
+ */
 export function openDatabase(file: string, durability: Durability, readOnlyLink: string | null = null) {
   let root: RootDatabase<Buffer, Key> | null = null;
   try {
     const encoding = 'binary';
-    // Otherwise a transaction resolves before it is on disk, and the journal would reuse its file too early.
+    // With overlappingSync, a transaction resolves before it is on disk, and the journal would reuse a file too early.
     const opened = open<Buffer, Key>(readOnlyLink ?? file, {
       encoding,
       readOnly: readOnlyLink !== null,
@@ -55,7 +57,7 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
     const changes = new Table(file, 'changes', opened, numberKeys, changeRecords);
     return {
       root: opened,
-      /** The dictionary that the registers use for the names of nodes. */
+      /** The node IDs that the registers refer to. */
       dictionary,
       registers: new Table(file, 'registers', opened, nameKeys, registers),
       nodes: new Table(file, 'nodes', opened, numberKeys, dictionaryRecords),
@@ -64,7 +66,7 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
       changeIndex: new ChangeIndex(changes),
       allPending: new Table(file, 'allPending', opened, nameKeys, pendingRecords),
       meta: new Table(file, 'meta', opened, nameKeys, nodeRecords),
-      /** How far LMDB has taken over the journal. Never in the journal itself. */
+      /** Tracks checkpoints. Writes to this table never go through the journal. */
       progress: new Table(file, 'progress', opened, nameKeys, progressRecords),
     };
   } catch (cause) {
@@ -73,7 +75,7 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
   }
 }
 
-/** Adds operations to the tables in memory. They must be durable in the journal. */
+/** Applies operations to the memtables. They must already be durable in the journal. */
 export function applyOperations(database: Database, operations: readonly Operation[]): void {
   for (const operation of operations) {
     const { table, key, move } = operation;
@@ -83,9 +85,11 @@ export function applyOperations(database: Database, operations: readonly Operati
 }
 
 /**
- * A checkpoint: moves all applied operations to LMDB. Resolves when those before `generation` are on disk. It
- * takes several transactions; after a crash between them, the journal replays everything. `timed` wraps each
- * transaction with a timeout, as a slow disk may need long for all of them.
+ * Moves all applied operations to LMDB, and resolves once everything before `generation` is on disk. A checkpoint takes
+ * several transactions. After a crash between two of them, the whole journal is replayed.
+ *
+ * @param timed Adds a timeout to each transaction. A timeout for the whole checkpoint would be too strict on a slow
+ * disk.
  */
 export async function checkpoint(
   database: Database,
@@ -107,7 +111,7 @@ export async function checkpoint(
   for (const table of [...tables, progress]) table.checkpointed();
 }
 
-/** One transaction: resolves when all of it is durable, rejects if none of it is. */
+/** Runs `puts` in one atomic transaction, and resolves once it is durable. */
 export async function commit(root: RootDatabase<Buffer, Key>, puts: readonly (() => void)[]): Promise<void> {
   try {
     await root.batch(() => {
@@ -119,7 +123,7 @@ export async function commit(root: RootDatabase<Buffer, Key>, puts: readonly (()
   }
 }
 
-/** The reason is in a promise of the error, which must be handled here and does not always settle. */
+/** lmdb-js puts the cause in a promise on the error. That promise must be handled, and it doesn't always settle. */
 async function reasonOf(error: unknown): Promise<unknown> {
   if (!(error instanceof Error && 'commitError' in error)) return error;
   const reason = Promise.resolve(error.commitError).catch((commitError: unknown) => commitError);

@@ -1,10 +1,10 @@
-/** Checks the data directory: access, free space, and that it survives a power cut. */
+/** File system helpers for the data directory: permissions, free space and fsync. */
 import { constants } from 'node:fs';
 import { access, mkdir, open, rename, rm, statfs } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { FullDiskError, StoreError } from './errors.ts';
 
-/** Bytes and inodes that a new store needs, with a reserve. */
+/** What a new store needs, with some margin. */
 const MIN_FREE_BYTES = 16_777_216;
 const MIN_FREE_INODES = 8;
 
@@ -38,18 +38,18 @@ export async function archiveDirectory(path: string): Promise<void> {
   await syncDirectory(dirname(directory));
 }
 
-/** A new directory is durable once its parent is flushed. */
+/** A new directory is durable only after its parent is fsynced. */
 async function syncAncestors(directory: string, highest: string): Promise<void> {
   for (let at = directory; at !== highest; at = dirname(at)) await syncDirectory(dirname(at));
 }
 
-/** Bytes that this process can still write there. Null if the file system does not tell. */
+/** The free space available to this process, in bytes. Null if the file system doesn't report it. */
 export async function freeBytes(directory: string): Promise<number | null> {
   const { blocks, bavail, bfree, bsize } = await statfs(directory);
   return blocks === 0 ? null : (process.geteuid?.() === 0 ? bfree : bavail) * bsize;
 }
 
-/** Rejects with a FullDiskError if the disk is full. `cause`: the failure that this may explain. */
+/** Rejects with a FullDiskError if the disk is full. `cause` is an earlier failure that a full disk would explain. */
 export async function assertFreeSpace(directory: string, cause?: unknown): Promise<void> {
   const { files, ffree } = await statfs(directory);
   const free = await freeBytes(directory);
@@ -57,7 +57,7 @@ export async function assertFreeSpace(directory: string, cause?: unknown): Promi
     new FullDiskError(`${directory}: the disk is full: expected at least ${expected}, found ${found}`, {
       cause,
     });
-  // Some file systems do not count blocks or inodes, and report 0 in total.
+  // Some file systems don't track blocks or inodes, and report a total of 0.
   if (free !== null && free < MIN_FREE_BYTES) throw diskFull(`${MIN_FREE_BYTES} bytes of free space`, free);
   if (files > 0 && ffree < MIN_FREE_INODES) throw diskFull(`${MIN_FREE_INODES} free inodes`, ffree);
 }

@@ -1,24 +1,24 @@
-/** The store cannot be opened, or has failed for good. The message is for the operator. */
+/** The store cannot be opened, or has failed permanently. The message is meant for the operator. */
 export class StoreError extends Error {
   override readonly name: string = 'StoreError';
 }
 
-/** The disk has less room than a new store needs. */
+/** The disk has too little free space for a store. */
 export class FullDiskError extends StoreError {
   override readonly name = 'FullDiskError';
 }
 
-/** Without its manifest, a store could be one that has lost its promises. */
+/** Without the manifest, there is no way to verify that the data file still has this node's promises. */
 export function withoutManifest(file: string): StoreError {
-  return new StoreError(`${file}: quorate.sqlite is missing beside it: it was removed`);
+  return new StoreError(`${file}: quorate.sqlite is missing from its directory`);
 }
 
-/** There is nothing to read. The message says why, and what to do. */
+/** The directory has no store that this version can read, but isn't damaged. The message says what to do. */
 export class NoStoreError extends StoreError {
   override readonly name = 'NoStoreError';
 }
 
-/** A record differs from the one that was written. */
+/** A record is not what was written. */
 export class CorruptStoreError extends StoreError {
   override readonly name = 'CorruptStoreError';
   readonly file: string;
@@ -31,13 +31,13 @@ export class CorruptStoreError extends StoreError {
   }
 }
 
-/** Another node has the store open. Two nodes on one store would break each other's promises. */
+/** Another process has the store open. Two nodes on one store would break each other's promises. */
 export class StoreInUseError extends StoreError {
   override readonly name = 'StoreInUseError';
   readonly directory: string;
 
   constructor(directory: string) {
-    super(`${directory}: another process or node uses this data directory. Stop it first`);
+    super(`${directory}: another process is using this data directory. Stop it first`);
     this.directory = directory;
   }
 }

@@ -1,15 +1,15 @@
 /**
- * The write-ahead log (Gray and Reuter, Transaction Processing, chapter 9). A transaction costs one write and
- * one flush; LMDB would need two flushes and write whole pages. Two files take turns: while LMDB takes over
- * one, the journal goes on in the other. Each has its full size from the start.
+ * The write-ahead log (Gray and Reuter, Transaction Processing, chapter 9). A transaction costs one write and one
+ * fsync, where LMDB would need two fsyncs and write whole pages. The journal alternates between two preallocated files:
+ * while one is being checkpointed into LMDB, new entries go to the other.
  *
- * A file holds one generation of entries. An entry has a header of four numbers, each of four bytes, most
- * significant first: length, CRC-32 of everything that follows, generation, number of the entry.
+ * Each file holds one generation of entries. An entry starts with four big-endian 32-bit numbers: the length of its
+ * content, the CRC-32 of everything after that field, the generation, and the entry's sequence number.
  *
- * The first entry names the store, the size of the file and the number of entries in the generation before.
- * That number tells a damaged last entry from one that a crash cut off. In the other entries, the CRC-32
- * starts from that of the store's identity. Otherwise a client could name a counter like the bytes of an
- * entry, and have it read as one from the remains of an older generation.
+ * The first entry is a preamble with the store's identity, the file size and the number of entries in the previous
+ * generation. That count distinguishes a corrupted last entry from a write torn by a crash. All other entries are
+ * transactions, and their CRC-32 is seeded with the store's identity. Otherwise a client could choose a counter name
+ * that looks like an entry, and recovery could find it among the leftovers of an older generation.
  */
 import { closeSync, fdatasync, openSync, writeSync } from 'node:fs';
 import { open, rename } from 'node:fs/promises';
@@ -22,11 +22,11 @@ import { syncDirectory } from './directory.ts';
 import { StoreError } from './errors.ts';
 import type { Operation } from './table.ts';
 
-/** Bytes of a file. A start reads one or two files, and memory holds the content of at most two. */
+/** The size of each file. Startup reads at most two files, and the memtables hold the contents of at most two. */
 export const JOURNAL_BYTES = 4_194_304;
 const PAGE_BYTES = 4_096;
 const HEADER_BYTES = 16;
-/** Not 0, because empty files consist of zeros. */
+/** Not 0, because a new file is filled with zeros. */
 export const FIRST_GENERATION = 1;
 
 const flush = promisify(fdatasync);
@@ -36,19 +36,18 @@ const fileOf = (directory: string, generation: number) => join(directory, `journ
 
 export interface JournalLocation {
   readonly directory: string;
-  /** The identity of the store. */
   readonly identity: string;
   readonly durability: Durability;
-  /** Bytes of each file. */
+  /** The size of each file. */
   readonly bytes: number;
 }
 
 export class Journal {
   readonly #location: JournalLocation;
-  /** Keys are generations modulo 2. */
+  /** Keyed by generation modulo 2. */
   readonly #descriptors = new Map<number, number>();
   #generation: number;
-  /** Offset and number of the next entry. */
+  /** The offset and sequence number of the next entry. */
   #end = 0;
   #next = 0;
 
@@ -57,10 +56,7 @@ export class Journal {
     this.#generation = generation;
   }
 
-  /**
-   * Begins `generation` with the entry that describes it. LMDB must have everything that its file holds.
-   * `before`: number of entries in the generation before.
-   */
+  /** Starts `generation` by writing its preamble. The file that it replaces must be fully checkpointed. */
   static async begin(
     location: JournalLocation,
     generation: number,
@@ -86,12 +82,12 @@ export class Journal {
     return this.#end >= this.#location.bytes;
   }
 
-  /** Resolves with the number of bytes when the operations are durable. Call it again only after that. */
+  /** Resolves with the bytes written once the operations are durable. Only one append may be in flight. */
   append(operations: readonly Operation[]): Promise<number> {
     return this.#write((to) => encodeOperations(to, operations));
   }
 
-  /** Creates the next file early, so that beginNext needs no free space. LMDB must have the old file's entries. */
+  /** Creates the next file early, so that beginNext needs no free space. The file it replaces must be checkpointed. */
   async makeNext(): Promise<void> {
     const { directory, durability, bytes } = this.#location;
     const generation = this.#generation + 1;
@@ -103,7 +99,7 @@ export class Journal {
     if (durability === 'disk') await syncDirectory(directory);
   }
 
-  /** Continues in the other file, with the next generation. LMDB must have everything that file holds. */
+  /** Starts the next generation in the other file, which must be fully checkpointed. */
   async beginNext(): Promise<void> {
     const { identity, bytes } = this.#location;
     const previousEntries = this.#next;
@@ -122,7 +118,7 @@ export class Journal {
     const descriptor = this.#descriptors.get(this.#generation % 2);
     if (descriptor === undefined) throw new Error('the journal is closed');
     const bytes = entry(this.#location, this.#generation, this.#next, encode);
-    // This only copies into the page cache, which is faster than a call to another thread.
+    // A write only copies into the page cache, which is faster than handing it to the thread pool.
     for (let at = 0; at < bytes.length; ) {
       at += writeSync(descriptor, bytes, at, bytes.length - at, this.#end + at);
     }
@@ -133,10 +129,10 @@ export class Journal {
   }
 }
 
-/** Writes the whole file now, so that later flushes write only the entries and no metadata. */
+/** Fills the file with zeros now, so that later fsyncs write only data and no metadata. */
 function preallocate(file: string, bytes: number): number {
   const descriptor = openSync(file, 'w', 0o600);
-  // Write page by page: Linux may cache a larger write as one unit, and write all of it for each change.
+  // Write page by page: Linux may cache a larger write as one folio, and rewrite all of it on every change.
   const page = Buffer.alloc(PAGE_BYTES);
   try {
     for (let at = 0; at < bytes; at += PAGE_BYTES) writeSync(descriptor, page, 0, PAGE_BYTES, at);
@@ -148,22 +144,21 @@ function preallocate(file: string, bytes: number): number {
 }
 
 export interface Recovered {
-  /** In the order in which they became durable. */
+  /** In commit order. */
   readonly transactions: readonly (readonly Operation[])[];
-  /** The latest generation that has begun. */
+  /** The latest generation that was started. */
   readonly generation: number;
-  /** The number of its entries. */
+  /** The number of entries in that generation. */
   readonly entries: number;
 }
 
 interface Generation extends Omit<Recovered, 'generation'> {
-  /** Number of entries in the generation before. */
   readonly previousEntries: number;
 }
 
 /**
- * Reads the journal from `generation` on, the first one that LMDB may lack. Flushes it first: a killed
- * process may have left it in the page cache, and LMDB is about to rely on it.
+ * Reads the journal, starting at `generation`. It fsyncs the files first, because a killed process may have left
+ * entries in the page cache only, and the node is about to rely on them.
  */
 export async function recover(location: JournalLocation, generation: number): Promise<Recovered> {
   if (location.durability === 'disk') await syncDirectory(location.directory);
@@ -172,17 +167,17 @@ export async function recover(location: JournalLocation, generation: number): Pr
   const newer = await read(location, generation + 1);
   if (newer === null) return { ...older, generation };
   if (newer.previousEntries !== older.entries) {
-    const found = `it has ${older.entries} whole entries, but had ${newer.previousEntries} when it was complete`;
+    const found = `expected ${newer.previousEntries} valid entries, found ${older.entries}`;
     throw damaged(location, generation, found);
   }
   const transactions = [...older.transactions, ...newer.transactions];
   return { ...newer, transactions, generation: generation + 1 };
 }
 
-/** Null if the generation has not begun. */
+/** Null if the generation was never started. */
 async function read(location: JournalLocation, generation: number): Promise<Generation | null> {
   const bytes = await readDurably(location, generation).catch((cause: NodeJS.ErrnoException) => {
-    // The second file appears when the store is first opened.
+    // The second file is created when the store is first opened.
     if (cause.code === 'ENOENT' && generation <= FIRST_GENERATION + 1) return null;
     throw damaged(location, generation, 'it cannot be read', { cause });
   });
@@ -192,10 +187,9 @@ async function read(location: JournalLocation, generation: number): Promise<Gene
   const [first] = contents;
   if (first === undefined) return null;
   const { identity, fileBytes, previousEntries } = decoded(location, generation, 0, first, decodePreamble);
-  if (identity !== location.identity)
-    throw damaged(location, generation, `it belongs to the store ${identity}`);
+  if (identity !== location.identity) throw damaged(location, generation, `it belongs to store ${identity}`);
   if (bytes.length < fileBytes) {
-    const found = `it has ${bytes.length} bytes and was made with ${fileBytes}: it was truncated`;
+    const found = `expected ${fileBytes} bytes, found ${bytes.length}: it was truncated`;
     throw damaged(location, generation, found);
   }
   const transactions = contents
@@ -223,13 +217,13 @@ function contentsOf(location: JournalLocation, generation: number, bytes: Buffer
     contents.push(content);
     end += HEADER_BYTES + content.length;
   }
-  // Entries are written one at a time. So a whole entry after a broken one means damage, not a crash.
+  // Entries are written one at a time, so a valid entry after an invalid one means corruption rather than a crash.
   const later = laterEntry(location, bytes, end, generation, contents.length);
   if (later === null) return contents;
   throw damaged(location, generation, `entry ${contents.length} is damaged, entry ${later} is not`);
 }
 
-/** Searches behind `start` for a whole entry with a higher number than `number`. Null if there is none. */
+/** Searches from `start` for a valid entry with a sequence number above `number`. Null if there is none. */
 function laterEntry(
   location: JournalLocation,
   bytes: Buffer,
@@ -248,7 +242,7 @@ function laterEntry(
   return null;
 }
 
-/** The end without the trailing zeros. They are most of a new file, and slow to search. */
+/** Skips the trailing zeros, which make up most of a new file and are slow to search. */
 function endOfWritten(bytes: Buffer): number {
   const zeros = Buffer.alloc(PAGE_BYTES);
   let end = bytes.length;
@@ -256,7 +250,7 @@ function endOfWritten(bytes: Buffer): number {
   return end;
 }
 
-/** Valid until the next call. */
+/** The result is valid until the next call. */
 function entry(
   location: JournalLocation,
   generation: number,
@@ -293,7 +287,7 @@ function checksum({ identity }: JournalLocation, number: number, bytes: Buffer):
   return crc32(bytes, number === 0 ? 0 : crc32(identity));
 }
 
-/** Content with a valid checksum that cannot be decoded is damage too. */
+/** An entry that has a valid checksum but cannot be decoded is also treated as damage. */
 function decoded<T>(
   location: JournalLocation,
   generation: number,
@@ -321,9 +315,7 @@ function damaged(
 
 interface Preamble {
   readonly identity: string;
-  /** Bytes of the file. */
   readonly fileBytes: number;
-  /** Number of entries of the generation before. */
   readonly previousEntries: number;
 }
 
@@ -335,13 +327,13 @@ function encodePreamble(to: ByteWriter, { identity, fileBytes, previousEntries }
 
 function decodePreamble(from: ByteReader): Preamble {
   return {
-    identity: from.text('identity of a store'),
-    fileBytes: from.natural('bytes of the journal'),
-    previousEntries: from.natural('entries of the generation before'),
+    identity: from.text('store identity'),
+    fileBytes: from.natural('journal size'),
+    previousEntries: from.natural('previous entry count'),
   };
 }
 
-/** The type of a key. MOVED: a name, and then a move. */
+/** Tags the key of an operation. MOVED is a name followed by a Move. */
 const [NAME, NUMBER, MOVED] = [0, 1, 2];
 
 function encodeOperations(to: ByteWriter, operations: readonly Operation[]): void {
@@ -366,10 +358,11 @@ function decodeOperations(from: ByteReader): Operation[] {
   const operations: Operation[] = [];
   while (!from.isAtEnd) {
     const table = from.text('table');
-    const type = from.choice(3, 'kind of a key');
+    const type = from.choice(3, 'key tag');
     const key = type === NUMBER ? from.natural('key') : from.text('key');
-    const move = type === MOVED ? { from: from.natural('former change'), to: from.natural('change') } : null;
-    const content = from.optional('whether there is a content', () => from.bytes('content'));
+    const move =
+      type === MOVED ? { from: from.natural('previous change'), to: from.natural('change') } : null;
+    const content = from.optional('content', () => from.bytes('content'));
     operations.push({ table, key, content, move });
   }
   return operations;

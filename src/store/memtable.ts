@@ -4,20 +4,20 @@ import type { Bytes } from './codec.ts';
 /** Null marks a removed record. */
 type Content = Bytes | null;
 
-/** The content of a key in a memtable, or its record in LMDB. */
+/** A key with its content from a memtable, or with its raw record from LMDB. */
 export interface Found<K, V = Content | Buffer> {
   readonly key: K;
   readonly value: V;
 }
 
-/** Up to so many new keys, it is faster to insert each than to sort all. */
+/** For up to this many new keys, inserting each one is faster than sorting. */
 const MAX_INSERTION_SORT = 256;
 
-/** The operations of one generation of the journal. Their keys are sorted only when a page is read. */
+/** The writes of one journal generation. Keys are sorted lazily, on the next range read. */
 export class Memtable<K> {
   readonly #compare: (a: K, b: K) => number;
   readonly #contents = new Map<K, Content>();
-  /** The keys up to the last page, in order, and those that came later. Deleted ones may still be there. */
+  /** Keys in order, and keys added out of order since the last sort. Both may still contain deleted keys. */
   #sorted: K[] = [];
   #added: K[] = [];
 
@@ -38,7 +38,7 @@ export class Memtable<K> {
     const { size } = this.#contents;
     this.#contents.set(key, content);
     if (this.#contents.size === size) return;
-    // Changes, and the counters that a node carries over, come in order.
+    // Change numbers arrive in order, and so do counters during a state transfer.
     const last = this.#sorted.at(-1);
     (last === undefined || this.#compare(last, key) < 0 ? this.#sorted : this.#added).push(key);
   }
@@ -47,7 +47,7 @@ export class Memtable<K> {
     return this.#contents.delete(key);
   }
 
-  /** In the order of keys, behind `after`. */
+  /** The entries after `after`, in key order. */
   *from(after: K | null): Generator<Found<K, Content>, void> {
     this.#sort();
     for (let at = after === null ? 0 : this.#indexAfter(after); at < this.#sorted.length; at += 1) {
@@ -64,7 +64,7 @@ export class Memtable<K> {
       for (const key of added) this.#sorted.splice(this.#indexAfter(key), 0, key);
       return;
     }
-    // The keys before the lowest new one stay. Those are nearly all while a node carries counters over.
+    // Keys below the lowest new one stay where they are. During a state transfer, that is nearly all of them.
     const lowest = added.reduce((a, b) => (this.#compare(a, b) < 0 ? a : b));
     const rest = added.concat(this.#sorted.splice(this.#indexAfter(lowest)));
     const hasDeleted = this.#sorted.length + rest.length > this.size;

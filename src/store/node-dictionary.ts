@@ -3,13 +3,13 @@ import type { NodeCodec } from '../codec/node-names.ts';
 import { interned, type NodeId } from '../paxos/ballot.ts';
 
 /**
- * Stores the name of each node once, so that records refer to it by a number, its place. Places are never
- * reused, so old records stay valid when the node list changes.
+ * Stores each node ID once, so that records can refer to it by index. Indexes are never reused, so old records stay
+ * valid after a membership change.
  */
 export class NodeDictionary implements NodeCodec {
   readonly #nodes: NodeId[] = [];
   readonly #indexes = new Map<NodeId, number>();
-  /** Number of entries that takeNew() has returned. */
+  /** How many entries takeNew has returned. */
   #taken = 0;
 
   encode(to: ByteWriter, node: NodeId): void {
@@ -20,10 +20,10 @@ export class NodeDictionary implements NodeCodec {
     const index = from.natural(what);
     const node = this.#nodes[index];
     if (node !== undefined) return node;
-    throw new MalformedError(what, `a place below ${this.#nodes.length}`, index);
+    throw new MalformedError(what, `an index below ${this.#nodes.length}`, index);
   }
 
-  /** The node's place. Assigns the next one to a new node. */
+  /** Returns the node's index, and assigns the next one if the node is new. */
   intern(node: NodeId): number {
     const known = this.#indexes.get(node);
     if (known !== undefined) return known;
@@ -32,7 +32,7 @@ export class NodeDictionary implements NodeCodec {
     return index;
   }
 
-  /** The entries added since the last call. They must be stored with the records that refer to them. */
+  /** The entries added since the last call. Store them in the same transaction as the records that refer to them. */
   takeNew(): [number, NodeId][] {
     if (this.#taken === this.#nodes.length) return [];
     const added = [...this.#nodes.entries()].slice(this.#taken);

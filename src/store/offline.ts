@@ -1,4 +1,4 @@
-/** Reads the data of a node that does not run. It changes nothing, and skips damaged records. */
+/** Read-only access to the data directory of a stopped node, for `quorate check` and `quorate export --data`. */
 import { constants, existsSync } from 'node:fs';
 import { access, mkdtemp, readdir, rm, stat, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,19 +16,19 @@ import { DATA_FILE } from './lmdb-store.ts';
 import { assertNotFormat7, FORMAT, type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
 import { type Stored, valuesAlone } from './stored-page.ts';
 
-/** A file system in memory, if the machine has one: on a full disk, LMDB's lock file would have no room. */
+/** LMDB's lock file goes here if possible, so that a store on a full disk can still be read. */
 const TMPFS = '/dev/shm';
 
 type OnDamage = (error: StoreError) => void;
 
-/** An open store that is only read. No node can start on it until it is closed. */
+/** No node can start on the store until it is closed. */
 interface ReadOnlyStore {
   readonly identification: Identification;
   readonly database: Database;
   close(): Promise<void>;
 }
 
-/** Rejects if a node uses the data, and if they cannot be read at all. */
+/** Rejects if a node is using the directory, or if nothing in it can be read. */
 async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyStore> {
   const directory = resolve(path);
   const file = join(directory, DATA_FILE);
@@ -40,7 +40,7 @@ async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyS
     const identification = lock.read();
     if (identification === null) throw withoutManifest(file);
     if (identification.state === 'creating') {
-      throw new NoStoreError(`${directory}: the first start of this node did not end. Start it again`);
+      throw new NoStoreError(`${directory}: the first start of this node did not finish. Start it again`);
     }
     const { identity } = identification;
     verifyDataFile(file);
@@ -66,7 +66,7 @@ async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyS
   }
 }
 
-/** Data that this user cannot read are not damaged. */
+/** Distinguishes missing permissions and missing data from damage. */
 async function assertReadable(directory: string): Promise<void> {
   const names: readonly string[] = await readdir(directory).catch((cause: NodeJS.ErrnoException) => {
     if (cause.code === 'ENOENT') return [];
@@ -80,22 +80,21 @@ async function assertReadable(directory: string): Promise<void> {
   assertNotFormat7(directory);
   if (names.includes(MANIFEST_FILE) || names.includes(DATA_FILE)) return;
   throw new NoStoreError(
-    `${directory}: there are no data of a node. If it had some, its disk is lost: start it, then run ` +
-      '`quorate members replace ADDRESS ADDRESS`, twice with its address',
+    `${directory}: no node data found. If this node had data, treat its disk as lost: start the node, then run ` +
+      '`quorate members replace ADDRESS ADDRESS` with its address in both places',
   );
 }
 
-/** The most damages that are reported. More of them say nothing new. */
 const MAX_REPORTED_ERRORS = 10;
 
 export interface StoreContents {
   readonly format: number;
   readonly identification: Identification;
-  /** The number of counters, without damaged ones. */
+  /** The number of intact counters. */
   readonly counters: number;
-  /** Increments that were answered 202 and are not known to be counted: of how many counters, and their sum. */
+  /** Increments acknowledged with 202 that may not be committed yet: how many counters have some, and their sum. */
   readonly pending: { readonly counters: number; readonly sum: bigint };
-  /** Null if the node has no config yet. */
+  /** Null if the node has no configuration yet. */
   readonly membership: Membership | null;
 }
 
@@ -104,15 +103,15 @@ export interface Checked {
   readonly lastWritten: Date | null;
   /** Null if nothing can be read. */
   readonly contents: StoreContents | null;
-  /** Each error names its file. Empty if the data are sound. */
+  /** Each error names its file. Empty if the data is intact. */
   readonly damages: readonly StoreError[];
-  /** The number of further damages. */
+  /** How many more errors were found beyond MAX_REPORTED_ERRORS. */
   readonly moreDamages: number;
-  /** The disk has too little room for a start. */
+  /** Set if the disk has too little free space for the node to start. */
   readonly lack: FullDiskError | null;
 }
 
-/** Rejects if a node uses the data, and if there are none. */
+/** Reads and verifies every record. Rejects if a node is using the directory, or if it holds no store. */
 export async function checkStore(path: string): Promise<Checked> {
   const directory = resolve(path);
   const damages: StoreError[] = [];
@@ -168,13 +167,9 @@ async function lastWritten(directory: string): Promise<Date | null> {
   return times.length === 0 ? null : new Date(Math.max(...times));
 }
 
-/** Counters in one page. */
 const PAGE_SIZE = 4_096;
 
-/**
- * The values in a data directory that no node uses, in byte order of their names, without damaged ones. `size`: about
- * how many there are.
- */
+/** Yields the values of all intact counters, in pages sorted by name. `size` estimates the total number of counters. */
 export async function* storedValues(directory: string, onDamage: OnDamage) {
   const { identification, database, close } = await openReadOnly(directory, onDamage);
   try {

@@ -59,7 +59,7 @@ export interface PendingWrite {
   readonly pending: Pending | null;
 }
 
-/** One atomic write with one flush. */
+/** One atomic write, with one fsync. */
 export interface StoreWrite {
   readonly counters: readonly CounterWrite[];
   readonly allPending: readonly PendingWrite[];
@@ -91,7 +91,7 @@ export interface Store {
    * name that doesn't match, without decoding that record.
    */
   registers(after: string | null, limit: number, prefix?: string): NamedRegister[];
-  /** Like `registers`, but returns only the vote IDs, which takes about half as long. */
+  /** Like `registers`, but returns only the vote IDs, in half the time. */
   votes(after: string | null, limit: number): NamedVote[];
   /** A lower bound on the number of registers. It may omit recent ones, but is at least half the true number. */
   size(): number;
@@ -99,9 +99,7 @@ export interface Store {
   allPending(after: string | null, limit: number): string[];
   /** Calls `done` exactly once, asynchronously: with null when the whole write is durable, or with the error. */
   write(write: StoreWrite, done: (error: Error | null) => void): void;
-  /**
-   * Rejects if the disk hangs. In that case writes may still be in flight, and a normal process exit waits for them.
-   */
+  /** Rejects if the disk hangs. The stuck write may still complete, and a normal process exit would wait for it. */
   close(): Promise<void>;
 }
 
@@ -152,10 +150,10 @@ export function withReadErrors(store: Store): Store {
   });
 }
 
-/** Throws unless `name` can be a key: 1 to MAX_NAME_BYTES bytes in UTF-8, without lone surrogates. */
+/** Throws unless `name` is a valid key: 1 to MAX_NAME_BYTES bytes of UTF-8, without lone surrogates. */
 export function assertValidName(name: string): string {
   const isShort = 3 * name.length <= MAX_NAME_BYTES || Buffer.byteLength(name) <= MAX_NAME_BYTES;
   if (name !== '' && isShort && name.isWellFormed()) return name;
   const found = JSON.stringify(name);
-  throw new RangeError(`name of a counter: expected 1 to ${MAX_NAME_BYTES} bytes of UTF-8, found ${found}`);
+  throw new RangeError(`counter name: expected 1 to ${MAX_NAME_BYTES} bytes of UTF-8, found ${found}`);
 }

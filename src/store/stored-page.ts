@@ -40,14 +40,14 @@ export function storedPage(
 }
 
 /**
- * The values that the node `self` can export alone: its latest states plus its own pending increments. Counters that do
- * not exist are left out.
+ * The values that node `self` can export without a quorum: its latest states plus its own pending increments. Counters
+ * that don't exist are omitted.
  *
- * Without cluster time, TTLs and windows are exported as stored, and the restore drops those that have ended. Otherwise a
- * wrong wall clock on the one surviving machine would silently drop them from the backup.
+ * Without cluster time, TTLs and windows are exported as stored, and the restore drops the expired ones. Otherwise a
+ * wrong wall clock on the last surviving machine would silently drop them from the backup.
  *
- * A vote that is not known to be chosen counts too. It includes all lower chosen votes, and it may have been acknowledged:
- * a node learns of the choice later than the client does, or never if the leader is lost.
+ * A vote counts even if it isn't known to be chosen. It includes all earlier chosen votes, and it may have been
+ * acknowledged: a node learns the outcome after the client does, or never if the leader is lost.
  */
 export function valuesAlone(
   counters: ReadonlyMap<string, Stored>,

@@ -1,6 +1,6 @@
 /**
- * One table of the store: typed keys and checksummed records. Operations that only the journal has so far are
- * in memory and hide LMDB's.
+ * A table with typed keys and checksummed records. Writes that are in the journal but not yet checkpointed live in
+ * memtables, which shadow LMDB.
  */
 import type { Database, RootDatabase, RootDatabaseOptions } from 'lmdb';
 import { compareNames } from '../counter/name-order.ts';
@@ -26,19 +26,19 @@ export interface KeyFormat<K> {
   readonly encoding: Pick<RootDatabaseOptions, 'keyEncoding' | 'keyEncoder'>;
   /** The order that LMDB uses. */
   compare(a: K, b: K): number;
-  /** True if no key is ever put a second time. */
+  /** True if no key is ever written twice. */
   readonly isWriteOnce: boolean;
 }
 
-/** Ordered by their bytes in UTF-8. */
+/** Counter names, ordered by their UTF-8 bytes. */
 export const nameKeys: KeyFormat<string> = {
   check: assertValidName,
-  // Strings all the way: with `keyEncoding: 'binary'`, lmdb-js makes a Buffer of each key.
+  // A custom encoder, because with `keyEncoding: 'binary'` lmdb-js allocates a Buffer for every key.
   encoding: {
     keyEncoder: {
       writeKey(name: string, to: Buffer, start: number) {
-        // As the encoders of lmdb-js do: it then takes a new buffer.
-        if (start + 3 * name.length > to.length) throw new RangeError('no room for the key');
+        // A RangeError makes lmdb-js retry with a new buffer, as with its own encoders.
+        if (start + 3 * name.length > to.length) throw new RangeError('the key does not fit');
         // For a short name, this loop is faster than the native call.
         for (let at = 0; at < name.length; at += 1) {
           const unit = name.charCodeAt(at);
@@ -69,24 +69,24 @@ export interface Range<K> {
   readonly includes?: (key: K) => boolean;
 }
 
-/** One change of a record. */
+/** A put or delete of one record. */
 export interface Operation {
   /** The name of the table. */
   readonly table: string;
   readonly key: string | number;
   /** Null removes the record. */
   readonly content: Bytes | null;
-  /** Of a register with another chosen vote; otherwise null. */
+  /** Set if this write changes a register's chosen vote. */
   readonly move: Move | null;
 }
 
-/** The numbers of the former and the new change of a counter's chosen vote. 0 is none. */
+/** A counter's previous and new change number. 0 means none. */
 export interface Move {
   readonly from: number;
   readonly to: number;
 }
 
-/** A record that was read is in memory that LMDB uses again for the next one. */
+/** Zero-copy: LMDB reuses the memory of a record for the next read. */
 const RECORDS = { encode: (record: Buffer) => record, decode: (record: Buffer) => record };
 
 export class Table<K extends string | number, V> {
@@ -100,8 +100,8 @@ export class Table<K extends string | number, V> {
   /** Operations that a checkpoint is moving to LMDB. */
   #checkpoint: Memtable<K>;
   /**
-   * False until the first checkpoint. Until then LMDB may have part of the journal's content, from a checkpoint
-   * that a crash interrupted.
+   * Until the first checkpoint, LMDB may already hold part of the journal, left by a checkpoint that a crash
+   * interrupted.
    */
   #hasCheckpointed = false;
 
@@ -111,7 +111,7 @@ export class Table<K extends string | number, V> {
     const options = { ...keys.encoding, encoder: RECORDS, name };
     this.#database = root.openDB(options);
     // A table can be missing only in a file that is opened read-only.
-    if (this.#database === undefined) throw new StoreError(`it has no table ${name}`);
+    if (this.#database === undefined) throw new StoreError(`table ${name} is missing`);
     this.#keys = keys;
     this.#records = records;
     this.#recent = new Memtable(keys.compare);
@@ -119,7 +119,6 @@ export class Table<K extends string | number, V> {
   }
 
   put(key: K, value: V, move: Move | null = null): Operation {
-    // Check first, before anything is written.
     this.#keys.check(key);
     return { table: this.name, key, content: encodeContent(this.#records, value), move };
   }
@@ -129,14 +128,14 @@ export class Table<K extends string | number, V> {
   }
 
   /**
-   * Does a put in LMDB's present transaction. The journal must have no operation on its key: a start would apply that
-   * over it.
+   * Writes to LMDB's current transaction, bypassing the journal. The journal must have no operation on this key, or
+   * recovery would replay it over the new value.
    */
   putDirectly({ key, content }: Operation): void {
     if (content !== null) void this.#database.put(key as K, encodeRecord(this, key, content));
   }
 
-  /** Adds an operation that is durable in the journal. */
+  /** Applies an operation that is already durable in the journal. */
   apply({ key, content }: Operation): void {
     const isNowhereElse = this.#keys.isWriteOnce && this.#hasCheckpointed;
     if (content === null && isNowhereElse && this.#recent.delete(key as K)) return;
@@ -144,8 +143,8 @@ export class Table<K extends string | number, V> {
   }
 
   /**
-   * Returns the puts that LMDB must do now. Call it only after the last checkpoint has ended. They are in the order of
-   * keys, so that each transaction rewrites few pages.
+   * Starts a checkpoint and returns its writes. They are in key order, so that each transaction touches few pages. The
+   * previous checkpoint must have finished.
    */
   checkpoint(): IteratorObject<() => void> {
     this.#checkpoint = this.#recent;
@@ -153,12 +152,12 @@ export class Table<K extends string | number, V> {
     this.#hasCheckpointed = true;
     return this.#checkpoint.from(null).map(({ key, value }) => () => {
       if (value !== null) void this.#database.put(key, encodeRecord(this, key, value));
-      // Unlike put, remove returns a promise of its own, which rejects along with the transaction's.
+      // Unlike put, remove returns its own promise, which rejects when the transaction does.
       else void this.#database.remove(key).catch(() => {});
     });
   }
 
-  /** LMDB has the checkpoint on disk. */
+  /** Call this once the checkpoint is durable. */
   checkpointed(): void {
     this.#checkpoint = new Memtable(this.#keys.compare);
   }
@@ -171,27 +170,25 @@ export class Table<K extends string | number, V> {
     return this.#decode(key, this.#query(key, () => this.#database.get(key)) ?? null, this.#records);
   }
 
-  /** In the order of keys, each as `make` returns it. `make` must not read from the store. */
+  /** Reads a range in key order and maps each record with `make`, which must not read from the store. */
   page<T>(range: Range<K>, make: (key: K, value: V) => T): T[] {
     return this.heads(range, this.#records, make);
   }
 
-  /** The same, with another decoder. */
+  /** Like `page`, with a custom decoder. */
   heads<H, T>(range: Range<K>, decoder: Decoder<H>, make: (key: K, head: H) => T): T[] {
     return this.#page(range, ({ key, value }) => make(key, this.#decode(key, value, decoder) as H));
   }
 
-  /** In the order of keys. */
   entries(range: Range<K>): [K, V][] {
     return this.page(range, (key, value) => [key, value]);
   }
 
-  /** In order. */
   keys(range: Range<K>): K[] {
     return this.#page(range, ({ key }) => key);
   }
 
-  /** The last key in LMDB. Call it while the memtables are empty. */
+  /** The last key in LMDB. The memtables must be empty. */
   lastKey(): K | null {
     return this.#query(null, () => {
       for (const key of this.#database.getKeys({ reverse: true })) return key;
@@ -203,16 +200,18 @@ export class Table<K extends string | number, V> {
     return this.keys({ after: null, limit: 1 }).length === 0;
   }
 
-  /** How many records there are, at least. Those that LMDB lacks may be missing, but never more than half. */
+  /**
+   * A lower bound on the number of records. It may miss some that aren't checkpointed yet, but never more than half.
+   */
   size(): number {
     const { entryCount = 0 }: { entryCount?: number } = this.#query(null, () => this.#database.getStats());
     return Math.max(entryCount, this.#recent.size, this.#checkpoint.size);
   }
 
-  /** All intact records in the order of keys. It passes the errors of the others to `report`. */
+  /** Yields all intact records in key order, and passes an error to `report` for each damaged one. */
   *intact(report: (error: CorruptStoreError) => void): Generator<[K, V], void> {
     let previous: K | null = null;
-    // Copies, as the caller may read other records meanwhile.
+    // Copy the records, because the caller may read others in the meantime.
     const copies = Iterator.from(this.#stored(null)).map(({ key, value }) => ({
       key,
       value: Buffer.copyBytesFrom(value, 0, value.length),
@@ -221,7 +220,7 @@ export class Table<K extends string | number, V> {
       if (found === null) continue;
       try {
         if (previous !== null && this.#keys.compare(previous, key) >= 0)
-          throw damaged(this, key, `it comes after ${previous}`);
+          throw damaged(this, key, `it is out of order, after ${previous}`);
         previous = key;
         yield [key, this.#decode(key, found, this.#records) as V];
       } catch (error) {
@@ -240,13 +239,13 @@ export class Table<K extends string | number, V> {
     return page;
   }
 
-  /** Lays the memtables over the records of LMDB. Removed records are among the results. */
+  /** Overlays the memtables on LMDB's records. The result includes tombstones. */
   #overlay(stored: Iterable<Found<K>>, after: K | null): Iterable<Found<K>> {
     const { compare } = this.#keys;
     return merged(merged(this.#recent.from(after), this.#checkpoint.from(after), compare), stored, compare);
   }
 
-  /** Not a generator: that would cost as much as LMDB's cursor. */
+  /** Not a generator, which would cost as much as the LMDB cursor itself. */
   #stored(after: K | null): IterableIterator<Found<K, Buffer>> {
     // Without `start`, lmdb-js 3.5.6 leaves out keys that begin with a byte below 5.
     const start = { start: (after ?? undefined) as K, exclusiveStart: after !== null };
@@ -267,7 +266,7 @@ export class Table<K extends string | number, V> {
     return decodeContent(this, key, content, decoder);
   }
 
-  /** LMDB reports some kinds of damage, but without the name of the file. */
+  /** LMDB detects some kinds of corruption, but its errors don't name the file. */
   #query<T>(key: K | null, read: () => T): T {
     try {
       return read();
@@ -278,7 +277,7 @@ export class Table<K extends string | number, V> {
   }
 }
 
-/** Merges two pages in the order of keys. `newer` hides what `older` has under the same key. */
+/** Merges two sorted sequences. For equal keys, `newer` wins. */
 function* merged<K>(
   newer: Iterator<Found<K>>,
   older: Iterable<Found<K>>,

@@ -1,4 +1,4 @@
-/** Checks per timeout. A process that was suspended then misses one check, and does not give up at once. */
+/** Time is counted in checks, so a process that was suspended loses one check instead of timing out at once. */
 const CHECKS_PER_TIMEOUT = 10;
 
 interface Wait {
@@ -13,7 +13,7 @@ export class Watchdog {
   readonly #waits = new Set<Wait>();
   #timer: NodeJS.Timeout | null = null;
 
-  /** `milliseconds` does not include time in which this process was suspended. `late` creates the error. */
+  /** `timeoutMs` excludes time during which the process was suspended. */
   constructor(timeoutMs: number, timeoutError: () => Error) {
     this.#timeoutMs = timeoutMs;
     this.#timeoutError = timeoutError;
@@ -38,7 +38,6 @@ export class Watchdog {
     });
   }
 
-  /** Stops the timer. */
   stop(): void {
     if (this.#timer !== null) clearInterval(this.#timer);
     this.#timer = null;

@@ -1,4 +1,4 @@
-/** Takes LMDB's write lock, as a disk that hangs in the middle of a transaction would, and keeps it until input ends. */
+/** Holds LMDB's write lock until stdin closes, which looks like a disk that hangs in a transaction. */
 import { readSync, writeSync } from 'node:fs';
 import { open } from 'lmdb';
 

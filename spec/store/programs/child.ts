@@ -1,4 +1,4 @@
-/** Runs the programs of this directory in processes of their own. */
+/** Runs the programs in this directory as child processes. */
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -9,7 +9,7 @@ import type { ExecutionContext } from 'ava';
 export type Program = 'open' | 'hold' | 'write' | 'fill' | 'block';
 export type Child = ChildProcessByStdio<Writable, Readable, null>;
 
-/** It does not outlive the test. */
+/** The process is killed when the test ends. */
 export function start(t: ExecutionContext, program: Program, ...operands: string[]): Child {
   const file = fileURLToPath(new URL(`./${program}.ts`, import.meta.url));
   const child = spawn(process.execPath, [file, ...operands], { stdio: ['pipe', 'pipe', 'ignore'] });
@@ -23,7 +23,7 @@ export function lines(child: Child): AsyncIterable<string> {
 
 export async function firstLine(child: Child): Promise<string> {
   for await (const line of lines(child)) return line;
-  throw new Error('the program ended without a word');
+  throw new Error('the program exited without any output');
 }
 
 export async function kill(child: Child): Promise<void> {
@@ -35,7 +35,7 @@ export async function kill(child: Child): Promise<void> {
 
 export interface Ended {
   readonly lines: readonly string[];
-  /** How it ended: an exit code or a signal. */
+  /** The exit code or the signal. */
   readonly end: number | NodeJS.Signals | null;
 }
 

@@ -1,11 +1,11 @@
 /**
- * Writes until the disk is full. Then it prints JSON: the last acknowledged number, the error, the answer to the next
- * write, and the data that can still be read. With `bulk`, the large records go past the journal.
+ * Writes until the disk is full, then prints JSON with the last acknowledged number, the error, the result of one more
+ * write, and the data that is still readable. With `bulk`, the large records bypass the journal.
  */
 import { openLmdbStore } from '../../../src/store/lmdb-store.ts';
 import { chosen, counterWrite, persist, writeOf } from '../samples.ts';
 
-const [directory = '', way] = process.argv.slice(2);
+const [directory = '', mode] = process.argv.slice(2);
 const store = await openLmdbStore({ directory, durability: 'disk' });
 
 async function fill(number: number): Promise<void> {
@@ -13,7 +13,7 @@ async function fill(number: number): Promise<void> {
     counterWrite(`${number}/${at}`, chosen(1, 10n ** 2_000n)),
   );
   const numbered = counterWrite('number', chosen(number), number, number - 1);
-  if (way !== 'bulk') return persist(store, writeOf(numbered, ...large));
+  if (mode !== 'bulk') return persist(store, writeOf(numbered, ...large));
   await persist(store, { ...writeOf(...large), isBulk: true });
   await persist(store, writeOf(numbered));
 }

@@ -1,4 +1,4 @@
-/** Opens the store, says so, and keeps it until it is killed. */
+/** Opens the store, prints its incarnation, and keeps it open until killed. */
 import { openLmdbStore } from '../../../src/store/lmdb-store.ts';
 
 const [directory = ''] = process.argv.slice(2);

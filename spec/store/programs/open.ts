@@ -1,4 +1,4 @@
-/** Checks each directory in turn, opens it, reads all its records, and prints the result: one JSON object a line. */
+/** Checks and opens each directory, reads all its records, and prints the result as one line of JSON. */
 import { explain } from '../../../src/observe/explain.ts';
 import { openLmdbStore } from '../../../src/store/lmdb-store.ts';
 import { checkStore } from '../../../src/store/offline.ts';
@@ -29,7 +29,7 @@ async function opened(directory: string): Promise<object> {
     }
   } catch (error) {
     if (!(error instanceof Error)) throw error;
-    return { outcome: 'refused', name: error.name, message: explain(error) };
+    return { outcome: 'rejected', name: error.name, message: explain(error) };
   }
 }
 

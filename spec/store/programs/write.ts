@@ -1,4 +1,4 @@
-/** Writes number after number to three counters at once, and prints each number once it is acknowledged. */
+/** Writes increasing numbers to three counters at once, and prints each number once it is acknowledged. */
 import { writeSync } from 'node:fs';
 import type { Durability } from '../../../src/store/database.ts';
 import { openLmdbStore } from '../../../src/store/lmdb-store.ts';
