@@ -59,7 +59,7 @@ test.serial(
     await lost.stop('SIGKILL');
     await cluster.lose(lost);
     await lost.start();
-    await eventually('it is refused', async () => lost.log.includes('"refused"') || null);
+    await eventually('it is refused', async () => lost.log.includes('"rejected"') || null);
     const replaced = await quorate('members', 'replace', lost.node, lost.node, '--node', lost.node);
     t.is(replaced.code, 0, replaced.errors);
     const [, command = ''] = /quorate (members forget .+)/.exec(replaced.output) ?? [];
@@ -76,7 +76,7 @@ test.serial('what can not be done is said in a sentence, with exit code 1', asyn
   const [port = 0] = await freePorts(1);
   const nowhere = `127.0.0.1:${port}`;
   const failures: readonly (readonly [readonly string[], string])[] = [
-    [['add', nowhere], `${nowhere} does not answer: start a node there first; nothing was changed`],
+    [['add', nowhere], `${nowhere} is not responding: start a node there first; nothing was changed`],
     [['remove', nowhere], `${nowhere} is no node of this cluster. Its nodes are ${first.node}.`],
     [['forget', nowhere], `${nowhere} is no removed node. There is none.`],
   ];

@@ -75,7 +75,7 @@ test.serial('a wiped node that reaches no peer rejects writes, even after it is 
   t.is((await c.request('POST', '/config', cluster.config)).status, 200);
   const { status, body } = await c.request('POST', '/counter/a', '1');
   t.is(status, 503);
-  t.regex(body, /no peer has answered since this node was created/);
+  t.regex(body, /no peer has responded since this node was created/);
   await a.start();
   await expectRejected(t, c, /has lost its store/);
 });
@@ -119,7 +119,7 @@ test.serial(
     await c.start();
     await expectRejected(t, c, /runs on an old copy of its data/);
     await eventually('it receives the configuration', async () => (configsSent() > before ? true : null));
-    t.is(c.log.match(/"message":"refused"/g)?.length, 1);
+    t.is(c.log.match(/"message":"rejected"/g)?.length, 1);
     await c.stop('SIGTERM');
     await c.start();
     await expectRejected(t, c, /runs on an old copy of its data/);
@@ -169,8 +169,8 @@ slowTest('a clone that is started next to the original does not replace it', asy
   }
   await Promise.all([a, b, c].map((node) => node.start()));
   await Promise.all([a, b, c].map((node) => node.ready()));
-  await t.throwsAsync(copy.start(), { message: /another process serves as/ });
-  await t.throwsAsync(later.start(), { message: /another process serves as/ });
+  await t.throwsAsync(copy.start(), { message: /another process is already running as/ });
+  await t.throwsAsync(later.start(), { message: /another process is already running as/ });
   t.is((await c.request('POST', '/counter/a', '5')).body, '10');
 });
 
@@ -187,7 +187,7 @@ test.serial(
     t.is(status, 409);
     t.regex(
       body,
-      /holds counters of another cluster.*to add this node to that cluster, POST its new list to/,
+      /holds counters of another cluster.*to add this node to that cluster, POST the new node list to/,
     );
     t.is((await joining.request('POST', '/counter/a', '1')).status, 503);
     t.is((await a.request('POST', '/config', config)).status, 200);

@@ -94,11 +94,11 @@ for (const when of ['at once', 'later']) {
     const [a, b, c] = await machines(t, 3);
     await recordAlone(c, a, b);
     if (when === 'later') await a.configure([a, b]);
-    t.regex(await a.configure([a, b], { forget: [c.address] }), /^200 .*given up/s);
+    t.regex(await a.configure([a, b], { forget: [c.address] }), /^200 .*abandoned/s);
     t.regex(await a.configure([a, b], { forget: [c.address] }), /^200 .*no removed node/s);
     heal(a, b, c);
     await c.leaves();
-    t.regex(c.log, /"increments given up",\{"counter":"a","amount":"7"/);
+    t.regex(c.log, /"increments abandoned",\{"counter":"a","amount":"7"/);
     t.is(await a.ask(VALUE), '200 5');
   });
 }
@@ -147,7 +147,7 @@ test.serial('once a copy has taken over, a node that never met it refuses the or
   ] as const)
     one.cables.cut.delete(other.port);
   await c.says('/readyz', /another node runs on a copy/);
-  t.regex(c.log, /"increments given up"/);
+  t.regex(c.log, /"increments abandoned"/);
   await b.says(VALUE, /^200 12$/);
 });
 

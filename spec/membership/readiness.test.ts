@@ -12,7 +12,7 @@ test('while the nodes change, those that stay serve; a new one is ready when it 
   t.false(cluster.testNode('a').core.members.isCaughtUp);
   t.deepEqual(readiness('a'), {
     ready: true,
-    reason: 'ready, 2 of 3 nodes can be reached; the nodes change',
+    reason: 'ready, 2 of 3 nodes can be reached; a membership change is in progress',
   });
   t.false(readiness('d').ready);
   cluster.connectAll();

@@ -75,7 +75,7 @@ test('a change that comes before the last one is carried over is told the progre
   core.members.carriedOver = () => 0.5;
   const { status, headers, text } = configAnswer([], await change(cluster, ['a', 'e'], () => {}));
   t.like({ status, headers }, { status: 409, headers: { 'Retry-After': '1' } });
-  t.regex(text, /a 50 %/);
+  t.regex(text, /a 50%/);
 });
 
 test('a node that has missed a change does not confirm the former list', async (t) => {
@@ -86,5 +86,5 @@ test('a node that has missed a change does not confirm the former list', async (
   for (const { server } of [a, b, d])
     server.removeAllListeners('upgrade').on('upgrade', (_, socket) => socket.destroy());
   c.cables.cut.clear();
-  t.regex(await c.configure([a, b, c]), /^409 this node has missed a change/);
+  t.regex(await c.configure([a, b, c]), /^409 this node has missed a membership change/);
 });

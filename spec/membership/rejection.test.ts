@@ -124,7 +124,7 @@ test('a refusal holds if the disk does not take it, and the log says what to do'
   t.is(listener()?.admit({ ...hello, known })?.status, 410);
   await new Promise(setImmediate);
   t.false(service.readiness().ready);
-  t.regex(logged.join('\n'), /refusal not stored.*ENOSPC.*free space/);
+  t.regex(logged.join('\n'), /rejection not saved.*ENOSPC.*free space/);
 });
 
 test('a node that is taken in again goes on with the numbers of its batches', async (t) => {

@@ -12,7 +12,7 @@ test('a watcher that was told that there is no value is told nothing more, and l
   for (let at = 0; at < MAX_WATCHERS; at += 1) watch();
   watch();
   t.is(told.pop(), 'unavailable', 'there are too many');
-  outcome = { type: 'unavailable', reason: 'this node is refused' };
+  outcome = { type: 'unavailable', reason: 'this node was rejected' };
   for (let tick = 0; tick < 3 * WATCH_POLL_INTERVAL_TICKS; tick += 1) watches.tick();
   t.is(told.filter((type) => type === 'unavailable').length, MAX_WATCHERS);
   outcome = readOutcome(5n, 1);

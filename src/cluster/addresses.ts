@@ -17,7 +17,7 @@ type ParsedNode =
   /** `reason` is a predicate whose subject is the address, as in "1.2.3 is not an IP address …". */
   | { readonly kind: 'invalid'; readonly reason: string };
 
-const FORMS = 'like 10.0.0.1, 10.0.0.1:7778, [::1]:7778 or node-1.example.com';
+const FORMS = 'such as 10.0.0.1, 10.0.0.1:7778, [::1]:7778 or node-1.example.com';
 /** Matches a bracketed IPv6 address or a host without colons, followed by an optional port. */
 const WITH_PORT = /^(?:\[([^\]]*)\]|([^:[\]]*))(?::([^:]*))?$/;
 /** RFC 1123, section 2.1, plus underscores, which container networks use. */

@@ -315,7 +315,7 @@ export class ClusterClock {
     if (this.#failures !== FAILS_AFTER_ROUNDS) return;
     this.#options.failed(
       isAnswered
-        ? `no majority of the nodes has clocks within ${MAX_CLOCK_SKEW_MS} ms of each other`
+        ? `cannot find a majority of nodes whose clocks are within ${MAX_CLOCK_SKEW_MS} ms of each other`
         : `too few nodes answered a clock probe within ${Math.round(round.timeout)} ms`,
     );
   }

@@ -29,7 +29,7 @@ export interface RememberedInstance extends NodeInstance {
  */
 export function staleness({ since }: RememberedInstance, changes: number): string | null {
   if (since <= changes) return null;
-  return `runs on an old copy of its data (the copy ends with change ${changes}, the cluster knows change ${since})`;
+  return `runs on an old copy of its data (the copy ends at change ${changes}, but the cluster has seen change ${since})`;
 }
 
 /**
@@ -48,11 +48,11 @@ export function checkInstance(
     );
   }
   if (known.twin === claimed.boot)
-    return `runs on a copy of the data of a node that is running (store ${claimed.identity})`;
+    return `runs on a copy of a running node's data (store ${claimed.identity})`;
   const isSame = known.incarnation === claimed.incarnation && known.boot === claimed.boot;
   if (isSame || claimed.incarnation > known.incarnation) return null;
   return (
     'runs on an old copy of its data, or another node runs on a copy ' +
-    `(this is start ${claimed.incarnation} of store ${claimed.identity}, after start ${known.incarnation})`
+    `(store ${claimed.identity} is at incarnation ${claimed.incarnation}, but the cluster has already seen incarnation ${known.incarnation})`
   );
 }

@@ -23,9 +23,9 @@ import { Claims } from './claims.ts';
 import type { CloneDetector } from './clone-detection.ts';
 
 const DISK_ADVICE =
-  'Check that the disk works and has free space. Follow the log line "refused" before you start this node again.';
+  'Check that the disk works and has free space. Follow the instructions in the "rejected" log event before restarting this node.';
 const PROCESS_ADVICE =
-  'After a power cut, a node with --durability process lacks its latest changes. It gets them from the others.';
+  'With --durability process, a power failure loses the most recent writes. This node will recover them from its peers.';
 
 interface AdmissionOptions {
   readonly store: NodeStore;
@@ -60,7 +60,7 @@ export class Admission {
     this.#options = options;
     this.claims = new Claims(options.log);
     this.#rejection = options.store.rejection;
-    if (this.#rejection !== null) options.log('error', 'refused', { reason: this.#rejection.reason });
+    if (this.#rejection !== null) options.log('error', 'rejected', { reason: this.#rejection.reason });
   }
 
   /** Which peer has rejected this node and why, or null if it may participate. */
@@ -81,7 +81,7 @@ export class Admission {
 
   /** Stops voting under the current node list, because `by` is about to add this node to its cluster. */
   async reserve(by: Address): Promise<void> {
-    const reason = `${by} adds this node to its cluster. If that has failed, POST the list to ${by} again`;
+    const reason = `${by} is adding this node to its cluster. If that has failed, POST the node list to ${by} again`;
     this.#rejection = { by, reason };
     this.#options.rejected(reason);
     await this.#options.store.setRejection(this.#rejection);
@@ -109,7 +109,7 @@ export class Admission {
     if (isOther) this.claims.note(hello);
     if (isOther && holdsVotes(store)) {
       const nodes = membersOf(current).voters.map(({ address }) => address);
-      const reason = `${current.address} holds counters of another cluster, of ${nodes.join(', ')}`;
+      const reason = `${current.address} holds counters of another cluster (${nodes.join(', ')})`;
       return { status: FOREIGN, reason };
     }
     const mismatch = current === null ? null : checkMembership(current, hello);
@@ -162,16 +162,16 @@ export class Admission {
   #rejectSelf({ from: by, to, known }: Hello, cause: string): string {
     const { store, log, rejected, membership } = this.#options;
     const isOldCopy = known?.identity === store.identity;
-    const empty = isOldCopy ? 'start it without data, and ' : '';
+    const empty = isOldCopy ? 'restart it with an empty data directory and ' : '';
     // The message names both nodes, because both of them log it.
     const reason =
-      `${to} ${cause}. So ${by} refuses it, and it takes no part in the cluster. ` +
-      `If its latest data still exist, start it on them. If they are lost, ${empty}` +
+      `${to} ${cause}. It was rejected by ${by} and no longer participates in the cluster. ` +
+      `If its latest data still exists, restart it with that data. Otherwise, ${empty}` +
       `run: quorate members replace ${to} ${to} --node ${by}`;
     this.#rejection = { by, reason, isOldCopy };
-    log('error', 'refused', { reason });
+    log('error', 'rejected', { reason });
     store.setRejection(this.#rejection).catch((error: unknown) => {
-      log('error', 'refusal not stored', { reason: explain(error), advice: DISK_ADVICE });
+      log('error', 'rejection not saved', { reason: explain(error), advice: DISK_ADVICE });
     });
     rejected(reason);
     if (isOldCopy) logAbandoned(store, membership()?.self ?? store.identity, log);
@@ -188,15 +188,15 @@ export function admissionWarnings(
   greetings: ReadonlyMap<Address, HelloResult>,
 ): string {
   const rejections = [...greetings].flatMap(([peer, greeting]) =>
-    typeof greeting === 'object' ? [`; the link to ${peer} is refused: ${greeting.reason}`] : [],
+    typeof greeting === 'object' ? [`; the link to ${peer} was rejected: ${greeting.reason}`] : [],
   );
   if (rejections.length > 0) return rejections.join('');
   const hasMetPeer = greetings.size > 0 || Object.keys(peers).length > 0 || configuration.voters.length === 1;
-  return hasMetPeer ? '' : '; no peer has answered since this node was created';
+  return hasMetPeer ? '' : '; no peer has responded since this node was created';
 }
 
 const ABANDONED_ADVICE =
-  'This node answered them 202, and will not send them any more. The cluster may have counted them before.';
+  'This node acknowledged them with 202 and will not resubmit them. The cluster may or may not have applied them.';
 
 /** Whether this store may have helped to commit an increment. Promises and pending increments don't count. */
 export function holdsVotes(store: Store): boolean {
@@ -219,7 +219,7 @@ export function logAbandoned(store: Store, self: NodeId, log: Log): void {
       for (const batch of [pending?.sealed, pending?.open])
         if (batch != null && !counts(state, self, batch.number)) amount += batch.amount;
       if (amount !== 0n)
-        log('warn', 'increments given up', { counter, amount: `${amount}`, advice: ABANDONED_ADVICE });
+        log('warn', 'increments abandoned', { counter, amount: `${amount}`, advice: ABANDONED_ADVICE });
     }
     page = store.allPending(page.at(-1) ?? null, COUNTERS_PER_PAGE);
   }

@@ -25,7 +25,7 @@ import type { LocalNode } from './members.ts';
 import { isSame, Reconfiguration, relay } from './reconfiguration.ts';
 import { identify } from './self-discovery.ts';
 
-const HAS_CONFIG: Rejection = { status: 200, reason: 'this node has a config' };
+const HAS_CONFIG: Rejection = { status: 200, reason: 'this node is already configured' };
 
 /** The node that is being configured. `ClusterNode` implements it. */
 interface Host {
@@ -88,7 +88,9 @@ export class Bootstrap {
     const { core, membership, admission } = this.#node;
     if (core !== null || membership === null || admission.rejection !== null) return null;
     if (membership.hasLeft) return `this node ${REMOVED}`;
-    return admission.wasRejectionCleared ? null : 'this node is starting, and finds out its address';
+    return admission.wasRejectionCleared
+      ? null
+      : 'this node is starting and has not determined its address yet';
   }
 
   /** Resolves when all queued requests have completed. */
@@ -128,9 +130,9 @@ export class Bootstrap {
     if (admission.rejection?.isOldCopy) return 'runs on an old copy of its data';
     if (core !== null && !neverHadMajority(core.members.membership)) {
       const nodes = membersOf(core.members.membership).voters.map(({ address }) => address);
-      return `belongs to another cluster, of ${nodes.join(', ')}`;
+      return `belongs to another cluster (${nodes.join(', ')})`;
     }
-    return holdsVotes(this.#store) ? 'holds counters that were counted outside this cluster' : null;
+    return holdsVotes(this.#store) ? 'holds counters that were written outside this cluster' : null;
   }
 
   #enqueue<T>(act: () => Promise<T>): Promise<T> {
@@ -201,7 +203,7 @@ export class Bootstrap {
     if (node.core !== null && (epoch === 1 || !neverHadMajority(node.core.members.membership)))
       return HAS_CONFIG;
     if (epoch > 1 && !voters.some(({ id }) => id === this.#store.identity))
-      return { status: 409, reason: `${address} is another node in that config` };
+      return { status: 409, reason: `that configuration lists a different node at ${address}` };
     const { rejection } = node.admission;
     if (rejection?.isOldCopy) return { status: 409, reason: rejection.reason };
     const obstacle = epoch === 1 || wasMember(node.membership, state) ? null : this.#obstacle();
@@ -234,7 +236,7 @@ function wasMember(membership: Membership | null, state: ClusterState): boolean 
 }
 
 function rejected({ admission }: Host): ConfigResult {
-  return { type: 'conflict', reason: admission.rejection?.reason ?? 'the cluster refuses this node' };
+  return { type: 'conflict', reason: admission.rejection?.reason ?? 'the cluster has rejected this node' };
 }
 
 /** Why this node must not bootstrap: a listed node already holds counters of another cluster. Null if none does. */
@@ -242,7 +244,7 @@ function foreignNode({ links }: Host, addresses: readonly Address[]): string | n
   for (const address of addresses) {
     const response = links.helloResults.get(address);
     if (typeof response !== 'object' || response.status !== FOREIGN) continue;
-    const advice = `to add this node to that cluster, POST its new list to ${address}; else stop that node`;
+    const advice = `to add this node to that cluster, POST the new node list to ${address}; otherwise stop that node`;
     return `${response.reason}; ${advice}; nothing was changed`;
   }
   return null;

@@ -88,7 +88,7 @@ export class CloneDetector {
     if (isLinked) {
       this.#learn(id, { ...instance, since: 0 });
       if (this.known(id)?.boot === instance.boot && this.#hasOtherLink(id, instance.boot))
-        links().drop(id, 'a later process of this node has taken over');
+        links().drop(id, 'a newer process of this node has taken over');
     }
     if (!this.#hasOtherLink(id, instance.boot)) return { known: this.known(id), other: 'none' };
     const response = await links().requestPeer(addressOf(id), NONCE_PATH, {

@@ -114,7 +114,7 @@ export class Members {
   /** Proposes a membership change. The voters may choose a competing proposal instead. */
   propose(change: NodeChange): void {
     const { configuration, stores, drained } = this.#membership;
-    if (formerNode(configuration, change) !== null) throw new RangeError('a removed node cannot come back');
+    if (formerNode(configuration, change) !== null) throw new RangeError('a removed node cannot rejoin');
     const all = { ...change, drained: [...new Set([...drained, ...change.drained])] };
     this.#next.propose(nextConfiguration(configuration, stores, all));
   }

@@ -38,10 +38,10 @@ interface ReconfigurationOptions {
 }
 
 const CHANGING =
-  'the nodes are decided, and are carrying the counters over: let removed nodes run until GET /config says 1 for all';
+  'the change is committed and the state transfer is in progress: keep removed nodes running until GET /config shows "carriedOver": 1 for every node';
 
 const MISSED_CHANGE =
-  'this node has missed a change of the nodes: see GET /config at another node; nothing was changed';
+  'this node has missed a membership change: check GET /config on another node; nothing was changed';
 
 export class Reconfiguration {
   readonly #options: ReconfigurationOptions;
@@ -63,7 +63,10 @@ export class Reconfiguration {
       const reached = voters.filter(({ name }) => core.alive.has(name));
       const to = caughtUpVoters(core)[0] ?? (isVoter ? undefined : reached[0]);
       if (to !== undefined) return forward(this.#options.links.requestPeer, to.address, request);
-      if (!isVoter) return unavailable(`this node was removed from the cluster; ask ${listOf(voters)}`);
+      if (!isVoter)
+        return unavailable(
+          `this node was removed from the cluster; send the request to one of ${listOf(voters)}`,
+        );
     }
     const found = await probe(this.#options, core, request.addresses);
     if ('type' in found) return found;
@@ -111,18 +114,18 @@ export class Reconfiguration {
     const { membership } = core.members;
     if (core.alive.size < majority(membership.configuration.voters.length))
       return unavailable(
-        `no majority of the present nodes can be reached; nothing was changed; ${SEE_RECOVERY}`,
+        `cannot reach a majority of the current nodes; nothing was changed; ${SEE_RECOVERY}`,
       );
     if (responded < majority(members.length))
-      return unavailable('no majority of the listed nodes answers; nothing was changed');
+      return unavailable('cannot reach a majority of the listed nodes; nothing was changed');
     const { voters } = membersOf(membership);
     if (core.members.isCaughtUp && caughtUpVoters(core).length >= majority(voters.length)) return null;
     const progress = voters.map(
-      ({ name, address }) => `${address} ${Math.floor(100 * core.members.carriedOver(name))} %`,
+      ({ name, address }) => `${address} ${Math.floor(100 * core.members.carriedOver(name))}%`,
     );
     return {
       type: 'conflict',
-      reason: `the nodes are still carrying the counters over after the last change (${progress.join(', ')}); nothing was changed`,
+      reason: `the state transfer for the previous change is still in progress (${progress.join(', ')}); nothing was changed`,
       isPassing: true,
     };
   }
@@ -145,13 +148,13 @@ export class Reconfiguration {
     if (!isDecided()) core.propose(change);
     if (!(await until(isDecided, DECISION_TIMEOUT_MS))) {
       core.members.stopProposing();
-      const reason = 'the present nodes did not decide in time; the change may still happen, or not';
-      return { type: 'undecided', reason: `${reason}: GET /config tells` };
+      const reason = 'timed out waiting for the current nodes to commit the change';
+      return { type: 'undecided', reason: `${reason}; outcome unknown, check GET /config` };
     }
     const { voters, leavers } = membersOf(core.members.membership);
     const areForgotten = !leavers.some(({ name }) => change.drained.includes(name));
     if (areForgotten && isSame(idsOf(voters), idsOf(change.voters))) return null;
-    return conflict(`another change was decided first: the nodes are ${listOf(voters)}`);
+    return conflict(`another change was committed first: the members are ${listOf(voters)}`);
   }
 }
 
@@ -165,8 +168,8 @@ function unconfirmed(remaining: number, size: number, epoch: number): ConfigResu
 
 function forgetNote(forgotten: readonly KnownNode[]): string {
   if (forgotten.length === 0)
-    return '"forget" names no removed node, or only nodes that are forgotten already';
-  return `the increments that only ${listOf(forgotten)} had (answered 202) are given up`;
+    return '"forget" had no effect: it lists no removed node that is still being waited for';
+  return `increments that ${listOf(forgotten)} acknowledged with 202 but had not replicated are abandoned`;
 }
 
 function listOf(members: readonly Member[]): string {
@@ -251,7 +254,8 @@ async function probe(
     }
     members.push({ address, id });
     if (id === null || !ids.has(address)) continue;
-    if (isRemoved(membership, id)) return needsEmptyStore(address, 'was removed from this cluster before');
+    if (isRemoved(membership, id))
+      return needsEmptyStore(address, 'was previously removed from this cluster');
     const isVoter = voters.some(({ name }) => name === id);
     // In the first epoch, the list may include nodes whose IDs aren't known yet.
     if (handshake === 'admitted' && (isVoter || voter?.id === null)) continue;
@@ -331,15 +335,15 @@ function isRemoved(membership: Membership, id: NodeId): boolean {
 
 function unreachableReason(address: Address, handshake: HelloResult | undefined): string {
   if (typeof handshake === 'object' && handshake.status === FORBIDDEN) return handshake.reason;
-  return `${address} does not answer: start a node there first`;
+  return `${address} is not responding: start a node there first`;
 }
 
 function checkVoter(address: Address, status: JoinStatus | null): ConfigResult | null {
   if (status?.isOldCopy) return needsEmptyStore(address, 'runs on an old copy of its data');
   const own = status?.address ?? address;
   if (own === address) return null;
-  const advice = `list it so, or restart it with --advertise ${address}`;
-  return conflict(`${address} is the node that goes by ${own}: ${advice}; nothing was changed`);
+  const advice = `list it under that address, or restart it with --advertise ${address}`;
+  return conflict(`the node at ${address} advertises itself as ${own}: ${advice}; nothing was changed`);
 }
 
 function checkJoiningNode(address: Address, status: JoinStatus | null): ConfigResult | null {

@@ -65,7 +65,10 @@ export function readinessOf({ members, alive, freshness }: LocalNode, warnings: 
   const { voters, before } = membersOf(members.membership);
   if (!voters.some(({ name }) => name === self)) {
     const nodes = voters.map(({ address }) => address).join(', ');
-    return { ready: false, reason: `this node was removed from the cluster; its nodes are ${nodes}` };
+    return {
+      ready: false,
+      reason: `this node was removed from the cluster; the current members are ${nodes}`,
+    };
   }
   const reached = `${alive.size} of ${voters.length} nodes can be reached`;
   if (alive.size < majority(voters.length))
@@ -76,9 +79,12 @@ export function readinessOf({ members, alive, freshness }: LocalNode, warnings: 
   // All nodes are transferring state now. If each reported that it isn't ready, load balancers would have nowhere to
   // send clients.
   if (before.some(({ name }) => name === self))
-    return { ready: true, reason: `ready, ${reached}; the nodes change` };
+    return { ready: true, reason: `ready, ${reached}; a membership change is in progress` };
   const percent = Math.floor(100 * members.carriedOver(self));
-  return { ready: false, reason: `this node has taken over ${percent} % of the counters; ${reached}` };
+  return {
+    ready: false,
+    reason: `this node is joining and has received ${percent}% of the counters; ${reached}`,
+  };
 }
 
 /** Why a listing of this node's counters could be incomplete or stale, or null if the node is up to date. */

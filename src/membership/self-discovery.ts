@@ -30,7 +30,7 @@ export async function identify(nodes: readonly Address[], options: IdentityOptio
   const { advertise, listen, findSelf } = options;
   if (advertise !== null) {
     if (nodes.includes(advertise)) return { type: 'self', self: advertise };
-    return { type: 'unidentified', reason: `the advertised address ${advertise} is not among the nodes` };
+    return { type: 'unidentified', reason: `the advertised address ${advertise} is not in the node list` };
   }
   const local = nodes.filter((node) => isHere(node, listen));
   const found = local.length > 0 ? local : await findSelf(nodes);

@@ -32,9 +32,9 @@ import { INVITATION_PATH } from '../transport/peer-routes.ts';
 import { Core } from './core.ts';
 
 const WRONG_CLOCK =
-  'Windows and TTLs follow cluster time and are not affected. Correct this clock, for example with NTP; a step is safe.';
+  'Windows and TTLs follow cluster time and are not affected. Correct this clock, for example with NTP. Stepping it is safe.';
 const NO_CLUSTER_TIME =
-  'Operations on windows and TTLs fail; plain counters work. Synchronize the clocks with NTP, or start the nodes that are down.';
+  'Operations on windows and TTLs will fail; plain counters still work. Synchronize the clocks with NTP, or start the nodes that are down.';
 
 export interface ClusterNodeOptions {
   readonly settings: Settings;
@@ -78,7 +78,7 @@ export class ClusterNode {
     const { identity, incarnation } = options.store;
     this.#instance = { identity, incarnation, boot: options.boot };
     const clusterState = () => {
-      if (this.#membership === null) throw new Error('there is no config to tell');
+      if (this.#membership === null) throw new Error('this node is not configured');
       const { cluster, configuration, stores, moves, drained } = this.#membership;
       return { cluster, configuration, stores, moves, drained };
     };
@@ -177,7 +177,7 @@ export class ClusterNode {
     const occupant = answered.includes(address) ? await this.links.identify([address]) : null;
     if (occupant !== null && (occupant.get(address) ?? self) === self) {
       throw new Error(
-        `another process serves as ${address}, the node of these data: stop one, and keep the original data`,
+        `another process is already running as ${address} with a copy of this data: stop one of them, and keep the original data`,
       );
     }
     const { advertise = address } = this.#options.settings;
@@ -339,7 +339,7 @@ export class ClusterNode {
     this.#core = null;
     this.#lastSequence = core?.lastSequence ?? this.#lastSequence;
     core?.abandon(new Error(reason));
-    this.links.leave('this node is refused');
+    this.links.leave('this node was rejected');
     this.#endTrace();
   }
 

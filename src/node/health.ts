@@ -34,11 +34,14 @@ export class HealthLog {
     this.#logged = this.#found;
     if (ready) this.#log('info', 'ready', { reason });
     else
-      this.#log('warn', 'not ready', { reason, advice: 'See which nodes this one reaches: quorate status' });
+      this.#log('warn', 'not ready', {
+        reason,
+        advice: 'Run `quorate status` to see which nodes this one can reach.',
+      });
   }
 }
 
-const ADVICE = 'Free some space, or move the data to a larger disk. A node whose disk is full ends.';
+const ADVICE = 'Free up space, or move the data to a larger disk. The node exits if the disk fills up.';
 
 /**
  * Returns a function that checks the disk and warns when free space runs low. `free` resolves with bytes, or null if

@@ -37,13 +37,13 @@ import { ID_PATH } from '../transport/peer-routes.ts';
 import { diskMonitor } from './health.ts';
 import { Service } from './service.ts';
 
-const BUG_ADVICE = 'The node goes on. This is a bug: please report this line.';
+const BUG_ADVICE = 'The node keeps running. This is a bug: please report it and include this log line.';
 const EVICTED_ADVICE =
-  'HTTP connections buffer too much data. Look for clients that send slowly or do not read their responses.';
+  'HTTP connections are buffering too much data. Look for clients that send slowly or do not read their responses.';
 const OUTPUT_ADVICE = 'The client must read replies while it sends, or use shorter pipelines.';
-const TRACE_ADVICE = 'The node goes on, and traces nothing more.';
+const TRACE_ADVICE = 'The node keeps running, but tracing has stopped.';
 const SLOW_DISK_ADVICE =
-  'Increments wait for this disk. Find out what else writes to it, or whether it fails. After 10 s the node ends.';
+  'Writes are waiting for this disk. Check whether it is failing or something else is writing to it. The node exits if a write takes 10 s.';
 
 export interface RunningNode {
   /** The fields of the `started` log event. */
@@ -192,7 +192,8 @@ function createServers({ settings, service, access, security, metrics, throttled
   });
   const descriptors = maxDescriptors();
   const limit = maxClients(descriptors);
-  const advice = 'Idle connections are closed. Find the client that leaks them, or raise `ulimit -n`.';
+  const advice =
+    'Idle connections are being closed. Find the client that is leaking them, or raise `ulimit -n`.';
   const clients = new ConnectionLimits({
     limit,
     full: () => throttledLog('warn', 'too many connections', { limit, descriptors, advice }),
@@ -266,7 +267,7 @@ async function openStore(directory: string, durability: Settings['durability'], 
       return await openLmdbStore({ directory, durability, wrote });
     } catch (error) {
       if (!(error instanceof StoreInUseError) || performance.now() > deadline) throw error;
-      if (attempt === 1) log('warn', 'waiting for another process to end', { reason: explain(error) });
+      if (attempt === 1) log('warn', 'waiting for another process to exit', { reason: explain(error) });
       await pause(LOCK_RETRY_INTERVAL_MS);
     }
   }

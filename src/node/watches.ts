@@ -17,7 +17,7 @@ export class Watches {
   /** Returns a function that cancels the watch. */
   begin(counter: string, watcher: Watcher): () => void {
     if (this.#count >= MAX_WATCHERS) {
-      watcher(unavailable(`this node has ${MAX_WATCHERS} clients that watch counters; ask another one`));
+      watcher(unavailable(`this node reached its limit of ${MAX_WATCHERS} watchers; try another node`));
       return () => {};
     }
     const watchers = this.#watched.get(counter) ?? new Set();

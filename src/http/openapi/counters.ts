@@ -278,7 +278,7 @@ const read = (operationId: string) => ({
     503: errorResponse(
       'unavailable',
       `The node is not configured yet, or has reached its limit of ${MAX_WATCHERS} watchers.`,
-      `this node has ${MAX_WATCHERS} clients that watch counters; ask another one`,
+      `this node reached its limit of ${MAX_WATCHERS} watchers; try another node`,
       { headers: ['Counter-Node?', 'Retry-After?'] },
     ),
   },

@@ -69,8 +69,8 @@ const configure = {
     202: answer(
       'The change is committed, but the state transfer is still in progress. Keep removed nodes running until it finishes.',
       {
-        text: 'the nodes are still carrying the counters over\n',
-        json: { reason: 'the nodes are still carrying the counters over', nodes: NODES },
+        text: 'the state transfer is in progress\n',
+        json: { reason: 'the state transfer is in progress', nodes: NODES },
         schema: object({ reason: TEXT, nodes: ADDRESSES }),
       },
     ),
@@ -82,7 +82,7 @@ const configure = {
     409: errorResponse(
       'config-conflict',
       'Another membership change was committed first, or a listed node cannot join. Nothing was changed.',
-      'another change was decided first: the nodes are 10.0.0.1, 10.0.0.4',
+      'another change was committed first: the members are 10.0.0.1, 10.0.0.4',
     ),
     428: errorResponse(
       'epoch-required',
