@@ -3,7 +3,7 @@ import { MIN_ADAPTIVE_TIMEOUT_TICKS, MIN_HEDGE_TICKS } from '../../src/limits.ts
 import { accepted, promise } from './messages.ts';
 import { TestNode } from './test-node.ts';
 
-/** Ticks until an accept of `x` that nobody answers is sent to all, and until it is sent again. */
+/** Ticks until an unanswered accept for `x` is sent to all nodes, and ticks from then until it is retried. */
 function waits(testNode: TestNode, amount: number): number[] {
   const waited: number[] = [];
   testNode.increment('x', amount);
@@ -29,7 +29,7 @@ function elected(testNode: TestNode, after: number): void {
   testNode.quiet();
 }
 
-test('what batches usually take is what the next answer has time for, several times', (t) => {
+test('the hedge delay and the retry timeout grow with the average batch latency', (t) => {
   const [quick, slow] = [new TestNode().connect(), new TestNode().connect()];
   elected(quick, 0);
   elected(slow, 90);

@@ -1,4 +1,4 @@
-/** Moments that the simulation rarely meets, while a node stores a page of counters that others have sent. */
+/** Races that the simulation rarely hits, while a node is writing a page from a state transfer. */
 
 import test from 'ava';
 import { NodeEnvironment } from '../../src/cluster/environment.ts';
@@ -9,7 +9,7 @@ import { synchronizedClock } from '../clock.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 import { chosen } from '../store/samples.ts';
 
-/** A node whose store holds `names`. `flush` finishes the write under way, and starts the next. */
+/** A node whose store holds `names`. `flush` completes the write in flight and starts the next one. */
 function holding(...names: string[]) {
   const disk = new MemoryDisk('disk');
   for (const name of names) disk.counters.set(name, { register: chosen(1), change: 0 });
@@ -29,7 +29,7 @@ function holding(...names: string[]) {
     minority: 'reject',
     commitTimeout: 100,
   });
-  const flushes = new GroupCommit({
+  const groupCommit = new GroupCommit({
     store,
     delay: (run) => run(),
     flushGroup: Infinity,
@@ -38,42 +38,42 @@ function holding(...names: string[]) {
     },
     failed: () => {},
   });
-  const counters = new Cache(store, environment, () => false, 100);
+  const cache = new Cache(store, environment, () => false, 100);
   const adopt = (counter: string) =>
-    counters.adopt([{ counter, former: EMPTY, register: chosen(2) }], flushes, () => {});
+    cache.adopt([{ counter, former: EMPTY, register: chosen(2) }], groupCommit, () => {});
   const flush = () => {
     finish();
-    flushes.start();
+    groupCommit.start();
   };
-  return { disk, counters, flushes, adopt, flush };
+  return { disk, cache, groupCommit, adopt, flush };
 }
 
-test('no counter is taken for unknown that lies behind the names that were looked at', (t) => {
-  const { counters } = holding('b', 'd', 'f', 'h');
+test('a counter beyond the scanned names is never reported as unknown', (t) => {
+  const { cache } = holding('b', 'd', 'f', 'h');
   const unknown = (until: string | null) =>
-    [...'abcdefgh'].filter(counters.unknownBetween(null, until, 3)).join('');
+    [...'abcdefgh'].filter(cache.unknownBetween(null, until, 3)).join('');
   t.is(unknown(null), '');
   t.is(unknown('h'), '');
   t.regex(unknown('e'), /^ace/);
 });
 
-test('who waits for all present changes also waits for a page that has not begun to be written', (t) => {
-  const { disk, flushes, adopt, flush } = holding();
+test('waiting for all changes includes a page whose write has not started', (t) => {
+  const { disk, groupCommit, adopt, flush } = holding();
   adopt('apples');
   const held: boolean[] = [];
-  flushes.after(() => held.push(disk.counters.has('apples')));
-  t.false(flushes.isIdle);
-  flushes.start();
+  groupCommit.after(() => held.push(disk.counters.has('apples')));
+  t.false(groupCommit.isIdle);
+  groupCommit.start();
   flush();
   t.deepEqual(held, [true]);
-  t.true(flushes.isIdle);
+  t.true(groupCommit.isIdle);
 });
 
-test('a counter that is loaded while its page is written has the vote of the page as durable afterwards', (t) => {
-  const { counters, flushes, adopt, flush } = holding();
+test("a counter that is loaded while its page is being written sees the page's vote as durable afterward", (t) => {
+  const { cache, groupCommit, adopt, flush } = holding();
   adopt('apples');
-  flushes.start();
-  const entry = counters.get('apples');
+  groupCommit.start();
+  const entry = cache.get('apples');
   t.deepEqual(entry.counter.register, chosen(2));
   t.is(entry.durable.register.vote, null);
   flush();

@@ -1,12 +1,12 @@
 import test from 'ava';
 import { Alarms } from '../../src/engine/engine.ts';
 
-const sleeper = (name: string) => ({ name, alarmAt: null as number | null });
-const names = (sleepers: readonly { name: string }[]) => sleepers.map(({ name }) => name);
+const item = (name: string) => ({ name, alarmAt: null as number | null });
+const names = (items: readonly { name: string }[]) => items.map(({ name }) => name);
 
-test('wakes at the tick that was wanted, once', (t) => {
-  const alarms = new Alarms<ReturnType<typeof sleeper>>();
-  const [a, b] = [sleeper('a'), sleeper('b')];
+test('an alarm fires once, at the requested tick', (t) => {
+  const alarms = new Alarms<ReturnType<typeof item>>();
+  const [a, b] = [item('a'), item('b')];
   alarms.set(a, 5);
   alarms.set(b, 7);
   t.deepEqual(names(alarms.due(4)), []);
@@ -16,9 +16,9 @@ test('wakes at the tick that was wanted, once', (t) => {
   t.deepEqual(names(alarms.due(7)), ['b']);
 });
 
-test('the earlier of two alarms holds; the later is set anew by who wakes', (t) => {
-  const alarms = new Alarms<ReturnType<typeof sleeper>>();
-  const a = sleeper('a');
+test('the earlier of two alarms wins, and the later one must be set again', (t) => {
+  const alarms = new Alarms<ReturnType<typeof item>>();
+  const a = item('a');
   alarms.set(a, 7);
   alarms.set(a, 5);
   alarms.set(a, 9);
@@ -30,9 +30,9 @@ test('the earlier of two alarms holds; the later is set anew by who wakes', (t) 
   t.deepEqual(names(alarms.due(9)), ['a']);
 });
 
-test('who is forgotten is not woken', (t) => {
-  const alarms = new Alarms<ReturnType<typeof sleeper>>();
-  const [a, b] = [sleeper('a'), sleeper('b')];
+test('a canceled alarm does not fire', (t) => {
+  const alarms = new Alarms<ReturnType<typeof item>>();
+  const [a, b] = [item('a'), item('b')];
   alarms.set(a, 5);
   alarms.set(b, 5);
   alarms.cancel(a);

@@ -6,7 +6,7 @@ import { instanceOn, TestNode } from './test-node.ts';
 
 const COUNTERS = Array.from({ length: 40 }, (_, i) => `counter-${i}`);
 
-test('with room for one counter, all of them count right, and memory stays bounded', (t) => {
+test('with a cache size of one, all counters stay correct and memory stays bounded', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 1 });
   testCluster.connectAll();
   for (const round of [1, 2, 3]) {
@@ -28,7 +28,7 @@ test('with room for one counter, all of them count right, and memory stays bound
   t.true(values.every((line) => /: (read \S+ = )?9 \{/.test(line)));
 });
 
-test('the coldest goes first', (t) => {
+test('the least recently used counter is evicted first', (t) => {
   const testNode = new TestNode({ hotCounters: 2 });
   const use = (counter: string, ballot: string) => {
     testNode.core.receive('b', [prepare(counter, ballot)]);
@@ -52,7 +52,7 @@ test('the coldest goes first', (t) => {
   t.deepEqual(loads, ['y']);
 });
 
-test('what is promised, voted and learned survives eviction', (t) => {
+test('promises, votes and chosen votes survive eviction', (t) => {
   const testNode = new TestNode({ hotCounters: 0 });
   testNode.core.receive('b', [accept('hits', '2.b/1', 3)]);
   testNode.quiet();
@@ -70,7 +70,7 @@ test('what is promised, voted and learned survives eviction', (t) => {
   t.deepEqual(testNode.sent(), ['c: hits promise 3.c, vote 2.b/1 = 3 {z#1.1}, chosen 2.b/1 = 3 {z#1.1}']);
 });
 
-test('with a majority alive, a counter with something under way stays', (t) => {
+test('a counter with work in flight is not evicted while a majority is reachable', (t) => {
   const testNode = new TestNode({ hotCounters: 0 }).connect();
   testNode.increment('hits', 5);
   testNode.quiet();
@@ -78,11 +78,11 @@ test('with a majority alive, a counter with something under way stays', (t) => {
   t.is(testNode.core.cache.size, 1);
 });
 
-test('without a majority, who is on record can go, and comes back with its number and amount', (t) => {
+test('without a majority, a counter with durable pending increments can be evicted and reloaded intact', (t) => {
   const testNode = new TestNode({ hotCounters: 0 });
   for (const counter of COUNTERS) testNode.increment(counter, 5);
   testNode.turn();
-  t.is(testNode.core.cache.size, COUNTERS.length, 'the records are not durable');
+  t.is(testNode.core.cache.size, COUNTERS.length, 'the pending increments are not durable yet');
   testNode.finish();
   t.is(testNode.core.cache.size, 0);
   t.is(testNode.answers.length, COUNTERS.length);
@@ -94,7 +94,7 @@ test('without a majority, who is on record can go, and comes back with its numbe
   t.is(pending?.open?.amount, 7n);
 });
 
-test('a turn looks at a bounded number of counters to evict', (t) => {
+test('each turn examines a bounded number of counters for eviction', (t) => {
   const testNode = new TestNode({ hotCounters: 0 });
   const many = Array.from({ length: 3 * EVICTIONS_PER_TURN }, (_, i) => `counter-${i}`);
   testNode.core.receive(
@@ -111,7 +111,7 @@ test('a turn looks at a bounded number of counters to evict', (t) => {
   t.deepEqual(left, [2 * EVICTIONS_PER_TURN, EVICTIONS_PER_TURN, 0, 0]);
 });
 
-test('an evicted counter wakes for nothing: else it would go on beside the one that was loaded after it', (t) => {
+test("an evicted counter's alarm is canceled, so that it cannot run alongside its reloaded copy", (t) => {
   const former = new TestNode();
   former.increment('hits', 5);
   former.quiet();

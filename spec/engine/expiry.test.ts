@@ -34,7 +34,7 @@ function expiring() {
     };
   };
   step({ type: 'set', total: 7n, expiry: TTL, only: [] });
-  // Until all nodes have stored the chosen vote.
+  // Wait until all nodes have stored the chosen vote.
   cluster.tick(300);
   return { cluster, at, step, delay };
 }
@@ -126,7 +126,7 @@ test('an expiry is committed once, and not by a list long after it', (t) => {
   t.deepEqual(['a list', 'a read', 'a read'].map(slotAfter), [1, 2, 2]);
 });
 
-test("a proposer whose clock isn't synchronized leaves windows alone, and still counts everything else", (t) => {
+test("a proposer whose clock isn't synchronized leaves windows alone, but still applies all other operations", (t) => {
   const { cluster } = expiring();
   const leader = cluster.testNode('a');
   const replies: string[] = [];
@@ -157,7 +157,7 @@ test("a proposer whose clock isn't synchronized leaves windows alone, and still 
   t.is(leader.core.cache.chosen('new')?.state.total, 5n);
 });
 
-test("a local read doesn't judge a TTL by the wall clock of a node that has just started", (t) => {
+test("a local read doesn't evaluate a TTL with the wall clock of a node that has just started", (t) => {
   const { cluster } = expiring();
   const node = cluster.testNode('c');
   node.time = 3_600_000;
@@ -169,7 +169,7 @@ test("a local read doesn't judge a TTL by the wall clock of a node that has just
   t.deepEqual(replies.sort(), ['k: no time', 'other: read']);
 });
 
-test('without cluster time, an export still succeeds, and has the stored expiry of each counter', (t) => {
+test("without cluster time, an export still succeeds and includes each counter's stored expiry", (t) => {
   const { cluster, delay } = expiring();
   // Node `c` misses this counter, so it has to read it separately.
   delay((to) => to === 'c');

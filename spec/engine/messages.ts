@@ -1,4 +1,4 @@
-/** Messages that a loop may get, about counters. */
+/** Builders for the counter messages that a core can receive. */
 
 import type { CounterMessage, PeerMessage } from '../../src/cluster/messages.ts';
 import { apply, type CounterState, zero } from '../../src/counter/state.ts';
@@ -9,7 +9,10 @@ export function about(counter: string, message: CounterMessage): PeerMessage {
   return { type: 'counter', counter, message };
 }
 
-/** `2.b/3`, with one batch that makes the total. Its origin is in none of the tests, so no node expects that batch. */
+/**
+ * Builds a vote from an ID like `2.b/3`, with one batch that makes up the total. By default its origin is not a test
+ * node, so no node is waiting for that batch.
+ */
 export function voteOf(id: string, total: number, origin: NodeId = 'z'): Vote<CounterState> {
   const [name = '', slot] = id.split('/');
   const number = { incarnation: 1, sequence: Number(slot) };
@@ -41,7 +44,7 @@ export function ask(counter: string, sequence: number): PeerMessage {
   return about(counter, { type: 'read', epoch: 1, round: { incarnation: 1, sequence } });
 }
 
-/** The answer of a node that has voted for `id`, and does not know it to be chosen. */
+/** The read reply of a node that has voted for `id` but doesn't know that it is chosen. */
 export function answer(
   counter: string,
   sequence: number,

@@ -12,7 +12,7 @@ function testCluster() {
   return { outgoing: new Outgoing(transport), sent: () => frames.splice(0) };
 }
 
-test('what can wait leaves with what cannot, in order, in one frame; or when all leaves', (t) => {
+test('lazy messages are sent in order with the next urgent one, or when everything is sent', (t) => {
   const { outgoing, sent } = testCluster();
   outgoing.put('b', chosen('x', '1.a/1'), true);
   outgoing.put('c', chosen('x', '1.a/1'), true);
@@ -28,10 +28,10 @@ test('what can wait leaves with what cannot, in order, in one frame; or when all
   t.deepEqual(sent(), [], 'once');
   outgoing.put('b', chosen('z', '1.a/2'), true);
   outgoing.send('urgent');
-  t.deepEqual(sent(), [], 'whatever left before it');
+  t.deepEqual(sent(), [], 'an earlier urgent message makes no difference');
 });
 
-test('what is cleared never leaves', (t) => {
+test('cleared messages are never sent', (t) => {
   const { outgoing, sent } = testCluster();
   outgoing.put('b', prepare('y', '1.a'), false);
   outgoing.clear();

@@ -15,7 +15,7 @@ import { about, accepted, ask, prepare, promise } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
 import { instanceOn, TestNode } from './test-node.ts';
 
-test('beyond MAX_WAITING clients, one more is refused; when some are answered, there is room again', (t) => {
+test('requests beyond MAX_WAITING are rejected until earlier ones complete', (t) => {
   const testNode = new TestNode().connect();
   for (let i = 0; i < MAX_WAITING; i += 1) testNode.increment('hits', 1);
   t.deepEqual(testNode.answers, []);
@@ -29,25 +29,29 @@ test('beyond MAX_WAITING clients, one more is refused; when some are answered, t
   for (const from of ['b', 'c']) testNode.core.receive(from, [accepted('hits', '1.a/1')]);
   testNode.turn();
   t.is(testNode.answers.length, MAX_WAITING + 2);
-  t.is(testNode.answers.at(-1), `${MAX_WAITING}: counted ${MAX_WAITING}, slot 1`, 'without what was refused');
+  t.is(
+    testNode.answers.at(-1),
+    `${MAX_WAITING}: counted ${MAX_WAITING}, slot 1`,
+    'excludes the rejected increment',
+  );
   testNode.increment('hits', 1);
   t.is(testNode.answers.length, MAX_WAITING + 2);
 });
 
 const names = (count: number, prefix = 'c') => Array.from({ length: count }, (_, at) => `${prefix}${at}`);
 
-/** Runs turns, but finishes no flush. */
+/** Runs all turns without completing any flush. */
 function work(node: TestNode): void {
   while (node.hasWork) node.turn();
 }
 
-/** How many answers of each kind the node has given since the last call. */
-function tally(node: TestNode): Record<string, number> {
+/** Counts the node's replies since the last call, by kind. */
+function replyCounts(node: TestNode): Record<string, number> {
   const kinds = Object.groupBy(node.answers.splice(0), (answer) => answer.split(/[ ,]/)[1] ?? '');
   return Object.fromEntries(Object.entries(kinds).map(([kind, all]) => [kind, all?.length ?? 0]));
 }
 
-/** How many inputs all counters handle during `run`. */
+/** Counts the inputs that all counters handle during `run`. */
 function inputsDuring(run: () => void, each = () => {}): number {
   const { step } = Counter.prototype;
   let count = 0;
@@ -72,19 +76,23 @@ test('counters still count as in flight after their 202, so a node whose peers h
   }
   node.tick(100);
   node.quiet();
-  t.deepEqual(tally(node), { recorded: MAX_IN_FLIGHT });
+  t.deepEqual(replyCounts(node), { recorded: MAX_IN_FLIGHT });
   node.increment('new', 1);
   node.core.apply('new', int64Add(1n), ({ type }) => node.answers.push(`step: ${type}`));
   node.core.transact('new', [int64Add(1n)], ([one]) => node.answers.push(`transaction: ${one?.type}`));
   node.increment('c0', 1);
   node.read('new');
-  t.deepEqual(tally(node), { overloaded: 3 }, 'but not reads, or changes that join a counter in flight');
+  t.deepEqual(
+    replyCounts(node),
+    { overloaded: 3 },
+    'reads and writes to a counter already in flight are not shed',
+  );
 
   node.core.linkDown('b');
   node.core.linkDown('c');
   node.increment('new', 1);
   while (node.hasWork || node.isWriting) node.quiet();
-  t.deepEqual(tally(node), { recorded: 2 }, 'without a majority, increments are still accepted');
+  t.deepEqual(replyCounts(node), { recorded: 2 }, 'without a majority, increments are still accepted');
 });
 
 test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 counts exactly once', (t) => {
@@ -96,13 +104,13 @@ test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 c
   node.tick(SLOW_DISK_TICKS);
   const all = names(MAX_IN_FLIGHT_SLOW_DISK + 99);
   for (const name of all) node.increment(name, 1);
-  t.deepEqual(tally(node), { overloaded: 100 });
+  t.deepEqual(replyCounts(node), { overloaded: 100 });
   work(node);
   const inputs = inputsDuring(() => node.tick(200));
   t.true(inputs < 20 * all.length, `${inputs} inputs: counters must not poll the disk on every tick`);
   cluster.quiet();
   cluster.tick(20);
-  t.deepEqual(tally(node), { recorded: MAX_IN_FLIGHT_SLOW_DISK });
+  t.deepEqual(replyCounts(node), { recorded: MAX_IN_FLIGHT_SLOW_DISK });
   const totals = all.map((name) => cluster.testNode('b').core.cache.chosen(name)?.state.total ?? 0n);
   t.deepEqual(
     totals,
@@ -110,10 +118,10 @@ test('a slow disk sheds load early, costs no CPU while it lasts, and every 202 c
   );
   node.increment('after', 1);
   cluster.quiet();
-  t.deepEqual(tally(node), { counted: 1 });
+  t.deepEqual(replyCounts(node), { counted: 1 });
 });
 
-test('a node whose flush hangs stops taking on counters from its peers, and resumes afterward', (t) => {
+test('a node whose flush hangs stops accepting new counters from its peers, and resumes afterward', (t) => {
   const node = new TestNode().connect();
   node.core.receive('b', [prepare('first', '1.b')]);
   work(node);
@@ -133,11 +141,11 @@ test('a node whose flush hangs stops taking on counters from its peers, and resu
   t.regex(node.sent().join(), /x promise.*y prepare/);
 });
 
-test('a long inbox is spread over turns, however often links flap, and it has a limit', (t) => {
+test('the inbox is bounded, is spread over several turns, and does not grow when links flap', (t) => {
   const node = new TestNode().connect();
   const count = 3 * INPUTS_PER_TURN;
   for (const name of names(count)) node.read(name);
-  // Each read takes five inputs: the request, a question and its answer, and two ends of a turn.
+  // Each read takes five inputs: the request, the read message, its reply, and two end-of-turn inputs.
   t.true(inputsDuring(() => node.turn()) <= 5 * INPUTS_PER_TURN);
   work(node);
   for (let flap = 0; flap < 10; flap += 1) {
@@ -161,7 +169,7 @@ test('a partitioned node accepts increments for any number of counters in bounde
     for (const name of names(1_000, `${batch}/`)) node.increment(name, 1);
     node.quiet();
   }
-  t.deepEqual(tally(node), { recorded: 6_000 });
+  t.deepEqual(replyCounts(node), { recorded: 6_000 });
   t.true(node.core.cache.size <= 2_000, `${node.core.cache.size} counters in memory`);
 });
 

@@ -3,7 +3,7 @@ import { CHOSEN_FLUSH_DELAY_TICKS } from '../../src/limits.ts';
 import { accept, accepted, ask, learn, prepare, promise } from './messages.ts';
 import { instanceOn, TestNode } from './test-node.ts';
 
-test('a promise leaves when it is durable, and not before', (t) => {
+test('a promise is sent only once it is durable', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [prepare('hits', '1.b')]);
   testNode.turn();
@@ -15,7 +15,7 @@ test('a promise leaves when it is durable, and not before', (t) => {
   t.deepEqual(testNode.sent(), ['b: hits promise 1.b, vote none, chosen none']);
 });
 
-test('no prepare leaves before its own promise is durable; no vote of its own counts before it is', (t) => {
+test('a proposer persists its own promise before it sends a prepare, and its own vote before it counts it', (t) => {
   const testNode = new TestNode().connect();
   testNode.increment('hits', 5);
   testNode.turn();
@@ -30,12 +30,12 @@ test('no prepare leaves before its own promise is durable; no vote of its own co
   t.deepEqual(testNode.answers, [], 'b and a are a majority, but the vote of a is not durable');
   testNode.finish();
   t.deepEqual(testNode.answers, ['1: counted 5, slot 1']);
-  t.deepEqual(testNode.sent(), [], 'nobody waits for the notice');
+  t.deepEqual(testNode.sent(), [], 'the chosen notice is sent lazily');
   testNode.tick(1);
   t.deepEqual(testNode.sent(), ['b: hits chosen 1.a/1', 'c: hits learn 1.a/1 = 5 {a#1.1}']);
 });
 
-test('one write is under way at a time; all counters of a turn are in one write', (t) => {
+test('only one write is in flight at a time, and it contains all the counters of a turn', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [prepare('x', '1.b'), prepare('y', '1.b')]);
   testNode.core.receive('c', [prepare('z', '1.c'), accept('y', '1.c/1', 3)]);
@@ -60,7 +60,7 @@ test('one write is under way at a time; all counters of a turn are in one write'
   ]);
 });
 
-test('what changes while it is written is written again, and waits for that', (t) => {
+test('a counter that changes during a write is written again, and its reply waits for the second write', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [prepare('hits', '1.b')]);
   testNode.turn();
@@ -74,7 +74,7 @@ test('what changes while it is written is written again, and waits for that', (t
   t.is(testNode.disk.counters.get('hits')?.register.vote?.slot, 1);
 });
 
-test('what is asked twice while it is written is answered twice, after it', (t) => {
+test('a duplicate prepare during a write is also answered after that write', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [prepare('hits', '1.b')]);
   testNode.turn();
@@ -86,7 +86,7 @@ test('what is asked twice while it is written is answered twice, after it', (t) 
   t.is(testNode.writes.length, 1);
 });
 
-test('a reader is told at once what is durable, and not what is being written', (t) => {
+test('a read is answered immediately from the durable state, not from a write in flight', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [accept('hits', '1.b/1', 3)]);
   testNode.turn();
@@ -104,7 +104,7 @@ test('a reader is told at once what is durable, and not what is being written', 
   ]);
 });
 
-test('a watermark is of a record that is durable', (t) => {
+test('a watermark covers only durable pending increments', (t) => {
   const testNode = new TestNode();
   testNode.increment('hits', 5);
   testNode.turn();
@@ -119,7 +119,7 @@ test('a watermark is of a record that is durable', (t) => {
   t.regex(testNode.sent().join(), /readReply round 1.2: .*, watermark #1.1/);
 });
 
-test('one frame per peer and turn', (t) => {
+test('each peer gets one frame per turn', (t) => {
   const testNode = new TestNode().connect();
   for (const counter of ['x', 'y', 'z']) testNode.core.receive('b', [accept(counter, '1.b/1', 3)]);
   testNode.quiet();
@@ -136,7 +136,7 @@ test('one frame per peer and turn', (t) => {
   );
 });
 
-test('a 202 leaves when its record is durable', (t) => {
+test('a 202 is sent only once the pending increment is durable', (t) => {
   const testNode = new TestNode();
   testNode.increment('hits', 5);
   testNode.turn();
@@ -151,7 +151,7 @@ test('a 202 leaves when its record is durable', (t) => {
   t.deepEqual(testNode.answers, ['1: recorded']);
 });
 
-test('a crash takes back what was not durable, and the next life takes a higher round than any that left', (t) => {
+test('after a crash, a node uses a higher round than any that it has sent', (t) => {
   const testNode = new TestNode().connect();
   testNode.increment('hits', 5);
   testNode.turn();
@@ -164,7 +164,7 @@ test('a crash takes back what was not durable, and the next life takes a higher 
   t.deepEqual(next.sent(), ['b: hits prepare 2.a', 'c: hits prepare 2.a']);
 });
 
-test('a write that fails: nothing that waited for it leaves, and nothing more is served', (t) => {
+test('after a failed write, nothing that waited for it is sent, and all requests fail', (t) => {
   const testNode = new TestNode().connect();
   testNode.increment('hits', 5);
   testNode.core.receive('b', [prepare('other', '1.b')]);
@@ -185,7 +185,7 @@ test('a write that fails: nothing that waited for it leaves, and nothing more is
   t.is(testNode.writes.length, 1);
 });
 
-test('a write that fails: value is what was durable, also for who waited for more', (t) => {
+test('after a failed write, local reads return the last durable value, even those that were waiting', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [learn('hits', '1.b/1', 3)]);
   testNode.turn();
@@ -205,7 +205,7 @@ test('a write that fails: value is what was durable, also for who waited for mor
   t.deepEqual(testNode.answers.slice(2), ['3: 3 {z#1.1}', '4: nothing']);
 });
 
-test('a store that cannot be read has failed, as one that cannot be written', (t) => {
+test('a read error fails the store just like a write error', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [prepare('hits', '1.b')]);
   testNode.turn();
@@ -222,7 +222,7 @@ test('a store that cannot be read has failed, as one that cannot be written', (t
   t.is(testNode.failures.length, 1);
 });
 
-test('settle writes what nothing waited for, and tells when it is durable, or never can be', (t) => {
+test('settle calls back once everything is durable or the store has failed', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [accept('hits', '1.b/1', 3)]);
   testNode.quiet();
@@ -245,7 +245,7 @@ test('settle writes what nothing waited for, and tells when it is durable, or ne
   t.is(settled, 3);
 });
 
-test('a client is told at the end of a turn, when what other nodes wait for has left', (t) => {
+test('clients get their replies at the end of a turn, after messages to peers have been sent', (t) => {
   const testNode = new TestNode().connect();
   let before: string[] = [];
   testNode.core.increment('hits', 5n, () => {

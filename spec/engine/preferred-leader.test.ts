@@ -5,7 +5,7 @@ import { accept } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
 import { instanceOn, TestNode } from './test-node.ts';
 
-/** One of a, b and c; its links to `alive` are up, and nothing of it is left to write or to send. */
+/** An idle node of the cluster a, b, c, with links to `alive`. */
 function testNodeOf(self: NodeId, ...alive: NodeId[]): TestNode {
   const testNode = new TestNode({ self });
   for (const node of alive) testNode.core.linkUp(node, instanceOn(`disk of ${node}`), node);
@@ -14,14 +14,14 @@ function testNodeOf(self: NodeId, ...alive: NodeId[]): TestNode {
   return testNode;
 }
 
-test('alone, what nobody holds is proposed where it is asked for', (t) => {
+test('a single request for a leaderless counter is proposed by the node that received it', (t) => {
   const testNode = testNodeOf('b', 'a', 'c');
   testNode.increment('x', 5);
   testNode.quiet();
   t.deepEqual(testNode.sent(), ['a: x prepare 1.b', 'c: x prepare 1.b']);
 });
 
-test('of several requests, what nobody holds is left to the first node', (t) => {
+test('concurrent requests for leaderless counters are forwarded to the first node', (t) => {
   const testNode = testNodeOf('b', 'a', 'c');
   testNode.increment('x', 5);
   testNode.increment('y', 7);
@@ -29,7 +29,7 @@ test('of several requests, what nobody holds is left to the first node', (t) => 
   t.deepEqual(testNode.sent(), ['a: x submit b#1.1 +5, leader none; y submit b#1.2 +7, leader none']);
 });
 
-test('several requests for one counter are several, too', (t) => {
+test('requests for the same counter also count as concurrent', (t) => {
   const testNode = testNodeOf('b', 'a', 'c');
   testNode.increment('x', 5);
   testNode.increment('x', 7);
@@ -37,7 +37,7 @@ test('several requests for one counter are several, too', (t) => {
   t.deepEqual(testNode.sent(), ['a: x submit b#1.1 +12, leader none']);
 });
 
-test('the first is the first of those that are alive, which may be this one', (t) => {
+test('the preferred leader is the first reachable node, which may be this one', (t) => {
   const testNode = testNodeOf('b', 'c');
   testNode.increment('x', 5);
   testNode.increment('y', 7);
@@ -45,7 +45,7 @@ test('the first is the first of those that are alive, which may be this one', (t
   t.deepEqual(testNode.sent().sort(), ['a: x prepare 1.b; y prepare 1.b', 'c: x prepare 1.b; y prepare 1.b']);
 });
 
-test('a live leader stays the leader', (t) => {
+test('a reachable leader stays the leader', (t) => {
   const testNode = testNodeOf('b', 'a', 'c');
   testNode.core.receive('c', [accept('x', '3.c/1', 5)]);
   testNode.quiet();
@@ -56,7 +56,7 @@ test('a live leader stays the leader', (t) => {
   t.deepEqual(testNode.sent(), ['a: y submit b#1.2 +7, leader none', 'c: x submit b#1.1 +5, leader 3.c']);
 });
 
-test('what was taken alone is left to the first once there is more to do, and stays there', (t) => {
+test('a counter moves to the preferred leader once requests are concurrent, and stays there', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c']);
   testCluster.connectAll();
   const b = testCluster.testNode('b');
@@ -80,7 +80,7 @@ test('what was taken alone is left to the first once there is more to do, and st
   ]);
 });
 
-test('when its leader is suspected, a counter is left to the first as well', (t) => {
+test('a counter whose leader is unreachable goes to the preferred leader', (t) => {
   const testNode = testNodeOf('b', 'a', 'c');
   testNode.core.receive('c', [accept('x', '3.c/1', 5)]);
   testNode.quiet();
@@ -93,7 +93,7 @@ test('when its leader is suspected, a counter is left to the first as well', (t)
   t.deepEqual(testNode.sent(), ['a: x submit b#1.1 +12, leader 3.c']);
 });
 
-/** All that leaves until `isThere`, within a second. */
+/** Everything that is sent until a frame matches `isThere`, for at most one second. */
 function sentUntil(testNode: TestNode, isThere: (line: string) => boolean): string[] {
   const sent: string[] = [];
   for (let i = 0; i < ticks(1_000) && !sent.some(isThere); i += 1) {
@@ -104,7 +104,7 @@ function sentUntil(testNode: TestNode, isThere: (line: string) => boolean): stri
   return sent;
 }
 
-test('what the first does not answer is proposed here, and for a while nothing is left to it', (t) => {
+test('if the preferred leader does not respond, the node proposes locally and avoids it for a while', (t) => {
   const testNode = testNodeOf('c', 'a', 'b');
   const ask = (...counters: string[]) => {
     for (const counter of counters) testNode.increment(counter, 5);
@@ -118,7 +118,7 @@ test('what the first does not answer is proposed here, and for a while nothing i
     'b: x prepare 1.c; y prepare 1.c',
   ]);
   t.deepEqual(ask('s', 't'), ['b: s submit c#1.3 +5, leader none; t submit c#1.4 +5, leader none']);
-  // b does not answer either, after that.
+  // Then b doesn't respond either.
   testNode.tick(PREFERRED_LEADER_COOLDOWN_TICKS - 1);
   testNode.quiet();
   testNode.sent();
@@ -129,7 +129,7 @@ test('what the first does not answer is proposed here, and for a while nothing i
   t.deepEqual(ask('w', 'z'), ['a: w submit c#1.7 +5, leader none; z submit c#1.8 +5, leader none']);
 });
 
-test('a first node that does not suspect the leader yet takes its place all the same', (t) => {
+test('the preferred leader takes over even if it does not suspect the old leader yet', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c']);
   testCluster.connectAll();
   testCluster.testNode('c').increment('x', 1);

@@ -22,7 +22,7 @@ function environmentOf(self: NodeId, nodes: readonly NodeId[], alive: readonly N
 const THREE = ['a', 'b', 'c'];
 const FIVE = ['a', 'b', 'c', 'd', 'e'];
 
-test('a quorum is this node and those that follow it, up to a majority', (t) => {
+test('a quorum is this node and its successors in the list, up to a majority', (t) => {
   for (const [self, nodes, quorum] of [
     ['a', ['a'], 'a'],
     ['a', ['a', 'b'], 'ab'],
@@ -36,16 +36,16 @@ test('a quorum is this node and those that follow it, up to a majority', (t) => 
   }
 });
 
-test('while some node is suspected, all are asked', (t) => {
+test('the quorum includes all nodes while any of them is unreachable', (t) => {
   t.is(environmentOf('c', FIVE, ['a', 'b', 'd']).quorum.join(''), 'abcde');
 });
 
-test('who was late with a vote is asked after the others for a while; if this node was, one more is asked', (t) => {
+test('a slow voter is avoided for a while, and the quorum grows by one if this node is slow itself', (t) => {
   const environment = environmentOf('a', THREE, THREE);
   environment.observed({ type: 'late', nodes: ['b'] });
   t.is(environment.quorum.join(''), 'ac');
   environment.observed({ type: 'late', nodes: ['c'] });
-  t.is(environment.quorum.join(''), 'ab', 'both were');
+  t.is(environment.quorum.join(''), 'ab', 'both peers are slow');
   environment.now = SLOW_VOTER_COOLDOWN_TICKS - 1;
   environment.observed({ type: 'late', nodes: ['c'] });
   environment.observed({ type: 'late', nodes: ['a'] });

@@ -8,14 +8,14 @@ const MANY = Array.from(
   (_, i) => `counter-${String(i).padStart(3, '0')}`,
 );
 
-test('counters whose records are gone make room, however busy clients keep them', (t) => {
+test('a counter frees its resubmission slot once its increments are committed, even if clients keep it busy', (t) => {
   const former = new TestNode();
   for (const counter of MANY) former.increment(counter, 5);
   former.quiet();
   former.store.kill();
   const testCluster = new TestCluster(['a', 'b', 'c'], {}, { a: former.disk });
   const resubmitted = testCluster.testNode('a');
-  // c is down, so a read that demands all nodes waits.
+  // c is down, so a read that requires all nodes keeps waiting.
   testCluster.connect(['a', 'b']);
   for (const counter of MANY.slice(0, MAX_CONCURRENT_RESUBMISSIONS)) resubmitted.read(counter, true);
   for (let i = 0; i < 200; i += 1) {

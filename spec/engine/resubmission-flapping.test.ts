@@ -4,7 +4,7 @@ import { instanceOn, TestNode } from './test-node.ts';
 
 const MANY = Array.from({ length: MAX_CONCURRENT_RESUBMISSIONS + 20 }, (_, i) => `counter-${i}`);
 
-test('a majority that was lost while records were sent again: when it is back they are sent again', (t) => {
+test('resubmission restarts if the majority is lost and regained in the middle of it', (t) => {
   const former = new TestNode();
   for (const counter of MANY) former.increment(counter, 5);
   former.quiet();
@@ -17,11 +17,11 @@ test('a majority that was lost while records were sent again: when it is back th
   testNode.core.linkDown('b');
   testNode.tick(5);
   testNode.quiet();
-  t.is(testNode.core.cache.size, 0, 'evicted: their records can go on from here');
+  t.is(testNode.core.cache.size, 0, 'evicted, since their increments are on disk');
   testNode.sent();
   testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.tick(5);
   testNode.quiet();
-  t.is(testNode.core.cache.size, MAX_CONCURRENT_RESUBMISSIONS, 'brought back');
+  t.is(testNode.core.cache.size, MAX_CONCURRENT_RESUBMISSIONS, 'reloaded');
   t.true(testNode.frames.some(({ messages }) => messages.some((each) => each.type === 'counter')));
 });

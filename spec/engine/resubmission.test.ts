@@ -11,7 +11,7 @@ import { instanceOn, TestNode } from './test-node.ts';
 
 const MANY = Array.from({ length: MAX_CONCURRENT_RESUBMISSIONS + 20 }, (_, i) => `counter-${i}`);
 
-/** The disk of a node that was alone, and has answered 202 once for each counter. */
+/** The disk of an isolated node that has acknowledged one increment per counter with 202. */
 function diskWithRecords(counters: readonly string[]): MemoryDisk {
   const testNode = new TestNode();
   for (const counter of counters) testNode.increment(counter, 5);
@@ -25,7 +25,7 @@ const submitted = (testNode: TestNode) =>
     messages.filter((each) => each.type === 'counter' && each.message.type === 'prepare'),
   );
 
-test('at the start of a life, what is on record is sent again as soon as a majority is alive', (t) => {
+test('after a restart, pending increments are resubmitted as soon as a majority is reachable', (t) => {
   const testNode = new TestNode({ disk: diskWithRecords(['x', 'y']) });
   testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.quiet();
@@ -37,7 +37,7 @@ test('at the start of a life, what is on record is sent again as soon as a major
   t.is(submitted(testNode).length, 4, 'to b and to c, for each counter');
 });
 
-test('a counter with records that a client comes for is sent again at once', (t) => {
+test("a counter's pending increments are resubmitted immediately when a client accesses it", (t) => {
   const testNode = new TestNode({ disk: diskWithRecords(['x', 'y']) });
   testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.read('y');
@@ -49,7 +49,7 @@ test('a counter with records that a client comes for is sent again at once', (t)
   );
 });
 
-test('a node that is a majority by itself needs no link for it', (t) => {
+test('a single-node cluster resubmits without waiting for a link', (t) => {
   const testNode = new TestNode({ disk: diskWithRecords(['x']), nodes: ['a'] });
   t.is(testNode.disk.allPending.size, 1);
   testNode.tick(1);
@@ -60,7 +60,7 @@ test('a node that is a majority by itself needs no link for it', (t) => {
   t.is(testNode.disk.allPending.size, 0);
 });
 
-test('only so many counters are brought back at once; the next when those are counted', (t) => {
+test('only a limited number of counters is resubmitted at a time', (t) => {
   const testNode = new TestNode({ disk: diskWithRecords(MANY) });
   testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.tick(5);
@@ -68,7 +68,7 @@ test('only so many counters are brought back at once; the next when those are co
   t.is(testNode.core.cache.size, MAX_CONCURRENT_RESUBMISSIONS);
 });
 
-test('all of them are counted, once, under their own numbers, and then nothing is on record', (t) => {
+test('all pending increments are applied exactly once under their original numbers, and then deleted', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 10 }, { a: diskWithRecords(MANY) });
   testCluster.connectAll();
   testCluster.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
@@ -79,7 +79,7 @@ test('all of them are counted, once, under their own numbers, and then nothing i
   t.true(testCluster.testNode('c').answers.every((line) => /= 5 \{a#1\.\d+\}$/.test(line)));
 });
 
-test('what came to be on record while this life had no majority is sent again when it has one', (t) => {
+test('increments accepted without a majority are resubmitted when it returns, without a restart', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 10 });
   for (const counter of MANY) testCluster.testNode('a').increment(counter, 5);
   testCluster.quiet();
@@ -89,7 +89,7 @@ test('what came to be on record while this life had no majority is sent again wh
   t.is(testCluster.testNode('a').disk.allPending.size, 0);
 });
 
-test('records of a life before are counted under the numbers of that life', (t) => {
+test('pending increments from before a restart keep the batch numbers of their incarnation', (t) => {
   const disk = diskWithRecords(['x']);
   const testNode = new TestNode({ disk });
   t.deepEqual(testNode.disk.allPending.get('x')?.sealed?.number, { incarnation: 1, sequence: 1 });
@@ -101,10 +101,10 @@ test('records of a life before are counted under the numbers of that life', (t) 
   });
 });
 
-const tells = (message: PeerMessage, ...types: string[]) =>
+const hasType = (message: PeerMessage, ...types: string[]) =>
   types.includes(message.type === 'counter' ? message.message.type : message.type);
 
-test('a batch on record that was counted, of which its origin did not hear, keeps no other waiting', (t) => {
+test('a pending batch that was committed without its origin noticing does not block later ones', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c']);
   testCluster.connectAll();
   testCluster.testNode('b').increment('x', 1);
@@ -114,11 +114,11 @@ test('a batch on record that was counted, of which its origin did not hear, keep
   testCluster.testNode('a').increment('x', 5);
   testCluster.quiet();
   testCluster.isLost = (_, to, message) =>
-    to === 'a' && tells(message, 'counted', 'chosen', 'learn', 'changed');
+    to === 'a' && hasType(message, 'counted', 'chosen', 'learn', 'changed');
   testCluster.connect(['a', 'b'], ['a', 'c']);
   t.is(testCluster.testNode('b').disk.counters.get('x')?.register.vote?.state.total, 6n);
   t.is(testCluster.testNode('a').disk.allPending.size, 1);
-  testCluster.isLost = (_, to, message) => to === 'a' && tells(message, 'changed');
+  testCluster.isLost = (_, to, message) => to === 'a' && hasType(message, 'changed');
   testCluster.tick(2 * MAX_ADAPTIVE_TIMEOUT_TICKS);
   testCluster.testNode('a').increment('x', 10);
   testCluster.quiet();
@@ -128,6 +128,6 @@ test('a batch on record that was counted, of which its origin did not hear, keep
   t.is(
     testCluster.testNode('b').disk.counters.get('x')?.register.promise?.node,
     'b',
-    'who holds it was not replaced',
+    'the leader has not changed',
   );
 });

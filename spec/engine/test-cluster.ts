@@ -1,4 +1,4 @@
-/** Several loops whose messages arrive and whose writes finish at once, for tests that take many turns. */
+/** Several cores whose messages arrive and whose writes complete immediately, for tests that take many turns. */
 import { invited } from '../../src/cluster/membership.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
@@ -7,12 +7,12 @@ import { instanceOn, TestNode, type TestNodeOptions } from './test-node.ts';
 
 export class TestCluster {
   readonly nodes = new Map<NodeId, TestNode>();
-  /** All messages that were sent. One is lost only if `isLost` says so. */
+  /** Every message that was sent, including those that `isLost` dropped. */
   readonly sent: { readonly from: NodeId; readonly to: NodeId; readonly message: PeerMessage }[] = [];
   isLost: (from: NodeId, to: NodeId, message: PeerMessage) => boolean = () => false;
   readonly #links = new Set<string>();
 
-  /** `disks`: the disks of earlier starts, by node. */
+  /** `disks` holds the disks of previous runs, by node. */
   constructor(
     nodes: readonly NodeId[],
     options: Omit<TestNodeOptions, 'self' | 'nodes' | 'disk'> = {},
@@ -24,7 +24,7 @@ export class TestCluster {
     }
   }
 
-  /** Has `node` decide that these are the nodes from now on. Those that are new have no links yet. */
+  /** Changes the membership to `nodes` through `node`. Joining nodes are created without any links. */
   change(node: NodeId, nodes: readonly NodeId[]): void {
     const { core } = this.testNode(node);
     core.propose({ voters: nodes.map((one) => ({ address: one, id: one })), drained: [] });
@@ -37,7 +37,7 @@ export class TestCluster {
 
   testNode(node: NodeId): TestNode {
     const testNode = this.nodes.get(node);
-    if (testNode === undefined) throw new RangeError(`there is no ${node}`);
+    if (testNode === undefined) throw new RangeError(`unknown node ${node}`);
     return testNode;
   }
 

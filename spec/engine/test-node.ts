@@ -1,4 +1,4 @@
-/** One loop, with a disk, a network and a clock that move by hand. */
+/** A single core whose disk, network and clock are driven by the test. */
 
 import type { Instance } from '../../src/cluster/instance.ts';
 import type { Membership } from '../../src/cluster/membership.ts';
@@ -14,15 +14,15 @@ import { membershipOf } from '../membership.ts';
 import { messageWords } from '../paxos/words.ts';
 import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 
-/** Ticks. */
+/** In ticks. */
 export const READ_TIMEOUT = 300;
 
 export interface TestNodeOptions {
   readonly self?: NodeId;
   readonly nodes?: readonly NodeId[];
-  /** By default that of a node in the first configuration. */
+  /** Defaults to the membership of a freshly bootstrapped node. */
   readonly membership?: Membership;
-  /** The disk of an earlier start. */
+  /** The disk of a previous run. */
   readonly disk?: MemoryDisk;
   readonly minority?: 'accept' | 'reject';
   readonly hotCounters?: number;
@@ -35,7 +35,7 @@ export interface Frame {
   readonly messages: readonly PeerMessage[];
 }
 
-interface UnderWay {
+interface InFlightWrite {
   readonly finish: () => void;
   readonly fail: (error: Error) => void;
 }
@@ -48,12 +48,12 @@ export class TestNode {
   readonly failures: Error[] = [];
   readonly answers: string[] = [];
   frames: Frame[] = [];
-  /** Cluster time at this node, in milliseconds since 1970. */
+  /** Cluster time at this node, in milliseconds since the Unix epoch. */
   time = 0;
   readonly clock = synchronizedClock(() => this.time);
   #scheduled: (() => void)[] = [];
   #delayed: (() => void)[] = [];
-  #underWay: UnderWay | null = null;
+  #inFlight: InFlightWrite | null = null;
   #asked = 0;
 
   constructor(options: TestNodeOptions = {}) {
@@ -68,7 +68,7 @@ export class TestNode {
     this.disk = options.disk ?? new MemoryDisk(`disk of ${self}`);
     this.store = new MemoryStore(this.disk, {
       complete: (finish, fail) => {
-        this.#underWay = { finish, fail };
+        this.#inFlight = { finish, fail };
       },
     });
     const write = this.store.write.bind(this.store);
@@ -95,14 +95,14 @@ export class TestNode {
   }
 
   get isWriting(): boolean {
-    return this.#underWay !== null;
+    return this.#inFlight !== null;
   }
 
   get hasWork(): boolean {
     return this.#scheduled.length > 0;
   }
 
-  /** Links to all others come up, and nothing of it is left to write or to send. */
+  /** Brings up the links to b and c, and discards the resulting writes and frames. */
   connect(): this {
     for (const node of ['b', 'c']) this.core.linkUp(node, instanceOn(`disk of ${node}`), node);
     this.quiet();
@@ -116,7 +116,7 @@ export class TestNode {
     for (const run of this.#scheduled.splice(0)) run();
   }
 
-  /** GROUP_COMMIT_DELAY_MS pass; or, if told so, only the first `most` of those that wait for that. */
+  /** Fires the pending group commit timers, or only the first `most` of them. */
   delay(most = Infinity): void {
     for (const run of this.#delayed.splice(0, most)) run();
   }
@@ -130,10 +130,10 @@ export class TestNode {
     this.#take().fail(error);
   }
 
-  /** Turns and writes until nothing is left. */
+  /** Runs turns and completes writes until the node is idle. */
   quiet(): void {
-    for (this.turn(); this.#underWay !== null || this.#delayed.length > 0; this.turn()) {
-      if (this.#underWay !== null) this.finish();
+    for (this.turn(); this.#inFlight !== null || this.#delayed.length > 0; this.turn()) {
+      if (this.#inFlight !== null) this.finish();
       else this.delay();
     }
   }
@@ -142,7 +142,7 @@ export class TestNode {
     for (let i = 0; i < times; i += 1) this.core.tick();
   }
 
-  /** Asks in the name of a client; `answers` has a line for each answer. */
+  /** Sends a client request. Each reply adds a line to `answers`. */
   increment(counter: string, amount: number | bigint): void {
     const name = this.#name();
     this.core.increment(counter, BigInt(amount), (reply) => this.#answer(name, reply));
@@ -162,7 +162,7 @@ export class TestNode {
     });
   }
 
-  /** The frames that have left since the last call, one line each. */
+  /** The frames sent since the last call, one line each. */
   sent(): string[] {
     const lines = this.frames.map(({ to, messages }) => `${to}: ${messages.map(peerWords).join('; ')}`);
     this.frames = [];
@@ -187,15 +187,15 @@ export class TestNode {
     return String(this.#asked);
   }
 
-  #take(): UnderWay {
-    const write = this.#underWay;
-    if (write === null) throw new Error('no write is under way');
-    this.#underWay = null;
+  #take(): InFlightWrite {
+    const write = this.#inFlight;
+    if (write === null) throw new Error('no write is in flight');
+    this.#inFlight = null;
     return write;
   }
 }
 
-/** The first instance on that store. */
+/** The first incarnation of the store with this identity. */
 export function instanceOn(identity: string): Instance {
   return { identity, incarnation: 1, boot: `first boot on ${identity}` };
 }

@@ -9,7 +9,7 @@ function damaged(): never {
   throw new Error('a damaged record');
 }
 
-test('when another record cannot be read, a value that waits for its flush is answered, and settle ends', (t) => {
+test('a read error on another counter still completes a waiting local read, and does not block settle', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [accept('hits', '2.b/1', 3)]);
   testNode.quiet();
@@ -27,7 +27,7 @@ test('when another record cannot be read, a value that waits for its flush is an
   t.true(isSettled);
 });
 
-test('a change that cannot be read after a flush fails the store, not the process', (t) => {
+test('a read error in the change log after a flush fails the store, not the process', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [accept('hits', '2.b/1', 3)]);
   testNode.turn();
@@ -39,17 +39,17 @@ test('a change that cannot be read after a flush fails the store, not the proces
   t.is(testNode.failures.length, 1);
 });
 
-test('a chosen vote that cannot be read fails the store, whether a peer asks for changes or tells of them', (t) => {
+test('a read error on a chosen vote fails the store, whether a peer requests changes or reports them', (t) => {
   const before = new TestNode().connect();
   before.core.receive('b', [learn('hits', '2.b/1', 3)]);
   before.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);
   before.quiet();
   const { disk } = before;
   const chosen = { ballot: { round: 2, node: 'b' }, slot: 1 };
-  const told = { type: 'changed', identity: 'disk of c', since: 0, until: 1, more: false } as const;
+  const received = { type: 'changed', identity: 'disk of c', since: 0, until: 1, more: false } as const;
   for (const message of [
     { type: 'changes', identity: disk.identity, since: 0 } as const,
-    { ...told, changes: [{ counter: 'hits', chosen }] },
+    { ...received, changes: [{ counter: 'hits', chosen }] },
   ]) {
     const testNode = new TestNode({ disk }).connect();
     testNode.store.chosen = damaged;
@@ -60,7 +60,7 @@ test('a chosen vote that cannot be read fails the store, whether a peer asks for
   }
 });
 
-test('and when another peer is asked for what the one that was lost did not send', (t) => {
+test("a read error while refetching a lost peer's states from another peer fails the store", (t) => {
   const testNode = new TestNode({ hotCounters: 0 }).connect();
   const chosen = { ballot: { round: 1, node: 'b' }, slot: 1 };
   const page = { since: 0, until: 1, more: false, changes: [{ counter: 'hits', chosen }] };
@@ -72,7 +72,10 @@ test('and when another peer is asked for what the one that was lost did not send
   t.is(testNode.failures.length, 1);
 });
 
-/** A new node that is storing a page with `apples`. `pears` came without its state, and is carried over by itself. */
+/**
+ * A joining node that is writing a page with `apples`. `pears` came without its state, and is transferred
+ * individually.
+ */
 function storingPage(): TestNode {
   const cluster = new TestCluster(['a', 'b', 'c']);
   cluster.connectAll();
@@ -83,7 +86,7 @@ function storingPage(): TestNode {
   cluster.nodes.set('d', testNode);
   cluster.connectAll();
   cluster.tick(2);
-  const told = { vote: { ballot: { round: 1, node: 'a' }, slot: 1 }, isChosen: true };
+  const received = { vote: { ballot: { round: 1, node: 'a' }, slot: 1 }, isChosen: true };
   const page = {
     type: 'transferPage',
     epoch: 2,
@@ -92,14 +95,16 @@ function storingPage(): TestNode {
     isTransferred: true,
     size: 2,
   } as const;
-  const apples = { ...told, counter: 'apples', state: zero };
+  const apples = { ...received, counter: 'apples', state: zero };
   testNode.core.receive('b', [{ ...page, isTransferred: false, counters: [apples] }]);
-  testNode.core.receive('c', [{ ...page, counters: [apples, { ...told, counter: 'pears', state: null }] }]);
+  testNode.core.receive('c', [
+    { ...page, counters: [apples, { ...received, counter: 'pears', state: null }] },
+  ]);
   testNode.turn();
   return testNode;
 }
 
-test('a value that cannot be read while a page is stored fails the store, not the process', (t) => {
+test('a read error in a local read while a page is being written fails the store, not the process', (t) => {
   const testNode = storingPage();
   t.true(testNode.isWriting);
   testNode.store.load = damaged;
@@ -109,7 +114,7 @@ test('a value that cannot be read while a page is stored fails the store, not th
   t.regex(JSON.stringify(testNode.answers), /failed/);
 });
 
-test('so does a counter of that page that cannot be read after the write', (t) => {
+test('a read error on a counter of a page that has just been written fails the store, not the process', (t) => {
   const testNode = storingPage();
   // Without a majority, the counter does not stay in memory.
   for (const peer of ['a', 'b']) testNode.core.linkDown(peer);

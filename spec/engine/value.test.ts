@@ -14,7 +14,7 @@ import { accept, answer, chosen, learn, prepare } from './messages.ts';
 import { TestCluster } from './test-cluster.ts';
 import { peerWords, READ_TIMEOUT, TestNode } from './test-node.ts';
 
-/** A loop that has voted for 1.b/1 and knows that it is chosen: 3, or not durable yet. */
+/** A node that has voted for 1.b/1, with the total 3, and knows that it is chosen but hasn't persisted that yet. */
 function learned(): TestNode {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [accept('hits', '1.b/1', 3)]);
@@ -24,13 +24,13 @@ function learned(): TestNode {
   return testNode;
 }
 
-test('a counter that nobody has counted in has no value', (t) => {
+test('a counter that was never incremented has no value', (t) => {
   const testNode = new TestNode();
   testNode.value('hits');
   t.deepEqual(testNode.answers, ['1: nothing']);
 });
 
-test('nothing waits for the flush of a chosen: it goes with the next vote of its counter, or after a while', (t) => {
+test("a chosen vote is written lazily, with its counter's next vote or after a timeout", (t) => {
   const testNode = learned();
   t.false(testNode.isWriting);
   t.is(testNode.disk.counters.get('hits')?.register.chosen, null);
@@ -49,7 +49,7 @@ test('nothing waits for the flush of a chosen: it goes with the next vote of its
   t.is(sharing.disk.counters.get('hits')?.register.chosen?.slot, 1);
 });
 
-test('value is the last locally chosen value that is durable; it waits for one that is not', (t) => {
+test('a local read waits until the latest chosen vote is durable', (t) => {
   const testNode = learned();
   testNode.value('hits');
   testNode.turn();
@@ -57,10 +57,10 @@ test('value is the last locally chosen value that is durable; it waits for one t
   testNode.finish();
   t.deepEqual(testNode.answers, ['1: 3 {z#1.1}']);
   testNode.value('hits');
-  t.deepEqual(testNode.answers.slice(1), ['2: 3 {z#1.1}'], 'at once now');
+  t.deepEqual(testNode.answers.slice(1), ['2: 3 {z#1.1}'], 'immediately this time');
 });
 
-test('while votes keep the disk busy a chosen waits for the next vote of its counter, though not for ever', (t) => {
+test("on a busy disk, a chosen vote waits longer for its counter's next vote, but not forever", (t) => {
   const testNode = learned();
   let slot = 0;
   const busyTick = () => {
@@ -79,7 +79,7 @@ test('while votes keep the disk busy a chosen waits for the next vote of its cou
   t.true(MAX_CHOSEN_FLUSH_DELAY_TICKS > 2 * CHOSEN_FLUSH_DELAY_TICKS);
 });
 
-test('a few ticks in which nobody waits for the disk are not the end of a load', (t) => {
+test('the disk still counts as busy during a gap of a few ticks between urgent writes', (t) => {
   const testNode = learned();
   for (let tick = 0; tick < 2 * CHOSEN_FLUSH_DELAY_TICKS; tick += DISK_BUSY_TICKS) {
     testNode.core.receive('b', [prepare(`other-${tick}`, '1.b')]);
@@ -89,10 +89,10 @@ test('a few ticks in which nobody waits for the disk are not the end of a load',
   t.false(testNode.isWriting);
   t.is(testNode.disk.counters.get('hits')?.register.chosen ?? null, null);
   testNode.tick(1);
-  t.true(testNode.isWriting, 'that was its end');
+  t.true(testNode.isWriting, 'the disk is idle now');
 });
 
-test('while nobody waits for the disk, the first chosen vote that is due takes the others with it', (t) => {
+test('on an idle disk, all lazy chosen votes are flushed along with the first one that is due', (t) => {
   const testNode = new TestNode();
   testNode.core.receive('c', [learn('early', '1.c/1', 3)]);
   testNode.quiet();
@@ -124,7 +124,7 @@ test('the chosen votes of many counters are not written all at once', (t) => {
   t.is(testNode.disk.changes.size, counters.length);
 });
 
-test('value waits for a chosen vote that is being written, not for one that comes after it', (t) => {
+test('a local read waits for a chosen vote that is being written', (t) => {
   const testNode = learned();
   testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   t.true(testNode.isWriting);
@@ -134,7 +134,7 @@ test('value waits for a chosen vote that is being written, not for one that come
   t.deepEqual(testNode.answers, ['1: 3 {z#1.1}']);
 });
 
-test('a chosen vote that is learned while another is written is waited for as well', (t) => {
+test('a local read also waits for a chosen vote that was learned during the current write', (t) => {
   const testNode = learned();
   testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.core.receive('b', [learn('hits', '1.b/2', 4)]);
@@ -147,7 +147,7 @@ test('a chosen vote that is learned while another is written is waited for as we
   t.deepEqual(testNode.answers, ['1: 4 {z#1.2}']);
 });
 
-test('value never goes down, restart or not', (t) => {
+test('a local read never goes back in time, even across a restart', (t) => {
   const testNode = learned();
   testNode.value('hits');
   testNode.turn();
@@ -157,14 +157,14 @@ test('value never goes down, restart or not', (t) => {
   testNode.store.kill();
   const next = new TestNode({ disk: testNode.disk });
   next.value('hits');
-  t.deepEqual(next.answers, ['1: 3 {z#1.1}'], 'what was shown; the other was not');
+  t.deepEqual(next.answers, ['1: 3 {z#1.1}'], 'the second vote was never returned to a client');
   next.core.receive('b', [chosen('hits', '1.b/1'), learn('hits', '1.a/9', 1)]);
   next.quiet();
   next.value('hits');
   t.deepEqual(next.answers.slice(1), ['2: 3 {z#1.1}']);
 });
 
-/** A counter whose 5 was answered 200, in a cluster that all stopped before anybody knew that durably. */
+/** A cluster that acknowledged an increment of 5 and lost power before any node had persisted that it was chosen. */
 function afterPowerCut(): TestCluster {
   const before = new TestCluster(['a', 'b', 'c']);
   before.connectAll();
@@ -175,18 +175,18 @@ function afterPowerCut(): TestCluster {
   return new TestCluster(['a', 'b', 'c'], {}, disks);
 }
 
-test('a vote that nobody knows to be chosen any more is found out about for who asks for the value', (t) => {
+test('read repair recovers a vote that no node remembers as chosen', (t) => {
   const testCluster = afterPowerCut();
   const testNode = testCluster.testNode('b');
   testNode.value('hits');
-  t.deepEqual(testNode.answers, ['1: nothing'], 'at once, without the network');
+  t.deepEqual(testNode.answers, ['1: nothing'], 'immediately, without the network');
   testCluster.connectAll();
   testNode.value('hits');
   testCluster.quiet();
   t.deepEqual(testNode.answers.slice(1), ['2: 5 {a#1.1}']);
 });
 
-test('also where another node has asked about that counter before', (t) => {
+test("read repair also runs on a node that has answered another node's repair", (t) => {
   const testCluster = afterPowerCut();
   testCluster.connectAll();
   const [first, second] = [testCluster.testNode('b'), testCluster.testNode('c')];
@@ -199,7 +199,7 @@ test('also where another node has asked about that counter before', (t) => {
   t.deepEqual(second.answers, ['1: nothing', '2: 5 {a#1.1}']);
 });
 
-test('and again if no majority could be reached', (t) => {
+test('read repair is retried if no majority was reachable', (t) => {
   const testCluster = afterPowerCut();
   const testNode = testCluster.testNode('b');
   testNode.value('hits');
@@ -212,7 +212,7 @@ test('and again if no majority could be reached', (t) => {
   t.deepEqual(testNode.answers, ['1: nothing', '2: nothing', '3: 5 {a#1.1}']);
 });
 
-test('who asks for the value again and again while no majority can be reached keeps nobody from being served', (t) => {
+test('repeated local reads without a majority do not exhaust the request limit', (t) => {
   const testNode = afterPowerCut().testNode('b');
   testNode.value('hits');
   testNode.turn();
@@ -224,7 +224,7 @@ test('who asks for the value again and again while no majority can be reached ke
   t.notRegex(testNode.answers.join(), /overloaded/);
 });
 
-test('a vote is not in doubt as long as who proposed it may be about to say that it is chosen', (t) => {
+test('a recent vote is not in doubt, because its chosen notice may still arrive', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [accept('hits', '1.b/1', 3)]);
   testNode.quiet();
@@ -239,10 +239,10 @@ test('a vote is not in doubt as long as who proposed it may be about to say that
   t.false(asked());
   testNode.tick(1);
   t.true(asked());
-  t.false(asked(), 'it is being found out');
+  t.false(asked(), 'the repair is in flight');
 });
 
-test('value asks nobody about a counter whose vote is its chosen vote, if it was heard of in this life', (t) => {
+test('a local read skips read repair for a counter confirmed since startup', (t) => {
   const testNode = learned().connect();
   testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.finish();
@@ -252,7 +252,7 @@ test('value asks nobody about a counter whose vote is its chosen vote, if it was
   t.deepEqual(testNode.sent(), []);
 });
 
-test('what a life before knew is shown, and read once for who asks next: what came after it may be known to others', (t) => {
+test('after a restart, a local read returns the stored value and triggers one read repair', (t) => {
   const testNode = learned();
   testNode.tick(CHOSEN_FLUSH_DELAY_TICKS);
   testNode.finish();
@@ -268,7 +268,7 @@ test('what a life before knew is shown, and read once for who asks next: what ca
   t.deepEqual(next.sent(), []);
 });
 
-test('what is in doubt is read, of so many counters at once', (t) => {
+test('the number of concurrent read repairs is limited', (t) => {
   const testNode = new TestNode().connect();
   for (let i = 0; i <= MAX_CONCURRENT_REPAIRS; i += 1) testNode.value(`counter-${i}`);
   testNode.quiet();
@@ -277,7 +277,7 @@ test('what is in doubt is read, of so many counters at once', (t) => {
 });
 
 for (const others of [0, 20]) {
-  test(`who was not asked for votes knows the last value soon, though nobody counts any more: ${others} counters later`, (t) => {
+  test(`a node outside the quorum soon learns the last value of an idle counter, with ${others} other counters written since`, (t) => {
     const testCluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 2 });
     testCluster.connectAll();
     const [first, third] = [testCluster.testNode('a'), testCluster.testNode('c')];

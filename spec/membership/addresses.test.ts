@@ -1,4 +1,4 @@
-/** Nodes at the addresses of other nodes. */
+/** Nodes that start at an address that another node used before. */
 import test from 'ava';
 import { slowTest } from '../extent.ts';
 import { cut, heal, machines } from './machines.ts';
@@ -18,29 +18,35 @@ test.serial('two nodes swap their addresses, and swap them back', async (t) => {
   }
 });
 
-slowTest('a disk that was replaced is found again, and is counted from another machine', async (t) => {
-  const [a, b, c, d] = await machines(t, 3);
-  cut(c, a, b);
-  await c.says('/readyz', /no majority/);
-  t.regex(await c.ask('/counter/a', '7'), /^202/);
-  const found = c.disk;
-  await c.startOn();
-  heal(a, b, c);
-  t.regex(await a.configure([a, b, c]), /^200/);
-  await d.startOn(found);
-  await d.leaves();
-  t.is(await a.ask(VALUE), '200 12');
-});
+slowTest(
+  'a replaced disk that turns up on another machine still delivers its pending increments',
+  async (t) => {
+    const [a, b, c, d] = await machines(t, 3);
+    cut(c, a, b);
+    await c.says('/readyz', /no majority/);
+    t.regex(await c.ask('/counter/a', '7'), /^202/);
+    const found = c.disk;
+    await c.startOn();
+    heal(a, b, c);
+    t.regex(await a.configure([a, b, c]), /^200/);
+    await d.startOn(found);
+    await d.leaves();
+    t.is(await a.ask(VALUE), '200 12');
+  },
+);
 
-test.serial('the emptied first node of a cluster that has grown begins no second database', async (t) => {
-  const [a, b, c] = await machines(t, 1);
-  t.regex(await a.configure([a, b, c]), /^200/);
-  await a.startOn();
-  // Its start script is faster than the hello of a peer.
-  await a.configure([a]);
-  await a.says('/readyz', /has lost its store/);
-  t.regex(await a.configure([a]), /^409 .* has lost its store/);
-  t.regex(await a.ask(VALUE), /^503/);
-  t.regex(await b.configure([a, b, c]), /^200/);
-  t.is(await a.ask(VALUE), '200 5');
-});
+test.serial(
+  'the wiped first node of a cluster that has grown does not start a second database',
+  async (t) => {
+    const [a, b, c] = await machines(t, 1);
+    t.regex(await a.configure([a, b, c]), /^200/);
+    await a.startOn();
+    // Its startup script runs before any peer connects.
+    await a.configure([a]);
+    await a.says('/readyz', /has lost its store/);
+    t.regex(await a.configure([a]), /^409 .* has lost its store/);
+    t.regex(await a.ask(VALUE), /^503/);
+    t.regex(await b.configure([a, b, c]), /^200/);
+    t.is(await a.ask(VALUE), '200 5');
+  },
+);

@@ -1,4 +1,4 @@
-/** Changes of the nodes that an operator gets wrong, or that meet a node in a rare state. */
+/** Membership changes with operator mistakes, or with a node in an unusual state. */
 import test from 'ava';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import { eventually } from '../cluster/processes.ts';
@@ -6,7 +6,7 @@ import { cut, heal, type Machine, machines } from './machines.ts';
 
 const VALUE = '/counter/a/consistent_value';
 
-/** `node` is cut off, and answers 202 to an increment of 7. */
+/** Partitions `node` from the others, and has it acknowledge an increment of 7 with 202. */
 async function recordAlone(node: Machine, ...others: Machine[]): Promise<void> {
   cut(node, ...others);
   await node.says('/readyz', /no majority/);
@@ -14,14 +14,14 @@ async function recordAlone(node: Machine, ...others: Machine[]): Promise<void> {
   if (!answer.startsWith('202')) throw new Error(answer);
 }
 
-test.serial('a node cannot be listed twice, or by a name that it does not go by', async (t) => {
+test.serial('a node cannot be listed twice, or under an address that it does not advertise', async (t) => {
   const [a, b] = await machines(t, 1);
   t.regex(await a.configure([a, b, `localhost:${b.port}`]), /^400 .* are the same node/);
   t.regex(await a.configure([`localhost:${a.port}`, b]), /^409 .* --advertise localhost/);
   t.regex(await a.ask('/config'), /"epoch": 1/);
 });
 
-test.serial('a voter comes back when all nodes that it knew have ended', async (t) => {
+test.serial('a voter rejoins even if all the nodes that it knew have exited', async (t) => {
   const [a, b, c, d, e] = await machines(t, 3);
   await recordAlone(c, a, b, d, e);
   t.regex(await a.configure([c, d, e], { epoch: 1 }), /^200/);
@@ -31,22 +31,25 @@ test.serial('a voter comes back when all nodes that it knew have ended', async (
   t.is(await d.ask(`${VALUE}?nodes=all`), '200 12');
 });
 
-test.serial('a removed node is counted when all nodes that it knew have ended', async (t) => {
-  const [a, b, c, d] = await machines(t, 3);
-  await recordAlone(c, a, b, d);
-  t.regex(await a.configure([d], { epoch: 1 }), /^200 configured: .* is removed/);
-  await Promise.all([a.leaves(), b.leaves()]);
-  heal(c, d);
-  await c.leaves();
-  // Reads do not miss nodes that have drained.
-  for (const path of [VALUE, '/export']) {
-    const answer = await fetch(`http://${d.address}${path}`);
-    t.regex(await answer.text(), /12/);
-    t.is(answer.headers.get('counter-unreachable'), null);
-  }
-});
+test.serial(
+  'a removed node delivers its increments even if all the nodes that it knew have exited',
+  async (t) => {
+    const [a, b, c, d] = await machines(t, 3);
+    await recordAlone(c, a, b, d);
+    t.regex(await a.configure([d], { epoch: 1 }), /^200 configured: .* is removed/);
+    await Promise.all([a.leaves(), b.leaves()]);
+    heal(c, d);
+    await c.leaves();
+    // Reads don't report drained nodes as unreachable.
+    for (const path of [VALUE, '/export']) {
+      const answer = await fetch(`http://${d.address}${path}`);
+      t.regex(await answer.text(), /12/);
+      t.is(answer.headers.get('counter-unreachable'), null);
+    }
+  },
+);
 
-test.serial('a refused store that holds votes is no newcomer', async (t) => {
+test.serial('a rejected store that holds votes cannot join another cluster', async (t) => {
   const [a, b, c, d] = await machines(t, 3);
   await d.configure([d]);
   cut(a, b, c);
@@ -61,7 +64,7 @@ test.serial('a refused store that holds votes is no newcomer', async (t) => {
 });
 
 test.serial(
-  'a node with a wrong list takes another one, or is added, and keeps its increments',
+  'a node that was bootstrapped with the wrong list can be reconfigured or added, and keeps its increments',
   async (t) => {
     const [a, b, c, d, e] = await machines(t, 1);
     await Promise.all([d.stop(), e.stop()]);
@@ -77,7 +80,7 @@ test.serial(
   },
 );
 
-test.serial('a leaver and an emptied node hand a list on, with the token of the operator', async (t) => {
+test.serial("a removed node and a wiped node forward a change with the operator's token", async (t) => {
   const clientWith = (secret: string) => (secret === 'right' ? NO_TOKENS.anybody : null);
   const access = { ...NO_TOKENS, anybody: null, clientWith };
   const [a, b, c, d] = await machines(t, 3, { access, headers: { authorization: 'Bearer right' } });
@@ -89,21 +92,24 @@ test.serial('a leaver and an emptied node hand a list on, with the token of the 
   t.is(await d.ask(VALUE), '200 5');
 });
 
-for (const when of ['at once', 'later']) {
-  test.serial(`a node that was forgotten ${when} comes back: it logs its increments, and ends`, async (t) => {
-    const [a, b, c] = await machines(t, 3);
-    await recordAlone(c, a, b);
-    if (when === 'later') await a.configure([a, b]);
-    t.regex(await a.configure([a, b], { forget: [c.address] }), /^200 .*abandoned/s);
-    t.regex(await a.configure([a, b], { forget: [c.address] }), /^200 .*no removed node/s);
-    heal(a, b, c);
-    await c.leaves();
-    t.regex(c.log, /"increments abandoned",\{"counter":"a","amount":"7"/);
-    t.is(await a.ask(VALUE), '200 5');
-  });
+for (const when of ['immediately', 'later']) {
+  test.serial(
+    `a removed node that was forgotten ${when} logs its pending increments and exits when it returns`,
+    async (t) => {
+      const [a, b, c] = await machines(t, 3);
+      await recordAlone(c, a, b);
+      if (when === 'later') await a.configure([a, b]);
+      t.regex(await a.configure([a, b], { forget: [c.address] }), /^200 .*abandoned/s);
+      t.regex(await a.configure([a, b], { forget: [c.address] }), /^200 .*no removed node/s);
+      heal(a, b, c);
+      await c.leaves();
+      t.regex(c.log, /"increments abandoned",\{"counter":"a","amount":"7"/);
+      t.is(await a.ask(VALUE), '200 5');
+    },
+  );
 }
 
-test.serial('a listed node that never came can be removed and forgotten', async (t) => {
+test.serial('a listed node that never started can be removed and forgotten', async (t) => {
   const [a, b, c] = await machines(t, 0);
   await c.stop();
   await a.configure([a, b, c]);
@@ -113,7 +119,7 @@ test.serial('a listed node that never came can be removed and forgotten', async 
   t.regex(await a.ask('/config'), /"leavers": \[\]/);
 });
 
-test.serial('an old copy cannot be listed, and begins no cluster of its own', async (t) => {
+test.serial('a node running on an old copy cannot be listed, and cannot start its own cluster', async (t) => {
   const [a, b] = await machines(t, 2);
   const copy = b.copyOfDisk();
   await b.startOn(b.disk);
@@ -124,7 +130,7 @@ test.serial('an old copy cannot be listed, and begins no cluster of its own', as
   t.regex(await b.configure([b]), /^409 .*old copy/);
 });
 
-test.serial('a copy is refused by a node that is cut off from the original', async (t) => {
+test.serial('a clone is rejected even by a node that is partitioned from the original', async (t) => {
   const [a, b, c, copy] = await machines(t, 3);
   cut(c, b, copy);
   cut(a, copy);
@@ -135,7 +141,7 @@ test.serial('a copy is refused by a node that is cut off from the original', asy
   t.is(await c.ask('/counter/a', '1'), '200 6');
 });
 
-test.serial('once a copy has taken over, a node that never met it refuses the original', async (t) => {
+test.serial('once a clone has taken over, even a node that never met it rejects the original', async (t) => {
   const [a, b, c, copy] = await machines(t, 3);
   await recordAlone(c, a, b, copy);
   cut(a, copy);
@@ -151,7 +157,7 @@ test.serial('once a copy has taken over, a node that never met it refuses the or
   await b.says(VALUE, /^200 12$/);
 });
 
-test.serial('a change that keeps less than a majority of the nodes must name the epoch', async (t) => {
+test.serial('a change that keeps less than a majority of the nodes must specify the epoch', async (t) => {
   const [a, b, c, d, e] = await machines(t, 3);
   for (const list of [[a], [b], [a, d, e], [d, e]]) t.regex(await a.configure(list), /^428 .*"epoch": 1/);
   t.regex(await d.ask('/readyz'), /not configured/, 'the rejected changes reserved no node');
@@ -165,7 +171,7 @@ test.serial('a change that keeps less than a majority of the nodes must name the
 });
 
 test.serial(
-  'an emptied node that serves another list reports that its old cluster still calls',
+  'a wiped node that was bootstrapped with another list reports that its old cluster still claims it',
   async (t) => {
     const [a, b, c] = await machines(t, 3);
     cut(c, a, b);
@@ -191,7 +197,7 @@ test.serial('a machine that was removed and reused is not claimed by its old clu
   await b.says('/config', /"epoch": 2/);
   heal(a, b, c);
   await eventually(
-    'the old cluster calls',
+    'the old cluster tries to connect',
     async () => /counters of another cluster/.test(a.log + b.log) || null,
   );
   t.notRegex(await c.ask('/readyz'), /warning/);

@@ -5,7 +5,7 @@ import { cut, heal, machines } from './machines.ts';
 
 const EVENTS = { headers: { accept: 'text/event-stream' } };
 
-test('a node without a majority ends watches and rejects lists, but still serves values and records', async (t) => {
+test('a node without a majority ends watches and rejects lists, but still serves local reads and accepts increments', async (t) => {
   const [a, b, c] = await machines(t, 3);
   await c.says('/counters?sum', /^200 5$/);
   const url = `http://${c.address}/counter/a`;

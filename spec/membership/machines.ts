@@ -1,4 +1,7 @@
-/** Whole nodes in the process of a test: real links and routes, stores in memory, and cables that can be cut. */
+/**
+ * Complete nodes inside the test process, with real links and routes, in-memory stores, and connections that can be
+ * cut.
+ */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -21,7 +24,7 @@ class Cables extends Security {
   readonly cut = new Set<number>();
   readonly #opened = new Map<Socket, number>();
 
-  /** So requests to peers come through `open`, too. */
+  /** Makes HTTP requests to peers go through `open` too. */
   override get isEnabled(): boolean {
     return true;
   }
@@ -42,7 +45,7 @@ class Cables extends Security {
   }
 }
 
-/** It keeps its port while its node is stopped. */
+/** Hosts one node, and keeps its port while the node is stopped. */
 export class Machine {
   disk = new MemoryDisk(randomUUID());
   access: Access = NO_TOKENS;
@@ -107,7 +110,7 @@ export class Machine {
     });
     await service.resume();
     server.on('request', serve).on('upgrade', accept);
-    // Some tests wait for hellos that are five seconds apart.
+    // Tick faster than real time, because some tests wait for handshakes that are five seconds apart.
     const clock = setInterval(() => service.tick(), TICK_MS / 3);
     this.#stop = async () => {
       this.#stop = null;
@@ -122,7 +125,7 @@ export class Machine {
     await this.#stop?.();
   }
 
-  /** Starts again, on an empty disk if none is given. */
+  /** Restarts the node, by default on an empty disk. */
   async startOn(disk = new MemoryDisk(randomUUID())): Promise<void> {
     await this.stop();
     this.disk = disk;
@@ -135,7 +138,7 @@ export class Machine {
     return Object.assign(new MemoryDisk(identity), this.disk, maps);
   }
 
-  /** The status and the body, as one text. */
+  /** Returns the status and the body as one string. */
   async ask(path: string, body?: string): Promise<string> {
     const headers = { ...this.headers, connection: 'close' };
     const request = body === undefined ? { headers } : { headers, method: 'POST', body };
@@ -149,18 +152,18 @@ export class Machine {
   }
 
   async says(path: string, wanted: RegExp): Promise<void> {
-    await eventually(`${path} says ${wanted}`, async () => wanted.test(await this.ask(path)) || null);
+    await eventually(`${path} matches ${wanted}`, async () => wanted.test(await this.ask(path)) || null);
   }
 
   async leaves(): Promise<void> {
-    await eventually('the node ends', async () => this.hasLeft || null);
+    await eventually('the node leaves', async () => this.hasLeft || null);
     await this.stop();
   }
 }
 
 type Five = [Machine, Machine, Machine, Machine, Machine];
 
-/** Five nodes. The first `size` of them are a cluster in which the counter `a` is 5. */
+/** Starts five nodes. The first `size` of them form a cluster in which the counter `a` is 5. */
 export async function machines(
   t: ExecutionContext,
   size: number,

@@ -9,7 +9,7 @@ import { TestCluster } from '../engine/test-cluster.ts';
 
 const COUNTERS = ['apples', 'pears', 'plums'];
 
-/** Three nodes that have counted something, each from its own clients. */
+/** Three nodes, each of which has committed an increment of every counter. */
 function counted(): TestCluster {
   const cluster = new TestCluster(['a', 'b', 'c']);
   cluster.connectAll();
@@ -17,7 +17,7 @@ function counted(): TestCluster {
   return cluster;
 }
 
-/** One increment of each counter at each of `nodes`. */
+/** Increments each counter once at each of `nodes`. */
 function ask(cluster: TestCluster, nodes: readonly string[]): void {
   for (const node of nodes) for (const counter of COUNTERS) cluster.testNode(node).increment(counter, 1);
   cluster.quiet();
@@ -29,7 +29,7 @@ const answered = (cluster: TestCluster, nodes: readonly string[]) =>
 for (const nodes of [['a', 'b', 'd'], ['b', 'c', 'd'], ['a', 'b', 'c', 'd', 'e'], ['a'], ['d', 'e', 'f']]) {
   const stay = nodes.filter((node) => node < 'd');
 
-  test(`a, b, c become ${nodes.join(', ')}: clients wait for no timeout`, (t) => {
+  test(`changing a, b, c to ${nodes.join(', ')} never makes a client wait for a timeout`, (t) => {
     const cluster = counted();
     for (const node of ['a', 'b', 'c'])
       for (const counter of COUNTERS) cluster.testNode(node).increment(counter, 1);
@@ -48,7 +48,7 @@ for (const nodes of [['a', 'b', 'd'], ['b', 'c', 'd'], ['a', 'b', 'c', 'd', 'e']
     );
   });
 
-  test(`a, b, c become ${nodes.join(', ')}: all know at once that the counters are carried over`, (t) => {
+  test(`after changing a, b, c to ${nodes.join(', ')}, all nodes promptly learn that the transfer is complete`, (t) => {
     const cluster = counted();
     cluster.change('a', nodes);
     cluster.tick(1);
@@ -65,7 +65,7 @@ for (const nodes of [['a', 'b', 'd'], ['b', 'c', 'd'], ['a', 'b', 'c', 'd', 'e']
   });
 }
 
-test('a node that misses all news of a change hears of it from the next status of another', (t) => {
+test('a node that misses a membership change learns of it from the next status message', (t) => {
   const cluster = counted();
   cluster.isLost = (_, to) => to === 'c';
   cluster.change('a', ['a', 'b', 'c', 'd']);
@@ -74,7 +74,7 @@ test('a node that misses all news of a change hears of it from the next status o
   t.is(cluster.testNode('c').core.members.membership.configuration.epoch, 2);
 });
 
-test('a node has carried all over only when its disk says so: the former voters leave then', (t) => {
+test('a node reports that it has caught up only once that is durable', (t) => {
   const cluster = counted();
   const node = cluster.testNode('a');
   const finish = node.finish.bind(node);
@@ -91,7 +91,7 @@ test('a node has carried all over only when its disk says so: the former voters 
   t.is(node.disk.membership?.configuration.epoch, 2);
 });
 
-test('the counters that a new node carries over are no news to the others', (t) => {
+test('counters that a joining node receives do not enter its change log', (t) => {
   const cluster = counted();
   cluster.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);
   cluster.change('a', ['a', 'b', 'c', 'd']);
@@ -99,13 +99,13 @@ test('the counters that a new node carries over are no news to the others', (t) 
   cluster.connectAll();
   cluster.tick(CATCH_UP_IDLE_INTERVAL_TICKS + 1);
   t.is(cluster.testNode('d').disk.counters.size, COUNTERS.length);
-  const told = cluster.sent.flatMap(({ from, message }) =>
+  const received = cluster.sent.flatMap(({ from, message }) =>
     from === 'd' && message.type === 'changed' ? message.changes : [],
   );
-  t.deepEqual(told, []);
+  t.deepEqual(received, []);
 });
 
-test('a page has the vote that its sender gave itself while it closed the epoch', (t) => {
+test('a transfer page includes a vote that its sender cast while it was closing the epoch', (t) => {
   const cluster = new TestCluster(['a', 'b', 'c']);
   cluster.connectAll();
   const node = cluster.testNode('a');
@@ -127,7 +127,7 @@ test('a page has the vote that its sender gave itself while it closed the epoch'
   t.is(sent.find((message) => message.type === 'transferPage')?.counters[0]?.vote.slot, 2);
 });
 
-test('a node that hears of a later epoch while it stores the decision on the next one does not go back', (t) => {
+test('a node that learns of a later epoch while it persists the next configuration does not go back', (t) => {
   const cluster = counted();
   cluster.isLost = (_, to) => to === 'c';
   const configurationOf = (nodes: readonly string[]) => {
@@ -148,7 +148,7 @@ test('a node that hears of a later epoch while it stores the decision on the nex
   t.is(node.core.members.membership.configuration.epoch, 3);
 });
 
-test('a voter says that a removed node has drained only when that is durable', (t) => {
+test('a voter acknowledges that a removed node has drained only once that is durable', (t) => {
   const cluster = counted();
   cluster.isLost = (from, _, { type }) => from === 'c' && type === 'configuration';
   const first = cluster.testNode('c').core.members.membership.configuration;
@@ -156,13 +156,13 @@ test('a voter says that a removed node has drained only when that is durable', (
   cluster.tick(STATUS_INTERVAL_TICKS);
   const node = cluster.testNode('a');
   const { stores, moves } = node.core.members.membership;
-  const isTold = () =>
+  const isAcknowledged = () =>
     node.frames.some(({ messages }) =>
       messages.some((message) => message.type === 'configuration' && message.drained.includes('c')),
     );
   node.core.receive('c', [{ type: 'configuration', configuration: first, stores, moves, drained: ['c'] }]);
   node.turn();
-  t.false(isTold());
+  t.false(isAcknowledged());
   node.quiet();
-  t.true(isTold());
+  t.true(isAcknowledged());
 });

@@ -2,7 +2,7 @@ import test from 'ava';
 import { readinessOf } from '../../src/membership/report.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
-test('while the nodes change, those that stay serve; a new one is ready when it holds all counters', (t) => {
+test('during a membership change existing nodes stay ready, and a joining node becomes ready once it has all counters', (t) => {
   const cluster = new TestCluster(['a', 'b', 'c']);
   cluster.connectAll();
   for (let count = 0; count < 100; count += 1) cluster.testNode('a').increment(`counter-${count}`, 1);

@@ -8,7 +8,7 @@ import { cut, machines } from './machines.ts';
 
 const UNCONFIGURED = { address: null, obstacle: null, isOldCopy: false, epoch: 0 };
 
-/** Has `a` change the nodes to `addresses`. `act` runs once that is decided. */
+/** Changes the membership to `addresses`, with `a` as the coordinator. `act` runs once the change is chosen. */
 async function change(
   cluster: TestCluster,
   addresses: readonly string[],
@@ -16,7 +16,7 @@ async function change(
   greet = async () => {},
 ): Promise<ConfigResult> {
   const { core } = cluster.testNode('a');
-  const driver = new Reconfiguration({
+  const reconfiguration = new Reconfiguration({
     links: {
       identify: async (asked) => new Map(asked.map((address) => [address, address])),
       helloResults: new Map(),
@@ -26,10 +26,10 @@ async function change(
     core: () => core,
   });
   let outcome: ConfigResult | null = null;
-  const asked = driver
+  const asked = reconfiguration
     .change({ addresses, forget: [], epoch: core.members.membership.configuration.epoch })
-    .then((told) => {
-      outcome = told;
+    .then((received) => {
+      outcome = received;
     });
   for (let isDecided = false; outcome === null; ) {
     cluster.tick(1);
@@ -43,7 +43,7 @@ async function change(
   return outcome;
 }
 
-test('a change does not wait for a node that goes down meanwhile', async (t) => {
+test('a change does not wait for a node that goes down during the transfer', async (t) => {
   const cluster = new TestCluster(['a', 'b', 'c', 'd']);
   cluster.connectAll();
   const outcome = await change(cluster, ['a', 'b', 'c'], () => {
@@ -52,7 +52,7 @@ test('a change does not wait for a node that goes down meanwhile', async (t) => 
   t.is(outcome.type, 'configured');
 });
 
-test('a change that is overtaken while its driver asks the nodes is refused, and is not made later', async (t) => {
+test('a change is rejected for good if another one is chosen while it probes the nodes', async (t) => {
   const cluster = new TestCluster(['a', 'b', 'c', 'd']);
   cluster.connectAll();
   const { core } = cluster.testNode('b');
@@ -65,7 +65,7 @@ test('a change that is overtaken while its driver asks the nodes is refused, and
   t.is(core.members.membership.configuration.epoch, 2);
 });
 
-test('a change that comes before the last one is carried over is told the progress, and when to ask again', async (t) => {
+test("a change during the previous one's state transfer is rejected with the progress and Retry-After", async (t) => {
   const cluster = new TestCluster(['a', 'b', 'c', 'd']);
   cluster.connectAll();
   const { core } = cluster.testNode('a');
@@ -78,7 +78,7 @@ test('a change that comes before the last one is carried over is told the progre
   t.regex(text, /a 50%/);
 });
 
-test('a node that has missed a change does not confirm the former list', async (t) => {
+test('a node that has missed a change does not confirm the outdated node list', async (t) => {
   const [a, b, c, d] = await machines(t, 3);
   cut(c, a, b, d);
   t.regex(await a.configure([a, b, c, d]), /^200/);

@@ -1,4 +1,4 @@
-/** What a node remembers of the stores of others, and a refusal that comes while a config is being stored. */
+/** What a node remembers about its peers' stores, and how it handles being rejected. */
 import test, { type ExecutionContext } from 'ava';
 import { firstMembership } from '../../src/cluster/membership.ts';
 import { Service } from '../../src/node/service.ts';
@@ -11,7 +11,7 @@ import { MemoryDisk, MemoryStore, type MemoryStoreOptions } from '../store/memor
 
 const [SELF, PEER] = ['127.0.0.1:1', '127.0.0.2:1'];
 
-/** A node without a network, and what its links would ask it. */
+/** A node with stubbed links. `listener` gives access to the callbacks that the links would call. */
 function serviceOn(
   t: ExecutionContext,
   disk: MemoryDisk,
@@ -57,14 +57,14 @@ function serviceOn(
   return { service, store, logged, listener: () => listeners[0] };
 }
 
-test('a node that is refused while it stores its config acknowledges nothing', async (t) => {
+test('a node that is rejected while it persists its configuration acknowledges nothing', async (t) => {
   const { service, listener } = serviceOn(t, new MemoryDisk('emptied'), {
     complete: (finish) =>
       queueMicrotask(() => {
         const known = { id: SELF, identity: 'the store before', incarnation: 7, boot: 'a', since: 0 };
-        const speaker = { identity: 'of the peer', incarnation: 1, boot: 'b' };
+        const peer = { identity: 'of the peer', incarnation: 1, boot: 'b' };
         listener()?.admit({
-          ...speaker,
+          ...peer,
           cluster: '',
           id: PEER,
           initialAddress: PEER,
@@ -81,7 +81,7 @@ test('a node that is refused while it stores its config acknowledges nothing', a
   t.regex(service.readiness().reason, /has lost its store/);
 });
 
-test('a node that the voters took in is not refused by a peer that has missed it', async (t) => {
+test('a replacement node is not rejected by a peer that missed the replacement', async (t) => {
   const disk = new MemoryDisk('own');
   const first = membershipOf(SELF, [SELF, PEER]);
   const voters = [
@@ -101,12 +101,12 @@ test('a node that the voters took in is not refused by a peer that has missed it
   };
   const former = { ...instanceOn('the store before'), id: 'the store before', since: 0 };
   t.is(listener()?.admit({ ...hello, known: former }), null);
-  // It runs on an old copy.
+  // Running on an old copy is still detected.
   const later = { id: 'own', identity: 'own', incarnation: 7, boot: 'later', since: 0 };
   t.is(listener()?.admit({ ...hello, known: later })?.status, 410);
 });
 
-test('a refusal holds if the disk does not take it, and the log says what to do', async (t) => {
+test('a rejection takes effect even if it cannot be persisted, and the log explains what to do', async (t) => {
   const disk = new MemoryDisk('own');
   disk.membership = firstMembership('own', SELF, [SELF, PEER]);
   const { service, listener, store, logged } = serviceOn(t, disk);
@@ -127,7 +127,7 @@ test('a refusal holds if the disk does not take it, and the log says what to do'
   t.regex(logged.join('\n'), /rejection not saved.*ENOSPC.*free space/);
 });
 
-test('a node that is taken in again goes on with the numbers of its batches', async (t) => {
+test('a readmitted node does not reuse its batch numbers', async (t) => {
   const disk = new MemoryDisk('own');
   const first = firstMembership('own', SELF, [SELF, PEER]);
   disk.membership = { ...first, peers: { peer: { ...instanceOn('peer'), since: 0 } } };
@@ -158,7 +158,7 @@ test('a node that is taken in again goes on with the numbers of its batches', as
   t.true(later > earlier, `${later} after ${earlier}`);
 });
 
-test('a removed node whose predecessor lost its disk is not taken for one that lost its own', async (t) => {
+test('a removed node is not mistaken for an earlier node at the same address', async (t) => {
   const disk = new MemoryDisk('own');
   const membership = membershipOf(SELF, [SELF]);
   const leavers = ['first', 'second'].map((id) => ({ address: PEER, id }));
@@ -173,16 +173,16 @@ test('a removed node whose predecessor lost its disk is not taken for one that l
   };
   const { service, listener } = serviceOn(t, disk);
   await service.resume();
-  // Either may be there.
+  // Either node could be at this address.
   t.is(listener()?.known(PEER, null), null);
   t.is(listener()?.known(PEER, 'first')?.identity, 'first');
   t.is(listener()?.known(PEER, 'second')?.identity, 'second');
-  // An emptied one is told that it is.
+  // An unknown ID is compared with the latest store, so a wiped node is detected.
   t.is(listener()?.known(PEER, 'third')?.identity, 'second');
 });
 
 for (const hasLeft of [false, true]) {
-  test(`a node that ${hasLeft ? 'has left' : 'still looks for its address'} is not taken for one without a config`, async (t) => {
+  test(`a node that ${hasLeft ? 'has left' : 'is still determining its address'} is not treated as unconfigured`, async (t) => {
     const disk = new MemoryDisk('own');
     const first = firstMembership('own', PEER, [PEER]);
     const voters = [{ address: PEER, id: 'own' }];

@@ -17,14 +17,14 @@ const MATCHES: readonly (readonly [listen: string, node: string, isSelf: boolean
 ];
 
 for (const [listen, node, isSelf] of MATCHES) {
-  test(`who listens on ${listen} is ${isSelf ? '' : 'not '}${node}`, async (t) => {
+  test(`a node listening on ${listen} ${isSelf ? 'recognizes' : 'does not recognize'} ${node} as itself`, async (t) => {
     const options = { advertise: null, listen: parseListen(listen), findSelf: async () => [] };
     const { type } = await identify([node], options);
     t.is(type, isSelf ? 'self' : 'unidentified');
   });
 }
 
-test('a node keeps its host name while that still leads to its former IP address', async (t) => {
+test('a node keeps its hostname even while that still resolves to its previous IP address', async (t) => {
   const membership = firstMembership('id', 'pod-1', ['127.0.0.2', 'pod-1']);
   const at = (listen: string) =>
     locate(membership, { advertise: null, listen: parseListen(listen), findSelf: async () => [] });

@@ -13,10 +13,10 @@ import { learn } from '../engine/messages.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { TestNode } from '../engine/test-node.ts';
 
-/** More counters than two pages tell of. */
+/** Enough counters for three pages. */
 const MANY = Array.from({ length: 2 * CHANGES_PER_PAGE + 10 }, (_, i) => `counter-${i}`);
 
-/** `a` and `c` learn a chosen vote of each of them, which nobody tells `b`. */
+/** `a` and `c` learn a chosen vote for each counter, and `b` misses them. */
 function learnMany(testCluster: TestCluster): void {
   for (const counter of MANY) {
     testCluster.testNode('a').core.receive('c', [learn(counter, '1.c/1', 3)]);
@@ -26,7 +26,7 @@ function learnMany(testCluster: TestCluster): void {
   testCluster.sent.length = 0;
 }
 
-/** What `b` asks in so many ticks, and in which of them. */
+/** Runs for `ticks`, and returns the catch-up requests that `b` sends, each with its tick. */
 function asks(testCluster: TestCluster, ticks: number): [number, string][] {
   const asked: [number, string][] = [];
   for (let tick = 1; tick <= ticks; tick += 1) {
@@ -38,36 +38,36 @@ function asks(testCluster: TestCluster, ticks: number): [number, string][] {
   return asked;
 }
 
-test('who was cut off turns page after page, though now all can be reached', (t) => {
+test('after a partition, a node fetches pages without pausing even though all peers are reachable again', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c']);
   testCluster.connect(['a', 'c']);
   learnMany(testCluster);
   testCluster.connect(['a', 'b'], ['b', 'c']);
-  // A page is done in the tick after its states have come.
+  // A page completes in the tick after its states arrive.
   testCluster.tick(CATCH_UP_BACKLOG_INTERVAL_TICKS / 2);
-  const isQuestion = ({ from, message }: TestCluster['sent'][number]) =>
+  const isRequest = ({ from, message }: TestCluster['sent'][number]) =>
     from === 'b' && message.type === 'changes';
-  t.is(testCluster.sent.filter(isQuestion).length, 6, 'three pages of each');
+  t.is(testCluster.sent.filter(isRequest).length, 6, 'three pages from each peer');
 });
 
-test('so does who asks now and then while somebody cannot be reached', (t) => {
+test('a periodic poll fetches pages without pausing while a peer is unreachable', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c']);
   testCluster.connect(['a', 'b']);
   learnMany(testCluster);
-  // The first page was turned meanwhile.
+  // The first page has already been fetched.
   t.deepEqual(asks(testCluster, CATCH_UP_BACKLOG_INTERVAL_TICKS), [
     [1, `a since ${CHANGES_PER_PAGE}`],
     [2, `a since ${2 * CHANGES_PER_PAGE}`],
   ]);
 });
 
-test('whose link is down is asked for no more pages', (t) => {
+test('no more pages are requested from a peer whose link is down', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c']);
   testCluster.connectAll();
   learnMany(testCluster);
-  let question: string | undefined;
-  while (question === undefined) question = asks(testCluster, 1)[0]?.[1];
-  const lost = question.slice(0, 1);
+  let request: string | undefined;
+  while (request === undefined) request = asks(testCluster, 1)[0]?.[1];
+  const lost = request.slice(0, 1);
   testCluster.tick(2);
   testCluster.disconnect('b', lost);
   const asked = asks(testCluster, CATCH_UP_INTERVAL_TICKS);
@@ -78,16 +78,16 @@ test('whose link is down is asked for no more pages', (t) => {
   );
 });
 
-test('who asks now and then turns the pages with pauses, each time those of another node that has more', (t) => {
+test('a periodic poll pauses between pages, and finishes one peer before it moves to the next', (t) => {
   const testCluster = new TestCluster(['a', 'b', 'c']);
   testCluster.connectAll();
   learnMany(testCluster);
   const asked = asks(testCluster, 2 * CATCH_UP_IDLE_INTERVAL_TICKS);
-  const [[first, question] = [0, '']] = asked;
-  const one = question.slice(0, 1);
+  const [[first, request] = [0, '']] = asked;
+  const one = request.slice(0, 1);
   const other = one === 'a' ? 'c' : 'a';
   t.is(testCluster.testNode('b').disk.changes.size, MANY.length);
-  // The other one is asked for the first time when the first one has told all.
+  // The second peer isn't polled until the first has reported everything.
   const [pages, rest] = [asked.slice(0, 3), asked.slice(3)];
   t.deepEqual(
     pages,
@@ -101,7 +101,10 @@ test('who asks now and then turns the pages with pauses, each time those of anot
   ]);
 });
 
-/** `a` and `b` know the same 20 pages of changes, which neither has asked for. Then `b` is cut off, and misses one more. */
+/**
+ * `a` and `b` know the same 20 pages of changes, but neither has polled for them. Then `b` is partitioned and misses
+ * one more.
+ */
 function behindKnownChanges(lostLinks = ['a', 'c']): TestCluster {
   const testCluster = new TestCluster(['a', 'b', 'c'], { hotCounters: Infinity });
   testCluster.connectAll();
@@ -117,7 +120,7 @@ function behindKnownChanges(lostLinks = ['a', 'c']): TestCluster {
 
 const totalAtB = (testCluster: TestCluster) => testCluster.testNode('b').core.cache.chosen('7')?.state.total;
 
-test('while clients count, pages without news are turned with pauses, and a value is refreshed when it is read', (t) => {
+test('under load, pages with nothing new are fetched slowly, and read repair refreshes stale values', (t) => {
   // It keeps its majority, and so stays in service.
   const testCluster = behindKnownChanges(['a']);
   const b = testCluster.testNode('b');
@@ -138,7 +141,7 @@ test('while clients count, pages without news are turned with pauses, and a valu
   t.is(totalAtB(testCluster), 2n);
 });
 
-test('without clients, pages without news are turned at once', (t) => {
+test('without load, pages with nothing new are fetched without pausing', (t) => {
   const testCluster = behindKnownChanges();
   testCluster.connectAll();
   t.is(totalAtB(testCluster), 2n);
@@ -150,15 +153,15 @@ const isState = (message: PeerMessage) =>
 for (const [what, isIt, ticks] of [
   ['a state of the first page', isState, CATCH_UP_TIMEOUT_TICKS],
   ['the first page', (message: PeerMessage) => message.type === 'changed', CATCH_UP_INTERVAL_TICKS],
-  ['the first question', (message: PeerMessage) => message.type === 'changes', CATCH_UP_INTERVAL_TICKS],
+  ['the first request', (message: PeerMessage) => message.type === 'changes', CATCH_UP_INTERVAL_TICKS],
 ] as const) {
-  test(`who was cut off asks again if ${what} is lost, though now all can be reached`, (t) => {
+  test(`after a partition heals, a node retries if ${what} is lost`, (t) => {
     const testCluster = new TestCluster(['a', 'b', 'c', 'd', 'e']);
     testCluster.connect(['a', 'c']);
     learnMany(testCluster);
     let lost = 0;
     testCluster.isLost = (from, to, message) => {
-      // Only `a` tells it.
+      // Only messages from `a` reach `b`.
       if (from !== 'a' && to === 'b') return true;
       const isBetween = message.type === 'changes' ? from === 'b' && to === 'a' : from === 'a' && to === 'b';
       const isTheOne = lost === 0 && isBetween && isIt(message);
@@ -172,7 +175,7 @@ for (const [what, isIt, ticks] of [
   });
 }
 
-test('a page that was asked for twice is followed by one question, not two', (t) => {
+test('a duplicate page is followed by one request, not two', (t) => {
   const node = new TestNode().connect();
   const page = (since: number) =>
     ({ type: 'changed', identity: 'disk of b', since, until: since + 1, more: true, changes: [] }) as const;

@@ -14,7 +14,7 @@ import { instanceOn, peerWords, TestNode } from '../engine/test-node.ts';
 
 const MANY = Array.from({ length: 2 * CHANGES_PER_PAGE + 10 }, (_, i) => `counter-${i}`);
 
-/** `a` knows a chosen vote of each of so many counters; `b` and `c` know nothing, and only `b` gets to hear of `a`. */
+/** A disconnected cluster in which only `a` knows a chosen vote for each of `counters`. */
 function behind(counters: readonly string[]): TestCluster {
   const testCluster = new TestCluster(['a', 'b', 'c']);
   const testNode = testCluster.testNode('a');
@@ -30,22 +30,22 @@ const catchUps = (testCluster: TestCluster) =>
     .filter(({ message }) => message.type !== 'counter')
     .map(({ from, message }) => `${from} ${peerWords(message)}`);
 
-/** About the changes of a, not about those of b. */
+/** Whether the message is about the change log of `a`. */
 const isOfA = (line: string) => /^a changed|^b changes/.test(line);
 
-/** `b` asks it what changed since the beginning. */
+/** `b` requests the node's whole change log. */
 function ask(testNode: TestNode): void {
   testNode.core.receive('b', [{ type: 'changes', identity: 'disk of a', since: 0 }]);
   testNode.turn();
 }
 
-/** How many counters it durably knows a chosen vote of. */
+/** The number of counters for which the node has a durable chosen vote. */
 const known = ({ disk }: TestNode) => disk.changes.size;
 
-test('on a link, a peer asks what changed since N, page by page, and learns all chosen', (t) => {
+test("when a link comes up, a node pages through its peer's change log and learns every chosen vote", (t) => {
   const testCluster = behind(MANY);
   testCluster.connect(['a', 'b']);
-  // The last page is turned a few ticks after the first one.
+  // The last page is fetched a few ticks after the first.
   testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS + 5);
   t.is(known(testCluster.testNode('b')), MANY.length);
   t.deepEqual(catchUps(testCluster).filter(isOfA), [
@@ -58,7 +58,7 @@ test('on a link, a peer asks what changed since N, page by page, and learns all 
   ]);
 });
 
-test('the cost is that of what changed since the last time', (t) => {
+test('catch-up transfers only what has changed since the last time', (t) => {
   const testCluster = behind(MANY);
   testCluster.connect(['a', 'b']);
   testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS);
@@ -76,12 +76,12 @@ test('the cost is that of what changed since the last time', (t) => {
   t.deepEqual(testCluster.testNode('b').answers, ['1: 4 {z#1.2}']);
 });
 
-test('how far it has caught up survives a restart, never before the chosen do', (t) => {
+test('the catch-up position survives a restart, and is never persisted before the chosen votes', (t) => {
   const testCluster = behind(MANY.slice(0, 3));
   testCluster.connect(['a', 'b']);
   const { disk, writes } = testCluster.testNode('b');
   const withMemory = writes.findIndex(({ membership }) => membership?.peers.a?.since === 3);
-  t.is(withMemory, -1, 'nothing waits for it');
+  t.is(withMemory, -1, 'it is written lazily');
   testCluster.tick(CHOSEN_FLUSH_DELAY_TICKS);
   const written = testCluster.testNode('b').writes;
   const atLast = written.findIndex(({ membership }) => membership?.peers.a?.since === 3);
@@ -95,7 +95,7 @@ test('how far it has caught up survives a restart, never before the chosen do', 
   t.deepEqual(next.sent(), ['a: configuration; changes since 3']);
 });
 
-test('nor if it moves on while an earlier memory waits for the flush under way', (t) => {
+test('the catch-up position is not persisted early if it advances while an older one waits for a flush', (t) => {
   const testNode = new TestNode();
   testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   testNode.turn();
@@ -117,10 +117,10 @@ test('nor if it moves on while an earlier memory waits for the flush under way',
   t.is(testNode.disk.counters.get('hits')?.register.chosen?.slot, 1);
 });
 
-test('nor while chosen wait for the next vote of their counter, since the disk is busy; and they are not hurried for it', (t) => {
+test('on a busy disk, the catch-up position waits for lazily written chosen votes without forcing them out', (t) => {
   const testNode = new TestNode().connect();
   const identity = 'disk of b';
-  // Somebody waits for the disk all the time.
+  // Keep the disk busy with urgent writes.
   let ticks = 0;
   const busyTick = () => {
     testNode.core.receive('b', [prepare(`other-${ticks}`, '1.b')]);
@@ -128,7 +128,7 @@ test('nor while chosen wait for the next vote of their counter, since the disk i
     testNode.quiet();
     ticks += 1;
   };
-  // What is remembered waits from here on; what it is in the end, from later on.
+  // The position becomes dirty now, but advances again later.
   testNode.core.receive('b', [{ type: 'changed', identity, since: 0, until: 1, more: false, changes: [] }]);
   testNode.turn();
   while (ticks < MAX_CHOSEN_FLUSH_DELAY_TICKS / 2) busyTick();
@@ -144,13 +144,13 @@ test('nor while chosen wait for the next vote of their counter, since the disk i
     busyTick();
     t.true(!isRemembered() || isLearned());
   }
-  t.true(ticks >= 1.5 * MAX_CHOSEN_FLUSH_DELAY_TICKS, 'not hurried');
+  t.true(ticks >= 1.5 * MAX_CHOSEN_FLUSH_DELAY_TICKS, 'no early flush');
   testNode.tick(2 * CHOSEN_FLUSH_DELAY_TICKS);
   testNode.quiet();
   t.true(isRemembered());
 });
 
-test('an answer to a question of an earlier life, which knew more, moves nothing', (t) => {
+test('a response to a request from before a restart does not advance the catch-up position', (t) => {
   const testNode = new TestNode().connect();
   const page = { since: 3, until: 5, more: false, changes: [] };
   testNode.core.receive('b', [{ type: 'changed', identity: 'disk of b', ...page }]);
@@ -159,7 +159,7 @@ test('an answer to a question of an earlier life, which knew more, moves nothing
   t.is(testNode.disk.membership?.peers.b?.since, 0);
 });
 
-test('a store of another identity has lost its disk: that peer is asked from the start, and told so durably', (t) => {
+test('a peer with a new store identity is persisted immediately and polled from the start', (t) => {
   const testNode = new TestNode();
   testNode.core.linkUp('b', instanceOn('first disk of b'), 'b');
   testNode.turn();
@@ -182,10 +182,10 @@ test('a store of another identity has lost its disk: that peer is asked from the
   testNode.core.linkUp('b', instanceOn('second disk of b'), 'b');
   testNode.turn();
   t.deepEqual(testNode.sent(), ['b: configuration; changes since 0']);
-  t.true(testNode.isWriting, 'at once');
+  t.true(testNode.isWriting, 'immediately');
 });
 
-test('who asks about another store than this one is told from the start', (t) => {
+test('a request for another store identity gets the change log from the start', (t) => {
   const testCluster = behind(['x', 'y']);
   const testNode = testCluster.testNode('a');
   testNode.sent();
@@ -197,7 +197,7 @@ test('who asks about another store than this one is told from the start', (t) =>
   t.deepEqual(testNode.sent(), ['b: changed until 2: 0']);
 });
 
-test('a page whose states do not come is not done: after a while it is asked for again', (t) => {
+test('a page whose states do not arrive stays incomplete, and is requested again after a timeout', (t) => {
   const testCluster = behind(['x', 'y']);
   let lost = 0;
   testCluster.isLost = (_from, _to, message) => {
@@ -215,7 +215,7 @@ test('a page whose states do not come is not done: after a while it is asked for
   t.is(testCluster.testNode('b').disk.membership?.peers.a?.since, 2);
 });
 
-test('what leaves the chosen as it was is no change', (t) => {
+test('a write that leaves the chosen vote unchanged adds nothing to the change log', (t) => {
   const testNode = new TestNode();
   testNode.core.receive('b', [prepare('x', '1.b')]);
   testNode.quiet();
@@ -228,22 +228,22 @@ test('what leaves the chosen as it was is no change', (t) => {
   t.is(testNode.store.lastChange(), 1);
 });
 
-test('who was cut off is told all chosen votes that are known, when they are durable, and so among the changes', (t) => {
+test('the first request on a link flushes all chosen votes, so that the response includes them', (t) => {
   const testNode = new TestNode();
   testNode.connect();
   testNode.core.receive('c', [learn('x', '1.c/1', 3)]);
   testNode.turn();
-  t.false(testNode.isWriting, 'nothing waits for it');
+  t.false(testNode.isWriting, 'it is written lazily');
   ask(testNode);
   t.true(testNode.isWriting);
   t.deepEqual(testNode.sent(), []);
   testNode.finish();
   t.deepEqual(testNode.sent(), ['b: changed until 1: 1']);
   ask(testNode);
-  t.deepEqual(testNode.sent(), ['b: changed until 1: 1'], 'at once, when nothing is unwritten');
+  t.deepEqual(testNode.sent(), ['b: changed until 1: 1'], 'immediately, since nothing is unwritten');
 });
 
-test('when a node is lost, all chosen are written soon: what it would have told the others is here, perhaps', (t) => {
+test('when a link goes down, chosen votes are flushed soon, so that other nodes can catch up on them', (t) => {
   const testNode = new TestNode().connect();
   const busyTick = (tick: number) => {
     testNode.core.receive('b', [prepare(`other-${tick}`, '1.b')]);
@@ -261,7 +261,7 @@ test('when a node is lost, all chosen are written soon: what it would have told 
   t.is(known(testNode), 1);
 });
 
-test('who asks now and then is told the chosen votes that are durable, and nothing is flushed for it', (t) => {
+test('a periodic poll gets only durable changes, and causes no flush', (t) => {
   const testNode = new TestNode().connect();
   ask(testNode);
   t.deepEqual(testNode.sent(), ['b: changed until 0: 0']);
@@ -272,11 +272,11 @@ test('who asks now and then is told the chosen votes that are durable, and nothi
   t.deepEqual(testNode.sent(), ['b: changed until 0: 0']);
   testNode.core.linkUp('b', instanceOn('disk of b'), 'b');
   ask(testNode);
-  t.true(testNode.isWriting, 'its link is another one');
+  t.true(testNode.isWriting, 'the link is new');
 });
 
-/** The ticks until `b` knows what was chosen while its links were up, and nobody told it. */
-function ticksUntilTold(testCluster: TestCluster): number {
+/** Ticks until `b` learns a chosen vote that it missed although its links stayed up. */
+function ticksUntilLearned(testCluster: TestCluster): number {
   testCluster.testNode('a').core.receive('c', [learn('hits', '1.c/1', 3)]);
   for (let tick = 1; ; tick += 1) {
     testCluster.tick(1);
@@ -284,7 +284,7 @@ function ticksUntilTold(testCluster: TestCluster): number {
   }
 }
 
-test('a page of changes tells the chosen votes of the moment, durable or not', (t) => {
+test('a page of changes reports the current chosen votes, durable or not', (t) => {
   const testNode = new TestNode().connect();
   ask(testNode);
   testNode.core.receive('c', [learn('x', '1.c/1', 3)]);
@@ -295,9 +295,9 @@ test('a page of changes tells the chosen votes of the moment, durable or not', (
   testNode.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);
   t.true(testNode.isWriting);
   ask(testNode);
-  const told = testNode.frames.flatMap(({ messages }) => messages);
+  const received = testNode.frames.flatMap(({ messages }) => messages);
   t.deepEqual(
-    told.flatMap((message) =>
+    received.flatMap((message) =>
       message.type === 'changed' ? [[message.until, message.changes[0]?.chosen.slot]] : [],
     ),
     [[1, 2]],
@@ -306,27 +306,27 @@ test('a page of changes tells the chosen votes of the moment, durable or not', (
   t.deepEqual(numbers(testNode), [[2, 'x', 2]]);
 });
 
-test('and now and then some peer is asked, though its link was up all the time; less often if all are', (t) => {
-  const [cut, whole] = [new TestCluster(['a', 'b', 'c']), new TestCluster(['a', 'b', 'c'])];
+test('peers are polled periodically even if their links stay up, and less often if all are reachable', (t) => {
+  const [cut, connected] = [new TestCluster(['a', 'b', 'c']), new TestCluster(['a', 'b', 'c'])];
   cut.connect(['a', 'b']);
-  const ticks = ticksUntilTold(cut);
+  const ticks = ticksUntilLearned(cut);
   t.true(
     ticks > CHOSEN_FLUSH_DELAY_TICKS && ticks <= CATCH_UP_INTERVAL_TICKS + 2 * CHOSEN_FLUSH_DELAY_TICKS,
     `${ticks}`,
   );
-  whole.connectAll();
-  const atEase = ticksUntilTold(whole);
+  connected.connectAll();
+  const whenAllUp = ticksUntilLearned(connected);
   t.true(
-    atEase > CATCH_UP_IDLE_INTERVAL_TICKS - 1 &&
-      atEase <= 2 * CATCH_UP_IDLE_INTERVAL_TICKS + CHOSEN_FLUSH_DELAY_TICKS,
-    `${atEase}`,
+    whenAllUp > CATCH_UP_IDLE_INTERVAL_TICKS - 1 &&
+      whenAllUp <= 2 * CATCH_UP_IDLE_INTERVAL_TICKS + CHOSEN_FLUSH_DELAY_TICKS,
+    `${whenAllUp}`,
   );
 });
 
-test('a change that is overtaken by another of its counter is told once, under its new number', (t) => {
+test('a counter that changes again is reported once, under its new change number', (t) => {
   const testCluster = behind(['x', 'y']);
   const testNode = testCluster.testNode('a');
-  const tell = (since: number) => {
+  const poll = (since: number) => {
     testNode.turn();
     testNode.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);
     testNode.quiet();
@@ -335,13 +335,13 @@ test('a change that is overtaken by another of its counter is told once, under i
     return testNode.sent();
   };
   testNode.core.receive('c', [learn('x', '1.c/2', 4)]);
-  t.deepEqual(tell(0), ['b: changed until 3: 2']);
+  t.deepEqual(poll(0), ['b: changed until 3: 2']);
   t.deepEqual(numbers(testNode), [
     [2, 'y', 1],
     [3, 'x', 2],
   ]);
   testNode.core.receive('c', [learn('x', '1.c/3', 5)]);
-  t.deepEqual(tell(3), ['b: changed until 4: 1']);
+  t.deepEqual(poll(3), ['b: changed until 4: 1']);
 });
 
 function numbers({ store }: TestNode): [number, string, number][] {

@@ -12,7 +12,7 @@ import {
 import { TransferPace } from '../../src/sync/state-transfer.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
-/** Three nodes with so many counters. */
+/** Three nodes with the given number of counters. */
 function holding(counters: number, pageSize = 1): TestCluster {
   const cluster = new TestCluster(['a', 'b', 'c'], { pageSize });
   cluster.connectAll();
@@ -21,7 +21,7 @@ function holding(counters: number, pageSize = 1): TestCluster {
   return cluster;
 }
 
-test('a node asks no more others for a page than it needs, and all of them if they do not answer', (t) => {
+test('a node requests a page from only as many peers as it needs, and from all of them after a timeout', (t) => {
   const cluster = holding(3, 10);
   cluster.sent.length = 0;
   cluster.isLost = (from, to, { type }) => from === 'a' && to === 'c' && type === 'transferRequest';
@@ -39,12 +39,12 @@ test('a node asks no more others for a page than it needs, and all of them if th
 });
 
 for (const leader of ['a', 'b', 'c']) {
-  test(`a new node gets the states in pages, also from a node that ${leader} did not ask to vote`, (t) => {
+  test(`a joining node gets all states in pages, even from a node outside the quorum of leader ${leader}`, (t) => {
     const cluster = new TestCluster(['a', 'b', 'c'], { hotCounters: 0 });
     cluster.connectAll();
     cluster.testNode(leader).increment('apples', 1);
     cluster.tick(CHOSEN_FLUSH_DELAY_TICKS + 2);
-    // The old nodes stay behind, so each tells only what it has itself.
+    // The existing nodes make no progress, so each reports only its own votes.
     cluster.isLost = (_, to, { type }) => type === 'transferPage' && to !== 'd';
     cluster.change('a', ['a', 'b', 'c', 'd']);
     cluster.connectAll();
@@ -55,8 +55,8 @@ for (const leader of ['a', 'b', 'c']) {
   });
 }
 
-test('a node that stays pauses between pages only while clients count', (t) => {
-  const ticksUntilWhole = (isInUse: boolean) => {
+test('an existing node pauses between pages only under load', (t) => {
+  const ticksUntilCaughtUp = (isInUse: boolean) => {
     const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 1 });
     cluster.connectAll();
     for (let at = 0; at < 50; at += 1) cluster.testNode('a').increment(`${at}`, 1);
@@ -69,12 +69,12 @@ test('a node that stays pauses between pages only while clients count', (t) => {
     }
     return ticks;
   };
-  t.true(ticksUntilWhole(false) < 100);
-  const underLoad = ticksUntilWhole(true);
+  t.true(ticksUntilCaughtUp(false) < 100);
+  const underLoad = ticksUntilCaughtUp(true);
   t.true(underLoad > 300 && underLoad < 1_000, `${underLoad}`);
 });
 
-test('while clients count, the nodes that stay leave the time to a new node', (t) => {
+test('under load, existing nodes yield to a joining node', (t) => {
   const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 1 });
   cluster.connectAll();
   for (let at = 0; at < 100; at += 1) cluster.testNode('a').increment(`${at}`, 1);
@@ -82,16 +82,16 @@ test('while clients count, the nodes that stay leave the time to a new node', (t
   cluster.change('a', ['a', 'b', 'd']);
   cluster.connectAll();
   const carriedOver = (node: string) => cluster.testNode(node).core.members.carriedOver(node);
-  const countUntilWhole = (node: string) => {
+  const loadUntilCaughtUp = (node: string) => {
     for (let ticks = 0; ticks < 2_000 && carriedOver(node) < 1; ticks += 1) {
       cluster.testNode('b').increment('0', 1);
       cluster.tick(1);
     }
   };
-  countUntilWhole('d');
+  loadUntilCaughtUp('d');
   t.is(carriedOver('d'), 1);
   t.true(carriedOver('a') < 0.1, `${carriedOver('a')}`);
-  countUntilWhole('a');
+  loadUntilCaughtUp('a');
   t.is(carriedOver('a'), 1);
 });
 
@@ -105,7 +105,7 @@ for (const [nodes, expected] of [
     ['b with states', 'c'],
   ],
 ] as const) {
-  test(`a, b, c become ${nodes.join(', ')}: the new node asks those for whom clients wait least`, (t) => {
+  test(`when a, b, c change to ${nodes.join(', ')}, the joining node asks the nodes that clients depend on least`, (t) => {
     const cluster = holding(3);
     cluster.isLost = (_, to, { type }) => type === 'transferPage' && to !== 'd';
     cluster.change('a', nodes);
@@ -120,7 +120,7 @@ for (const [nodes, expected] of [
   });
 }
 
-test('a new node does not go on asking a node for states that lacks them', (t) => {
+test('a joining node stops requesting states from a node that lacks them', (t) => {
   const cluster = new TestCluster(['a', 'b', 'c'], { pageSize: 10 });
   cluster.connect(['a', 'b']);
   for (let at = 0; at < 100; at += 1) cluster.testNode('a').increment(`${at}`, 1);
@@ -137,7 +137,7 @@ test('a new node does not go on asking a node for states that lacks them', (t) =
   t.is(new Set(alone).size, 10);
 });
 
-test('while clients count, a new node keeps its rate, and makes up for a short delay', (t) => {
+test('under load, a joining node keeps a steady rate and makes up for short delays', (t) => {
   let time = 0;
   const pace = new TransferPace(time);
   /** Each page takes 25 ms. */
@@ -176,7 +176,7 @@ test('the first pages after a change are small, and grow up to their limits', (t
   );
 });
 
-test('without clients, a new node takes page after page within one tick, each in a bulk write', (t) => {
+test('without load, a joining node fetches all pages within one tick, each with a bulk write', (t) => {
   const cluster = holding(20);
   cluster.change('a', ['a', 'b', 'd']);
   cluster.tick(CHOSEN_FLUSH_DELAY_TICKS);

@@ -17,7 +17,7 @@ const LARGE: Readonly<Record<string, CounterState>> = {
 };
 
 for (const [title, state] of Object.entries(LARGE)) {
-  test(`a page of states ${title} ends before it is too long to be sent`, (t) => {
+  test(`a page of states ${title} ends before it exceeds the size limit`, (t) => {
     const register = { promise: ballot, vote: { ballot, slot: 1, state }, chosen: null };
     const found = Array.from({ length: COUNTERS_PER_PAGE }, (_, at) => ({ counter: `${at}`, register }));
     const page = pageOfStates(found, COUNTERS_PER_PAGE, 2);
@@ -34,16 +34,16 @@ for (const [title, state] of Object.entries(LARGE)) {
   });
 }
 
-test('merged pages have each name once, with its highest vote and all that is known of that vote', (t) => {
-  const swept = (counter: string, slot: number, state: CounterState | null = null, isChosen = false) => ({
+test('merging pages keeps each counter once, with its highest vote and everything known about that vote', (t) => {
+  const entry = (counter: string, slot: number, state: CounterState | null = null, isChosen = false) => ({
     counter,
     vote: { ballot, slot },
     state,
     isChosen,
   });
-  const some = [swept('a', 1), swept('c', 1, zero, true), swept('d', 1, zero), swept('😀', 1)];
-  const others = [swept('b', 1), swept('c', 2), swept('d', 1, null, true), swept('\uffff', 1)];
-  const all = [some[0], others[0], swept('c', 2), swept('d', 1, zero, true), others[3], some[3]];
+  const some = [entry('a', 1), entry('c', 1, zero, true), entry('d', 1, zero), entry('😀', 1)];
+  const others = [entry('b', 1), entry('c', 2), entry('d', 1, null, true), entry('\uffff', 1)];
+  const all = [some[0], others[0], entry('c', 2), entry('d', 1, zero, true), others[3], some[3]];
   t.deepEqual(merged(some, others), all);
   t.deepEqual(merged(others, some), all);
 });

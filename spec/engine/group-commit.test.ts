@@ -2,7 +2,7 @@ import test from 'ava';
 import { prepare } from './messages.ts';
 import { TestNode } from './test-node.ts';
 
-/** Who asks the test node for so many promises, each of a counter of its own. */
+/** Sends the node a prepare for each counter. */
 function ask(testNode: TestNode, ...counters: string[]): void {
   testNode.core.receive(
     'b',
@@ -15,7 +15,7 @@ function written(testNode: TestNode): string[][] {
   return testNode.writes.map(({ counters }) => counters.map(({ counter }) => counter));
 }
 
-/** A test node whose last flush had so many counters. */
+/** A node whose last flush contained `counters`. */
 function after(...counters: string[]): TestNode {
   const testNode = new TestNode({ flushGroup: 3 }).connect();
   ask(testNode, ...counters);
@@ -24,7 +24,7 @@ function after(...counters: string[]): TestNode {
   return testNode;
 }
 
-test('after a flush of a group the next one waits for as many, and none of them leaves before it', (t) => {
+test('after a full flush, the next one waits until it is full too, and holds back its messages', (t) => {
   const testNode = after('a', 'b', 'c');
   ask(testNode, 'd');
   ask(testNode, 'e');
@@ -37,7 +37,7 @@ test('after a flush of a group the next one waits for as many, and none of them 
   t.is(testNode.sent().length, 1);
 });
 
-test('… but no longer than its time; and then the one after it does not wait', (t) => {
+test('a flush waits no longer than the group commit delay, and the next one does not wait at all', (t) => {
   const testNode = after('a', 'b', 'c');
   ask(testNode, 'd');
   t.false(testNode.isWriting);
@@ -48,7 +48,7 @@ test('… but no longer than its time; and then the one after it does not wait',
   t.deepEqual(written(testNode), [['d'], ['e']]);
 });
 
-test('a counter counts once, however often it has something to write', (t) => {
+test('a counter counts once toward a full flush, however often it changes', (t) => {
   const testNode = after('a', 'b', 'c');
   for (const round of ['2', '3', '4']) {
     testNode.core.receive('b', [prepare('d', `${round}.b`)]);
@@ -59,16 +59,16 @@ test('a counter counts once, however often it has something to write', (t) => {
   t.deepEqual(written(testNode), [['d']]);
   testNode.finish();
   ask(testNode, 'e');
-  t.deepEqual(written(testNode), [['d'], ['e']], 'that was no group');
+  t.deepEqual(written(testNode), [['d'], ['e']], 'the previous flush was not full');
 });
 
-test('after a smaller flush nothing waits', (t) => {
+test('after a flush that was not full, the next one starts immediately', (t) => {
   const testNode = after('a', 'b');
   ask(testNode, 'd');
   t.deepEqual(written(testNode), [['d']]);
 });
 
-test('what came while a group was flushed is flushed at once if it is a group, else it gathers', (t) => {
+test('changes that arrive during a full flush are flushed next if they fill one, and otherwise wait', (t) => {
   const testNode = new TestNode({ flushGroup: 3 }).connect();
   ask(testNode, 'a', 'b', 'c');
   ask(testNode, 'd', 'e', 'f');
@@ -81,7 +81,7 @@ test('what came while a group was flushed is flushed at once if it is a group, e
   t.deepEqual(written(testNode).at(-1), ['g']);
 });
 
-test('the time of a flush that did not need it does not shorten the next one', (t) => {
+test('a leftover timer from an earlier flush does not shorten the delay of the next one', (t) => {
   const testNode = after('a', 'b', 'c');
   ask(testNode, 'd');
   ask(testNode, 'e', 'f');
@@ -93,7 +93,7 @@ test('the time of a flush that did not need it does not shorten the next one', (
   t.deepEqual(written(testNode).at(-1), ['g']);
 });
 
-test('a stop waits for what gathers', (t) => {
+test('shutdown waits for a delayed flush', (t) => {
   const testNode = after('a', 'b', 'c');
   ask(testNode, 'd');
   let isSettled = false;

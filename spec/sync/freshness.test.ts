@@ -1,7 +1,7 @@
 import test from 'ava';
 import { CATCH_UP_TIMEOUT_TICKS, CHANGES_PER_PAGE, CHOSEN_FLUSH_DELAY_TICKS } from '../../src/limits.ts';
 import { readinessOf, stalenessOf } from '../../src/membership/report.ts';
-import { TestCluster } from './test-cluster.ts';
+import { TestCluster } from '../engine/test-cluster.ts';
 
 const MANY = 3 * CHANGES_PER_PAGE;
 
@@ -9,7 +9,7 @@ function write(cluster: TestCluster, prefix: string, count = MANY): void {
   for (let at = 0; at < count; at += 1) cluster.testNode('a').increment(`${prefix}${at}`, 1);
 }
 
-/** `b` is cut off while the others write. */
+/** `b` is partitioned while the others write. */
 function afterCut(): TestCluster {
   const cluster = new TestCluster(['a', 'b', 'c']);
   cluster.connectAll();
@@ -70,7 +70,7 @@ test('a node that keeps its majority stays ready while its links come and go', (
   t.deepEqual(stateOf(cluster, 'a'), { ready: true, lists: true });
 });
 
-test('after a restart of all nodes, only the one that missed counters is unready, and none lists yet', (t) => {
+test('after all nodes restart, only the one that missed counters is not ready, and none serves lists yet', (t) => {
   const cluster = restarted(afterCut());
   // Every page claims that more follow, and no later page arrives.
   const asked = new Set<string>();

@@ -4,18 +4,18 @@ import { MAX_WATCHERS, WATCH_POLL_INTERVAL_TICKS } from '../../src/limits.ts';
 import { Watches } from '../../src/node/watches.ts';
 import { readOutcome } from '../http/harness.ts';
 
-test('a watcher that was told that there is no value is told nothing more, and leaves its place to others', (t) => {
+test('a watch ends after its first error, which frees its slot', (t) => {
   let outcome: Result<'local read'> = readOutcome(5n, 1);
   const watches = new Watches((_counter, done) => done(outcome));
-  const told: string[] = [];
-  const watch = () => watches.begin('c', ({ type }) => told.push(type));
+  const received: string[] = [];
+  const watch = () => watches.begin('c', ({ type }) => received.push(type));
   for (let at = 0; at < MAX_WATCHERS; at += 1) watch();
   watch();
-  t.is(told.pop(), 'unavailable', 'there are too many');
+  t.is(received.pop(), 'unavailable', 'the limit is reached');
   outcome = { type: 'unavailable', reason: 'this node was rejected' };
   for (let tick = 0; tick < 3 * WATCH_POLL_INTERVAL_TICKS; tick += 1) watches.tick();
-  t.is(told.filter((type) => type === 'unavailable').length, MAX_WATCHERS);
+  t.is(received.filter((type) => type === 'unavailable').length, MAX_WATCHERS);
   outcome = readOutcome(5n, 1);
   watch();
-  t.is(told.pop(), 'read');
+  t.is(received.pop(), 'read');
 });
