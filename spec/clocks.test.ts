@@ -181,7 +181,9 @@ test('two starting nodes whose clocks disagree stay unsynchronized until a third
   t.true(clocks.at(0).clock?.hasFailed);
   t.deepEqual(
     clocks.log,
-    [0, 1].map((node) => `${node}: no majority of the nodes has clocks within 500 ms of each other`),
+    [0, 1].map(
+      (node) => `${node}: cannot find a majority of nodes whose clocks are within 500 ms of each other`,
+    ),
   );
   clocks.start(2);
   clocks.run(1_000);

@@ -194,7 +194,11 @@ export class ClusterNode {
     if (membership === null || this.#core !== null || membership.hasLeft) return;
     const { log, settings, listening } = this.#options;
     const { advertise = null } = settings;
-    const address = await locate(membership, { advertise, listen: listening(), findSelf: this.links.whoAmI });
+    const address = await locate(membership, {
+      advertise,
+      listen: listening(),
+      findSelf: (nodes) => this.links.whoAmI(nodes),
+    });
     if (this.admission.rejection !== null || this.#isStopping) return;
     if (address !== membership.address) log('info', 'moved', { from: membership.address, to: address });
     this.#join(relocated(membership, address, this.#instance.incarnation));
