@@ -131,11 +131,11 @@ test('code that the simulator runs uses no global clock, randomness or packages'
   }
 });
 
-test('only cli/run.ts exits the process', (t) => {
+test('only the command line exits the process', (t) => {
   const exiting = sources.filter(({ code }) => /\bprocess\.exit\b/.test(code));
   t.deepEqual(
     exiting.map(({ path }) => path),
-    ['cli/run.ts'],
+    ['cli/exit.ts', 'cli/run.ts'],
   );
 });
 

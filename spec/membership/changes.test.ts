@@ -36,7 +36,7 @@ test.serial(
   async (t) => {
     const [a, b, c, d] = await machines(t, 3);
     await recordAlone(c, a, b, d);
-    t.regex(await a.configure([d], { epoch: 1 }), /^200 configured: .* is removed/);
+    t.regex(await a.configure([d], { epoch: 1 }), /^200 configured: .* has been removed/);
     await Promise.all([a.leaves(), b.leaves()]);
     heal(c, d);
     await c.leaves();
@@ -167,7 +167,7 @@ test.serial('a change that keeps less than a majority of the nodes must specify 
   t.regex(await c.configure([a]), /^428 .*"type":"\/problems\/epoch-required"/);
   t.regex(await a.configure([a], { epoch: 1 }), /^409 the epoch is 2/);
   t.regex(await a.configure([a], { epoch: 2 }), /^200/);
-  t.regex(await a.configure([a]), /^200 configured already/);
+  t.regex(await a.configure([a]), /^200 already configured/);
 });
 
 test.serial(
