@@ -1,8 +1,8 @@
 import test from 'ava';
 import { Client } from '../../src/auth/access.ts';
 import { HIGHEST } from '../../src/counter/ops/add.ts';
-import { Increments } from '../../src/resp/increments.ts';
-import { OVERFLOW } from '../../src/resp/operation.ts';
+import { OVERFLOW } from '../../src/resp/actions.ts';
+import { type Caller, Increments } from '../../src/resp/increments.ts';
 import { apiOf, type StubService, stubService } from '../http/harness.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
@@ -28,10 +28,13 @@ function merged(
     throw error;
   });
   const operation = { type: 'add', counter: 'a', amount: 2n, reply: () => OVERFLOW } as const;
-  const all: string[] = [];
-  for (const [client, count] of callers) increments.add(client, operation, count, (text) => all.push(text));
+  const waiting = callers.map(([client, count]) => {
+    const caller: Caller = { count, reply: null, onReply: () => {} };
+    increments.add(client, operation, caller);
+    return caller;
+  });
   increments.flush();
-  return all;
+  return waiting.map(({ reply }) => `${reply}`);
 }
 
 const clientNamed = (name: string) => new Client(name, { read: [], add: [''], admin: false });

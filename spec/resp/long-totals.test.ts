@@ -1,7 +1,7 @@
 import test from 'ava';
 import { apply, zero } from '../../src/counter/state.ts';
+import { asOperation } from '../../src/resp/actions.ts';
 import { COUNTER_COMMANDS } from '../../src/resp/counter-commands.ts';
-import { asOperation } from '../../src/resp/operation.ts';
 import type { CommandContext } from '../../src/resp/server-commands.ts';
 import { run, sumBatch } from '../counter/batches.ts';
 
@@ -10,7 +10,7 @@ const LONG = 10n ** 40n + 7n;
 /** The reply as the origin works it out from the state, for a counter that HTTP has taken to LONG. */
 function replyTo(command: string): string | null {
   const [operation] =
-    COUNTER_COMMANDS[command]?.([command, 'a'], 2, { service: { now: 0 } } as CommandContext).operations.map(
+    COUNTER_COMMANDS[command]?.([command, 'a'], 2, { service: { now: 0 } } as CommandContext).actions.map(
       asOperation,
     ) ?? [];
   if (operation?.type !== 'step') return null;

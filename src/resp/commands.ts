@@ -6,10 +6,17 @@ import {
   MAX_TRANSACTION_KEYS,
   OPERATIONS_PER_BATCH,
 } from '../limits.ts';
+import {
+  type Action,
+  type ActionResult,
+  asOperation,
+  type Prepared,
+  replyTo,
+  safeToReport,
+} from './actions.ts';
 import { CommandError } from './arguments.ts';
 import { COUNTER_COMMANDS } from './counter-commands.ts';
 import { OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
-import { type ActionResult, asOperation, type Prepared, replyTo, safeToReport } from './operation.ts';
 import { array, error, OK, QUEUED, simple } from './reply.ts';
 import type { Work } from './scheduler.ts';
 import { type CommandContext, isAuthenticated, SERVER_COMMANDS, SLOW_COMMANDS } from './server-commands.ts';
@@ -17,56 +24,56 @@ import type { Session, Transaction } from './session.ts';
 import { COMMANDS, SUBCOMMANDS } from './table.ts';
 
 /** `args`: the name of the command, then its arguments. If one is bad, the reply says so, and nothing is done. */
-export function prepare(args: readonly string[], session: Session, host: CommandContext): Prepared {
+export function prepare(args: readonly string[], session: Session, context: CommandContext): Prepared {
   try {
-    return planned(args, session, host);
+    return plan(args, session, context);
   } catch (thrown) {
     const reply = errorReply(thrown);
     if (session.transaction !== null) session.transaction.isBroken = true;
-    return at(reply);
+    return immediate(reply);
   }
 }
 
 /** These are served before a client has shown its token. */
-const FOR_ALL = ['AUTH', 'HELLO', 'QUIT', 'RESET'];
+const PUBLIC_COMMANDS = ['AUTH', 'HELLO', 'QUIT', 'RESET'];
 
-function planned(args: readonly string[], session: Session, host: CommandContext): Prepared {
+function plan(args: readonly string[], session: Session, context: CommandContext): Prepared {
   const name = nameOf(args);
-  if (!isAuthenticated(session) && !FOR_ALL.includes(name))
+  if (!isAuthenticated(session) && !PUBLIC_COMMANDS.includes(name))
     throw new CommandError('NOAUTH Authentication required.');
-  if (isHandshake(name, args)) checkConnectable(session, host);
+  if (isHandshake(name, args)) checkConnectable(session, context);
   const { transaction } = session;
   if (TRANSACTIONS[name] !== undefined) return TRANSACTIONS[name](session);
   const isQueued = transaction !== null && name !== 'QUIT' && name !== 'RESET';
   // A queued command would otherwise keep the whole packet alive that it came in.
-  const command = found(name, isQueued ? args.map(ownString) : args, session, host);
-  demand(session, command);
-  checkBatchSize(command.operations);
+  const command = lookUp(name, isQueued ? args.map(ownString) : args, session, context);
+  authorize(session, command);
+  checkBatchSize(command.actions);
   if (!isQueued) return command;
   enqueue(transaction, command, args);
-  return at(QUEUED);
+  return immediate(QUEUED);
 }
 
 /** The least that the protocol adds to an argument: `$0`, and CRLF twice. */
 const FRAMING_BYTES = 6;
 
 function enqueue(transaction: Transaction, command: Prepared, args: readonly string[]): void {
-  const { operations } = command;
-  if (operations.some((operation) => operation.type === 'step' && operation.key !== null))
+  const { actions } = command;
+  if (actions.some((action) => action.type === 'operation' && action.key !== null))
     throw new CommandError('ERR IDMP is not allowed in transactions');
   if (transaction.commands.length >= MAX_TRANSACTION)
     throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION} commands`);
-  if (transaction.keys + operations.length > MAX_TRANSACTION_KEYS)
+  if (transaction.keys + actions.length > MAX_TRANSACTION_KEYS)
     throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION_KEYS} keys`);
   // Count the framing too, or empty arguments would be free.
   const size = args.reduce((sum, { length }) => sum + length + FRAMING_BYTES, 0);
   if (transaction.size + size > MAX_TRANSACTION_BYTES)
     throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION_BYTES} bytes`);
   transaction.commands.push(command);
-  transaction.keys += operations.length;
+  transaction.keys += actions.length;
   transaction.size += size;
   // Names are stored twice: as an argument, and decoded.
-  transaction.bytes += 2 * size + STRING_BYTES * args.length + OVERHEAD_BYTES * (1 + operations.length);
+  transaction.bytes += 2 * size + STRING_BYTES * args.length + OVERHEAD_BYTES * (1 + actions.length);
 }
 
 /** Libraries send these commands when they connect, and load balancers as a health check. */
@@ -85,15 +92,17 @@ function checkConnectable(session: Session, { service }: CommandContext): void {
   throw new CommandError(`CLUSTERDOWN ${isolation.reason}`);
 }
 
-function demand({ client }: Session, { operations }: Prepared): void {
-  if (operations.every(({ type, counter }) => client?.may(type === 'read' ? 'read' : 'add', counter))) return;
-  throw new CommandError('NOPERM No permissions to access a key');
+function authorize({ client }: Session, { actions }: Prepared): void {
+  for (const { type, counter } of actions) {
+    if (!client?.may(type === 'read' ? 'read' : 'add', counter))
+      throw new CommandError('NOPERM No permissions to access a key');
+  }
 }
 
 /** The changes that a command or a transaction makes to one counter are atomic, so they have to fit in one batch. */
-function checkBatchSize(operations: Prepared['operations'], code = 'ERR'): void {
-  if (operations.length <= OPERATIONS_PER_BATCH) return;
-  const changes = operations.filter(({ type }) => type !== 'read');
+function checkBatchSize(actions: readonly Action[], code = 'ERR'): void {
+  if (actions.length <= OPERATIONS_PER_BATCH) return;
+  const changes = actions.filter(({ type }) => type !== 'read');
   for (const { length } of Map.groupBy(changes, ({ counter }) => counter).values()) {
     if (length > OPERATIONS_PER_BATCH)
       throw new CommandError(
@@ -123,9 +132,9 @@ function checkCount(name: string, arity: number, count: number): void {
   throw new CommandError(`ERR wrong number of arguments for '${name.toLowerCase()}' command`);
 }
 
-function found(name: string, args: readonly string[], session: Session, host: CommandContext): Prepared {
-  const ofCounters = COUNTER_COMMANDS[name];
-  if (ofCounters !== undefined) return ofCounters(args, session.version, host);
+function lookUp(name: string, args: readonly string[], session: Session, context: CommandContext): Prepared {
+  const counterCommand = COUNTER_COMMANDS[name];
+  if (counterCommand !== undefined) return counterCommand(args, session.version, context);
   const [, word] = args;
   if (word !== undefined && WITH_SUBCOMMANDS.has(name)) {
     if (word.toUpperCase() === 'HELP') return help(name);
@@ -137,13 +146,13 @@ function found(name: string, args: readonly string[], session: Session, host: Co
   }
   const slow = SLOW_COMMANDS[name];
   if (slow === undefined)
-    return { operations: [], join: () => attempt(() => SERVER_COMMANDS[name]?.(args, session, host) ?? '') };
+    return { actions: [], join: () => attempt(() => SERVER_COMMANDS[name]?.(args, session, context) ?? '') };
   return {
-    operations: [],
+    actions: [],
     *work(_, rewind = () => new Map()) {
-      const keyspace = { service: host.service, cursors: host.cursors, client: session.client, rewind };
+      const keyspace = { service: context.service, cursors: context.cursors, client: session.client, rewind };
       try {
-        yield* slow(args, keyspace, session, host);
+        yield* slow(args, keyspace, session, context);
       } catch (thrown) {
         yield errorReply(thrown);
       }
@@ -155,7 +164,7 @@ const WITH_SUBCOMMANDS = new Set(Object.keys(SUBCOMMANDS).map((both) => both.spl
 
 function help(name: string): Prepared {
   const known = Object.keys(SUBCOMMANDS).filter((both) => both.startsWith(`${name}|`));
-  return at(array([...known, `${name}|HELP`].map((both) => simple(both.replace('|', ' ')))));
+  return immediate(array([...known, `${name}|HELP`].map((both) => simple(both.replace('|', ' ')))));
 }
 
 function attempt(run: () => string): string {
@@ -174,21 +183,21 @@ function errorReply(thrown: unknown): string {
 }
 
 /** A reply that needs no counter. */
-function at(reply: string): Prepared {
-  return { operations: [], join: () => reply };
+function immediate(reply: string): Prepared {
+  return { actions: [], join: () => reply };
 }
 
 const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
   MULTI(session) {
     // The transaction goes on, as in Redis.
-    if (session.transaction !== null) return at(error('ERR MULTI calls can not be nested'));
+    if (session.transaction !== null) return immediate(error('ERR MULTI calls can not be nested'));
     session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, isBroken: false };
-    return at(OK);
+    return immediate(OK);
   },
   DISCARD(session) {
     if (session.transaction === null) throw new CommandError('ERR DISCARD without MULTI');
     session.transaction = null;
-    return at(OK);
+    return immediate(OK);
   },
   EXEC(session) {
     const { transaction } = session;
@@ -198,19 +207,19 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
       throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
     const { commands } = transaction;
     // The token can have lost rights meanwhile.
-    for (const command of commands) demand(session, command);
-    const operations = commands.flatMap((command) => command.operations).map(asOperation);
-    checkBatchSize(operations, 'EXECABORT');
+    for (const command of commands) authorize(session, command);
+    const actions = commands.flatMap((command) => command.actions).map(asOperation);
+    checkBatchSize(actions, 'EXECABORT');
     // Commands like SCAN and AUTH run when the operations have finished, and later commands must wait for them.
-    if (commands.some((command) => command.operations.length === 0))
-      return { operations, work: (told) => replyInOrder(commands, operations, safeToReport(told)) };
+    if (commands.some((command) => command.actions.length === 0))
+      return { actions, work: (results) => replyInOrder(commands, actions, safeToReport(results)) };
     return {
-      operations,
-      join(results) {
-        const told = safeToReport(results);
+      actions,
+      join(all) {
+        const results = safeToReport(all);
         let next = 0;
         const replies = commands.map((command) => {
-          const own = told.slice(next, next + command.operations.length);
+          const own = results.slice(next, next + command.actions.length);
           next += own.length;
           return replyTo(command, own);
         });
@@ -223,31 +232,28 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
 /** The reply to EXEC. `told` has the results of `operations`, which are those of all `commands`. */
 function* replyInOrder(
   commands: readonly Prepared[],
-  operations: Prepared['operations'],
-  told: readonly ActionResult[],
+  actions: readonly Action[],
+  results: readonly ActionResult[],
 ): Work {
   yield `*${commands.length}\r\n`;
   let next = 0;
   for (const command of commands) {
-    const own = told.slice(next, next + command.operations.length);
+    const own = results.slice(next, next + command.actions.length);
     next += own.length;
     if (command.work === undefined) yield replyTo(command, own);
     else {
-      yield* command.work(own, () => existenceBefore(operations.slice(next), told.slice(next)));
-      yield (operations.length - next) >> 2;
+      yield* command.work(own, () => existenceBefore(actions.slice(next), results.slice(next)));
+      yield (actions.length - next) >> 2;
     }
   }
 }
 
 /** The counters that `operations` created or deleted, with whether each existed before them. */
-function existenceBefore(
-  operations: Prepared['operations'],
-  told: readonly ActionResult[],
-): Map<string, boolean> {
+function existenceBefore(actions: readonly Action[], results: readonly ActionResult[]): Map<string, boolean> {
   const existed = new Map<string, boolean>();
   const exists = new Map<string, boolean>();
-  for (const [place, { counter }] of operations.entries()) {
-    const result = told[place]?.result;
+  for (const [index, { counter }] of actions.entries()) {
+    const result = results[index]?.result;
     if (result === undefined) continue;
     if (!existed.has(counter)) existed.set(counter, result.before !== null);
     exists.set(counter, result.value.exists);

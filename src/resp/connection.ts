@@ -11,10 +11,10 @@ import {
   TCP_KEEP_ALIVE_MS,
 } from '../limits.ts';
 import { receive } from '../net/sockets.ts';
+import { type Action, type ActionResult, type Prepared, replyTo, runActions, slicesOf } from './actions.ts';
 import { prepare } from './commands.ts';
-import type { Increments } from './increments.ts';
+import type { Caller, Increments } from './increments.ts';
 import { type Consumer, type MemoryBudget, OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
-import { type Action, type ActionResult, carryOut, type Prepared, replyTo, slicesOf } from './operation.ts';
 import { Output } from './output.ts';
 import { CommandReader, ProtocolError } from './parser.ts';
 import { error } from './reply.ts';
@@ -48,8 +48,7 @@ interface ConnectionOptions extends CommandContext {
 }
 
 /** One command's reply; null until it is known. */
-interface Waiting {
-  reply: string | null;
+interface Waiting extends Caller {
   /** The idempotency key of the command, with its counter. */
   readonly key: string | null;
   /** The command's share of `#inFlightBytes`. */
@@ -89,7 +88,7 @@ export class Connection implements Consumer {
   #inFlightBytes = 0;
   /** The reader's position after the last command that was started. */
   #position = 0;
-  #kind: 'read' | 'step' | 'keyed' = 'read';
+  #kind: 'read' | 'operation' | 'keyed' = 'read';
   #replies = '';
   /** Whether `#replies` leave at the end of this turn. */
   #isLeaving = false;
@@ -237,10 +236,10 @@ export class Connection implements Consumer {
   #start(args: readonly string[]): void {
     const { transaction } = this.#session;
     const prepared = prepare(args, this.#session, this.#options);
-    const [first] = prepared.operations;
-    const key = first?.type === 'step' && first.key !== null ? first.key.id + first.counter : null;
-    const kind = key === null ? (first?.type === 'add' ? 'step' : (first?.type ?? this.#kind)) : 'keyed';
-    this.#quota.spend(prepared.operations.length >> 2);
+    const [first] = prepared.actions;
+    const key = first?.type === 'operation' && first.key !== null ? first.key.id + first.counter : null;
+    const kind = key === null ? (first?.type === 'add' ? 'operation' : (first?.type ?? this.#kind)) : 'keyed';
+    this.#quota.spend(prepared.actions.length >> 2);
     // The next number of a key would take the place of the answer to the number before.
     const isKeyBusy = key !== null && this.#waiting.some((one) => one.key === key);
     if (this.isBusy && (kind !== this.#kind || isKeyBusy || prepared.work !== undefined)) {
@@ -257,7 +256,7 @@ export class Connection implements Consumer {
     const waiting = this.#expect(key);
     // EXEC takes over the memory of its transaction.
     const queued = this.#session.transaction === null ? transaction?.bytes : undefined;
-    this.#hold(waiting, queued ?? OVERHEAD_BYTES * prepared.operations.length + STRING_BYTES * args.length);
+    this.#hold(waiting, queued ?? OVERHEAD_BYTES * prepared.actions.length + STRING_BYTES * args.length);
     if (first === undefined && prepared.work === undefined) this.#replyAtOnce(waiting, replyTo(prepared, []));
     else this.#job = this.#execute(prepared, waiting);
     if (this.#session.isOver) this.#stopReading();
@@ -270,38 +269,38 @@ export class Connection implements Consumer {
   }
 
   /** Sums up a run of identical increments, and counts them as one. */
-  #add(operation: Action & { readonly type: 'add' }): void {
+  #add(action: Action & { readonly type: 'add' }): void {
     const count = 1 + this.#reader.skipRepeats();
-    const waiting = this.#expect();
+    const waiting = this.#expect(null, count);
     this.#hold(waiting, INTEGER_REPLY_BYTES * count);
     this.#quota.spend(count >> 4);
-    this.#options.increments.add(this.#session.client as Client, operation, count, (replies) => {
-      waiting.reply = replies;
-      this.#reply();
-    });
+    this.#options.increments.add(this.#session.client as Client, action, waiting);
   }
 
   *#execute(prepared: Prepared, waiting: Waiting): Job {
-    const { operations, work } = prepared;
+    const { actions, work } = prepared;
     // This connection's earlier increments must reach their counters first.
-    if (this.#kind === 'step') this.#options.increments.flush();
-    const all = new Array<ActionResult>(operations.length);
-    let missing = operations.length;
-    for (const places of operations.length === 1 ? [[0]] : slicesOf(operations)) {
-      if (this.#operationsInFlight + places.length > MAX_OPERATIONS_IN_FLIGHT && this.#operationsInFlight > 0)
+    if (this.#kind === 'operation') this.#options.increments.flush();
+    const all = new Array<ActionResult>(actions.length);
+    let missing = actions.length;
+    for (const indexes of actions.length === 1 ? [[0]] : slicesOf(actions)) {
+      if (
+        this.#operationsInFlight + indexes.length > MAX_OPERATIONS_IN_FLIGHT &&
+        this.#operationsInFlight > 0
+      )
         yield null;
-      this.#operationsInFlight += places.length;
-      const slice = places.map((place) => operations[place] as Action);
-      carryOut(this.#api(), slice, this.#session.readsLocally, (results) => {
-        for (const [at, told] of results.entries()) {
-          all[places[at] as number] = told;
-          this.#hold(waiting, told.reply.length);
+      this.#operationsInFlight += indexes.length;
+      const slice = indexes.map((index) => actions[index] as Action);
+      runActions(this.#api(), slice, this.#session.readsLocally, (results) => {
+        for (const [at, result] of results.entries()) {
+          all[indexes[at] as number] = result;
+          this.#hold(waiting, result.reply.length);
         }
-        missing -= places.length;
+        missing -= indexes.length;
         if (missing === 0 && work === undefined) waiting.reply = replyTo(prepared, all);
-        this.#onOperationsDone(places.length);
+        this.#onOperationsDone(indexes.length);
       });
-      if (operations.length > 1) yield places.length;
+      if (actions.length > 1) yield indexes.length;
     }
     if (work === undefined) return;
     if (missing > 0) yield null;
@@ -336,8 +335,8 @@ export class Connection implements Consumer {
     this.#reply();
   }
 
-  #expect(key: string | null = null): Waiting {
-    const waiting: Waiting = { reply: null, key, bytes: 0 };
+  #expect(key: string | null = null, count = 1): Waiting {
+    const waiting: Waiting = { reply: null, count, onReply: this.#reply, key, bytes: 0 };
     const { consumed } = this.#reader;
     this.#hold(waiting, OVERHEAD_BYTES + consumed - this.#position);
     this.#position = consumed;
@@ -351,7 +350,7 @@ export class Connection implements Consumer {
   }
 
   /** Takes the replies that are known, up to the first one that is not. They leave together, unless a later one takes long. */
-  #reply(): void {
+  readonly #reply = (): void => {
     let next = this.#waiting[this.#left];
     while (next !== undefined && next.reply !== null) {
       this.#replies += next.reply;
@@ -363,7 +362,7 @@ export class Connection implements Consumer {
       this.#isLeaving = true;
       queueMicrotask(this.#write);
     } else if (this.#timer === null) this.#timer = setTimeout(this.#write, HELD_MS);
-  }
+  };
 
   readonly #write = (): void => {
     const socket = this.#socket;

@@ -9,26 +9,25 @@ import { type Add, int64Add, LOWEST } from '../counter/ops/add.ts';
 import { DELETE } from '../counter/ops/delete.ts';
 import { GET } from '../counter/ops/get.ts';
 import type { Condition, Expiry } from '../counter/value.ts';
-import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
-import { expiryOf, isExpiry, NEVER } from './expiry.ts';
-import { type Action, OVERFLOW, type Prepared, together } from './operation.ts';
+import { CommandError, expiryOf, integerIn, isExpiry, NEVER, Options, SYNTAX } from './arguments.ts';
+import { type Action, OVERFLOW, type Prepared, together } from './actions.ts';
 import { array, bulk, integer, nothing, OK, simple, type Version } from './reply.ts';
 import type { CommandContext } from './server-commands.ts';
 
-type Prepare = (args: readonly string[], version: Version, host: CommandContext) => Prepared;
+type Prepare = (args: readonly string[], version: Version, context: CommandContext) => Prepared;
 
 function read(key: string, reply: Action['reply']): Action {
   return { type: 'read', counter: nameFromBytes(key), reply };
 }
 
-function step(name: string, asked: Operation, reply: Action['reply'], key: Key | null = null): Prepared {
-  return { operations: [{ type: 'step', counter: nameFromBytes(name), step: asked, key, reply }] };
+function write(name: string, operation: Operation, reply: Action['reply'], key: Key | null = null): Prepared {
+  return { actions: [{ type: 'operation', counter: nameFromBytes(name), operation, key, reply }] };
 }
 
 const total = ({ type, value }: OperationResult) => (type === 'counted' ? integer(value.total) : OVERFLOW);
 
 function add(key: string, amount: bigint): Prepared {
-  return { operations: [{ type: 'add', counter: nameFromBytes(key), amount, reply: total }] };
+  return { actions: [{ type: 'add', counter: nameFromBytes(key), amount, reply: total }] };
 }
 
 function valueIn(version: Version): (result: OperationResult) => string {
@@ -44,7 +43,7 @@ const isDone = ({ type }: OperationResult) => integer(type === 'counted' ? 1 : 0
 /** `ends`: milliseconds since 1970; Infinity if the counter does not end. */
 function end(reply: (ends: number, now: number) => number): Prepare {
   return ([, key = '']) => ({
-    operations: [
+    actions: [
       read(key, ({ value }, now) => {
         if (!value.exists) return integer(-2);
         return integer(value.period === null ? -1 : reply(value.period.ends, now));
@@ -71,15 +70,15 @@ const set: Prepare = (args, version) => {
     else if (isExpiry(word)) expiry = expiryOf(word, options.value(), 'set');
     else throw new CommandError(SYNTAX);
   }
-  const asked: Operation = { type: 'set', total: counterValue(value), expiry, only };
-  if (getsFormer) return step(key, asked, valueIn(version));
-  return step(key, asked, ({ type }) => (type === 'counted' ? OK : nothing(version)));
+  const operation: Operation = { type: 'set', total: counterValue(value), expiry, only };
+  if (getsFormer) return write(key, operation, valueIn(version));
+  return write(key, operation, ({ type }) => (type === 'counted' ? OK : nothing(version)));
 };
 
 function setExpiring(command: string, unit: string): Prepare {
   return ([, key = '', time = '', value]) => {
     const expiry = expiryOf(unit, time, command);
-    return step(key, { type: 'set', total: counterValue(value), expiry, only: [] }, () => OK);
+    return write(key, { type: 'set', total: counterValue(value), expiry, only: [] }, () => OK);
   };
 }
 
@@ -105,7 +104,7 @@ function keyIn(uuid: string, text: string, now: number): Key {
  */
 const increx: Prepare = (args, _, { service: { now } }) => {
   const options = new Options(args, 2);
-  let asked: Add = int64Add(1n);
+  let operation: Add = int64Add(1n);
   let key: Key | null = null;
   const number = (what: string) => integerIn(options.value(), `${what} is not an integer or out of range`);
   const seen = new Set<string>();
@@ -118,30 +117,30 @@ const increx: Prepare = (args, _, { service: { now } }) => {
     const isExpiring = word === 'PERSIST' || isExpiry(word);
     const isCondition = word === 'NX' || word === 'XX';
     once(isExpiring ? 'expiry' : isCondition ? 'condition' : word);
-    if (word === 'BYINT') asked = { ...asked, amount: number('Increment') };
-    else if (word === 'LBOUND') asked = { ...asked, min: number(word) };
-    else if (word === 'UBOUND') asked = { ...asked, max: number(word) };
-    else if (isCondition) asked = { ...asked, only: [CONDITIONS[word]] };
-    else if (word === 'SATURATE') asked = { ...asked, saturates: true };
+    if (word === 'BYINT') operation = { ...operation, amount: number('Increment') };
+    else if (word === 'LBOUND') operation = { ...operation, min: number(word) };
+    else if (word === 'UBOUND') operation = { ...operation, max: number(word) };
+    else if (isCondition) operation = { ...operation, only: [CONDITIONS[word]] };
+    else if (word === 'SATURATE') operation = { ...operation, saturates: true };
     else if (word === 'IDMP') key = keyIn(options.value(), options.value(), now);
-    else if (word === 'PERSIST') asked = { ...asked, expiry: NEVER };
-    else if (isExpiring) asked = { ...asked, expiry: expiryOf(word, options.value(), 'increx') };
+    else if (word === 'PERSIST') operation = { ...operation, expiry: NEVER };
+    else if (isExpiring) operation = { ...operation, expiry: expiryOf(word, options.value(), 'increx') };
     else if (word !== 'ENX') throw new CommandError(SYNTAX);
   }
-  const { expiry, min, max } = asked;
+  const { expiry, min, max } = operation;
   if (min !== null && max !== null && min > max)
     throw new CommandError("ERR LBOUND can't be greater than UBOUND");
   if (seen.has('ENX')) {
     if (expiry === null) throw new CommandError('ERR ENX flag requires an expiration');
     if (!('keepsFirst' in expiry)) throw new CommandError(SYNTAX);
-    asked = { ...asked, expiry: { ...expiry, keepsFirst: true } };
+    operation = { ...operation, expiry: { ...expiry, keepsFirst: true } };
   }
   const reply = (result: OperationResult) => {
     if (result.type === 'too large') return OVERFLOW;
     const applied = result.type === 'counted' ? result.applied : 0n;
     return array([integer(result.value.total), integer(applied)]);
   };
-  return step(args[1] ?? '', asked, reply, key);
+  return write(args[1] ?? '', operation, reply, key);
 };
 
 const EXPIRES_IF: Readonly<Record<string, readonly Condition[]>> = {
@@ -169,12 +168,12 @@ function expire(command: string, unit: string): Prepare {
     // A time that is over deletes the key.
     const isOver = expiry.type !== 'never' && expiry.time <= 0;
     const expires: Expiry = isOver ? { type: 'at', time: 0, keepsFirst: false } : expiry;
-    return step(key, { type: 'expire', expiry: expires, only }, isDone);
+    return write(key, { type: 'expire', expiry: expires, only }, isDone);
   };
 }
 
 const persist: Prepare = ([, key = '']) =>
-  step(key, { type: 'expire', expiry: NEVER, only: ['ending'] }, isDone);
+  write(key, { type: 'expire', expiry: NEVER, only: ['ending'] }, isDone);
 
 const getex: Prepare = (args, version) => {
   const options = new Options(args, 2);
@@ -185,11 +184,11 @@ const getex: Prepare = (args, version) => {
     else if (isExpiry(word) && expiry === null) expiry = expiryOf(word, options.value(), 'getex');
     else throw new CommandError(SYNTAX);
   }
-  return step(args[1] ?? '', expiry === null ? GET : { type: 'expire', expiry, only: [] }, valueIn(version));
+  return write(args[1] ?? '', expiry === null ? GET : { type: 'expire', expiry, only: [] }, valueIn(version));
 };
 
 const remove: Prepare = ([, ...keys]) => ({
-  operations: keys.flatMap((key) => step(key, DELETE, existed).operations),
+  actions: keys.flatMap((key) => write(key, DELETE, existed).actions),
   join: sum,
 });
 
@@ -204,29 +203,29 @@ export const COUNTER_COMMANDS: Readonly<Record<string, Prepare>> = {
     return add(key, -amount);
   },
   INCREX: increx,
-  GET: ([, key = ''], version) => ({ operations: [read(key, valueIn(version))] }),
+  GET: ([, key = ''], version) => ({ actions: [read(key, valueIn(version))] }),
   MGET: ([, ...keys], version) => ({
-    operations: keys.map((key) => read(key, valueIn(version))),
+    actions: keys.map((key) => read(key, valueIn(version))),
     join: list,
   }),
-  EXISTS: ([, ...keys]) => ({ operations: keys.map((key) => read(key, existed)), join: sum }),
+  EXISTS: ([, ...keys]) => ({ actions: keys.map((key) => read(key, existed)), join: sum }),
   TYPE: ([, key = '']) => ({
-    operations: [read(key, ({ before }) => simple(before === null ? 'none' : 'string'))],
+    actions: [read(key, ({ before }) => simple(before === null ? 'none' : 'string'))],
   }),
   STRLEN: ([, key = '']) => ({
-    operations: [read(key, ({ before }) => integer(before === null ? 0 : `${before}`.length))],
+    actions: [read(key, ({ before }) => integer(before === null ? 0 : `${before}`.length))],
   }),
   SET: set,
   SETNX: ([, key = '', value]) =>
-    step(key, { type: 'set', total: counterValue(value), expiry: NEVER, only: ['new'] }, isDone),
+    write(key, { type: 'set', total: counterValue(value), expiry: NEVER, only: ['new'] }, isDone),
   SETEX: setExpiring('setex', 'EX'),
   PSETEX: setExpiring('psetex', 'PX'),
   GETSET([, key = '', value], version) {
-    const asked: Operation = { type: 'set', total: counterValue(value), expiry: NEVER, only: [] };
-    return step(key, asked, valueIn(version));
+    const operation: Operation = { type: 'set', total: counterValue(value), expiry: NEVER, only: [] };
+    return write(key, operation, valueIn(version));
   },
   GETEX: getex,
-  GETDEL: ([, key = ''], version) => step(key, DELETE, valueIn(version)),
+  GETDEL: ([, key = ''], version) => write(key, DELETE, valueIn(version)),
   DEL: remove,
   UNLINK: remove,
   EXPIRE: expire('expire', 'EX'),

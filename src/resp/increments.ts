@@ -6,17 +6,26 @@ import type { Result } from '../api/execute.ts';
 import type { Api } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { int64Add } from '../counter/ops/add.ts';
-import { type Action, OVERFLOW, resultOf } from './operation.ts';
+import { NOTHING } from '../counter/value.ts';
+import { type Action, OVERFLOW, resultOf } from './actions.ts';
 import { integer } from './reply.ts';
 
 type Increment = Action & { readonly type: 'add' };
 
+/** A command, or several identical ones in a row, that is waiting for its reply. */
+export interface Caller {
+  readonly count: number;
+  /** The replies to all `count` commands, or null until they are known. */
+  reply: string | null;
+  readonly onReply: () => void;
+}
+
 interface Run {
   /** Each token has its own quotas. */
   readonly client: Client;
-  readonly operation: Increment;
+  readonly action: Increment;
   times: number;
-  readonly callers: { readonly count: number; readonly done: (replies: string) => void }[];
+  readonly callers: Caller[];
 }
 
 export class Increments {
@@ -24,7 +33,7 @@ export class Increments {
   readonly #onError: (error: unknown) => void;
   #runs: Run[] = [];
   /** Only a counter's last run may grow, or an increment would overtake a different one. */
-  readonly #last = new Map<string, Run>();
+  #last = new Map<string, Run>();
   #isScheduled = false;
 
   constructor(api: Api, onError: (error: unknown) => void) {
@@ -32,17 +41,17 @@ export class Increments {
     this.#onError = onError;
   }
 
-  /** Applies `operation` `count` times. `done` gets all replies. Increments that would overflow are rejected one by one. */
-  add(client: Client, operation: Increment, count: number, done: (replies: string) => void): void {
-    const last = this.#last.get(operation.counter);
-    if (last?.client === client && last.operation.amount === operation.amount) {
-      last.times += count;
-      last.callers.push({ count, done });
+  /** Applies `action` `caller.count` times. Increments that would overflow are rejected individually. */
+  add(client: Client, action: Increment, caller: Caller): void {
+    const last = this.#last.get(action.counter);
+    if (last?.client === client && last.action.amount === action.amount) {
+      last.times += caller.count;
+      last.callers.push(caller);
       return;
     }
-    const run = { client, operation, times: count, callers: [{ count, done }] };
+    const run = { client, action, times: caller.count, callers: [caller] };
     this.#runs.push(run);
-    this.#last.set(operation.counter, run);
+    this.#last.set(action.counter, run);
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     setImmediate(this.#onTurnEnd);
@@ -53,19 +62,26 @@ export class Increments {
     const runs = this.#runs;
     if (runs.length === 0) return;
     this.#runs = [];
-    this.#last.clear();
-    for (const run of runs) {
-      const { client, operation, times } = run;
-      const step = int64Add(operation.amount, times);
-      try {
-        client.limit(this.#api)(
-          { type: 'operations', counter: operation.counter, operations: [step], key: null, merged: times },
-          (result) => reply(run, result),
-        );
-      } catch (error) {
-        this.#onError(error);
-        reply(run, { type: 'unknown', reason: 'internal error' });
-      }
+    // After `clear()`, V8 links a Map's old table to its new one, and minor collections would keep every run alive.
+    this.#last = new Map();
+    for (const run of runs) this.#submit(run);
+  }
+
+  #submit(run: Run): void {
+    const { client, action, times } = run;
+    const operation = int64Add(action.amount, times);
+    const request = {
+      type: 'operations',
+      counter: action.counter,
+      operations: [operation],
+      key: null,
+      merged: times,
+    } as const;
+    try {
+      client.limit(this.#api)(request, (result) => reply(run, result));
+    } catch (error) {
+      this.#onError(error);
+      reply(run, { type: 'unknown', reason: 'internal error' });
     }
   }
 
@@ -75,34 +91,26 @@ export class Increments {
   };
 }
 
-function reply({ operation, times, callers }: Run, result: Result<'operations'>): void {
+/** Gives each increment of a run the total right after it. */
+function reply({ action, times, callers }: Run, result: Result<'operations'>): void {
+  const { amount } = action;
   const first = result.type === 'applied' ? result.replies[0] : undefined;
-  if (first?.type !== 'applied' || first.result.type !== 'counted') {
-    const failure = resultOf(operation, result, 0).reply;
-    for (const { count, done } of callers) done(failure.repeat(count));
-    return;
+  const counted = first?.type === 'applied' && first.result.type === 'counted' ? first.result : null;
+  const failure = counted === null ? resultOf(action, result, 0).reply : OVERFLOW;
+  const { value, applied } = counted ?? { value: NOTHING, applied: 0n };
+  const succeeded = counted === null ? 0 : times === 1 || amount === 0n ? times : Number(applied / amount);
+  // Numbers are several times faster to add and to format than bigints.
+  const [last, step] = [Number(value.total), Number(amount)];
+  const isExact = Math.abs(last) + Math.abs(step * succeeded) <= Number.MAX_SAFE_INTEGER;
+  let left = succeeded;
+  for (const caller of callers) {
+    let replies = '';
+    for (let count = caller.count; count > 0; count -= 1) {
+      left -= 1;
+      if (left < 0) replies += failure;
+      else replies += integer(isExact ? last - left * step : value.total - BigInt(left) * amount);
+    }
+    caller.reply = replies;
+    caller.onReply();
   }
-  const { amount } = operation;
-  const { value, applied } = first.result;
-  let total = value.total - applied;
-  let left = times === 1 || amount === 0n ? times : Number(applied / amount);
-  for (const { count, done } of callers) {
-    const added = Math.min(count, left);
-    left -= added;
-    total += added === 1 ? amount : amount * BigInt(added);
-    const replies = added === 1 ? integer(total) : totals(total, amount, added);
-    done(added === count ? replies : replies + OVERFLOW.repeat(count - added));
-  }
-}
-
-/** The total after each increment, up to `last`. */
-function totals(last: bigint, amount: bigint, count: number): string {
-  const first = last - amount * BigInt(count - 1);
-  const exact = [first, last, last - first].every((one) => Number.isSafeInteger(Number(one)));
-  const [end, by] = exact ? [Number(last), Number(amount)] : [last, amount];
-  let replies = '';
-  for (let left = count - 1; left >= 0; left -= 1) {
-    replies += integer(typeof end === 'number' ? end - left * Number(by) : end - BigInt(left) * BigInt(by));
-  }
-  return replies;
 }

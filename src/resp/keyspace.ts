@@ -1,11 +1,11 @@
 /** SCAN and DBSIZE. They read only the ranges of names that the client may read, one page at a time. */
 
+import { hash, randomBytes } from 'node:crypto';
 import type { Listing, NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { COUNTERS_PER_LIST, LISTED_PER_TURN } from '../limits.ts';
+import { CACHED_CURSORS, COUNTERS_PER_LIST, LISTED_PER_TURN } from '../limits.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
-import type { Cursors } from './cursors.ts';
 import { Glob } from './glob.ts';
 import { STRING_BYTES } from './memory.ts';
 import { array, bulk, integer } from './reply.ts';
@@ -135,4 +135,46 @@ export function* countKeys(keyspace: Keyspace): Generator<number, number, void> 
     yield costOf(page);
   }
   return count;
+}
+
+/**
+ * SCAN cursors. A scan continues after a name, but clients need a number, so a cursor is a hash of that name. It belongs
+ * to no connection and never expires: the node caches recent names, and finds any other by searching its records,
+ * which outlive their counters. The hash is keyed, so that clients can't choose names that collide.
+ */
+export class Cursors {
+  readonly #key = randomBytes(16).toString('hex');
+  /** Names by cursor, oldest first. Used cursors are kept apart, so that a long scan doesn't evict a paused one. */
+  readonly #unused = new Map<string, string>();
+  readonly #used = new Map<string, string>();
+
+  /** Never 0, and below 2^53, because some JavaScript clients parse it as a number. */
+  cursorOf(name: string): string {
+    return `${1 + Number.parseInt(hash('sha256', this.#key + name).slice(0, 13), 16)}`;
+  }
+
+  /** Returns the cursor that continues after `name`. */
+  issue(name: string): string {
+    const cursor = this.cursorOf(name);
+    remember(this.#unused, cursor, name);
+    return cursor;
+  }
+
+  /** The name behind `cursor`, or undefined if it is not cached. */
+  use(cursor: string): string | undefined {
+    const name = this.#unused.get(cursor) ?? this.#used.get(cursor);
+    if (name === undefined) return undefined;
+    this.#unused.delete(cursor);
+    // Not `cursor`, which keeps the client's whole packet alive.
+    remember(this.#used, this.cursorOf(name), name);
+    return name;
+  }
+}
+
+function remember(cache: Map<string, string>, cursor: string, name: string): void {
+  cache.delete(cursor);
+  cache.set(cursor, name);
+  if (cache.size <= CACHED_CURSORS) return;
+  const [oldest = ''] = cache.keys();
+  cache.delete(oldest);
 }

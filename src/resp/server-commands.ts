@@ -6,8 +6,8 @@ import type { Access } from '../auth/access.ts';
 import { MAX_CLIENT_NAME } from '../limits.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { CLUSTER_COMMANDS } from './cluster-commands.ts';
-import type { Cursors } from './cursors.ts';
 import { Glob } from './glob.ts';
+import type { Cursors } from './keyspace.ts';
 import { countKeys, dbsize, type Keyspace, scan } from './keyspace.ts';
 import { array, bulk, integer, map, nothing, OK, simple, type Version } from './reply.ts';
 import type { Work } from './scheduler.ts';
@@ -27,7 +27,7 @@ export interface CommandContext extends Api {
  */
 const REDIS_VERSION = '7.4.0';
 
-type Run = (args: readonly string[], session: Session, host: CommandContext) => string;
+type Run = (args: readonly string[], session: Session, context: CommandContext) => string;
 
 function hello(args: readonly string[], session: Session, { access }: CommandContext): string {
   const options = new Options(args, 1);
@@ -249,7 +249,7 @@ export const SERVER_COMMANDS: Readonly<Record<string, Run>> = {
 export const SLOW_COMMANDS: Readonly<
   Record<
     string,
-    (args: readonly string[], keyspace: Keyspace, session: Session, host: CommandContext) => Work
+    (args: readonly string[], keyspace: Keyspace, session: Session, context: CommandContext) => Work
   >
 > = { SCAN: scan, DBSIZE: dbsize, INFO: info, CONFIG: config };
 

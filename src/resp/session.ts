@@ -1,5 +1,5 @@
 import type { Client } from '../auth/access.ts';
-import type { Prepared } from './operation.ts';
+import type { Prepared } from './actions.ts';
 import type { Version } from './reply.ts';
 
 /** The state of one client's connection. */

@@ -24,7 +24,7 @@ export type Action = {
   /** INCR and its relatives. The bounds are those of a signed 64-bit integer. */
   | { readonly type: 'add'; readonly amount: bigint }
   /** `key`: if the client may repeat the step. */
-  | { readonly type: 'step'; readonly step: Operation; readonly key: Key | null }
+  | { readonly type: 'operation'; readonly operation: Operation; readonly key: Key | null }
 );
 
 /** Redis commands never send sums, because those are not checked for overflow. */
@@ -40,63 +40,63 @@ export interface ActionResult {
 
 /** A command whose arguments are right. */
 export interface Prepared {
-  readonly operations: readonly Action[];
+  readonly actions: readonly Action[];
   /** One reply for the command. Missing if it has one operation, whose reply it is. */
-  readonly join?: (told: readonly ActionResult[]) => string;
+  readonly join?: (results: readonly ActionResult[]) => string;
   /**
    * Replaces `join` if the reply takes several turns, or depends on the order of commands. Such a command runs alone: after
    * all earlier ones, and before any later one. `rewind` is described in keyspace.ts.
    */
-  readonly work?: (told: readonly ActionResult[], rewind?: Keyspace['rewind']) => Work;
+  readonly work?: (results: readonly ActionResult[], rewind?: Keyspace['rewind']) => Work;
 }
 
 /** One reply of all, or the error if a counter has not answered. */
 export function together(
   join: (replies: readonly string[]) => string,
-): (told: readonly ActionResult[]) => string {
-  return (told) => {
-    const failed = told.find(({ outcome }) => outcome !== 'answered');
-    if (failed === undefined) return join(told.map(({ reply }) => reply));
-    if (told.every(({ outcome }) => outcome === 'unavailable')) return failed.reply;
-    const answered = told.filter(({ outcome }) => outcome === 'answered').length;
+): (results: readonly ActionResult[]) => string {
+  return (results) => {
+    const failed = results.find(({ outcome }) => outcome !== 'answered');
+    if (failed === undefined) return join(results.map(({ reply }) => reply));
+    if (results.every(({ outcome }) => outcome === 'unavailable')) return failed.reply;
+    const answered = results.filter(({ outcome }) => outcome === 'answered').length;
     return error(
-      `ERR only ${answered} of ${told.length} counters have answered: ${failed.reply.slice(1).trimEnd()}`,
+      `ERR only ${answered} of ${results.length} counters have answered: ${failed.reply.slice(1).trimEnd()}`,
     );
   };
 }
 
 /** Clients retry a whole transaction on CLUSTERDOWN, so it must not contain that code if any part may have run. */
-export function safeToReport(told: readonly ActionResult[]): readonly ActionResult[] {
-  if (told.every(({ outcome }) => outcome === 'unavailable')) return told;
-  return told.map((one) =>
+export function safeToReport(results: readonly ActionResult[]): readonly ActionResult[] {
+  if (results.every(({ outcome }) => outcome === 'unavailable')) return results;
+  return results.map((one) =>
     one.outcome === 'unavailable'
       ? { ...one, reply: one.reply.replace(/^-CLUSTERDOWN/, '-NOREPLICAS') }
       : one,
   );
 }
 
-export function replyTo({ join }: Prepared, told: readonly ActionResult[]): string {
-  return join === undefined ? (told[0]?.reply ?? '') : join(told);
+export function replyTo({ join }: Prepared, results: readonly ActionResult[]): string {
+  return join === undefined ? (results[0]?.reply ?? '') : join(results);
 }
 
 export const OVERFLOW = error('ERR increment or decrement would overflow');
 
 /** In a transaction, reads and plain increments are steps, too: those of one counter take effect together. */
-export function asOperation(operation: Action): Action {
-  if (operation.type === 'step') return operation;
-  return { ...operation, type: 'step', step: operationOf(operation), key: null };
+export function asOperation(action: Action): Action {
+  if (action.type === 'operation') return action;
+  return { ...action, type: 'operation', operation: operationOf(action), key: null };
 }
 
-function operationOf(operation: Action): Operation {
-  if (operation.type === 'step') return operation.step;
-  return operation.type === 'read' ? GET : int64Add(operation.amount);
+function operationOf(action: Action): Operation {
+  if (action.type === 'operation') return action.operation;
+  return action.type === 'read' ? GET : int64Add(action.amount);
 }
 
 /**
  * Runs the operations of one command or transaction. `done` gets their results, in order. Those on one counter take
  * effect together or not at all. With `readsLocally`, reads return the value that this node knows.
  */
-export function carryOut(
+export function runActions(
   api: Api,
   actions: readonly Action[],
   readsLocally: boolean,
@@ -133,7 +133,7 @@ function submit(
   const first = group[0] as Action;
   const { counter } = first;
   if (first.type !== 'read') {
-    const key = first.type === 'step' ? first.key : null;
+    const key = first.type === 'operation' ? first.key : null;
     execute({ type: 'operations', counter, operations: group.map(operationOf), key }, done);
   } else if (readsLocally) execute({ type: 'local read', counter }, done);
   else {
@@ -148,10 +148,10 @@ function submit(
  * Splits the operations of a command into slices that can be submitted in different turns, and returns their positions.
  * All changes of one counter are in the same slice, in order, so that they stay atomic.
  */
-export function* slicesOf(operations: readonly Action[]): Generator<readonly number[], void> {
+export function* slicesOf(actions: readonly Action[]): Generator<readonly number[], void> {
   let slice: number[] = [];
-  for (const places of groupsOf(operations)) {
-    if (slice.push(...places) < OPERATIONS_PER_SLICE) continue;
+  for (const indexes of groupsOf(actions)) {
+    if (slice.push(...indexes) < OPERATIONS_PER_SLICE) continue;
     yield slice;
     slice = [];
   }
