@@ -10,7 +10,6 @@ import {
   UNLIMITED,
 } from '../../src/net/connection-limits.ts';
 import { OPEN, type Security } from '../../src/net/security.ts';
-import { bounded } from '../../src/resp/actions.ts';
 import type { Eviction } from '../../src/resp/connection.ts';
 import { createRespServer, type RespServer } from '../../src/resp/server.ts';
 import { operationsText } from '../../src/trace/events.ts';

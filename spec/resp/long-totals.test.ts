@@ -13,8 +13,8 @@ function replyTo(command: string): string | null {
     COUNTER_COMMANDS[command]?.([command, 'a'], 2, { service: { now: 0 } } as CommandContext).actions.map(
       asOperation,
     ) ?? [];
-  if (operation?.type !== 'step') return null;
-  const [result] = run(apply(zero, sumBatch('a', 1, LONG), 0), 0, operation.step).results;
+  if (operation?.type !== 'operation') return null;
+  const [result] = run(apply(zero, sumBatch('a', 1, LONG), 0), 0, operation.operation).results;
   return result !== undefined && 'value' in result ? operation.reply(result, 0) : null;
 }
 

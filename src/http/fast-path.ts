@@ -6,8 +6,7 @@
  * - Order: a request starts once all earlier ones on its connection are answered, unless they share a `Lane`.
  * - Memory: a connection stops reading while its input or output is backed up, and all connections share one
  *   budget.
- * - CPU: a connection spends credit on the bytes it parses, and then waits for a later turn of the event
- *   loop.
+ * - CPU: a connection has a quota of bytes to parse per turn of the event loop (net/scheduler.ts).
  */
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -23,6 +22,7 @@ import {
   MAX_PIPELINED,
   SEND_TIMEOUT_MS,
 } from '../limits.ts';
+import { Quota, Scheduler } from '../net/scheduler.ts';
 import { receive, stopReceiving } from '../net/sockets.ts';
 import { type Answer, bodyOf, contentType, type Form, type Respond, reasonPhrase } from './answer.ts';
 import { hasKey } from './errors.ts';
@@ -53,9 +53,9 @@ export interface HttpConnectionsOptions {
 
 /** The longest interval between checks for idle connections. */
 const TIMEOUT_CHECK_INTERVAL_MS = 1_000;
-/** The minimum credit charged for any request or piece of input. */
+/** The minimum quota charged for any request or piece of input. */
 const MIN_COST = 128;
-/** Shared credit that a request to node:http costs on top of its bytes. */
+/** The shared quota that a request to node:http costs on top of its bytes. */
 const EXCHANGE_COST = ALL_HTTP_BYTES_PER_TURN / HTTP_CONNECTIONS_PER_TURN;
 /**
  * The number of reads that one request may span. Beyond that it goes to node:http, whose parser is
@@ -72,12 +72,14 @@ export class HttpConnections {
   inFlight = 0;
   /** While true, each connection closes after its next response. */
   isStopping = false;
-  /** Bytes that all connections together may parse before the rest of the node gets its turn. */
-  credit = ALL_HTTP_BYTES_PER_TURN;
+  /** The unit of work is one parsed byte. */
+  readonly scheduler = new Scheduler({
+    perConnection: HTTP_BYTES_PER_TURN,
+    perTurn: ALL_HTTP_BYTES_PER_TURN,
+    maxResumed: HTTP_CONNECTIONS_PER_TURN,
+    maxMs: HTTP_TURN_MS,
+  });
   readonly #connections = new Map<Socket, HttpConnection>();
-  /** Connections waiting for credit, in FIFO order. */
-  readonly #queue = new Set<HttpConnection>();
-  #isTurnScheduled = false;
   /** The bytes that each connection buffers. The connection that has been buffering longest comes first. */
   readonly #buffering = new Map<HttpConnection, number>();
   #bufferedBytes = 0;
@@ -113,7 +115,6 @@ export class HttpConnections {
 
   forget(socket: Socket, connection: HttpConnection): void {
     this.#connections.delete(socket);
-    this.#queue.delete(connection);
     this.account(connection, 0);
   }
 
@@ -140,29 +141,6 @@ export class HttpConnections {
       oldest.evict();
     }
   }
-
-  /** Gives `connection` new credit in a later turn. */
-  enqueue(connection: HttpConnection): void {
-    this.#queue.add(connection);
-    if (this.#isTurnScheduled) return;
-    this.#isTurnScheduled = true;
-    setImmediate(this.#turn);
-  }
-
-  readonly #turn = (): void => {
-    this.credit = ALL_HTTP_BYTES_PER_TURN;
-    const deadline = performance.now() + HTTP_TURN_MS;
-    // A connection that uses up its credit again joins the end of the queue, and must not run twice.
-    let count = Math.min(this.#queue.size, HTTP_CONNECTIONS_PER_TURN);
-    for (const connection of this.#queue) {
-      this.#queue.delete(connection);
-      connection.grantCredit();
-      count -= 1;
-      if (count === 0 || this.credit <= 0 || performance.now() > deadline) break;
-    }
-    this.#isTurnScheduled = this.#queue.size > 0;
-    if (this.#isTurnScheduled) setImmediate(this.#turn);
-  };
 }
 
 /**
@@ -200,8 +178,7 @@ class HttpConnection {
   #pieces = 0;
   /** Whether `#input` holds an incomplete request. */
   #isCut = false;
-  /** Bytes that may be parsed before other connections get their turn. */
-  #credit = HTTP_BYTES_PER_TURN;
+  readonly #quota: Quota;
   #isAdvanceScheduled = false;
   #bufferedBytes = 0;
   /** No further requests of this connection are served. */
@@ -223,6 +200,7 @@ class HttpConnection {
   constructor(socket: Socket, all: HttpConnections) {
     this.#socket = socket;
     this.#all = all;
+    this.#quota = new Quota(all.scheduler, this.#advance);
     receive(socket, this.#receive);
     socket.on('end', this.#end).on('close', this.#close).on('drain', this.#advance).on('error', ignore);
   }
@@ -263,11 +241,6 @@ class HttpConnection {
     else socket.destroy();
   }
 
-  grantCredit(): void {
-    this.#credit = HTTP_BYTES_PER_TURN;
-    this.#advance();
-  }
-
   readonly #receive = (bytes: Buffer): void => {
     if (this.#isOver) return;
     if (this.#input === '' && this.#exchange === null) this.#silence = 0;
@@ -276,15 +249,11 @@ class HttpConnection {
     this.#advance();
   };
 
-  /** Starts as many requests as order, backpressure and credit allow. Called whenever one of these changes. */
+  /** Starts as many requests as order, backpressure and the quota allow. Called whenever one of these changes. */
   readonly #advance = (): void => {
     this.#isAdvanceScheduled = false;
     this.#isCut = false;
-    while (this.#isOpen() && this.#input !== '') {
-      if (this.#credit <= 0 || this.#all.credit <= 0) {
-        this.#all.enqueue(this);
-        break;
-      }
+    while (this.#isOpen() && this.#input !== '' && this.#quota.isAvailable()) {
       if (!(this.#exchange === null ? this.#startNext() : this.#feed(this.#exchange))) break;
     }
     if (this.#isGone) return;
@@ -326,8 +295,7 @@ class HttpConnection {
     const cost = Math.max(length, MIN_COST);
     this.#input = this.#input.slice(length);
     this.#pieces = 0;
-    this.#credit -= cost;
-    this.#all.credit -= cost;
+    this.#quota.spend(cost);
   }
 
   /** Starts the next request. False if it has to wait. */
@@ -405,7 +373,7 @@ class HttpConnection {
     const [newlines] = LEADING_NEWLINES.exec(this.#input) ?? [];
     if (newlines === undefined) {
       this.#exchange = new Exchange();
-      this.#all.credit -= EXCHANGE_COST;
+      this.#all.scheduler.spend(EXCHANGE_COST);
     } else this.#consume(newlines.length);
     return true;
   }
@@ -418,7 +386,7 @@ class HttpConnection {
       // node:http resumes the socket after each request.
       this.#socket.on('resume', this.#throttle);
     }
-    const part = exchange.take(this.#input.slice(0, this.#credit));
+    const part = exchange.take(this.#input.slice(0, this.#quota.remaining));
     this.#consume(part.length);
     this.#http.parse(Buffer.from(part, 'latin1'));
     this.#completeExchange();
@@ -453,7 +421,7 @@ class HttpConnection {
     if (this.#exchange?.isAnswered !== true || !this.#exchange.hasArrived) return;
     this.#exchange = null;
     // Such requests can be expensive, so a connection gets one per turn.
-    this.#credit = 0;
+    this.#quota.exhaust();
     this.#silence = 0;
     this.#hasAnswered = true;
     // The keep-alive timer of node:http doesn't know about requests on the fast path.
@@ -511,6 +479,7 @@ class HttpConnection {
     this.#isOver = true;
     this.#isGone = true;
     this.#input = '';
+    this.#quota.cancel();
     this.#all.forget(this.#socket, this);
     const lost = this.#waiting.splice(0).length;
     if (lost > 0) this.#all.settle(lost);

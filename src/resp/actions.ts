@@ -12,8 +12,8 @@ import { type CounterState, valueIn } from '../counter/state.ts';
 import { NOTHING, valueAt } from '../counter/value.ts';
 import { OPERATIONS_PER_SLICE } from '../limits.ts';
 import type { Keyspace } from './keyspace.ts';
+import type { Work } from './reply.ts';
 import { error } from './reply.ts';
-import type { Work } from './scheduler.ts';
 
 export type Action = {
   readonly counter: string;

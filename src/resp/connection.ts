@@ -10,6 +10,7 @@ import {
   READ_AHEAD_BYTES,
   TCP_KEEP_ALIVE_MS,
 } from '../limits.ts';
+import { Quota, type Scheduler } from '../net/scheduler.ts';
 import { receive } from '../net/sockets.ts';
 import { type Action, type ActionResult, type Prepared, replyTo, runActions, slicesOf } from './actions.ts';
 import { prepare } from './commands.ts';
@@ -17,11 +18,12 @@ import type { Caller, Increments } from './increments.ts';
 import { type Consumer, type MemoryBudget, OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
 import { Output } from './output.ts';
 import { CommandReader, ProtocolError } from './parser.ts';
-import { error } from './reply.ts';
-import { BYTES_PER_UNIT, type Progress, Quota, type Scheduler } from './scheduler.ts';
+import { error, type Progress } from './reply.ts';
 import { type CommandContext, isAuthenticated } from './server-commands.ts';
 import { createSession, type Session } from './session.ts';
 
+/** Parsing, hashing or formatting this many bytes costs about one unit of work. */
+const BYTES_PER_UNIT = 128;
 /** Milliseconds that a reply waits for those behind it. Each write costs as much as counting. */
 const HELD_MS = 1;
 /** Estimated bytes of one reply to a repeated increment, before the replies are joined. */

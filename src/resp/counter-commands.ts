@@ -9,8 +9,8 @@ import { type Add, int64Add, LOWEST } from '../counter/ops/add.ts';
 import { DELETE } from '../counter/ops/delete.ts';
 import { GET } from '../counter/ops/get.ts';
 import type { Condition, Expiry } from '../counter/value.ts';
-import { CommandError, expiryOf, integerIn, isExpiry, NEVER, Options, SYNTAX } from './arguments.ts';
 import { type Action, OVERFLOW, type Prepared, together } from './actions.ts';
+import { CommandError, expiryOf, integerIn, isExpiry, NEVER, Options, SYNTAX } from './arguments.ts';
 import { array, bulk, integer, nothing, OK, simple, type Version } from './reply.ts';
 import type { CommandContext } from './server-commands.ts';
 

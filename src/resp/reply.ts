@@ -3,6 +3,15 @@
 /** The version of the protocol. A client asks for 3 with HELLO. */
 export type Version = 2 | 3;
 
+/** A reply that takes several turns of the event loop to compute. */
+export type Work = Generator<Progress, void, void>;
+
+/**
+ * The units of work just done, the next part of the reply, or the estimated bytes of memory that the work now holds. A
+ * unit is roughly one operation on a counter.
+ */
+export type Progress = number | string | { readonly holds: number };
+
 export const OK = '+OK\r\n';
 export const QUEUED = '+QUEUED\r\n';
 

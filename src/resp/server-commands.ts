@@ -9,8 +9,8 @@ import { CLUSTER_COMMANDS } from './cluster-commands.ts';
 import { Glob } from './glob.ts';
 import type { Cursors } from './keyspace.ts';
 import { countKeys, dbsize, type Keyspace, scan } from './keyspace.ts';
+import type { Work } from './reply.ts';
 import { array, bulk, integer, map, nothing, OK, simple, type Version } from './reply.ts';
-import type { Work } from './scheduler.ts';
 import type { Session } from './session.ts';
 import { COMMANDS, type CommandInfo } from './table.ts';
 

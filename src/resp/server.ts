@@ -2,9 +2,10 @@
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import type { Api } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
-import { MAX_REDIS_CLIENTS_BYTES } from '../limits.ts';
+import { MAX_REDIS_CLIENTS_BYTES, WORK_PER_CONNECTION, WORK_PER_TURN } from '../limits.ts';
 import type { ConnectionLimits } from '../net/connection-limits.ts';
 import { Listener } from '../net/listener.ts';
+import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
 import { CommandError } from './arguments.ts';
 import { Connection, type Eviction } from './connection.ts';
@@ -12,7 +13,6 @@ import { Increments } from './increments.ts';
 import { Cursors } from './keyspace.ts';
 import { MemoryBudget } from './memory.ts';
 import { error } from './reply.ts';
-import { Scheduler } from './scheduler.ts';
 
 export interface RespServer {
   /** Port 0 leaves the choice to the operating system. Rejects if the address cannot be listened on. */
@@ -62,7 +62,7 @@ export function createRespServer({
     onError,
     cursors: new Cursors(),
     increments: new Increments({ execute, service }, onError),
-    scheduler: new Scheduler(),
+    scheduler: new Scheduler({ perConnection: WORK_PER_CONNECTION, perTurn: WORK_PER_TURN }),
     memory: new MemoryBudget(memoryLimit),
     get port() {
       return port;

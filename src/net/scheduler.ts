@@ -1,22 +1,24 @@
 /**
- * Shares the event loop among Redis connections, and between them and the rest of the node.
+ * Shares the event loop among the connections of one protocol, and between them and the rest of the node.
  *
- * Work is counted in units of roughly one operation on a counter. A connection that has used up its quota, or finds
- * the shared quota used up, joins a round-robin queue and continues in a later turn. Quotas are refilled at the end
- * of a turn, but only once some work has added up, so a lightly loaded node schedules almost nothing.
+ * A connection that has used up its quota, or finds the shared quota used up, joins a round-robin queue and continues
+ * in a later turn. Quotas are refilled at the end of a turn, but only once some work has added up, so a lightly loaded
+ * node schedules almost nothing.
  */
-import { WORK_PER_CONNECTION, WORK_PER_TURN } from '../limits.ts';
 
-/** The units of work just done, the next part of the reply, or the estimated bytes of memory that the work now holds. */
-export type Progress = number | string | { readonly holds: number };
-
-/** A reply that takes several turns to compute. */
-export type Work = Generator<Progress, void, void>;
-
-/** Parsing, hashing or formatting this many bytes costs about one unit. */
-export const BYTES_PER_UNIT = 128;
+/** Each protocol chooses its own unit of work. */
+export interface SchedulerLimits {
+  /** Units that one connection may spend per turn. */
+  readonly perConnection: number;
+  /** Units that all connections together may spend per turn. */
+  readonly perTurn: number;
+  /** How many queued connections resume per turn, and the milliseconds after which no more do. Unlimited by default. */
+  readonly maxResumed?: number;
+  readonly maxMs?: number;
+}
 
 export class Scheduler {
+  readonly limits: SchedulerLimits;
   /** Increases whenever quotas are refilled. */
   round = 0;
   /** Units that all connections have spent since then. */
@@ -24,10 +26,14 @@ export class Scheduler {
   readonly #queue = new Set<() => void>();
   #isScheduled = false;
 
+  constructor(limits: SchedulerLimits) {
+    this.limits = limits;
+  }
+
   spend(units: number): void {
     this.spent += units;
-    // Refill early: running out in the middle of an ordinary turn would split its commands into two consensus rounds.
-    if (this.spent >= WORK_PER_CONNECTION / 2) this.#schedule();
+    // Refill early: running out in the middle of an ordinary turn would split its requests into two consensus rounds.
+    if (this.spent >= this.limits.perConnection / 2) this.#schedule();
   }
 
   enqueue(resume: () => void): void {
@@ -49,14 +55,17 @@ export class Scheduler {
     this.#isScheduled = false;
     this.round += 1;
     this.spent = 0;
-    let left = this.#queue.size;
+    const { perTurn, maxResumed = Infinity, maxMs = Infinity } = this.limits;
+    const deadline = performance.now() + maxMs;
+    // A connection that uses up its quota again joins the end of the queue, and must not run twice.
+    let left = Math.min(this.#queue.size, maxResumed);
     for (const resume of this.#queue) {
-      if (left === 0 || this.spent >= WORK_PER_TURN) break;
-      left -= 1;
       this.#queue.delete(resume);
       resume();
+      left -= 1;
+      if (left === 0 || this.spent >= perTurn || performance.now() > deadline) break;
     }
-    // New commands get a shared quota of their own, so that they don't wait behind a long queue of busy connections.
+    // New requests get a shared quota of their own, so that they don't wait behind a long queue of busy connections.
     this.spent = 0;
     if (this.#queue.size > 0) this.#schedule();
   };
@@ -84,6 +93,11 @@ export class Quota {
     return this.#isQueued;
   }
 
+  /** Units left in this turn. Only meaningful after `isAvailable`. */
+  get remaining(): number {
+    return this.#scheduler.limits.perConnection - this.#spent;
+  }
+
   /** Whether the connection may do more work now. If not, it joins the queue. */
   isAvailable(): boolean {
     if (this.#isQueued) return false;
@@ -92,7 +106,7 @@ export class Quota {
       this.#round = scheduler.round;
       this.#spent = 0;
     }
-    if (this.#spent < WORK_PER_CONNECTION && scheduler.spent < WORK_PER_TURN) return true;
+    if (this.remaining > 0 && scheduler.spent < scheduler.limits.perTurn) return true;
     this.#isQueued = true;
     scheduler.enqueue(this.#resume);
     return false;
@@ -101,6 +115,12 @@ export class Quota {
   spend(units: number): void {
     this.#spent += units;
     this.#scheduler.spend(units);
+  }
+
+  /** Gives up the rest of this turn. */
+  exhaust(): void {
+    this.#round = this.#scheduler.round;
+    this.#spent = Infinity;
   }
 
   /** Leaves the queue. */
