@@ -20,14 +20,14 @@ const MAX_SEED = 999_999_999;
 
 const { seed: only, ...options } = new Command('sim')
   .description('Simulate clusters until an invariant is violated, then shrink and print the failing run.')
-  .option('run only this seed', 'this run only', integer(0, MAX_SEED))
-  .option('number of seeds to run', 'so many runs', integer(1, MAX_SEED), 1_000)
+  .option('--seed <number>', 'run only this seed', integer(0, MAX_SEED))
+  .option('--seeds <count>', 'number of seeds to run', integer(1, MAX_SEED), 1_000)
   .option(
+    '--seconds <count>',
     'run for this many seconds instead of a fixed number of seeds',
-    'runs for so long',
     integer(1, 1_000_000),
   )
-  .option('first seed', 'the first seed', integer(0, MAX_SEED), 1)
+  .option('--from <number>', 'first seed', integer(0, MAX_SEED), 1)
   .option('--changes', 'add, remove and replace nodes', false)
   .option('--time', 'test windows and TTLs with faulty clocks (failures are not shrunk)', false)
   .option('--messages', 'print every event and message of the run (with --seed)', false)
