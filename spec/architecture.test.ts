@@ -104,6 +104,25 @@ test('src imports nothing from bench, spec or scripts', (t) => {
   t.deepEqual(offenders, []);
 });
 
+test('no files import each other in a cycle, not even for types', (t) => {
+  const imported = new Map(
+    sources.map(({ path, imports }) => [
+      path,
+      imports.filter((name) => name.startsWith('.')).map((name) => join(dirname(path), name)),
+    ]),
+  );
+  const visited = new Set<string>();
+  const cycles: string[] = [];
+  const visit = (path: string, stack: readonly string[]): void => {
+    if (stack.includes(path)) cycles.push([...stack.slice(stack.indexOf(path)), path].join(' → '));
+    if (visited.has(path)) return;
+    visited.add(path);
+    for (const next of imported.get(path) ?? []) visit(next, [...stack, path]);
+  };
+  for (const path of imported.keys()) visit(path, []);
+  t.deepEqual(cycles, []);
+});
+
 test('pure code imports only pure code', (t) => {
   for (const source of sources.filter(({ layer }) => PURE.includes(layer))) {
     for (const name of source.imports) {

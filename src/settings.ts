@@ -88,34 +88,7 @@ export const idArgument = new Argument('<id>', 'names the data directory of this
 
 /** All options of a node. `data` is the default of --data; without it the caller must choose a directory. */
 export const settingOptions = (data?: string): readonly Option[] => [
-  new Option('--listen <host:port>', 'address for clients and other nodes')
-    .env('QUORATE_LISTEN')
-    .default({ host: '::', port: DEFAULT_PORT }, `[::]:${DEFAULT_PORT}, all addresses`)
-    .argParser(parseListen),
-  new Option(
-    '--redis <host:port>',
-    'address for clients of the Redis protocol, which are not served by default',
-  )
-    .env('QUORATE_REDIS')
-    .argParser(parseListen),
-  new Option('--tokens <file>', 'serves only clients with a token from this file: see `quorate tokens`')
-    .env('QUORATE_TOKENS')
-    .argParser(parsePath('file')),
-  new Option(
-    '--allow-origins <list>',
-    'lets web pages of these origins use counters, like https://shop.example',
-  )
-    .env('QUORATE_ALLOW_ORIGINS')
-    .argParser(parseOrigins),
-  new Option(
-    '--allow-hosts <list>',
-    'public host names that browsers may use over plain HTTP, like a.example,*.b.example',
-  )
-    .env('QUORATE_ALLOW_HOSTS')
-    .argParser(parseHosts),
-  new Option('--advertise <address>', 'address of this node in the config, if it cannot find out itself')
-    .env('QUORATE_ADVERTISE')
-    .argParser(parseAddress),
+  ...networkOptions(),
   new Option('--data <directory>', 'parent of the data directories, one per id')
     .env('QUORATE_DATA')
     .default(data)
@@ -149,6 +122,52 @@ export const settingOptions = (data?: string): readonly Option[] => [
     .env('QUORATE_READ_TIMEOUT')
     .default(5_000, '5s')
     .argParser(parseDuration),
+  ...securityOptions(),
+  new Option('--log-level <level>', 'lowest level that is logged to stderr')
+    .env('QUORATE_LOG_LEVEL')
+    .choices(LOG_LEVELS)
+    .default('info'),
+  new Option('--trace <file>', 'appends every protocol event to that file, for the trace checker')
+    .env('QUORATE_TRACE')
+    .argParser(parsePath('file')),
+  new Option('--trace-sample <count>', 'traces one of this many counters')
+    .env('QUORATE_TRACE_SAMPLE')
+    .default(1)
+    .argParser(parseCount(MAX_SAMPLE)),
+];
+
+const networkOptions = (): Option[] => [
+  new Option('--listen <host:port>', 'address for clients and other nodes')
+    .env('QUORATE_LISTEN')
+    .default({ host: '::', port: DEFAULT_PORT }, `[::]:${DEFAULT_PORT}, all addresses`)
+    .argParser(parseListen),
+  new Option(
+    '--redis <host:port>',
+    'address for clients of the Redis protocol, which are not served by default',
+  )
+    .env('QUORATE_REDIS')
+    .argParser(parseListen),
+  new Option('--tokens <file>', 'serves only clients with a token from this file: see `quorate tokens`')
+    .env('QUORATE_TOKENS')
+    .argParser(parsePath('file')),
+  new Option(
+    '--allow-origins <list>',
+    'lets web pages of these origins use counters, like https://shop.example',
+  )
+    .env('QUORATE_ALLOW_ORIGINS')
+    .argParser(parseOrigins),
+  new Option(
+    '--allow-hosts <list>',
+    'public host names that browsers may use over plain HTTP, like a.example,*.b.example',
+  )
+    .env('QUORATE_ALLOW_HOSTS')
+    .argParser(parseHosts),
+  new Option('--advertise <address>', 'address of this node in the config, if it cannot find out itself')
+    .env('QUORATE_ADVERTISE')
+    .argParser(parseAddress),
+];
+
+const securityOptions = (): Option[] => [
   new Option('--tls-cert <file>', 'certificate of this node: with it, clients and nodes have to speak TLS')
     .env('QUORATE_TLS_CERT')
     .argParser(parsePath('file')),
@@ -163,17 +182,6 @@ export const settingOptions = (data?: string): readonly Option[] => [
     .env('QUORATE_UNSECURED')
     .choices(['accept', 'refuse'])
     .default('refuse'),
-  new Option('--log-level <level>', 'lowest level that is logged to stderr')
-    .env('QUORATE_LOG_LEVEL')
-    .choices(LOG_LEVELS)
-    .default('info'),
-  new Option('--trace <file>', 'appends every protocol event to that file, for the trace checker')
-    .env('QUORATE_TRACE')
-    .argParser(parsePath('file')),
-  new Option('--trace-sample <count>', 'traces one of this many counters')
-    .env('QUORATE_TRACE_SAMPLE')
-    .default(1)
-    .argParser(parseCount(MAX_SAMPLE)),
 ];
 
 /** The commands that ask a node have this option, too. */

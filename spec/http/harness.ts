@@ -20,7 +20,7 @@ import { zero } from '../../src/counter/state.ts';
 import type { Value } from '../../src/counter/value.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/handler.ts';
-import { createHttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
+import { HttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
 import { assertValidName } from '../../src/store/store.ts';
 import { operationsText } from '../../src/trace/events.ts';
 
@@ -236,7 +236,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
     ...(peerRoutes === undefined ? {} : { peerRoutes }),
     ...(bodyTimeoutMs === undefined ? {} : { bodyTimeoutMs }),
   });
-  const server = createHttpServer(handler, {
+  const server = new HttpServer(handler, {
     onError,
     ...(headTimeoutMs === undefined ? {} : { headTimeoutMs }),
     ...(upgrades === undefined ? {} : { upgrades }),
@@ -245,7 +245,7 @@ export async function serve(t: ExecutionContext, options: ServeOptions = {}): Pr
   });
   const { port } = await server.listen(0, '127.0.0.1');
   t.teardown(() => server.stop(0));
-  return { port, service, errors, stop: server.stop };
+  return { port, service, errors, stop: (boundMs: number) => server.stop(boundMs) };
 }
 
 /** The protocol that `/echo` is upgraded to. */

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { createHandler } from '../../src/http/handler.ts';
-import { createHttpServer } from '../../src/http/server.ts';
+import { HttpServer } from '../../src/http/server.ts';
 import {
   apiOf,
   ask,
@@ -308,7 +308,7 @@ test('a client that disconnects before its response is not reported as an error'
 test('the error for a port that is in use names the address and port', async (t) => {
   const { port } = await serve(t);
   const onError = () => {};
-  const second = createHttpServer(createHandler({ ...apiOf(stubService()), onError }), { onError });
+  const second = new HttpServer(createHandler({ ...apiOf(stubService()), onError }), { onError });
   const error = await t.throwsAsync(second.listen(port, '127.0.0.1'));
   t.regex(error?.message ?? '', new RegExp(`^cannot listen on 127.0.0.1, port ${port}: .*EADDRINUSE`));
   t.true(error?.cause instanceof Error);

@@ -10,8 +10,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { count as formatCount } from '../../dashboard/format.ts';
 import { Model } from '../../dashboard/model.ts';
 import { DEFAULT_PORT, hostAndPort, nodeEndpoint, normalizeNode } from '../cluster/addresses.ts';
+import type { Address } from '../cluster/configuration.ts';
 import { NODE_FLAGS } from '../limits.ts';
-import type { NodeId } from '../paxos/ballot.ts';
 import { createPeerClient, type RequestPeer } from '../transport/peer-client.ts';
 import { onStop } from './run.ts';
 
@@ -23,7 +23,7 @@ export interface ClusterOptions {
 
 interface Member {
   readonly id: string;
-  readonly node: NodeId;
+  readonly node: Address;
   readonly url: string;
   readonly process: ChildProcess;
   readonly exited: Promise<unknown>;
@@ -71,7 +71,7 @@ export async function runCluster({ nodes: count, data }: ClusterOptions): Promis
 }
 
 /** Nodes find each other by their addresses, so kept data need the same addresses again. */
-async function addresses(count: number, data: string | undefined): Promise<NodeId[]> {
+async function addresses(count: number, data: string | undefined): Promise<Address[]> {
   if (data === undefined) return freeAddresses(count);
   await mkdir(data, { recursive: true });
   const file = join(data, 'cluster.json');
@@ -90,7 +90,7 @@ async function addresses(count: number, data: string | undefined): Promise<NodeI
 }
 
 /** Ports from 7777 on if all are free, otherwise any free ones. */
-async function freeAddresses(count: number): Promise<NodeId[]> {
+async function freeAddresses(count: number): Promise<Address[]> {
   const wanted = Array.from({ length: count }, (_, index) => DEFAULT_PORT + index);
   const ports = (await reserve(wanted).catch(() => null)) ?? (await reserve(wanted.map(() => 0)));
   return ports.map((port) => normalizeNode({ host: HOST, port }));
@@ -121,7 +121,7 @@ function nodeCommand(script: string): readonly [string, ...string[]] {
   return [loader, '--inhibit-cache', '--library-path', lib, join(lib, 'node')];
 }
 
-function spawnMember(id: string, name: NodeId, data: string): Member {
+function spawnMember(id: string, name: Address, data: string): Member {
   const address = hostAndPort(nodeEndpoint(name));
   const [, script = ''] = process.argv;
   const [command, ...loaded] = nodeCommand(script);
@@ -146,7 +146,7 @@ function spawnMember(id: string, name: NodeId, data: string): Member {
 }
 
 /** Also sends the config to a member that listens but has none. */
-async function stateOf(member: Member, nodes: readonly NodeId[], requestPeer: RequestPeer): Promise<string> {
+async function stateOf(member: Member, nodes: readonly Address[], requestPeer: RequestPeer): Promise<string> {
   if (member.stage === 'listening') {
     const result = await requestPeer(member.node, '/config', { json: { actors: nodes } });
     if (result?.status === 200) member.stage = 'configured';

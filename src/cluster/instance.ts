@@ -20,7 +20,7 @@ export interface RememberedInstance extends NodeInstance {
   /** The peer has read the node's change log up to this number, so those changes were durable on the node. */
   readonly since: number;
   /** The `boot` of a clone: a second process that tried to connect while this one was running. */
-  readonly twin?: string | undefined;
+  readonly clone?: string | undefined;
 }
 
 /**
@@ -37,7 +37,7 @@ export function staleness({ since }: RememberedInstance, changes: number): strin
  * The caller prefixes the reason with the node's address.
  */
 export function checkInstance(
-  known: (Instance & Pick<RememberedInstance, 'twin'>) | null,
+  known: (Instance & Pick<RememberedInstance, 'clone'>) | null,
   claimed: Instance,
 ): string | null {
   if (known === null) return null;
@@ -47,7 +47,7 @@ export function checkInstance(
       `(it had store ${known.identity}, now it has ${claimed.identity})`
     );
   }
-  if (known.twin === claimed.boot)
+  if (known.clone === claimed.boot)
     return `runs on a copy of a running node's data (store ${claimed.identity})`;
   const isSame = known.incarnation === claimed.incarnation && known.boot === claimed.boot;
   if (isSame || claimed.incarnation > known.incarnation) return null;

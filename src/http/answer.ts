@@ -9,7 +9,6 @@ import { valueIn } from '../counter/state.ts';
 import { NOTHING, type Value, valueAt } from '../counter/value.ts';
 import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../error-codes.ts';
 import { LINGER_MS } from '../limits.ts';
-import type { NodeId } from '../paxos/ballot.ts';
 
 export type Headers = Readonly<Record<string, string>>;
 
@@ -172,7 +171,7 @@ export function failureAnswer(self: Address | null, failure: Unavailable | Unkno
   return problem('outcome-unknown', detail, byNode(self));
 }
 
-export function configAnswer(nodes: readonly NodeId[], outcome: ConfigResult): Answer {
+export function configAnswer(nodes: readonly Address[], outcome: ConfigResult): Answer {
   switch (outcome.type) {
     case 'configured': {
       const { self, changed, note } = outcome;
@@ -214,7 +213,7 @@ export function readinessAnswer({ ready, reason, code, rejectedBy }: Readiness):
 }
 
 /** `value` is the counter's value immediately after this write. */
-export function countedAnswer(name: string, self: NodeId | null, value: bigint, slot: number): Answer {
+export function countedAnswer(name: string, self: Address | null, value: bigint, slot: number): Answer {
   const headers: Headers = {
     'Counter-Slot': `${slot}`,
     'Counter-Consistency': 'linearizable',
@@ -250,7 +249,7 @@ export function unavailableAnswer({ reason, isIsolated }: Unavailable, headers: 
   return isIsolated ? { ...answer, closes: true } : answer;
 }
 
-function byNode(self: NodeId | null): Headers {
+function byNode(self: Address | null): Headers {
   return self === null ? {} : { 'Counter-Node': self };
 }
 

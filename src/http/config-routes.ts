@@ -3,8 +3,8 @@ import * as z from 'zod';
 import { quote } from '../api/quote.ts';
 import type { ConfigRequest, NodeService } from '../api/service.ts';
 import { parseNode } from '../cluster/addresses.ts';
+import type { Address } from '../cluster/configuration.ts';
 import { MAX_CONFIG_BODY, MAX_NODES } from '../limits.ts';
-import type { NodeId } from '../paxos/ballot.ts';
 import { configAnswer, respond } from './answer.ts';
 import { readBody, textOf } from './body.ts';
 import { HttpProblem } from './errors.ts';
@@ -22,7 +22,7 @@ const Config = z.object(
         error: ({ input }) =>
           input === undefined ? 'is missing' : `must be a list of addresses, not ${kindOf(input)}`,
       })
-      .transform((entries, context): readonly NodeId[] => {
+      .transform((entries, context): readonly Address[] => {
         const { nodes, faults } = readNodes(entries);
         for (const { path, message } of faults)
           context.issues.push({ code: 'custom', input: entries, path, message });
@@ -42,9 +42,9 @@ interface Fault {
   readonly message: string;
 }
 
-function readNodes(entries: readonly unknown[]): { readonly nodes: NodeId[]; readonly faults: Fault[] } {
+function readNodes(entries: readonly unknown[]): { readonly nodes: Address[]; readonly faults: Fault[] } {
   const faults: Fault[] = [];
-  const first = new Map<NodeId, { readonly index: number; readonly entry: string }>();
+  const first = new Map<Address, { readonly index: number; readonly entry: string }>();
   if (entries.length === 0) faults.push({ path: [], message: 'is empty; a cluster has at least one node' });
   if (entries.length > MAX_NODES) {
     faults.push({

@@ -17,8 +17,15 @@ import type { Log } from '../observe/log.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { Settings } from '../settings.ts';
 import type { NodeStore, Store, StoreRejection } from '../store/store.ts';
-import type { HelloResult } from '../transport/hello.ts';
-import { clusterOf, FOREIGN, GONE, type Hello, type Rejection, TOO_EARLY } from '../transport/hello.ts';
+import {
+  clusterOf,
+  FOREIGN,
+  GONE,
+  type Hello,
+  type HelloResult,
+  type Rejection,
+  TOO_EARLY,
+} from '../transport/hello.ts';
 import { Claims } from './claims.ts';
 import type { CloneDetector } from './clone-detection.ts';
 
@@ -26,6 +33,8 @@ const DISK_ADVICE =
   'Check that the disk works and has free space. Follow the instructions in the "rejected" log event before restarting this node.';
 const PROCESS_ADVICE =
   'With --durability process, a power failure loses the most recent writes. This node will recover them from its peers.';
+const ABANDONED_ADVICE =
+  'This node acknowledged them with 202 and will not resubmit them. The cluster may or may not have applied them.';
 
 interface AdmissionOptions {
   readonly store: NodeStore;
@@ -194,9 +203,6 @@ export function admissionWarnings(
   const hasMetPeer = greetings.size > 0 || Object.keys(peers).length > 0 || configuration.voters.length === 1;
   return hasMetPeer ? '' : '; no peer has responded since this node was created';
 }
-
-const ABANDONED_ADVICE =
-  'This node acknowledged them with 202 and will not resubmit them. The cluster may or may not have applied them.';
 
 /** Whether this store may have helped to commit an increment. Promises and pending increments don't count. */
 export function holdsVotes(store: Store): boolean {

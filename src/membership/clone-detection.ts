@@ -49,7 +49,7 @@ export class CloneDetector {
     if (own === null) return null;
     const known = { ...merged(own, this.#reported.get(id)), id };
     const check = this.#checks.get(id);
-    return check?.result === 'running' ? { ...known, twin: check.hello.boot } : known;
+    return check?.result === 'running' ? { ...known, clone: check.hello.boot } : known;
   }
 
   /**

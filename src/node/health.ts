@@ -5,6 +5,7 @@ import type { Log } from '../observe/log.ts';
 const CHECK_INTERVAL_TICKS = ticks(1_000);
 /** Consecutive failed checks before a warning is logged. A restart or a brief partition needs no attention. */
 const CHECKS_BEFORE_WARNING = 3;
+const DISK_ADVICE = 'Free up space, or move the data to a larger disk. The node exits if the disk fills up.';
 
 /** Logs when this node becomes ready or stops being ready, and why. */
 export class HealthLog {
@@ -41,8 +42,6 @@ export class HealthLog {
   }
 }
 
-const ADVICE = 'Free up space, or move the data to a larger disk. The node exits if the disk fills up.';
-
 /**
  * Returns a function that checks the disk and warns when free space runs low. `free` resolves with bytes, or null if
  * unknown.
@@ -55,6 +54,10 @@ export function diskMonitor(log: Log, directory: string, free: () => Promise<num
     const wasLow = isLow;
     isLow = bytes < LOW_DISK_SPACE_BYTES;
     if (!isLow || wasLow) return;
-    log('warn', 'disk is nearly full', { directory, free: `${Math.round(bytes / 1e6)} MB`, advice: ADVICE });
+    log('warn', 'disk is nearly full', {
+      directory,
+      free: `${Math.round(bytes / 1e6)} MB`,
+      advice: DISK_ADVICE,
+    });
   };
 }

@@ -7,7 +7,7 @@ import { TokenReloader } from '../auth/tokens.ts';
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
 import { Authenticator } from '../http/authenticator.ts';
 import { createHandler } from '../http/handler.ts';
-import { createHttpServer } from '../http/server.ts';
+import { HttpServer } from '../http/server.ts';
 import {
   DISK_CHECK_INTERVAL_MS,
   ISOLATION_DISCONNECT_INTERVAL_MS,
@@ -115,11 +115,8 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     await store.close();
     throw error;
   }
-  const timers = startTimers(
-    service,
-    redis,
-    diskMonitor(log, directory, () => freeBytes(directory)),
-  );
+  const checkDisk = diskMonitor(log, directory, () => freeBytes(directory));
+  const timers = startTimers(service, redis, checkDisk);
   const { identity, incarnation } = store;
   return {
     started: { listen: hostAndPort(listen), directory, incarnation, store: identity },
@@ -213,7 +210,7 @@ function createServers({ settings, service, access, security, metrics, throttled
               : throttledLog('warn', 'redis memory limit exceeded', client),
           onError,
         });
-  const server = createHttpServer(handler, {
+  const server = new HttpServer(handler, {
     onError,
     evicted: ({ remoteAddress: from }) =>
       throttledLog('warn', 'client evicted', { from, advice: EVICTED_ADVICE }),
