@@ -1,8 +1,7 @@
 import test from 'ava';
 import type { Result } from '../../src/api/execute.ts';
 import type { Client } from '../../src/auth/access.ts';
-import type { Key } from '../../src/counter/keys.ts';
-import type { Operation } from '../../src/counter/operation.ts';
+import type { BatchedOperation } from '../../src/counter/keys.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN } from '../../src/limits.ts';
@@ -20,8 +19,8 @@ function limited(found: Client | null, service: StubService) {
   return {
     increment: (counter: string, amount: bigint, done: Done) =>
       execute({ type: 'sum', counter, amount }, done),
-    apply: (counter: string, operations: Operation[], key: Key | null, done: Done) =>
-      execute({ type: 'operations', counter, operations, key }, done),
+    apply: (counter: string, operations: BatchedOperation[], done: Done) =>
+      execute({ type: 'operations', counter, operations }, done),
     watch: (counter: string, done: Done) => client.watch(service, counter, done),
   };
 }
@@ -121,7 +120,7 @@ test("a transaction is admitted as a whole or not at all at a token's limit", (t
   const { as, service } = shared();
   for (let count = 1; count < MAX_WAITING_PER_TOKEN; count += 1) as('greedy').increment('a', 1n, () => {});
   const told: Result[] = [];
-  as('greedy').apply('b', [DELETE, DELETE], null, (result) => told.push(result));
+  as('greedy').apply('b', [DELETE, DELETE], (result) => told.push(result));
   t.deepEqual(told.map(isRefused), [true]);
   t.false(service.calls.some((call) => call.startsWith('transact')));
 });
@@ -133,11 +132,11 @@ test('only requests that can store a record use the quota of new counters', (t) 
   );
   const told: Result[] = [];
   const tell = (outcome: Result) => told.push(outcome);
-  own.apply('a', [DELETE], null, tell);
+  own.apply('a', [DELETE], tell);
   own.increment('b', 1n, tell);
-  own.apply('c', [DELETE], null, (result) => told.push(result));
-  own.apply('d', [DELETE], { id: 'key', number: 1 }, tell);
-  own.apply('e', [DELETE, int64Add(1n)], null, (result) => told.push(result));
+  own.apply('c', [DELETE], (result) => told.push(result));
+  own.apply('d', [{ ...DELETE, key: { id: 'key', number: 1 } }], tell);
+  own.apply('e', [DELETE, int64Add(1n)], (result) => told.push(result));
   t.deepEqual(told.map(isRefused), [false, false, false, true, true]);
 });
 

@@ -106,14 +106,14 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOC
       const number = { incarnation: 1, sequence: slot };
       done({ type: 'applied', result, slot: slot + 1, time: clock.now, number, place: 0 });
     },
-    transact({ counter, operations, key }, done) {
+    transact({ counter, operations }, done) {
       const outcomes: Outcome[] = [];
       const collect = (outcome: Outcome) => {
         if (outcomes.push(outcome) < operations.length) return;
         const isApplied = outcome.type === 'applied' || outcome.type === 'key error';
         done(isApplied ? { type: 'applied', replies: outcomes as AppliedReply[] } : outcome);
       };
-      for (const operation of operations) service.step(counter, operation, key, collect);
+      for (const { key = null, ...operation } of operations) service.step(counter, operation, key, collect);
     },
     value: (name, done) => done(read(name)),
     consistentValue: (name, _, done) => done(read(name)),
@@ -180,7 +180,9 @@ function describe(request: Request): string {
     case 'sum':
       return `increment ${request.counter} ${request.amount}`;
     case 'operations': {
-      const { counter, operations, key } = request;
+      const { counter } = request;
+      const operations = request.operations.map(({ key: _, ...operation }) => operation);
+      const key = request.operations[0]?.key ?? null;
       const text = `${operations.length === 1 ? 'step' : 'transact'} ${counter} ${operationsText(operations)}`;
       return key === null ? text : `${text} ${key.id}/${key.number}`;
     }

@@ -172,12 +172,12 @@ test('SCAN and DBSIZE wait for the changes before them', async (t) => {
   t.is(replies(await client.received('+PONG')), ':1 *2 $1 0 *1 $1 a :1 :2 +PONG');
 });
 
-test('a command with a key waits for commands without one, and for earlier numbers of its key', async (t) => {
+test('a command with IDMP shares a round with other writes, but waits for earlier numbers of its key', async (t) => {
   const { client, rounds } = await serveInRounds(t);
   const keyed = (key: number, number: number) => `INCREX a IDMP ${uuidBorn(1, key)} ${number}`;
   client.write(['SET a 1', keyed(1, 1), keyed(2, 1), keyed(1, 2), 'DEL a', 'PING'].map(command).join(''));
   await client.received('+PONG');
-  t.deepEqual(rounds, [1, 2, 1, 1]);
+  t.deepEqual(rounds, [3, 2]);
 });
 
 test("a pipeline of INCRBY and EXPIRE in turn, as Envoy's rate limiter sends it, takes one round", async (t) => {

@@ -27,7 +27,7 @@ function merged(
   const increments = new Increments(apiOf(service), (error) => {
     throw error;
   });
-  const operation = { type: 'add', counter: 'a', amount: 2n, reply: () => OVERFLOW } as const;
+  const operation = { type: 'increment', counter: 'a', amount: 2n, reply: () => OVERFLOW } as const;
   const waiting = callers.map(([client, count]) => {
     const caller: Caller = { count, reply: null, onReply: () => {} };
     increments.add(client, operation, caller);

@@ -3,8 +3,7 @@
  * `execute`, and turn the `Result` into bytes. Metrics and quotas wrap `execute`.
  */
 import type { Address } from '../cluster/configuration.ts';
-import type { Key } from '../counter/keys.ts';
-import type { Operation } from '../counter/operation.ts';
+import type { BatchedOperation } from '../counter/keys.ts';
 import type { OperationReply } from '../counter/operation-batcher.ts';
 import type { CounterState } from '../counter/state.ts';
 import type { Value } from '../counter/value.ts';
@@ -32,9 +31,8 @@ export type WriteRequest =
   | {
       readonly type: 'operations';
       readonly counter: string;
-      readonly operations: readonly Operation[];
-      /** Makes a request with a single operation safe to retry. */
-      readonly key: Key | null;
+      /** An operation with an idempotency key must be the only one. */
+      readonly operations: readonly BatchedOperation[];
       /** How many client commands were merged into each operation, for metrics. Defaults to 1. */
       readonly merged?: number;
     };

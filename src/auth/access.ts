@@ -113,8 +113,10 @@ export class Client {
 
 /** Whether `request` stores a record for a counter that has none. An idempotency key stores even a rejection. */
 function mayCreate(request: WriteRequest, now: number): boolean {
-  if (request.type === 'sum' || request.key !== null) return true;
-  return !request.operations.every((operation) => createsNothing(operation, now));
+  if (request.type === 'sum') return true;
+  return request.operations.some(
+    (operation) => operation.key !== undefined || !createsNothing(operation, now),
+  );
 }
 
 export interface Access {

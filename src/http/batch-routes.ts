@@ -81,8 +81,7 @@ function requestsOf(additions: readonly Addition[], key: Key | null): WriteReque
   return [...sums].map(([counter, amount]) => ({
     type: 'operations',
     counter,
-    operations: [operationOf('', `${amount}`)],
-    key,
+    operations: [{ ...operationOf('', `${amount}`), key }],
   }));
 }
 

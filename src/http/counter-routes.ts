@@ -64,7 +64,8 @@ function requestOf(counter: string, { type, query, fields, body }: CounterCall, 
   const key = keyOf(fields.headers, here);
   if (type === 'increment' && query === '' && key === null)
     return { type: 'sum', counter, amount: parseAmount(body) };
-  return { type: 'operations', counter, operations: [OPERATIONS[type](query, body)], key };
+  const operation = OPERATIONS[type](query, body);
+  return { type: 'operations', counter, operations: [key === null ? operation : { ...operation, key }] };
 }
 
 const OPERATIONS = { increment: operationOf, set: setOperationOf, delete: () => DELETE };
@@ -73,14 +74,14 @@ const OPERATIONS = { increment: operationOf, set: setOperationOf, delete: () => 
 export function answerOf(request: CounterRequest, result: CounterResult, service: NodeService): Answer {
   const { counter } = request;
   const { self } = service;
-  const isKeyed = request.type === 'operations' && request.key !== null;
+  const operation = request.type === 'operations' ? request.operations[0] : undefined;
+  const isKeyed = operation?.key !== undefined;
   switch (result.type) {
     case 'counted':
       return countedAnswer(counter, self, result.value, result.slot);
     case 'recorded':
       return recordedAnswer(counter, self);
     case 'applied': {
-      const [operation] = request.type === 'operations' ? request.operations : [];
       const [reply] = result.replies;
       if (operation === undefined || reply === undefined) throw new TypeError('expected one operation');
       return toChange(appliedAnswer(counter, service, operation, reply), isKeyed);

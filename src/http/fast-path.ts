@@ -152,7 +152,7 @@ type Lane = 'increment' | 'operation' | 'local read' | 'consistent read' | 'alon
 function laneOf({ type, query, fields }: FastRequest): Lane {
   if (type === 'value') return 'local read';
   if (type === 'consistent_value') return query === '' ? 'consistent read' : 'alone';
-  // Operations with idempotency keys travel separately, so a resend can overtake.
+  // A retry needs its stored result, which a later request with the same key would replace.
   if (hasKey(fields.headers)) return 'alone';
   return type === 'increment' && query === '' ? 'increment' : 'operation';
 }

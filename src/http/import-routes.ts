@@ -62,7 +62,7 @@ async function restore(
     return { name, outcome: 'unavailable', reason: NO_TIME };
   if (expiresAt <= service.now) return { name, outcome: 'expired' };
   const operation = restoreOperation(record, overwrite, service.now);
-  const request = { type: 'operations', counter: name, operations: [operation], key: null } as const;
+  const request = { type: 'operations', counter: name, operations: [operation] } as const;
   const result = await new Promise<Result<'operations'>>((done) => execute(request, done));
   if (result.type === 'unavailable') return { name, outcome: 'unavailable', reason: result.reason };
   const [reply] = result.type === 'applied' ? result.replies : [];

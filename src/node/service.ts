@@ -233,9 +233,8 @@ export function submit(
       core.increment(counter, request.amount, respond);
       break;
     case 'operations': {
-      const { operations, key } = request;
-      const first = operations[0] as Operation;
-      if (operations.length === 1) core.apply(counter, key === null ? first : { ...first, key }, respond);
+      const { operations } = request;
+      if (operations.length === 1) core.apply(counter, operations[0] as Operation, respond);
       else
         core.transact(counter, operations, (replies) => {
           // The operations succeed or fail together.

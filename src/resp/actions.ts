@@ -3,17 +3,15 @@
 import type { AppliedReply, Result } from '../api/execute.ts';
 import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
-import type { Key, KeyError } from '../counter/keys.ts';
+import type { BatchedOperation, KeyError } from '../counter/keys.ts';
 import type { OperationResult } from '../counter/kind.ts';
-import type { Operation } from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
 import { GET } from '../counter/ops/get.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
 import { NOTHING, valueAt } from '../counter/value.ts';
 import { OPERATIONS_PER_SLICE } from '../limits.ts';
 import type { Keyspace } from './keyspace.ts';
-import type { Work } from './reply.ts';
-import { error } from './reply.ts';
+import { error, type Work } from './reply.ts';
 
 export type Action = {
   readonly counter: string;
@@ -22,9 +20,8 @@ export type Action = {
 } & (
   | { readonly type: 'read' }
   /** INCR and its relatives. The bounds are those of a signed 64-bit integer. */
-  | { readonly type: 'add'; readonly amount: bigint }
-  /** `key`: if the client may repeat the step. */
-  | { readonly type: 'operation'; readonly operation: Operation; readonly key: Key | null }
+  | { readonly type: 'increment'; readonly amount: bigint }
+  | { readonly type: 'operation'; readonly operation: BatchedOperation }
 );
 
 /** Redis commands never send sums, because those are not checked for overflow. */
@@ -84,10 +81,10 @@ export const OVERFLOW = error('ERR increment or decrement would overflow');
 /** In a transaction, reads and plain increments are steps, too: those of one counter take effect together. */
 export function asOperation(action: Action): Action {
   if (action.type === 'operation') return action;
-  return { ...action, type: 'operation', operation: operationOf(action), key: null };
+  return { ...action, type: 'operation', operation: operationOf(action) };
 }
 
-function operationOf(action: Action): Operation {
+function operationOf(action: Action): BatchedOperation {
   if (action.type === 'operation') return action.operation;
   return action.type === 'read' ? GET : int64Add(action.amount);
 }
@@ -133,8 +130,7 @@ function submit(
   const first = group[0] as Action;
   const { counter } = first;
   if (first.type !== 'read') {
-    const key = first.type === 'operation' ? first.key : null;
-    execute({ type: 'operations', counter, operations: group.map(operationOf), key }, done);
+    execute({ type: 'operations', counter, operations: group.map(operationOf) }, done);
   } else if (readsLocally) execute({ type: 'local read', counter }, done);
   else {
     // A node that is sending its clients away fails fast: waiting for a majority would only delay their failover.
@@ -158,11 +154,11 @@ export function* slicesOf(actions: readonly Action[]): Generator<readonly number
   if (slice.length > 0) yield slice;
 }
 
-const KEY_PROBLEMS: Readonly<Record<KeyError, string>> = {
-  reused: 'this number of the key was used for another command; nothing was changed',
-  superseded: 'a later number of this key was used; whether this command counted is not known',
-  'too old': 'this key is too old; whether this command counted is not known',
-  'table full': 'this counter has no room for another key now: send the command again as it is',
+const KEY_ERRORS: Readonly<Record<KeyError, string>> = {
+  reused: 'this IDMP key and number were used for a different command; nothing was changed',
+  superseded: 'this IDMP key was used with a higher number; it is unknown whether this command was applied',
+  'too old': 'this IDMP key is too old; it is unknown whether this command was applied',
+  'table full': 'this counter has too many recent IDMP keys; retry with the same key and number',
 };
 
 /** The one place where a result becomes a Redis reply. `index` is the position of `action` in its request. */
@@ -189,7 +185,7 @@ export function resultOf(action: Action, result: RedisResult, index: number): Ac
 function appliedResultOf(action: Action, reply: AppliedReply): ActionResult {
   if (reply.type === 'applied')
     return { reply: action.reply(reply.result, reply.time), outcome: 'answered', result: reply.result };
-  return { reply: error(`ERR ${KEY_PROBLEMS[reply.error]}`), outcome: 'unknown' };
+  return { reply: error(`ERR ${KEY_ERRORS[reply.error]}`), outcome: 'unknown' };
 }
 
 /** A counter that is read, as if a step had left it as it was. */

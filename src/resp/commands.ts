@@ -59,7 +59,7 @@ const FRAMING_BYTES = 6;
 
 function enqueue(transaction: Transaction, command: Prepared, args: readonly string[]): void {
   const { actions } = command;
-  if (actions.some((action) => action.type === 'operation' && action.key !== null))
+  if (actions.some((action) => action.type === 'operation' && action.operation.key !== undefined))
     throw new CommandError('ERR IDMP is not allowed in transactions');
   if (transaction.commands.length >= MAX_TRANSACTION)
     throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION} commands`);

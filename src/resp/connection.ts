@@ -90,7 +90,8 @@ export class Connection implements Consumer {
   #inFlightBytes = 0;
   /** The reader's position after the last command that was started. */
   #position = 0;
-  #kind: 'read' | 'operation' | 'keyed' = 'read';
+  /** Whether the commands in flight are reads or writes. */
+  #isReading = true;
   #replies = '';
   /** Whether `#replies` leave at the end of this turn. */
   #isLeaving = false;
@@ -120,7 +121,7 @@ export class Connection implements Consumer {
     socket.on('close', () => {
       this.#output.discard();
       // A DEL or EXEC that has started still submits the rest of its operations.
-      if (this.#kind === 'read') this.#dropJob();
+      if (this.#isReading) this.#dropJob();
       this.end();
     });
     // Errors need no handling: a cut connection also emits `close`.
@@ -239,19 +240,20 @@ export class Connection implements Consumer {
     const { transaction } = this.#session;
     const prepared = prepare(args, this.#session, this.#options);
     const [first] = prepared.actions;
-    const key = first?.type === 'operation' && first.key !== null ? first.key.id + first.counter : null;
-    const kind = key === null ? (first?.type === 'add' ? 'operation' : (first?.type ?? this.#kind)) : 'keyed';
+    const isReading = first === undefined ? this.#isReading : first.type === 'read';
+    const key =
+      first?.type === 'operation' && first.operation.key ? first.operation.key.id + first.counter : null;
     this.#quota.spend(prepared.actions.length >> 2);
-    // The next number of a key would take the place of the answer to the number before.
+    // A retry needs its stored result, which the key's next number would replace.
     const isKeyBusy = key !== null && this.#waiting.some((one) => one.key === key);
-    if (this.isBusy && (kind !== this.#kind || isKeyBusy || prepared.work !== undefined)) {
+    if (this.isBusy && (isReading !== this.#isReading || isKeyBusy || prepared.work !== undefined)) {
       // A waiting EXEC is prepared again later, and needs its transaction.
       this.#session.transaction = transaction;
       this.#blocked = args;
       return;
     }
-    this.#kind = kind;
-    if (first?.type === 'add') {
+    this.#isReading = isReading;
+    if (first?.type === 'increment') {
       this.#add(first);
       return;
     }
@@ -271,7 +273,7 @@ export class Connection implements Consumer {
   }
 
   /** Sums up a run of identical increments, and counts them as one. */
-  #add(action: Action & { readonly type: 'add' }): void {
+  #add(action: Action & { readonly type: 'increment' }): void {
     const count = 1 + this.#reader.skipRepeats();
     const waiting = this.#expect(null, count);
     this.#hold(waiting, INTEGER_REPLY_BYTES * count);
@@ -282,7 +284,7 @@ export class Connection implements Consumer {
   *#execute(prepared: Prepared, waiting: Waiting): Job {
     const { actions, work } = prepared;
     // This connection's earlier increments must reach their counters first.
-    if (this.#kind === 'operation') this.#options.increments.flush();
+    if (!this.#isReading) this.#options.increments.flush();
     const all = new Array<ActionResult>(actions.length);
     let missing = actions.length;
     for (const indexes of actions.length === 1 ? [[0]] : slicesOf(actions)) {

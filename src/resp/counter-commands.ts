@@ -2,7 +2,7 @@
 
 import { keyId } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
-import type { Key } from '../counter/keys.ts';
+import type { BatchedOperation, Key } from '../counter/keys.ts';
 import type { OperationResult } from '../counter/kind.ts';
 import type { Operation } from '../counter/operation.ts';
 import { type Add, int64Add, LOWEST } from '../counter/ops/add.ts';
@@ -20,14 +20,14 @@ function read(key: string, reply: Action['reply']): Action {
   return { type: 'read', counter: nameFromBytes(key), reply };
 }
 
-function write(name: string, operation: Operation, reply: Action['reply'], key: Key | null = null): Prepared {
-  return { actions: [{ type: 'operation', counter: nameFromBytes(name), operation, key, reply }] };
+function write(key: string, operation: BatchedOperation, reply: Action['reply']): Prepared {
+  return { actions: [{ type: 'operation', counter: nameFromBytes(key), operation, reply }] };
 }
 
 const total = ({ type, value }: OperationResult) => (type === 'counted' ? integer(value.total) : OVERFLOW);
 
 function add(key: string, amount: bigint): Prepared {
-  return { actions: [{ type: 'add', counter: nameFromBytes(key), amount, reply: total }] };
+  return { actions: [{ type: 'increment', counter: nameFromBytes(key), amount, reply: total }] };
 }
 
 function valueIn(version: Version): (result: OperationResult) => string {
@@ -140,7 +140,7 @@ const increx: Prepare = (args, _, { service: { now } }) => {
     const applied = result.type === 'counted' ? result.applied : 0n;
     return array([integer(result.value.total), integer(applied)]);
   };
-  return write(args[1] ?? '', operation, reply, key);
+  return write(args[1] ?? '', key === null ? operation : { ...operation, key }, reply);
 };
 
 const EXPIRES_IF: Readonly<Record<string, readonly Condition[]>> = {

@@ -10,7 +10,7 @@ import { NOTHING } from '../counter/value.ts';
 import { type Action, OVERFLOW, resultOf } from './actions.ts';
 import { integer } from './reply.ts';
 
-type Increment = Action & { readonly type: 'add' };
+type Increment = Action & { readonly type: 'increment' };
 
 /** A command, or several identical ones in a row, that is waiting for its reply. */
 export interface Caller {
@@ -74,7 +74,6 @@ export class Increments {
       type: 'operations',
       counter: action.counter,
       operations: [operation],
-      key: null,
       merged: times,
     } as const;
     try {
