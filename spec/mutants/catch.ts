@@ -7,7 +7,7 @@ export interface Caught {
   readonly seed: number;
 }
 
-/** Simulates `mutant` in a process of its own, seed after seed; null: it survived. */
+/** Simulates `mutant` over a range of seeds in a child process. Returns null if it survives. */
 export async function simulate(
   mutant: Mutant,
   [first, last]: readonly [number, number],

@@ -1,15 +1,17 @@
-/** node spec/mutants/child.ts NAME FIRST LAST: the simulation of a mutant; prints what caught it as JSON, or null. */
+/**
+ * Usage: node spec/mutants/child.ts NAME FIRST LAST. Simulates a mutant and prints what caught it as JSON.
+ */
 import { registerHooks } from 'node:module';
 import { type Mutant, mutate } from './mutant.ts';
 import { MUTANTS } from './table.ts';
 
 const [name, first, last] = process.argv.slice(2);
 const mutant = MUTANTS.find((one) => one.name === name);
-if (mutant === undefined) throw new RangeError(`there is no mutant "${name}"`);
+if (mutant === undefined) throw new RangeError(`unknown mutant "${name}"`);
 
 let isBroken = false;
 const url = new URL(`../../src/${mutant.file}`, import.meta.url).href;
-// The source is changed on its way into the process; nothing is written.
+// Patch the source as it is loaded, without modifying any file.
 registerHooks({
   load(loaded, context, nextLoad) {
     const result = nextLoad(loaded, context);
@@ -28,7 +30,7 @@ for (let seed = Number(first); seed <= Number(last) && caught === null; seed += 
     runSeed(seed);
   } catch (error) {
     if (!(error instanceof Error && 'invariant' in error)) throw error;
-    // The code has moved on, and the mutant names what is gone. That would stop any node.
+    // A stale patch that refers to a missing name crashes every node, which must not count as being caught.
     if (error.cause instanceof ReferenceError) throw error.cause;
     caught = { invariant: String(error.invariant), seed };
   }

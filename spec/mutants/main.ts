@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import { integer } from '../command-line.ts';
 import { simulate } from './catch.ts';
-import { failsItsTest, OF_ADMISSION } from './of-admission.ts';
+import { ADMISSION_MUTANTS, failsItsTest } from './of-admission.ts';
 import { MUTANTS } from './table.ts';
 
 interface Options {
@@ -10,14 +10,14 @@ interface Options {
 }
 
 const program = new Command('mutants')
-  .description('How many runs of the simulation each mutant survives.')
-  .option('--most <count>', 'runs of each; what is left out catches all', integer(1, 1_000_000), 30_000)
-  .option('--only <text>', 'those with that in their names', '')
+  .description('Find the first simulation seed that catches each mutant.')
+  .option('--most <count>', 'maximum number of seeds per mutant', integer(1, 1_000_000), 30_000)
+  .option('--only <text>', 'run only mutants whose name contains this text', '')
   .parse();
 
 const { most, only } = program.opts<Options>();
 const mutants = MUTANTS.filter(({ name }) => name.includes(only));
-const tested = OF_ADMISSION.filter(({ name }) => name.includes(only));
+const tested = ADMISSION_MUTANTS.filter(({ name }) => name.includes(only));
 const count = mutants.length + tested.length;
 if (count === 0) program.error(`error: no mutant has ${JSON.stringify(only)} in its name`);
 let survivors = 0;
@@ -31,9 +31,7 @@ for (const mutant of mutants) {
 for (const mutant of tested) {
   const isCaught = failsItsTest(mutant);
   if (!isCaught) survivors += 1;
-  console.log(
-    `| ${mutant.name} | Who belongs to the cluster | ${isCaught ? mutant.test[0] : '**nothing**'} | |`,
-  );
+  console.log(`| ${mutant.name} | Admission | ${isCaught ? mutant.test[0] : '**nothing**'} | |`);
 }
 console.log(`\n${count} mutants, ${survivors} survived`);
 if (survivors > 0) process.exit(1);

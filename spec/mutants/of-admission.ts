@@ -1,4 +1,4 @@
-/** Mistakes in admitting nodes. The simulation has no hellos, so a test of real nodes has to catch each. */
+/** Admission bugs. The simulation has no handshakes, so a test with real nodes must catch each one. */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,76 +6,76 @@ import { join } from 'node:path';
 import { type Mutant, mutate } from './mutant.ts';
 
 interface TestedMutant extends Pick<Mutant, 'name' | 'file' | 'from' | 'to'> {
-  /** A file of spec/, and how the title of the test begins. */
+  /** A file in spec/, and the start of the test's title. */
   readonly test: readonly [file: string, title: string];
 }
 
-export const OF_ADMISSION: readonly TestedMutant[] = [
+export const ADMISSION_MUTANTS: readonly TestedMutant[] = [
   {
-    name: 'admission: a node that has moved is not looked for at its new address',
+    name: 'admission: a node that has moved is not contacted at its new address',
     file: 'membership/admission.ts',
     from: 'id !== current?.self) moved(hello);',
     to: 'false) moved(hello);',
     test: ['cluster/moves.test.ts', 'a node that restarts with a new address'],
   },
   {
-    name: 'admission: a second process of a node is heard without asking the peers',
+    name: 'admission: a second process for a node is admitted without clone detection',
     file: 'membership/admission.ts',
     from: 'if (!cloneDetector.isAlone(hello))',
     to: 'if (false)',
     test: ['membership/changes.test.ts', 'a clone is rejected even by a node that is partitioned'],
   },
   {
-    name: 'admission: an earlier start of a store is heard',
+    name: 'admission: an older incarnation of a store is admitted',
     file: 'cluster/instance.ts',
     from: 'if (isSame || claimed.incarnation > known.incarnation)',
     to: 'if (true)',
     test: ['membership/changes.test.ts', 'once a clone has taken over'],
   },
   {
-    name: 'admission: a store that lacks changes which its peers know is heard',
+    name: 'admission: a store that is missing changes known to its peers is admitted',
     file: 'cluster/instance.ts',
     from: 'if (since <= changes)',
     to: 'if (true)',
     test: ['cluster/admission.test.ts', 'an old copy is rejected even if it was started more often'],
   },
   {
-    name: 'admission: a refused node takes part',
+    name: 'admission: a rejected node participates',
     file: 'node/cluster-node.ts',
     from: 'else if (this.admission.rejection === null) this.#join',
     to: 'else this.#join',
     test: ['membership/rejection.test.ts', 'a node that is rejected while it persists'],
   },
   {
-    name: 'admission: an emptied node does not believe a peer that knew another store',
+    name: 'admission: a wiped node ignores a peer that knew its previous store',
     file: 'cluster/instance.ts',
     from: 'if (known.identity !== claimed.identity) {',
     to: 'if (known.identity !== claimed.identity) return null;\n  if (false) {',
     test: ['membership/changes.test.ts', 'a rejected store that holds votes'],
   },
   {
-    name: 'admission: only a listed peer can refuse a store',
+    name: 'admission: only a listed peer can reject a store',
     file: 'membership/admission.ts',
     from: ' && !isSameList) return null;',
     to: ') return null;',
     test: ['membership/addresses.test.ts', 'the wiped first node'],
   },
   {
-    name: 'admission: of two stores at one address the first one counts',
+    name: 'admission: the first of two stores at one address wins',
     file: 'cluster/configuration.ts',
     from: 'store === undefined || others.length > 0',
     to: 'store === undefined',
     test: ['cluster/configuration.test.ts', 'if two stores claim one address'],
   },
   {
-    name: 'admission: a store with votes is a newcomer',
+    name: 'admission: a store with votes is treated as new',
     file: 'membership/bootstrap.ts',
     from: 'return holdsVotes(this.#store) ?',
     to: 'return false ?',
     test: ['membership/changes.test.ts', 'a rejected store that holds votes'],
   },
   {
-    name: 'admission: a new node takes a list that names a node of another cluster',
+    name: 'admission: a new node accepts a configuration that includes a node from another cluster',
     file: 'membership/bootstrap.ts',
     from: 'if (foreign !== null) return',
     to: 'if (false) return',
@@ -85,7 +85,7 @@ export const OF_ADMISSION: readonly TestedMutant[] = [
 
 const root = join(import.meta.dirname, '../..');
 
-/** Whether the test fails in a copy of the sources that has the mistake. */
+/** Whether the test fails in a mutated copy of the source tree. */
 export function failsItsTest(mutant: TestedMutant): boolean {
   const copy = mkdtempSync(join(tmpdir(), 'quorate-mutant-'));
   try {
@@ -95,7 +95,7 @@ export function failsItsTest(mutant: TestedMutant): boolean {
     const [file, title] = mutant.test;
     const ava = [join(root, 'node_modules/.bin/ava'), `spec/${file}`, '--tap', '--match', `${title}*`];
     const run = () => spawnSync(process.execPath, ava, { cwd: copy, encoding: 'utf8' });
-    if (run().status !== 0) throw new Error(`the test "${title}" fails without the mistake`);
+    if (run().status !== 0) throw new Error(`the test "${title}" fails without the mutation`);
     const source = join(copy, 'src', mutant.file);
     writeFileSync(source, mutate(mutant, readFileSync(source, 'utf8')));
     return run().stdout.includes(`not ok 1 - ${title}`);

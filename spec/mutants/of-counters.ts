@@ -1,9 +1,9 @@
 import type { Mutant } from './mutant.ts';
 
 /** The mutants of src/counter and src/engine. */
-export const OF_COUNTERS: readonly Mutant[] = [
+export const COUNTERS_MUTANTS: readonly Mutant[] = [
   {
-    name: '202 before it is recorded',
+    name: 'a 202 is sent before the increment is durable',
     breaks: 'Responses',
     file: 'counter/sum-batcher.ts',
     from: "return [persist('records', 'now'), ...replies];",
@@ -12,7 +12,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'covered',
   },
   {
-    name: 'a refused increment stays in its batch',
+    name: 'a rejected increment stays in its batch',
     breaks: 'Responses',
     file: 'counter/sum-batcher.ts',
     from: 'batch.amount -= takenBack;',
@@ -21,7 +21,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'kept',
   },
   {
-    name: 'an increment that has left is refused',
+    name: 'an increment is rejected after it was submitted',
     breaks: 'Responses',
     file: 'counter/sum-batcher.ts',
     from: 'const hasLeft = batch === this.#underWay;',
@@ -30,7 +30,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'converges',
   },
   {
-    name: 'pending increment dropped at a restart',
+    name: 'a pending increment is dropped on restart',
     breaks: 'Responses',
     file: 'counter/sum-batcher.ts',
     from: 'this.#underWay = pending?.sealed ?',
@@ -39,7 +39,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'covered',
   },
   {
-    name: 'recorded batch leaves before its final amount is recorded',
+    name: 'a recorded batch is submitted before its final amount is durable',
     breaks: 'Responses: a number is never used for other content',
     file: 'counter/sum-batcher.ts',
     from: "return this.#underWay.isRecorded ? [persist('records', 'now'), ...effects] : effects;",
@@ -48,7 +48,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'covered',
   },
   {
-    name: 'recorded batch settled by the word of the proposer',
+    name: 'a recorded batch is settled before it is learned',
     breaks: 'Implementation details: pending increments',
     file: 'counter/sum-batcher.ts',
     from: 'if (batch.isRecorded && !isLearned) return replies;',
@@ -57,7 +57,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'covered',
   },
   {
-    name: 'records not sent again at a restart',
+    name: 'recorded batches are not resubmitted after a restart',
     breaks: 'Responses',
     file: 'engine/resubmission.ts',
     from: '    this.#after = null;',
@@ -66,7 +66,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'converges',
   },
   {
-    name: 'batch numbers reused after a restart',
+    name: 'batch numbers are reused after a restart',
     breaks: 'Terminology: batch',
     file: 'node/core.ts',
     from: 'incarnation: store.incarnation,',
@@ -75,7 +75,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'no exceptions',
   },
   {
-    name: 'batch counted as often as it comes',
+    name: 'a duplicate sum is applied again',
     breaks: 'State machine',
     file: 'counter/state.ts',
     from: 'if (includes(state, command)) return state;',
@@ -84,7 +84,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'chain',
   },
   {
-    name: 'dedupe by value',
+    name: 'batches are deduplicated by value',
     breaks: 'State machine',
     file: 'counter/state.ts',
     from: 'if (includes(state, command)) return state;',
@@ -93,7 +93,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'serves',
   },
   {
-    name: 'value of a chosen vote that is not durable',
+    name: 'a local read returns a chosen vote that is not durable',
     breaks: 'Local reads',
     file: 'engine/values.ts',
     from: 'const isDurable = engine.failure !== null || entry.counter.chosen === entry.durable.register.chosen;',
@@ -102,7 +102,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'monotone',
   },
   {
-    name: 'node let in again that lost its disk',
+    name: 'a node that lost its disk is readmitted',
     breaks: 'Storage',
     file: 'cluster/instance.ts',
     from: 'if (known === null) return null;',
@@ -111,7 +111,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'no exceptions',
   },
   {
-    name: 'how far it has caught up durable before the chosen votes',
+    name: 'the catch-up position is persisted before the chosen votes',
     breaks: 'Catch-up',
     file: 'engine/group-commit.ts',
     from: 'if (this.#deferredMembership === null || oldest <= this.#deferredMembership.at) return;',
@@ -120,7 +120,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'caught up',
   },
   {
-    name: 'change keeps the number of the one before',
+    name: 'a change reuses the previous change number',
     breaks: 'Catch-up',
     file: 'engine/group-commit.ts',
     from: 'if (register.chosen !== written.register.chosen) entry.change',
@@ -129,7 +129,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'caught up',
   },
   {
-    name: 'page that answers an earlier life taken',
+    name: 'a catch-up page for a previous incarnation is accepted',
     breaks: 'Catch-up',
     file: 'sync/catch-up.ts',
     from: 'if (since > known) return;',
@@ -138,7 +138,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'caught up',
   },
   {
-    name: 'steps are taken as often as they come',
+    name: 'a duplicate batch of operations is applied again',
     breaks: 'Operations',
     file: 'counter/state.ts',
     from: 'if (last !== undefined && compareNumbers(command.number, last.number) <= 0) return true;',
@@ -147,7 +147,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'chain',
   },
   {
-    name: 'steps are answered from the value after them',
+    name: 'results are computed from the value after the batch',
     breaks: 'Operations',
     file: 'counter/state.ts',
     from: 'batches.push({ origin, number, before, time, skipped });',
@@ -156,7 +156,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'linearizable',
   },
   {
-    name: 'a key counts whenever it comes',
+    name: 'a retry with a key is applied again',
     breaks: 'Idempotency keys',
     file: 'counter/keys.ts',
     from: 'if (number > entry.number) return null;',
@@ -165,7 +165,7 @@ export const OF_COUNTERS: readonly Mutant[] = [
     caughtBy: 'chain',
   },
   {
-    name: 'a refusal is told before it is chosen',
+    name: 'a rejection is returned before it is chosen',
     breaks: 'Operations',
     file: 'paxos/proposer.ts',
     from: 'if (nothingNew)',

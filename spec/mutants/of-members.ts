@@ -1,9 +1,9 @@
 import type { Mutant } from './mutant.ts';
 
-/** The rules by which the nodes of a cluster change. The runs of these mutants change them, too. */
+/** Mutants of the membership change rules. They run in the simulation with membership changes. */
 const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
-    name: 'votes in a new epoch without carrying the counter over',
+    name: 'a node votes in a new epoch without transferring the counter',
     breaks: 'Membership changes: transfer',
     file: 'paxos/transfer.ts',
     from: 'return epoch === 1 || (promise !== null && epochOf(promise) === epoch) || this.#isBehindCursor();',
@@ -12,7 +12,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'no exceptions',
   },
   {
-    name: 'a counter is carried over from one former voter, not from a majority',
+    name: 'a counter is transferred from one previous voter instead of a majority',
     breaks: 'Membership changes: transfer',
     file: 'paxos/transfer.ts',
     from: 'isMajority(before, [...replies.keys()])',
@@ -21,7 +21,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'chain',
   },
   {
-    name: 'a page is carried over from one former voter, not from a majority',
+    name: 'a page is transferred from one previous voter instead of a majority',
     breaks: 'Membership changes: transfer',
     file: 'sync/state-transfer.ts',
     from: 'if (done === undefined && !isMajority(before, [...this.#pages.keys()])) return;',
@@ -30,7 +30,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'shown',
   },
   {
-    name: 'a new node takes a page without a look at its store',
+    name: 'a joining node stores a page without checking its store',
     breaks: 'Membership changes: transfer',
     file: 'engine/cache.ts',
     from: '[...stored.flat(), ...this.#entries.keys()]',
@@ -39,7 +39,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'no exceptions',
   },
   {
-    name: 'a new node overlooks the counters in its memory',
+    name: 'a joining node stores a page without checking its cache',
     breaks: 'Membership changes: transfer',
     file: 'engine/cache.ts',
     from: '[...stored.flat(), ...this.#entries.keys()]',
@@ -48,7 +48,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'no exceptions',
   },
   {
-    name: 'a page is done when its new counters are durable',
+    name: 'a page completes when only its new counters are durable',
     breaks: 'Membership changes: transfer',
     file: 'engine/group-commit.ts',
     from: 'known.length === 0 && this.#bulk !== null',
@@ -57,7 +57,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'durable',
   },
   {
-    name: 'the first page is taken for the last',
+    name: 'the first page is treated as the last',
     breaks: 'Membership changes: transfer',
     file: 'store/stored-page.ts',
     from: 'if (first === null || name === null) return first ?? name;',
@@ -66,7 +66,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'serves',
   },
   {
-    name: 'the pages of the last epoch count for this one',
+    name: 'the transfer cursor is not reset in a new epoch',
     breaks: 'Membership changes: transfer',
     file: 'membership/members.ts',
     from: "next: EMPTY_REGISTER, cursor: '' }",
@@ -75,7 +75,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'chain',
   },
   {
-    name: 'a newcomer shows 0 for a counter whose chosen vote it has not heard',
+    name: 'a joining node returns 0 for a counter whose chosen vote it has not learned',
     breaks: 'Membership changes: transfer',
     file: 'engine/values.ts',
     from: 'return !cache.isTransferred(counter) || cache.register(counter).vote !== null;',
@@ -84,7 +84,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'shown',
   },
   {
-    name: 'votes of an epoch that was closed are taken',
+    name: 'votes from a closed epoch are accepted',
     breaks: 'Membership changes: one epoch',
     file: 'paxos/replica.ts',
     from: 'return epochOf(message.vote.ballot) === epoch ? this.#accept(from, message.vote) : [];',
@@ -93,7 +93,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'chain',
   },
   {
-    name: 'a node tells what it holds before it has closed the epoch',
+    name: 'a node replies to a transfer before it has closed the epoch',
     breaks: 'Membership changes: closing',
     file: 'paxos/replica.ts',
     from: `if (message.epoch !== epoch || !(isTransferred || before.includes(self))) return [];
@@ -105,7 +105,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'chain',
   },
   {
-    name: 'a configuration is in force before it is durable',
+    name: 'a configuration takes effect before it is durable',
     breaks: 'Membership changes: closing',
     file: 'membership/members.ts',
     from: `this.#engine.whenDurable(() => {
@@ -116,7 +116,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'durable',
   },
   {
-    name: 'the next change does not wait until a majority has carried all over',
+    name: 'the next change starts before a majority has finished the state transfer',
     breaks: 'Membership changes: the next configuration',
     file: 'membership/next-configuration.ts',
     from: 'if (isVote && !this.#options.isCaughtUp()) return;',
@@ -125,7 +125,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'no exceptions',
   },
   {
-    name: 'a driver proposes its own change though it finds another one',
+    name: 'a driver proposes its own change despite finding another one',
     breaks: 'Membership changes: the next configuration',
     file: 'cluster/configuration-register.ts',
     from: 'state ?? configuration',
@@ -134,7 +134,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'one configuration',
   },
   {
-    name: 'a proposal that was left behind stays undecided',
+    name: 'an abandoned proposal stays undecided',
     breaks: 'Membership changes: the next configuration',
     file: 'membership/next-configuration.ts',
     from: 'const isLeftBehind = !this.#isDecided && compareVotes(vote, chosen) > 0;',
@@ -143,7 +143,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'changed',
   },
   {
-    name: 'batches of nodes that are gone are counted',
+    name: 'batches from nodes that are gone are applied',
     breaks: 'Membership changes: origins',
     file: 'paxos/proposer.ts',
     from: 'return nodes.includes(origin) || leavers.includes(origin);',
@@ -152,7 +152,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'gone',
   },
   {
-    name: 'batches of removed nodes are refused',
+    name: 'batches from departing nodes are rejected',
     breaks: 'Membership changes: origins',
     file: 'paxos/proposer.ts',
     from: 'return nodes.includes(origin) || leavers.includes(origin);',
@@ -161,7 +161,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'converges',
   },
   {
-    name: 'what a state keeps of a removed node is dropped before that has drained',
+    name: 'the records of a departing node are dropped before it has drained',
     breaks: 'Membership changes: origins',
     file: 'paxos/proposer.ts',
     from: 'this.#machine.without(latest?.state ?? this.#machine.zero, gone)',
@@ -170,7 +170,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'covered',
   },
   {
-    name: 'a removed node ends with pending increments',
+    name: 'a departing node exits with pending increments',
     breaks: 'Membership changes: departing nodes',
     file: 'membership/members.ts',
     from: 'if (isLeaver ? this.#hasPending() : !gone.includes(self)) return;',
@@ -179,7 +179,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'recorded',
   },
   {
-    name: 'a removed node ends before a majority knows that it has drained',
+    name: 'a departing node exits before a majority knows that it has drained',
     breaks: 'Membership changes: departing nodes',
     file: 'membership/members.ts',
     from: 'const unaware = isLeaver ? nodes.filter((node) => !this.#confirmed.has(node)) : [];',
@@ -188,7 +188,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'changed',
   },
   {
-    name: 'a removed node ends before a majority has carried all over',
+    name: 'a departing node exits before a majority has finished the state transfer',
     breaks: 'Membership changes: departing nodes',
     file: 'membership/members.ts',
     from: 'this.carriedOver(node) === 1 && !unaware.includes(node)',
@@ -197,7 +197,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'converges',
   },
   {
-    name: 'a read is answered before the counter is carried over',
+    name: 'a read is answered before the counter is transferred',
     breaks: 'Membership changes: reads',
     file: 'paxos/transfer.ts',
     from: "return query.type === 'read' ? this.#isInCurrentEpoch(this.#durable().promise) : this.isDone;",
@@ -206,7 +206,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'linearizable',
   },
   {
-    name: 'a read takes votes that were carried over for accepted ones',
+    name: 'a read treats transferred votes as accepted',
     breaks: 'Membership changes: reads',
     file: 'paxos/reader.ts',
     from: 'epochOf(highest.ballot) === epoch &&',
@@ -215,7 +215,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'learned',
   },
   {
-    name: 'a read takes only the watermark of a removed node',
+    name: 'a read ignores the chosen vote of a departing node',
     breaks: 'Membership changes: reads',
     file: 'paxos/reader.ts',
     from: 'if (!round.floor.has(from)) round.floor.set(from, answer);',
@@ -225,7 +225,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'recorded',
   },
   {
-    name: 'a member that the driver has not met keeps its address for an id',
+    name: 'a member that the driver never contacted keeps its address as its ID',
     breaks: 'Admission',
     file: 'cluster/configuration.ts',
     from: '?? [member];',
@@ -235,4 +235,4 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   },
 ];
 
-export const OF_MEMBERS: readonly Mutant[] = RULES.map((rule) => ({ ...rule, areNodesChanged: true }));
+export const MEMBERS_MUTANTS: readonly Mutant[] = RULES.map((rule) => ({ ...rule, areNodesChanged: true }));

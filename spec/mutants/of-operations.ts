@@ -3,7 +3,7 @@ import type { Mutant } from './mutant.ts';
 const isOfOperations = true;
 
 /** Rules of docs/protocol.md, "Operations" and "Idempotency keys". */
-export const OF_OPERATIONS: readonly Mutant[] = [
+export const OPERATIONS_MUTANTS: readonly Mutant[] = [
   {
     name: 'keys are forgotten without a horizon',
     breaks: 'Idempotency keys, 4',
@@ -15,7 +15,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
     caughtBy: 'keys',
   },
   {
-    name: 'the horizon goes back',
+    name: 'the key horizon moves backward',
     breaks: 'Idempotency keys, 3',
     file: 'counter/keys.ts',
     from: 'const horizon = Math.max(keys.horizon, oldest.created);',
@@ -25,7 +25,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
     caughtBy: 'keys',
   },
   {
-    name: 'steps are answered by another clock than the one that took them',
+    name: 'results use a different time than the one the batch was applied at',
     breaks: 'Operations, 2',
     file: 'counter/state.ts',
     from: 'batches.push({ origin, number, before, time, skipped });',
@@ -35,7 +35,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
     caughtBy: 'answers',
   },
   {
-    name: 'a batch forgets what was spent',
+    name: 'a batch forgets how much of each limit was used',
     breaks: 'Operations, 1',
     file: 'counter/state.ts',
     from: 'const initial = valueAt(valueIn(state), time);',
@@ -45,7 +45,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
     caughtBy: 'limits',
   },
   {
-    name: 'a counter exists when its window is over',
+    name: 'a counter still exists after it expires',
     breaks: 'Operations, 5',
     file: 'counter/value.ts',
     from: 'if (period !== null && now >= period.ends) return NOTHING;',
@@ -55,7 +55,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
     caughtBy: 'redis',
   },
   {
-    name: 'a deleted counter does not exist again when it is added to',
+    name: 'an increment does not recreate a deleted counter',
     breaks: 'Operations, 5',
     file: 'counter/state.ts',
     from: 'stateOf({ total, exists: true, period, spent }',
@@ -65,7 +65,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
     caughtBy: 'redis',
   },
   {
-    name: 'a step counts though the counter is not what it demands',
+    name: 'an operation is applied although its condition fails',
     breaks: 'Operations, 6',
     file: 'counter/value.ts',
     from: 'for (const condition of conditions) if (!isMet(condition, value, next)) return false;',
@@ -84,7 +84,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
     caughtBy: 'bounds',
   },
   {
-    name: 'a window begins anew with each step',
+    name: 'every operation restarts the window',
     breaks: 'Operations, 7',
     file: 'counter/value.ts',
     from: "if (period !== null && (expiry.type === 'window' || expiry.keepsFirst)) return period;",
@@ -94,7 +94,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
     caughtBy: 'redis',
   },
   {
-    name: 'an end at a given time counts from the step',
+    name: 'an absolute expiry is treated as relative',
     breaks: 'Operations, 7',
     file: 'counter/value.ts',
     from: "const from = expiry.type === 'at' ? 0 : now;",
@@ -104,7 +104,7 @@ export const OF_OPERATIONS: readonly Mutant[] = [
     caughtBy: 'redis',
   },
   {
-    name: 'a key forgets that there was no counter before',
+    name: 'a key forgets that the counter did not exist before',
     breaks: 'Idempotency keys, 2',
     file: 'counter/kind.ts',
     from: "from.integer('amount of a result') : null;",

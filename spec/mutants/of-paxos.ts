@@ -1,7 +1,7 @@
 import type { Mutant } from './mutant.ts';
 
 /** The mutants of src/paxos. */
-export const OF_PAXOS: readonly Mutant[] = [
+export const PAXOS_MUTANTS: readonly Mutant[] = [
   {
     name: 'a majority of one',
     breaks: 'Terminology: chosen',
@@ -21,7 +21,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'learned',
   },
   {
-    name: 'promise not persisted',
+    name: 'a promise is not persisted',
     breaks: 'Phase 1, 2',
     file: 'paxos/replica.ts',
     from: "return verdict === 'promised' ? [persist('register', 'now'), answer] : [answer];",
@@ -30,7 +30,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'promised',
   },
   {
-    name: 'vote not persisted',
+    name: 'a vote is not persisted',
     breaks: 'Phase 2, 5',
     file: 'paxos/replica.ts',
     from: "return verdict === 'accepted' ? [persist('register', 'now'), answer] : [answer];",
@@ -39,7 +39,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'durable',
   },
   {
-    name: 'promise before the flush',
+    name: 'a promise is sent before the flush',
     breaks: 'Phase 1, 2',
     file: 'paxos/effects.ts',
     from: "promise: 'after flush'",
@@ -48,7 +48,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'promised',
   },
   {
-    name: 'accepted before the flush',
+    name: 'accepted is sent before the flush',
     breaks: 'Phase 2, 5',
     file: 'paxos/effects.ts',
     from: "accepted: 'after flush'",
@@ -57,7 +57,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'durable',
   },
   {
-    name: 'a read is told what is not durable',
+    name: 'a read reply includes a vote that is not durable',
     breaks: 'Linearizable reads, 1',
     file: 'paxos/replica.ts',
     from: 'const { promise: promised, vote } = this.#durable();',
@@ -66,7 +66,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'durable',
   },
   {
-    name: 'others promise before the proposer itself has, durably',
+    name: 'prepare is sent before the local promise is durable',
     breaks: 'Phase 1, 1',
     file: 'paxos/proposer.ts',
     from: "return [send(self, { type: 'prepare', ballot })];",
@@ -75,7 +75,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'promised',
   },
   {
-    name: 'own vote counted before it is durable',
+    name: 'the local vote is counted before it is durable',
     breaks: 'Phase 2, 6',
     file: 'paxos/proposer.ts',
     from: 'accepted: [], reads',
@@ -84,7 +84,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'learned',
   },
   {
-    name: 'ballots reused after a restart',
+    name: 'ballots are reused after a restart',
     breaks: 'Phase 1, 1',
     file: 'paxos/replica.ts',
     from: `new LocalKnowledge(register.promise, this.#learner);
@@ -94,7 +94,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'one state per vote',
   },
   {
-    name: 'vote below the promise taken',
+    name: 'a vote below the promise is accepted',
     breaks: 'Phase 2, 5',
     file: 'paxos/acceptor.ts',
     from: "if (compareBallots(this.promise, vote.ballot) > 0) return 'rejected';",
@@ -103,7 +103,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'promised',
   },
   {
-    name: 'promise below the promise made',
+    name: 'a ballot below the promise is promised',
     breaks: 'Phase 1, 2',
     file: 'paxos/acceptor.ts',
     from: "if (order > 0) return 'rejected';\n    if (order === 0) return 'duplicate';\n    this.promise = ballot;",
@@ -112,7 +112,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'promised',
   },
   {
-    name: 'base taken from the lowest vote',
+    name: 'the base is the lowest vote',
     breaks: 'Phase 1, 3',
     file: 'paxos/proposer.ts',
     from: 'const base = highestVote(',
@@ -121,7 +121,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'no exceptions',
   },
   {
-    name: 'votes ordered by slot, then ballot',
+    name: 'votes are ordered by slot before ballot',
     breaks: 'Terminology: vote',
     file: 'paxos/ballot.ts',
     from: 'return compareBallots(a.ballot, b.ballot) || a.slot - b.slot;',
@@ -130,7 +130,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'chain',
   },
   {
-    name: 'leader that keeps its ballot after a nack',
+    name: 'a leader keeps its ballot after a nack',
     breaks: 'Phase 2, 7',
     file: 'paxos/proposer.ts',
     from: 'if (compareBallots(ballot, phase.ballot) !== 0 || compareBallots(promised, ballot) <= 0) return [];',
@@ -139,7 +139,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'serves',
   },
   {
-    name: 'only the quorum is ever asked for a vote',
+    name: 'an accept is never resent',
     breaks: 'Implementation details: Phase 2, 4',
     file: 'paxos/proposer.ts',
     from: "this.#toOthers({ type: 'accept', vote: accepting.vote }, accepted)",
@@ -148,7 +148,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'serves',
   },
   {
-    name: 'who was not asked is told the vote under way',
+    name: 'nodes outside the quorum are sent the vote in flight as chosen',
     breaks: 'Phase 2, 6',
     file: 'paxos/proposer.ts',
     from: '...this.#learner.tick(this.#known.chosen)',
@@ -157,7 +157,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'learned',
   },
   {
-    name: 'notice without its state: chosen the own vote, whichever it is',
+    name: 'a chosen notice marks any local vote as chosen',
     breaks: 'Phase 2, 6',
     file: 'paxos/learner.ts',
     from: "if (own === null || compareVotes(own, id) !== 0) return 'missing';",
@@ -166,7 +166,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'learned',
   },
   {
-    name: 'at least as high: a read that knows a higher chosen vote takes its own for chosen',
+    name: 'a read treats a higher chosen vote as proof',
     breaks: 'Linearizable reads, 2',
     file: 'paxos/reader.ts',
     from: 'const known = replies.some(({ chosen }) => isHighest(chosen));',
@@ -175,7 +175,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'learned',
   },
   {
-    name: 'at least m: a majority has the slot, in whatever ballot',
+    name: 'a read compares only slots',
     breaks: 'Linearizable reads, 2',
     file: 'paxos/reader.ts',
     from: 'replies.filter(({ vote }) => isHighest(vote)).length',
@@ -184,7 +184,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'learned',
   },
   {
-    name: 'highest vote of a majority returned, chosen or not',
+    name: 'a read returns the highest vote even if it is not chosen',
     breaks: 'Linearizable reads, 2',
     file: 'paxos/reader.ts',
     from: "return known || held ? { type: 'chosen', vote: highest }",
@@ -193,7 +193,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'learned',
   },
   {
-    name: 'read joins a round that was sent',
+    name: 'a read joins a round that was already sent',
     breaks: 'Linearizable reads: shared rounds',
     file: 'paxos/reader.ts',
     from: "for (const round of this.#rounds.values()) if (round.all === all && round.stage === 'asking') return [];",
@@ -203,7 +203,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'recorded',
   },
   {
-    name: 'answers to a round of an earlier life taken',
+    name: 'replies to a round from a previous incarnation are accepted',
     breaks: 'Linearizable reads: shared rounds',
     file: 'paxos/reader.ts',
     from: 'return round !== undefined && round.id.incarnation === id.incarnation ? round : null;',
@@ -212,7 +212,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'linearizable',
   },
   {
-    name: 'read that leaves out watermarks',
+    name: 'a read ignores watermarks',
     breaks: 'Linearizable reads, 4',
     file: 'paxos/reader.ts',
     from: '} else if (watermark !== null && !this.#machine.covers(state, node, watermark)) {',
@@ -221,7 +221,7 @@ export const OF_PAXOS: readonly Mutant[] = [
     caughtBy: 'recorded',
   },
   {
-    name: 'read below a chosen vote that it was told of',
+    name: 'a read returns less than a chosen vote that was reported to it',
     breaks: 'Implementation details: Linearizable reads, 4',
     file: 'paxos/reader.ts',
     from: 'if (chosen !== null && compareVotes(vote, chosen) < 0) {',

@@ -3,7 +3,7 @@ import type { Mutant } from './mutant.ts';
 const isOfTime = true;
 
 /** Rules of docs/protocol.md, "Time". */
-export const OF_TIME: readonly Mutant[] = [
+export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: 'cluster time follows the local wall clock',
     breaks: 'Time, 1',
@@ -15,7 +15,7 @@ export const OF_TIME: readonly Mutant[] = [
     caughtBy: 'cluster time',
   },
   {
-    name: 'a clock reading is taken to arrive without delay',
+    name: 'a clock reading is assumed to arrive without delay',
     breaks: 'Time, 2',
     file: 'cluster/clocks.ts',
     from: 'high: reading + 1 - from };',

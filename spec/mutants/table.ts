@@ -1,15 +1,15 @@
 import type { Mutant } from './mutant.ts';
-import { OF_COUNTERS } from './of-counters.ts';
-import { OF_MEMBERS } from './of-members.ts';
-import { OF_OPERATIONS } from './of-operations.ts';
-import { OF_PAXOS } from './of-paxos.ts';
-import { OF_TIME } from './of-time.ts';
+import { COUNTERS_MUTANTS } from './of-counters.ts';
+import { MEMBERS_MUTANTS } from './of-members.ts';
+import { OPERATIONS_MUTANTS } from './of-operations.ts';
+import { PAXOS_MUTANTS } from './of-paxos.ts';
+import { TIME_MUTANTS } from './of-time.ts';
 
-/** After a change to the simulation, `npm run mutants` finds the seeds and invariants anew. */
+/** After a change to the simulation, run `npm run mutants` to find the new seeds and invariants. */
 export const MUTANTS: readonly Mutant[] = [
-  ...OF_PAXOS,
-  ...OF_COUNTERS,
-  ...OF_MEMBERS,
-  ...OF_OPERATIONS,
-  ...OF_TIME,
+  ...PAXOS_MUTANTS,
+  ...COUNTERS_MUTANTS,
+  ...MEMBERS_MUTANTS,
+  ...OPERATIONS_MUTANTS,
+  ...TIME_MUTANTS,
 ];

@@ -7,19 +7,20 @@ import { record, tracesOf } from './simulated.ts';
 
 const SEEDS = [
   ...Array.from({ length: 40 }, (_, i) => i + 1),
-  // A node took a ballot again, since it had heard of one of the next epoch.
+  // A node reused a ballot after seeing one from the next epoch.
   268,
-  // A read was told nothing of a counter that had just been stored with a page.
+  // A read missed a counter that had just been stored with a page.
   271,
   346,
 ];
 const recordSeed = (seed: number) => record(drawChangingPlan(seed));
 
-test('what simulated clusters do while their nodes are changed, the specification allows', (t) => {
+test('the specification allows every trace from simulated membership changes', (t) => {
   const events = new Map<string, number>();
   for (const seed of SEEDS) {
-    const heard = ({ event }: { readonly event: string }) => events.set(event, (events.get(event) ?? 0) + 1);
-    const { violation } = check(tracesOf(recordSeed(seed)), { killed: true, heard });
+    const onEvent = ({ event }: { readonly event: string }) =>
+      events.set(event, (events.get(event) ?? 0) + 1);
+    const { violation } = check(tracesOf(recordSeed(seed)), { killed: true, onEvent });
     t.is(violation && describe(violation), null, `seed ${seed}`);
   }
   t.true((events.get('entered') ?? 0) > 200 && (events.get('told') ?? 0) > 200, JSON.stringify([...events]));

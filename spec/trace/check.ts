@@ -1,5 +1,5 @@
 import { Checker, type Summary, type Violation } from './checker.ts';
-import type { Line, Placed } from './line.ts';
+import type { Line, SourceLine } from './line.ts';
 import { merge } from './read.ts';
 
 export interface Check {
@@ -8,15 +8,15 @@ export interface Check {
 }
 
 export interface CheckOptions {
-  /** Whether the last life of a node may lack its end, since it was killed. */
+  /** Whether a node's last run may lack its `ended` event because the node was killed. */
   readonly killed: boolean;
-  /** Hears of each event, in an order in which causes go before effects. */
-  readonly heard?: (line: Line) => void;
+  /** Called for each event, in causal order. */
+  readonly onEvent?: (line: Line) => void;
 }
 
-/** Checks up to the first event that no action of the specification allows. */
-export function check(traces: readonly Iterable<Placed>[], { killed, heard }: CheckOptions): Check {
-  const checker = new Checker(heard);
+/** Checks the traces up to the first event that the specification does not allow. */
+export function check(traces: readonly Iterable<SourceLine>[], { killed, onEvent }: CheckOptions): Check {
+  const checker = new Checker(onEvent);
   for (const placed of merge(traces.map((trace) => checker.follow(trace)))) {
     const violation = checker.step(placed);
     if (violation !== null) return { violation, summary: checker.summary };
@@ -24,16 +24,16 @@ export function check(traces: readonly Iterable<Placed>[], { killed, heard }: Ch
   return { violation: checker.end(killed), summary: checker.summary };
 }
 
-/** Formats a violation for a person. */
+/** Formats a violation as a readable report. */
 export function describe({ guard, detail, event, state, last }: Violation): string {
-  const where = event === null ? 'at the end' : `${event.file}:${event.place}`;
+  const where = event === null ? 'at the end' : `${event.file}:${event.lineNumber}`;
   return [
-    `${where}: no action allows this: ${guard}`,
+    `${where}: violated rule: ${guard}`,
     `  ${detail}`,
-    ...(event === null ? [] : ['the event', `  ${event.text}`]),
-    ...(state.length === 0 ? [] : ['what the specification knew', ...state.map((line) => `  ${line}`)]),
+    ...(event === null ? [] : ['Event:', `  ${event.text}`]),
+    ...(state.length === 0 ? [] : ['Specification state:', ...state.map((line) => `  ${line}`)]),
     ...(last.length === 0
       ? []
-      : ['the last events of this counter on all nodes', ...last.map((line) => `  ${line}`)]),
+      : ['Recent events for this counter on all nodes:', ...last.map((line) => `  ${line}`)]),
   ].join('\n');
 }

@@ -2,12 +2,10 @@ import type { NodeId } from '../../src/paxos/ballot.ts';
 import { ballotText, type CounterEvent } from '../../src/trace/events.ts';
 import type { Accounts } from './accounts/account.ts';
 import { originAccounts } from './accounts/origin.ts';
-import { readerAccounts, tellsAll } from './accounts/reader.ts';
+import { checkRoundCompletes, readerAccounts } from './accounts/reader.ts';
 import { replicaAccounts } from './accounts/replica.ts';
 import { Epochs } from './epochs.ts';
-import type { CounterLine, Line, Placed } from './line.ts';
-import { Lives } from './lives.ts';
-import { Contradiction, demand, Refusal } from './refusal.ts';
+import type { CounterLine, Line, SourceLine } from './line.ts';
 import { acceptorRules } from './rules/acceptor.ts';
 import { diskRules, wordsOf } from './rules/disk.ts';
 import { operationRules } from './rules/operations.ts';
@@ -15,7 +13,9 @@ import { originRules } from './rules/origin.ts';
 import { proposerRules } from './rules/proposer.ts';
 import { readerRules } from './rules/reader.ts';
 import type { Rules } from './rules/rule.ts';
+import { Runs } from './runs.ts';
 import { CounterSpec, type Site } from './state.ts';
+import { Contradiction, demand, RuleViolation } from './violation.ts';
 
 const RULES: Rules<CounterEvent['event']> = {
   ...diskRules,
@@ -28,17 +28,17 @@ const RULES: Rules<CounterEvent['event']> = {
 
 const ACCOUNTS: readonly Accounts[] = [replicaAccounts, originAccounts, readerAccounts];
 
-/** The events of each node that the report of a violation shows. */
+/** How many events per node a violation report shows. */
 const LAST_EVENTS = 6;
 
 export interface Violation {
   readonly guard: string;
   readonly detail: string;
   /** Null at the end of the trace. */
-  readonly event: Placed | null;
+  readonly event: SourceLine | null;
   /** The state of the specification, line by line. */
   readonly state: readonly string[];
-  /** The last events of that counter, the refused one included. */
+  /** The counter's most recent events, including the rejected one. */
   readonly last: readonly string[];
 }
 
@@ -46,7 +46,7 @@ export interface Summary {
   readonly events: number;
   readonly counters: number;
   readonly chosen: number;
-  /** Lives without an end. */
+  /** The number of runs without an `ended` event. */
   readonly crashes: number;
 }
 
@@ -55,38 +55,38 @@ interface Traced {
   readonly last: Map<NodeId, string[]>;
 }
 
-/** Replays a merged trace, counter by counter, until there is an event that no action allows. */
+/** Replays a merged trace, tracking each counter separately, until an event violates the specification. */
 export class Checker {
   readonly #counters = new Map<string, Traced>();
-  readonly #lives = new Lives();
+  readonly #runs = new Runs();
   readonly #epochs = new Epochs();
-  readonly #heard: (line: Line) => void;
+  readonly #onEvent: (line: Line) => void;
   #events = 0;
   #chosen = 0;
 
-  /** `heard` hears of each event that is allowed. */
-  constructor(heard: (line: Line) => void = () => {}) {
-    this.#heard = heard;
+  /** `onEvent` is called for each event that is allowed. */
+  constructor(onEvent: (line: Line) => void = () => {}) {
+    this.#onEvent = onEvent;
   }
 
   get summary(): Summary {
-    const { crashes } = this.#lives;
+    const { crashes } = this.#runs;
     return { events: this.#events, counters: this.#counters.size, chosen: this.#chosen, crashes };
   }
 
-  /** To be merged with those of the other nodes, and then stepped through. */
-  follow(trace: Iterable<Placed>): Iterator<Placed> {
-    return this.#lives.follow(trace);
+  /** Wraps one node's trace in completeness checks. Merge the results and pass each event to `step`. */
+  follow(trace: Iterable<SourceLine>): Iterator<SourceLine> {
+    return this.#runs.follow(trace);
   }
 
   /** Null if the event is allowed. */
-  step(placed: Placed): Violation | null {
-    const { line, refusal } = placed;
+  step(placed: SourceLine): Violation | null {
+    const { line, violation: flagged } = placed;
     this.#events += 1;
     let traced: Traced | null = null;
     try {
-      if (refusal !== undefined) throw refusal;
-      if (line === null) throw new Refusal('well formed', 'it is no event');
+      if (flagged !== undefined) throw flagged;
+      if (line === null) throw new RuleViolation('well-formed', 'the line is not an event');
       if (line.event === 'started')
         this.#epochs.enter(line.node, {
           epoch: 1,
@@ -103,7 +103,7 @@ export class Checker {
         remember(traced, line.node, placed.text);
         this.#apply(traced.spec, line);
       }
-      this.#heard(line);
+      this.#onEvent(line);
       return null;
     } catch (error) {
       return violation(error, placed, traced);
@@ -112,7 +112,7 @@ export class Checker {
 
   end(mayBeCut: boolean): Violation | null {
     try {
-      this.#lives.end(mayBeCut);
+      this.#runs.end(mayBeCut);
       return null;
     } catch (error) {
       return violation(error, null, null);
@@ -129,8 +129,8 @@ export class Checker {
 
   #apply(spec: CounterSpec, line: CounterLine): void {
     const site = spec.site(line.node);
-    if (site.life !== line.incarnation) revive(site, line);
-    tellsAll(site.account, line);
+    if (site.run !== line.incarnation) restart(site, line);
+    checkRoundCompletes(site.account, line);
     const { chosen } = spec;
     applyRule(spec, site, line);
     if (spec.chosen !== chosen) this.#chosen += 1;
@@ -145,23 +145,23 @@ function applyRule<E extends CounterEvent['event']>(
   const rules: Rules<E> = RULES;
   rules[line.event as E](spec, site, line);
   for (const accounts of ACCOUNTS) {
-    const told: Partial<Rules<E>> = accounts;
-    told[line.event as E]?.(spec, site, line);
+    const checks: Partial<Rules<E>> = accounts;
+    checks[line.event as E]?.(spec, site, line);
   }
 }
 
-/** A new life has only the durable state. */
-function revive(site: Site, { event, incarnation }: CounterLine): void {
+/** After a restart, a node has only its durable state. */
+function restart(site: Site, { event, incarnation }: CounterLine): void {
   demand(
     event === 'loaded',
     'a counter is read from disk first',
-    () => `this is its first event in life ${incarnation}`,
+    () => `this is its first event in incarnation ${incarnation}`,
   );
-  site.life = incarnation;
+  site.run = incarnation;
   site.maybe = site.pending ?? site.maybe;
   site.pending = null;
   site.rounds.clear();
-  site.account.telling = null;
+  site.account.completing = null;
 }
 
 function isAboutCounter(line: Line): line is CounterLine {
@@ -175,13 +175,13 @@ function remember({ last }: Traced, node: NodeId, text: string): void {
   last.set(node, events);
 }
 
-function violation(error: unknown, event: Placed | null, traced: Traced | null): Violation {
-  if (!(error instanceof Refusal)) throw error;
+function violation(error: unknown, event: SourceLine | null, traced: Traced | null): Violation {
+  if (!(error instanceof RuleViolation)) throw error;
   const { guard, message: detail } = error;
   const last = traced === null ? [] : [...traced.last.values()].flat();
   const state = traced === null ? [] : stateWords(traced.spec);
   if (event !== null && error instanceof Contradiction)
-    return { guard, detail, event: { ...event, refusal: error }, state, last };
+    return { guard, detail, event: { ...event, violation: error }, state, last };
   return { guard, detail, event, state, last };
 }
 
@@ -192,7 +192,7 @@ function stateWords({ chosen, sites }: CounterSpec): string[] {
     `highest chosen: ${chosen === null ? 'none' : `${chosen.name}#${chosen.digest} = ${chosen.state?.total ?? '?'}`}`,
     ...[...sites.values()].map(
       (site) =>
-        `${site.node} in life ${site.life}: ${wordsOf(site.disk)}${site.pending === null ? '' : ` (being written: ${wordsOf(site.pending)})`}; ` +
+        `${site.node} in incarnation ${site.run}: ${wordsOf(site.disk)}${site.pending === null ? '' : ` (being written: ${wordsOf(site.pending)})`}; ` +
         `its own ballot: ${ballot(site)}; accepted: ${site.accepted?.name ?? 'none'}; learned: ${site.chosen?.name ?? 'none'}`,
     ),
   ];

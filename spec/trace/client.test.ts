@@ -7,7 +7,9 @@ import type { Operation } from '../history/operation.ts';
 import { Client, readHistory, writeHistory } from './client.ts';
 import type { Line } from './line.ts';
 
-/** What `a` has told: 3 for an increment by 3, 202 for one by 4, and 3 to a read and to who asked for the value. */
+/**
+ * Node a's responses: 200 to an increment by 3, 202 to one by 4, and 3 to a linearizable and a local read.
+ */
 const LINES = [
   { event: 'answered', status: 200, batch: '1.1+3', value: '3', slot: 1 },
   { event: 'answered', status: 202, batch: '1.2+4' },
@@ -28,7 +30,7 @@ const STARTED = {
 
 function contradictions(...operations: Operation[]): string[] {
   const client = new Client(operations);
-  for (const line of [STARTED, ...LINES]) client.hear(line);
+  for (const line of [STARTED, ...LINES]) client.observe(line);
   return client.contradictions();
 }
 
@@ -36,7 +38,7 @@ const counted = observed('increment', [0, 10], 'counted', 3n, { amount: 3n });
 const recorded = observed('increment', [20, 30], 'recorded', 0n, { amount: 4n });
 const read = observed('read', [40, 50], 'read', 3n);
 
-test('answers that the nodes gave are fine, and so are those that nobody got', (t) => {
+test('accepts responses that match the trace, and responses that never reached a client', (t) => {
   t.deepEqual(contradictions(counted, recorded, read, observed('value', [60, 70], 'read', 3n)), []);
   t.deepEqual(
     contradictions(counted, recorded, observed('increment', [0, 10], 'lost', 0n, { amount: 9n })),
@@ -45,44 +47,44 @@ test('answers that the nodes gave are fine, and so are those that nobody got', (
 });
 
 for (const [title, operation, pattern] of [
-  ['a 200 with another value', { ...counted, value: 4n }, /never gave/],
-  ['a 200 for another amount', { ...counted, amount: 1n }, /never gave/],
-  ['a 200 in the place of a 202', { ...recorded, outcome: 'counted' }, /never gave/],
-  ['a read of another value', { ...read, value: 7n }, /never gave/],
-  ['an answer of another node', { ...read, node: 'b' }, /never gave/],
+  ['a 200 with another value', { ...counted, value: 4n }, /never sent/],
+  ['a 200 for another amount', { ...counted, amount: 1n }, /never sent/],
+  ['a 200 instead of a 202', { ...recorded, outcome: 'counted' }, /never sent/],
+  ['a read of another value', { ...read, value: 7n }, /never sent/],
+  ['a response from another node', { ...read, node: 'b' }, /never sent/],
 ] as const) {
   test(`contradicts the trace: ${title}`, (t) => {
     t.regex(contradictions(operation).join(), pattern);
   });
 }
 
-test('contradicts the trace: an answer to an increment that no client asked for', (t) => {
-  t.regex(contradictions(counted, read).join(), /0x4 of hits at a: 1 answered that no client asked for/);
+test('contradicts the trace: a response to an increment that no client sent', (t) => {
+  t.regex(contradictions(counted, read).join(), /0x4 of hits at a: 1 acknowledged that no client sent/);
   t.deepEqual(contradictions(counted, { ...recorded, outcome: 'lost', end: Infinity }), []);
   t.is(contradictions(counted, { ...recorded, outcome: 'refused' }).length, 1);
 });
 
-test('contradicts real time: an increment that begins after its result was read', (t) => {
+test('contradicts real time: an increment that starts after its result was read', (t) => {
   t.deepEqual(contradictions(counted, recorded, read), []);
   const late = { ...counted, start: 60, end: 70 };
   t.regex(contradictions(late, recorded, read).join(), /go back in time/);
   t.regex(contradictions({ ...counted, start: 11 }, recorded).join(), /it ended before it began/);
 });
 
-test('contradicts the trace: one answer, told twice', (t) => {
+test('contradicts the trace: one response received twice', (t) => {
   t.is(contradictions(counted, { ...counted }, recorded).length, 1);
 });
 
-test('what goes back in real time is found, though every answer was given', (t) => {
+test('detects a real-time violation even if every response is in the trace', (t) => {
   const late = observed('increment', [60, 70], 'counted', 3n, { amount: 3n });
   const early = observed('read', [0, 5], 'read', 7n);
   const client = new Client([late, early]);
-  for (const line of LINES) client.hear(line);
-  client.hear({ ...LINES[2], total: '7' } as Line);
+  for (const line of LINES) client.observe(line);
+  client.observe({ ...LINES[2], total: '7' } as Line);
   t.regex(client.contradictions().join(), /go back in time/);
 });
 
-test('a history is read back as it was written', (t) => {
+test('a history round-trips through its file format', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-history-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const operations = [counted, { ...recorded, end: Infinity }, { ...read, value: 8n ** 900n }];

@@ -1,4 +1,4 @@
-/** Checks the answers that clients got against the answers in the nodes' traces. */
+/** Checks the responses that clients received against those in the nodes' traces. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { monotone } from '../history/monotone.ts';
 import { describe, InvariantViolation, isLinearized, type Operation } from '../history/operation.ts';
@@ -6,7 +6,7 @@ import { type Decrease, firstDecrease } from '../history/order.ts';
 import type { Line } from './line.ts';
 import { amountOf, partOf } from './names.ts';
 
-/** One operation a line; amounts and values as text. */
+/** Writes one operation per line, with amounts and values as strings. */
 export function writeHistory(file: string, operations: readonly Operation[]): void {
   const lines = operations.map(
     (operation) =>
@@ -28,18 +28,18 @@ function operationOf(
 }
 
 /**
- * Each answer that a client got has to be one that its node gave. No answer is given twice, nor to an increment that no
- * client sent. The answers also keep to real time, which no trace knows: an operation that begins after another one has
- * ended sees at least its total.
+ * Every response that a client received must appear in its node's trace. No response may be received twice or
+ * belong to an increment that no client sent. Responses must also respect real time, which traces don't
+ * capture: an operation that starts after another has ended must see at least that one's total.
  */
 export class Client {
   readonly #operations: readonly Operation[];
   readonly #counters: ReadonlySet<string>;
   /** Clients know a node by its address. */
   readonly #addresses = new Map<string, string>();
-  /** How often a node gave that answer. */
+  /** How many times each response was sent. */
   readonly #given = new Map<string, number>();
-  /** How often a node answered such an increment, 200 or 202. */
+  /** How many times each increment was acknowledged with 200 or 202. */
   readonly #answered = new Map<string, number>();
 
   constructor(operations: readonly Operation[]) {
@@ -51,7 +51,7 @@ export class Client {
     return this.#operations.length;
   }
 
-  hear(line: Line): void {
+  observe(line: Line): void {
     if (line.event === 'started') this.#addresses.set(line.node, line.address);
     if (line.counter === undefined || !this.#counters.has(line.counter)) return;
     const { counter } = line;
@@ -68,7 +68,7 @@ export class Client {
       this.#give(answer(node, counter, 'value', 'read', 0n, amountOf(line.total)));
   }
 
-  /** Call it after the trace. Returns one line for each contradiction. */
+  /** Returns one line per contradiction. Call it after the whole trace has been replayed. */
   contradictions(): string[] {
     const operations = this.#operations;
     const found: string[] = [];
@@ -77,14 +77,14 @@ export class Client {
       if (end < start) found.push(`${describe(operation)}: it ended before it began`);
       if (outcome !== 'counted' && outcome !== 'recorded' && outcome !== 'read') continue;
       const key = answer(node, counter, kind, outcome, amount, value);
-      if (!take(this.#given, key)) found.push(`${describe(operation)}: its node never gave that answer`);
+      if (!take(this.#given, key)) found.push(`${describe(operation)}: its node never sent that response`);
     }
     for (const { kind, outcome, node, counter, amount } of operations) {
       const mayBeAnswered = outcome !== 'refused' && outcome !== 'unknown';
       if (kind === 'increment' && mayBeAnswered) take(this.#answered, increment(node, counter, amount));
     }
     for (const [key, left] of this.#answered) {
-      if (left > 0) found.push(`${key}: ${left} answered that no client asked for`);
+      if (left > 0) found.push(`${key}: ${left} acknowledged that no client sent`);
     }
     for (const ofOne of Map.groupBy(operations, ({ counter }) => counter).values()) {
       const decrease = firstAnachronism(ofOne);
@@ -126,7 +126,7 @@ function add(counts: Map<string, number>, key: string): void {
   counts.set(key, (counts.get(key) ?? 0) + 1);
 }
 
-/** False: there is none left. */
+/** Decrements a count. Returns false if it was already 0. */
 function take(counts: Map<string, number>, key: string): boolean {
   const left = counts.get(key) ?? 0;
   if (left > 0) counts.set(key, left - 1);

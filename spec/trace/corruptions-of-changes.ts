@@ -2,12 +2,12 @@ import { type Case, change, type Forged, hasVote, text } from './forgery.ts';
 
 const isLater = (id: unknown) => /^\d+:/.test(text(id));
 
-/** The nodes of the epoch in which the trace is at `place`. */
-function viewAt(lines: readonly Forged[], place: number) {
-  return lines.findLast((line, at) => at < place && line.event === 'entered');
+/** The configuration in effect at index `position` of the trace. */
+function viewAt(lines: readonly Forged[], position: number) {
+  return lines.findLast((line, at) => at < position && line.event === 'entered');
 }
 
-/** The event at which the node enters the second epoch with the nodes that it then uses for a counter. */
+/** The event at which a node enters epoch 2 with the members that it then uses for a counter. */
 function actsIn2(lines: readonly Forged[]): Forged | undefined {
   return lines.find((line, at) => {
     const next = lines
@@ -17,10 +17,10 @@ function actsIn2(lines: readonly Forged[]): Forged | undefined {
   });
 }
 
-/** Corruptions of the events about changes of the nodes. */
+/** Corruptions of membership change events. */
 export const corruptions: readonly Case[] = [
   [
-    'an epoch with other nodes',
+    'an epoch with different members',
     (lines, _, all) => {
       const entered = actsIn2(lines);
       const isShared = [...all.values()].filter((each) => actsIn2(each) !== undefined).length > 1;
@@ -28,30 +28,30 @@ export const corruptions: readonly Case[] = [
       Object.assign(entered, { nodes: [...(entered.nodes as string[]), 'x'] });
       return true;
     },
-    /all have the same nodes/,
+    /all nodes agree on the members/,
   ],
   [
-    'a counter that is carried over without its vote',
+    'a counter is transferred without its vote',
     change(
       'writing',
       (line) => text(line.promise).endsWith(':0.') && hasVote(line),
       () => ({ vote: null }),
     ),
-    /what was chosen in earlier epochs is carried over/,
+    /votes chosen in earlier epochs are transferred/,
   ],
   [
-    'a vote is hidden from a node that carries the counter over',
+    'a vote is hidden from a node that is transferring the counter',
     change('told', hasVote, () => ({ vote: null })),
-    /what was chosen in earlier epochs is carried over|an acceptor reports its highest vote/,
+    /votes chosen in earlier epochs are transferred|an acceptor reports its highest vote/,
   ],
   [
-    'a vote is accepted after the node has told what it holds, in a later epoch',
+    'a vote is accepted after the node has reported its state in a later epoch',
     (lines, node, all) => {
       const index = lines.findIndex(
-        ({ event, vote, counter }, place) =>
+        ({ event, vote, counter }, position) =>
           event === 'promise' &&
           vote === null &&
-          lines.some((line, at) => at > place && line.event === 'accepted' && line.counter === counter),
+          lines.some((line, at) => at > position && line.event === 'accepted' && line.counter === counter),
       );
       const promise = lines[index];
       const entered = lines.find((line) => line.event === 'entered' && Number(line.epoch) > 1);
@@ -63,19 +63,19 @@ export const corruptions: readonly Case[] = [
       lines.splice(index + 1, 0, { ...entered, ...head }, { ...head, counter, ...told } as unknown as Forged);
       return true;
     },
-    /a node that has told its vote takes no vote of an earlier epoch/,
+    /a node accepts no vote from an earlier epoch after replying to a transfer/,
   ],
   [
-    'a ballot of an epoch that is closed',
+    'a ballot in a closed epoch',
     change(
       'prepare',
       (line) => isLater(line.ballot),
       ({ ballot }) => ({ ballot: text(ballot).replace(/^\d+:/, '') }),
     ),
-    /a ballot is of the epoch of its node/,
+    /a ballot belongs to the current epoch/,
   ],
   [
-    'elected by nodes that are no voters any more',
+    'a leader elected by former voters',
     (lines, _node, all) => {
       const index = lines.findIndex((line) => line.event === 'elected' && isLater(line.ballot));
       const voters = viewAt(lines, index)?.nodes as readonly string[] | undefined;
@@ -84,10 +84,10 @@ export const corruptions: readonly Case[] = [
       Object.assign(lines[index] ?? {}, { promised });
       return true;
     },
-    /it takes a majority/,
+    /a majority is required/,
   ],
   [
-    'a batch of a node that is gone',
+    'a batch from a node that is gone',
     (lines, _node, all) => {
       const index = lines.findIndex(
         (line) => line.event === 'accept' && isLater(line.vote) && line.batches.length > 0,
@@ -102,10 +102,10 @@ export const corruptions: readonly Case[] = [
       Object.assign(line, { batches: [`${other} ${batch}`] });
       return true;
     },
-    /a batch is of a node of this epoch/,
+    /a batch comes from a member/,
   ],
   [
-    'a node enters an epoch, but does not say so',
+    'a missing entered event',
     (lines) => {
       const prepare = lines.find((line) => line.event === 'prepare' && isLater(line.ballot));
       const epoch = Number.parseInt(text(prepare?.ballot), 10);
@@ -113,6 +113,6 @@ export const corruptions: readonly Case[] = [
       lines.splice(0, lines.length, ...others);
       return prepare !== undefined;
     },
-    /a ballot is of the epoch of its node/,
+    /a ballot belongs to the current epoch/,
   ],
 ];

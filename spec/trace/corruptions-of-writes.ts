@@ -1,9 +1,9 @@
 import { type Case, change, changeAfter, type Event, type Forged, roundBy } from './forgery.ts';
 
-/** Corruptions of the events about writes to the store. */
+/** Corruptions of store write events. */
 export const ofWrites: readonly Case[] = [
   [
-    'a promise that is written goes down',
+    'a written promise decreases',
     changeAfter(
       'writing',
       (line) => line.promise != null,
@@ -14,8 +14,8 @@ export const ofWrites: readonly Case[] = [
   [
     'a round that is not above the promise',
     (lines) => {
-      const line = lines.find((one, place) => {
-        const before = lines.slice(0, place).filter(({ counter }) => counter === one.counter);
+      const line = lines.find((one, position) => {
+        const before = lines.slice(0, position).filter(({ counter }) => counter === one.counter);
         const has = (event: Event) => before.some((earlier) => earlier.event === event);
         return one.event === 'prepare' && has('promise') && !has('prepare');
       });
@@ -25,22 +25,22 @@ export const ofWrites: readonly Case[] = [
     /a round is above every ballot seen/,
   ],
   [
-    'a vote is taken away',
+    'a written vote disappears',
     changeAfter(
       'writing',
       (line) => line.vote != null,
       () => ({ vote: null }),
     ),
-    /a vote is replaced by a higher one only/,
+    /a vote is replaced only by a higher one/,
   ],
   [
-    'a chosen vote that is written goes down',
+    'a written chosen vote decreases',
     changeAfter(
       'writing',
       (line) => line.chosen != null,
       () => ({ chosen: null }),
     ),
-    /a chosen vote never goes down/,
+    /a chosen vote never decreases/,
   ],
   [
     'a chosen vote is written before it is chosen',
@@ -54,9 +54,9 @@ export const ofWrites: readonly Case[] = [
   [
     'a record is dropped before it is counted',
     (lines) => {
-      // An open batch has not left, so it cannot be counted yet.
+      // An open batch has not been sent, so it cannot be committed yet.
       const writing = lines.findIndex((line) => line.event === 'writing' && line.open != null);
-      const flushed = lines.findIndex((line, place) => place > writing && line.event === 'flushed');
+      const flushed = lines.findIndex((line, position) => position > writing && line.event === 'flushed');
       const line = lines[flushed];
       if (writing < 0 || line === undefined) return false;
       const { sealed } = lines[writing] ?? {};
@@ -66,13 +66,13 @@ export const ofWrites: readonly Case[] = [
     /pending increments stay until they are counted/,
   ],
   [
-    'an open batch loses what was answered 202',
+    'an open batch loses an increment that was acknowledged with 202',
     (lines) => {
       const number = (batch: unknown) => String(batch).split('+')[0];
-      const answered = lines.findIndex(({ event, status, batch }, place) => {
-        const before = lines.slice(0, place).findLast((line) => line.event === 'writing');
+      const answered = lines.findIndex(({ event, status, batch }, position) => {
+        const before = lines.slice(0, position).findLast((line) => line.event === 'writing');
         const isOpen = before?.open != null && number(before.open) === number(batch);
-        return event === 'answered' && status === 202 && isOpen && lines[place - 1]?.event === 'flushed';
+        return event === 'answered' && status === 202 && isOpen && lines[position - 1]?.event === 'flushed';
       });
       const line = lines[answered];
       if (line === undefined) return false;
@@ -97,10 +97,10 @@ export const ofWrites: readonly Case[] = [
       lines.splice(index + 1, 0, { ...line, event: 'answered', status: 202 } as unknown as Forged);
       return true;
     },
-    /what is answered 202 is on record/,
+    /an increment acknowledged with 202 is durable/,
   ],
   [
-    'what is read back is not what was flushed',
+    'the loaded state differs from the flushed state',
     (lines) => {
       const line = lines.find(
         ({ event, incarnation, ...rest }) => event === 'loaded' && incarnation > 1 && rest.vote !== null,
@@ -108,6 +108,6 @@ export const ofWrites: readonly Case[] = [
       if (line !== undefined) Object.assign(line, { vote: null });
       return line !== undefined;
     },
-    /what was flushed is read back/,
+    /the loaded state matches the flushed state/,
   ],
 ];

@@ -6,7 +6,7 @@ import { recordSeed, tracesOf } from './simulated.ts';
 
 const clean = recordSeed(11);
 
-test('the trace as it was recorded is allowed, and the events of every kind are in it', (t) => {
+test('an uncorrupted trace of substantial size is allowed', (t) => {
   const { violation, summary } = check(tracesOf(clean), { killed: true });
   t.is(violation && describe(violation), null);
   t.true(summary.events > 500 && summary.chosen > 10, JSON.stringify(summary));

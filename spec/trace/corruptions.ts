@@ -45,9 +45,11 @@ export const corruptions: readonly Case[] = [
     'the flush before accepted is dropped',
     (lines) => {
       const accepted = lines.findIndex((line) => line.event === 'accepted');
-      const flushed = lines.findLastIndex((line, place) => place < accepted && line.event === 'flushed');
+      const flushed = lines.findLastIndex(
+        (line, position) => position < accepted && line.event === 'flushed',
+      );
       if (flushed < 0) return false;
-      const writing = lines.findLastIndex((line, place) => place < flushed && line.event === 'writing');
+      const writing = lines.findLastIndex((line, position) => position < flushed && line.event === 'writing');
       lines.splice(flushed, 1);
       lines.splice(writing, 1);
       return true;
@@ -55,20 +57,20 @@ export const corruptions: readonly Case[] = [
     /the (vote|promise) is durable before/,
   ],
   [
-    'a promise leaves before its flush',
+    'a promise is sent before its flush',
     advance('promise', 'flushed'),
-    /the promise is durable before it leaves/,
+    /the promise is durable before it is sent/,
   ],
   [
-    'an accepted leaves before its flush',
+    'an accepted is sent before its flush',
     advance('accepted', 'flushed'),
-    /the vote is durable before accepted leaves/,
+    /the vote is durable before accepted is sent/,
   ],
-  ['a flush of nothing', repeat('flushed', any, () => ({})), /what is flushed was written/],
+  ['a flush without a write', repeat('flushed', any, () => ({})), /a flush follows a write/],
   [
     'a forged total',
     change('accept', any, ({ total }) => ({ total: `${text(total)}1` })),
-    /the total is that of the base/,
+    /the total equals the base/,
   ],
   [
     'a forged state',
@@ -87,37 +89,37 @@ export const corruptions: readonly Case[] = [
     /a batch is as its origin sealed it/,
   ],
   [
-    'a step is answered otherwise than it was taken',
+    'an operation is answered with a wrong value',
     changeResult(false),
-    /the answer follows from the state before the batch/,
+    /the result follows from the state before the batch/,
   ],
   [
-    'a refused step is answered as counted',
+    'a rejected operation is answered as applied',
     change(
       'operations answered',
       ({ status }) => status === 409,
       () => ({ status: 200 }),
     ),
-    /the answer follows from the state before the batch|a key gets its first answer/,
+    /the result follows from the state before the batch|a retry gets the original result/,
   ],
   [
-    'a step that would create the counter is answered from a read',
+    'an operation that would create the counter is answered from a read',
     change('operation read', any, () => ({ operation: operationsText([int64Add(1n)]) })),
-    /an unwritten step changes nothing/,
+    /an operation answered without a write changes nothing/,
   ],
   [
-    'a step that was answered from a read has another result',
+    'an operation answered from a read has a wrong result',
     change('operation read', any, () => ({ value: '7' })),
-    /the answer follows from the state that was read/,
+    /the result follows from the state that was read/,
   ],
-  ['a key gets another answer', changeResult(true), /a key gets its first answer/],
+  ['a retry with a key gets a different response', changeResult(true), /a retry gets the original result/],
   [
-    'steps that no node sealed',
+    'operations that no node sealed',
     change('operations applied', any, ({ batch }) => ({ batch: `${text(batch)}9` })),
     /a chosen state includes it/,
   ],
   [
-    'a second vote in one ballot and slot: of an acceptor',
+    'an acceptor reports a second state for one ballot and slot',
     change(
       'accepted',
       (line) => text(line.vote).includes('#'),
@@ -158,13 +160,13 @@ export const corruptions: readonly Case[] = [
     /an acceptor reports its highest vote/,
   ],
   [
-    'a promise goes down',
+    'a promise decreases',
     repeat(
       'promise',
       (line) => Number.parseInt(text(line.ballot), 10) > 1,
       ({ ballot, to }) => ({ ballot: `1.${text(to)}`, was: ballot }),
     ),
-    /promises never go down/,
+    /promises never decrease/,
   ],
   [
     'a ballot that no node prepared',
@@ -181,10 +183,10 @@ export const corruptions: readonly Case[] = [
   [
     'elected by a minority',
     change('elected', any, ({ promised }) => ({ promised: (promised as string[]).slice(0, 1) })),
-    /it takes a majority/,
+    /a majority is required/,
   ],
   [
-    'elected to another base',
+    'a leader starts from the wrong base',
     change(
       'elected',
       (line) => line.base !== null,
@@ -192,7 +194,7 @@ export const corruptions: readonly Case[] = [
     ),
     /the base is the highest vote/,
   ],
-  ['a round is used again', repeat('prepare', any, () => ({})), /rounds never repeat/],
+  ['a round is reused', repeat('prepare', any, () => ({})), /rounds never repeat/],
   [
     'a 200 before the vote is chosen',
     (lines) => {
@@ -212,22 +214,23 @@ export const corruptions: readonly Case[] = [
       (line) => line.status === 200,
       () => ({ value: '0' }),
     ),
-    /a result is that right after/,
+    /a result is the total after/,
   ],
   [
-    '200 for an increment twice',
+    'an increment is answered with 200 twice',
     repeat(
       'answered',
       (line) => line.status === 200,
       () => ({}),
     ),
-    /a result is that|what is answered is in the batch/,
+    /a result is the total|responses do not exceed the batch/,
   ],
   [
     'a read of a vote that is not chosen',
     (lines) => {
       const index = lines.findIndex(
-        (line, place) => line.event === 'accept' && lines.slice(0, place).some(isOpenRead(lines, place)),
+        (line, position) =>
+          line.event === 'accept' && lines.slice(0, position).some(isOpenRead(lines, position)),
       );
       const begun = lines.slice(0, index).find(isOpenRead(lines, index));
       const accept = lines[index];
@@ -248,26 +251,26 @@ export const corruptions: readonly Case[] = [
     /the vote is chosen/,
   ],
   [
-    'a read that is too old',
+    'a stale read',
     change(
       'read finished',
       (line) => line.status === 200 && line.vote !== null,
       () => ({ vote: null, total: '0' }),
     ),
-    /a read returns what was chosen when it began/,
+    /a read is not stale/,
   ],
   [
-    'a read of a minority',
+    'a read from a minority',
     (lines, node, all) => {
       const line = lines.find((one) => one.event === 'read finished' && one.status === 200);
       if (line !== undefined) Object.assign(line, { unheard: [...all.keys()].filter((one) => one !== node) });
       return line !== undefined;
     },
-    /it takes a majority/,
+    /a majority is required/,
   ],
-  ['a chosen vote that goes down', repeat('learned', any, () => ({})), /a chosen vote never goes down/],
+  ['a chosen vote is learned twice', repeat('learned', any, () => ({})), /a chosen vote never decreases/],
   [
-    'a chosen vote that is not chosen',
+    'a vote is learned before it is chosen',
     (lines) => {
       const index = lines.findIndex((line) => line.event === 'accept');
       const accept = lines[index];
@@ -280,9 +283,9 @@ export const corruptions: readonly Case[] = [
     /the vote is chosen/,
   ],
   [
-    'a batch number that is used for other content',
+    'a batch number is reused for different content',
     repeat('sealed', any, ({ batch }) => ({ batch: text(batch).replace(/\+.*/, '+12345') })),
-    /a batch number is never used for other content/,
+    /a batch number is never reused/,
   ],
   [
     'a batch number below the last',
@@ -293,20 +296,20 @@ export const corruptions: readonly Case[] = [
       Object.assign(second, { batch: '1.0+1' });
       return true;
     },
-    /batch numbers grow|one batch is under way|on record/,
+    /batch numbers increase|only one batch is in flight|or is recorded/,
   ],
   [
     'chosen by a minority',
     change('chosen', any, ({ accepted }) => ({ accepted: (accepted as string[]).slice(0, 1) })),
-    /it takes a majority/,
+    /a majority is required/,
   ],
   [
-    'a nack without a reason',
+    'a nack with a lower promise',
     change('nack', any, ({ promised }) => ({ promised: roundBy(promised, -100), ballot: promised })),
-    /a nack names a promise|was prepared|promises never go down/,
+    /a nack names a promise|was prepared|promises never decrease/,
   ],
   [
-    'value shows what is not learned',
+    'a local read does not return the learned vote',
     change(
       'shown',
       (line) => line.vote !== null,
@@ -321,40 +324,40 @@ export const corruptions: readonly Case[] = [
       const [first, second] = accepts(lines) ?? [];
       if (first === undefined || second === undefined) return false;
       const [line] = lines.splice(second, 1);
-      // Else it waits in the merged trace until the first one is chosen.
+      // Otherwise the merge would delay it until the first one is chosen.
       if (line !== undefined) lines.splice(first + 1, 0, { ...line, clock: 1 });
       return true;
     },
-    /one accept is under way/,
+    /only one accept is in flight/,
   ],
   [
     'a batch is counted twice',
     (lines) => {
-      const [first, second] = (accepts(lines) ?? []).map((place) => lines[place]);
+      const [first, second] = (accepts(lines) ?? []).map((position) => lines[position]);
       if (first === undefined || second === undefined) return false;
       const both = [first, second].flatMap(({ batches }) => batches as string[]);
       Object.assign(second, { batches: both });
       return true;
     },
-    /a batch counts once/,
+    /a batch is applied once/,
   ],
   [
-    'an answer to a read hides a vote',
+    'a read reply hides a vote',
     change('read answered', hasVote, () => ({ vote: null })),
     /an acceptor reports its highest vote/,
   ],
   [
-    'an answer to a read hides a 202',
+    'a read reply hides a 202',
     change(
       'read answered',
       (line) => line.watermark !== null,
       () => ({ watermark: null }),
     ),
-    /a watermark or a chosen has what was answered 202/,
+    /a read reply covers every 202/,
   ],
   [
-    'another total for an origin',
+    'an origin is sent a wrong total',
     change('counted', any, ({ total }) => ({ total: `${text(total)}1` })),
-    /the total is that right after the batch/,
+    /the reported total is the total after the batch/,
   ],
 ];

@@ -1,21 +1,21 @@
 import { epochOf, type NodeId, type VoteId } from '../../src/paxos/ballot.ts';
 import { majority } from '../../src/paxos/environment.ts';
 import type { EpochText } from '../../src/trace/events.ts';
-import { demand } from './refusal.ts';
+import { demand } from './violation.ts';
 
-/** Which nodes there are in which epoch, and in which epoch each node is, at one moment of the merged traces. */
+/** The members of each epoch and the epoch of each node, at one point in the merged trace. */
 export class Epochs {
   readonly #views = new Map<NodeId, EpochText>();
-  /** Each epoch as the first node sees it that has handled a counter in it. */
+  /** Each epoch, as seen by the first node that handled a counter in it. */
   readonly #known = new Map<number, EpochText>();
-  /** The nodes that have handled a counter in the first epoch, in which nodes learn each other's names. */
+  /** The nodes that handled a counter in epoch 1, during which nodes are still learning each other's IDs. */
   readonly #first = new Set<NodeId>();
 
   enter(node: NodeId, view: EpochText): void {
     this.#views.set(node, view);
   }
 
-  /** `node` handles a counter: its view of the epoch has to match that of the others. */
+  /** Called when `node` handles a counter. Checks that its view of the epoch matches the other nodes'. */
   confirm(node: NodeId): void {
     const view = this.viewOf(node);
     const known = this.#known.get(view.epoch) ?? view;
@@ -28,18 +28,18 @@ export class Epochs {
         : String([view.nodes, view.gone]) === String([known.nodes, known.gone]));
     demand(
       isSame && this.#first.size <= (this.#known.get(1)?.nodes.length ?? Infinity),
-      'all have the same nodes',
-      () => `for ${node} they are ${view.nodes.join(', ')}, for others ${known.nodes.join(', ')}`,
+      'all nodes agree on the members',
+      () => `${node} sees ${view.nodes.join(', ')}, but others see ${known.nodes.join(', ')}`,
     );
   }
 
   viewOf(node: NodeId): EpochText {
     const view = this.#views.get(node);
-    demand(view !== undefined, 'it is one of the nodes', () => `${node} is none`);
+    demand(view !== undefined, 'the node is known', () => `${node} is unknown`);
     return view;
   }
 
-  /** The size of a majority of the nodes that decide on `vote`. */
+  /** The majority size for the epoch of `ballot`. */
   majorityOf({ ballot }: Pick<VoteId, 'ballot'>): number {
     return majority(this.#known.get(epochOf(ballot))?.nodes.length ?? 0);
   }
@@ -49,7 +49,7 @@ export class Epochs {
     return epoch === 1 || this.#known.get(epoch)?.nodes.includes(node) === true;
   }
 
-  /** The nodes that had drained, or were given up, before the epoch of `vote`. */
+  /** The nodes that had drained or been forgotten before the epoch of `ballot`. */
   goneIn({ ballot }: Pick<VoteId, 'ballot'>): readonly NodeId[] {
     return this.#known.get(epochOf(ballot))?.gone ?? [];
   }

@@ -4,7 +4,7 @@ import { check, describe } from './check.ts';
 import { Client } from './client.ts';
 import { readTrace } from './read.ts';
 
-/** The violations in the traces of a cluster, and between them and the answers to its clients. */
+/** Checks a cluster's traces against the specification and against the responses its clients received. */
 export function examineTraces(
   files: readonly string[],
   operations: readonly Operation[],
@@ -13,6 +13,6 @@ export function examineTraces(
   const client = new Client(operations);
   // A node that was never configured has no trace.
   const traces = files.filter((file) => existsSync(file)).map(readTrace);
-  const { violation } = check(traces, { killed, heard: (line) => client.hear(line) });
+  const { violation } = check(traces, { killed, onEvent: (line) => client.observe(line) });
   return violation === null ? client.contradictions() : [describe(violation)];
 }

@@ -30,7 +30,7 @@ const linesOf = (file: string) =>
 const checked = (file: string, killed = true) =>
   check([readTrace(file)], { killed }).violation?.guard ?? null;
 
-test('lives follow each other in one file, and the clock goes on', (t) => {
+test('successive runs append to one file and continue the logical clock', (t) => {
   const file = temporary(t);
   const first = open(file, 1);
   first.observe(41);
@@ -46,10 +46,10 @@ test('lives follow each other in one file, and the clock goes on', (t) => {
     { event: 'loaded', counter: 'hits', number: 2, clock: 45 },
   ]);
   t.is(checked(file), null);
-  t.is(checked(file, false), 'a life ends with ended');
+  t.is(checked(file, false), 'a run ends with an ended event');
 });
 
-test('each event has the time at which it was noted, however much later its line leaves', (t) => {
+test('an event is timestamped when it is recorded, not when it is written', (t) => {
   const file = temporary(t);
   let now = 1_000_000_000;
   const tracer = new TraceFile({
@@ -65,31 +65,31 @@ test('each event has the time at which it was noted, however much later its line
   t.is(checked(file, false), null);
 });
 
-test('nothing is lost by a kill that was flushed; a torn line is cut off by the next life', (t) => {
+test('flushed events survive a kill, and the next run truncates a torn line', (t) => {
   const file = temporary(t);
   const tracer = open(file, 1).begin('a', 'a:1', NODES, 'store');
   tracer.note('hits', LOADED);
-  t.is(linesOf(file).length, 1, 'what nobody can have seen may be held back');
+  t.is(linesOf(file).length, 1, 'events with no visible effect may stay buffered');
   tracer.flush();
   t.is(linesOf(file).length, 2);
   appendFileSync(file, '{"node":"a","incarna');
-  t.is(checked(file), null, 'the last line of a life may be torn');
+  t.is(checked(file), null, 'the last line of a run may be torn');
   open(file, 2).begin('a', 'a:1', NODES, 'store').end();
   t.is(linesOf(file).length, 4);
   t.is(checked(file, false), null);
 });
 
-test('a torn line in the midst of a life is none', (t) => {
+test('a torn line in the middle of a run is malformed', (t) => {
   const file = temporary(t);
   const tracer = open(file, 1).begin('a', 'a:1', NODES, 'store');
   tracer.note('hits', LOADED);
   tracer.end();
   const [started = '', loaded = '', ended = ''] = readFileSync(file, 'utf8').split('\n');
   writeFileSync(file, [started, loaded.slice(0, 20), ended, ''].join('\n'));
-  t.is(checked(file), 'well formed');
+  t.is(checked(file), 'well-formed');
 });
 
-test('lines that are missing at the end of a life are told by the next', (t) => {
+test('the next run reveals lines that are missing from the end of the previous one', (t) => {
   const file = temporary(t);
   const tracer = open(file, 1).begin('a', 'a:1', NODES, 'store');
   tracer.note('hits', LOADED);
@@ -98,10 +98,10 @@ test('lines that are missing at the end of a life are told by the next', (t) => 
   open(file, 2).begin('a', 'a:1', NODES, 'store').end();
   const lines = readFileSync(file, 'utf8').split('\n');
   writeFileSync(file, lines.toSpliced(2, 1).join('\n'));
-  t.is(checked(file), 'a life follows the last event of the one before');
+  t.is(checked(file), 'a run follows the last event of the previous run');
 });
 
-test('whole counters are sampled, and their events have no gaps', (t) => {
+test('sampling keeps or drops whole counters, so their events have no gaps', (t) => {
   const file = temporary(t);
   const tracer = open(file, 1, 10).begin('a', 'a:1', NODES, 'store');
   for (let i = 0; i < 1_000; i += 1) for (let n = 0; n < 2; n += 1) tracer.note(`counter-${i}`, LOADED);
@@ -111,7 +111,7 @@ test('whole counters are sampled, and their events have no gaps', (t) => {
   t.is(checked(file, false), null);
 });
 
-test('a file that holds something else is refused', (t) => {
+test('a file that is not a trace is rejected', (t) => {
   const file = temporary(t);
   writeFileSync(file, '{"some": "thing"}\n');
   t.throws(() => open(file, 1), { message: /expected a trace file/ });

@@ -1,19 +1,19 @@
-/** Forges traces, to test that the checker notices. */
+/** Corrupts traces, to test that the checker notices. */
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { type Line, parse } from './line.ts';
 import type { Recorded } from './simulated.ts';
 
 export type Event = Line['event'];
-/** A line as a corruption may change it. */
+/** A mutable trace line. */
 export type Forged = Line & { vote?: unknown; total?: unknown } & Record<string, unknown>;
 
 /** Changes a trace. Returns true if it found something to change. */
 export type Corruption = (lines: Forged[], node: NodeId, all: ReadonlyMap<NodeId, Forged[]>) => boolean;
 
-/** The guard is the one that has to refuse it. */
+/** A test case. `guard` matches the rule that must reject the corrupted trace. */
 export type Case = readonly [title: string, corrupt: Corruption, guard: RegExp];
 
-/** Renumbers the lines and their clocks, as a careful forger would. */
+/** Renumbers the lines and their clocks, so that the corruption can't be detected from gaps alone. */
 function renumbered(lines: readonly Forged[]): Forged[] {
   const numbers = new Map<number, number>();
   let clock = 0;
@@ -27,24 +27,24 @@ function renumbered(lines: readonly Forged[]): Forged[] {
 }
 
 function lastOf(numbers: ReadonlyMap<number, number>, { incarnation }: Line): string | null {
-  const before = [...numbers].filter(([life]) => life < incarnation).at(-1);
+  const before = [...numbers].filter(([run]) => run < incarnation).at(-1);
   return before === undefined ? null : before.join('.');
 }
 
-/** The traces that come of a corruption at each place where there is something to corrupt: of the last node that has one. */
+/** Applies `corrupt` to the first node's trace that it fits. Returns null if it fits none. */
 export function corrupted(recorded: Recorded, corrupt: Corruption, isHidden = true): Recorded | null {
   const all = new Map(
     [...recorded].map(([node, lines]) => [node, lines.map((line) => parse(line) as Forged)]),
   );
   for (const [node, lines] of all) {
     if (!corrupt(lines, node, all)) continue;
-    const told = new Map(
+    const forged = new Map(
       [...all].map(([one, its]) => [
         one,
         (isHidden ? renumbered(its) : its).map((line) => JSON.stringify(line)),
       ]),
     );
-    return told;
+    return forged;
   }
   return null;
 }
@@ -64,10 +64,10 @@ export const change =
 export const changeAfter =
   (event: Event, had: (line: Forged) => boolean, fields: (line: Forged) => object): Corruption =>
   (lines) => {
-    // Within one life, because a crash may have lost the earlier one.
+    // Stay within one run, because a crash may have lost the earlier event.
     const alike = lines.filter((one) => one.event === event && had(one));
-    const line = alike.find(({ counter, incarnation }, place) =>
-      alike.slice(0, place).some((one) => one.counter === counter && one.incarnation === incarnation),
+    const line = alike.find(({ counter, incarnation }, position) =>
+      alike.slice(0, position).some((one) => one.counter === counter && one.incarnation === incarnation),
     );
     if (line !== undefined) Object.assign(line, fields(line));
     return line !== undefined;
@@ -79,26 +79,26 @@ export function accepts(lines: readonly Forged[]): readonly [first: number, seco
   for (const [first, line] of lines.entries()) {
     if (line.event !== 'accept' || line.batches.length === 0) continue;
     const second = lines.findIndex(
-      (one, place) => place > first && one.event === 'accept' && ballot(one) === ballot(line),
+      (one, position) => position > first && one.event === 'accept' && ballot(one) === ballot(line),
     );
     if (second >= 0) return [first, second];
   }
   return null;
 }
 
-/** The first event of a kind goes before the one of another kind that it follows. */
+/** Moves the first `event` in front of the `before` event that precedes it. */
 export const advance =
   (event: Event, before: Event, which: (line: Forged) => boolean = () => true): Corruption =>
   (lines) => {
     const from = lines.findIndex((line) => line.event === before);
-    const index = lines.findIndex((line, place) => place > from && line.event === event && which(line));
-    const target = lines.findLastIndex((line, place) => place < index && line.event === before);
+    const index = lines.findIndex((line, position) => position > from && line.event === event && which(line));
+    const target = lines.findLastIndex((line, position) => position < index && line.event === before);
     const [line] = index < 0 || target < 0 ? [] : lines.splice(index, 1);
     if (line !== undefined) lines.splice(target, 0, line);
     return line !== undefined;
   };
 
-/** Repeats an event right after itself, with other fields. */
+/** Duplicates an event in position, overriding some of its fields. */
 export const repeat =
   (event: Event, which: (line: Forged) => boolean, fields: (line: Forged) => object): Corruption =>
   (lines) => {
@@ -114,11 +114,11 @@ export const slotUp = (vote: unknown, by = 1) =>
 export const forge = (vote: unknown) => text(vote).replace(/#.*/, '#forged');
 export const roundBy = (ballot: unknown, by: number) =>
   text(ballot).replace(/^(\d+)/, (round) => String(Math.max(0, Number(round) + by)));
-/** A read of that counter has begun in this life and is not answered at `place`. */
-export const isOpenRead = (lines: readonly Forged[], place: number) => (begun: Forged) =>
+/** Matches a read of the same counter and run that is still in flight at index `position`. */
+export const isOpenRead = (lines: readonly Forged[], position: number) => (begun: Forged) =>
   begun.event === 'read begun' &&
-  begun.counter === lines[place]?.counter &&
-  begun.incarnation === lines[place]?.incarnation &&
-  !lines.slice(0, place).some((line) => line.event === 'read finished' && line.round === begun.round);
+  begun.counter === lines[position]?.counter &&
+  begun.incarnation === lines[position]?.incarnation &&
+  !lines.slice(0, position).some((line) => line.event === 'read finished' && line.round === begun.round);
 export const hasVote = (line: Forged) => line.vote !== null;
 export const any = () => true;

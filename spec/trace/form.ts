@@ -1,8 +1,8 @@
-/** The form of the lines of a trace: fields of the right kind, and names as `src/trace/events.ts` writes them. */
+/** Validates trace lines: field types, and names in the formats that `src/trace/events.ts` writes. */
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { TraceEvent } from '../../src/trace/events.ts';
 import type { Line } from './line.ts';
-import { demand } from './refusal.ts';
+import { demand } from './violation.ts';
 
 type Form = (value: unknown, nodes: readonly NodeId[]) => boolean;
 type Fields = Readonly<Record<string, Form>>;
@@ -30,13 +30,13 @@ const list =
     Array.isArray(value) &&
     new Set(value).size === value.length &&
     value.every((one: unknown) => form(one, nodes));
-/** A text that names a known node, in the group `node` of `pattern`. */
+/** A string whose `node` capture group in `pattern` is a known node. */
 const named =
   (pattern: RegExp): Form =>
   (value, nodes) =>
     typeof value === 'string' && nodes.includes(pattern.exec(value)?.groups?.node ?? '');
 
-// One number has one text: names are compared as they are.
+// Numbers must be in canonical form, because names are compared as strings.
 const amount = like(/^(0|-?[1-9]\d*|-?0x[1-9a-f][\da-f]*)$/);
 const number = like(/^[1-9]\d*\.(0|[1-9]\d*)$/);
 const batch = like(/^[1-9]\d*\.(0|[1-9]\d*)\+(0|[1-9]\d*|0x[1-9a-f][\da-f]*)$/);
@@ -44,7 +44,7 @@ const sent = named(/^(?<node>\S+) [1-9]\d*\.(0|[1-9]\d*)(\+(0|[1-9]\d*|0x[1-9a-f
 const ballot = named(/^(([2-9]|[1-9]\d+):)?(0|[1-9]\d*)\.(?<node>[^/]+)$/);
 const id = named(/^(([2-9]|[1-9]\d+):)?(0|[1-9]\d*)\.(?<node>[^/]+)\/[1-9]\d*$/);
 const vote = named(/^(([2-9]|[1-9]\d+):)?(0|[1-9]\d*)\.(?<node>[^/]+)\/[1-9]\d*#[\da-z]+$/);
-/** A node that has carried a counter over promises the first ballot of the epoch, in which no node proposes. */
+/** After transferring a counter, a node promises the epoch's first ballot, in which no node proposes. */
 const start = like(/^([2-9]|[1-9]\d+):0\.$/);
 const promise: Form = (value, nodes) => ballot(value, nodes) || start(value, nodes);
 
@@ -105,26 +105,26 @@ const FORMS: {
 /** The events about the node itself. All others are about a counter. */
 const OWN: readonly string[] = ['started', 'ended', 'failed', 'link up', 'link down', 'entered'];
 
-/** `nodes`: those that any trace has named. */
+/** `nodes` lists every node mentioned in any trace. */
 export function isWellFormed(line: Line, nodes: readonly NodeId[]): void {
   const fields = fieldsOf(line);
-  demand(fields !== null, 'well formed', () => `${line.event} is no event`);
+  demand(fields !== null, 'well-formed', () => `${line.event} is not a known event`);
   demand(
     OWN.includes(line.event) ? line.counter === undefined : text(line.counter, nodes),
-    'well formed',
-    () => `${line.event} is of the counter ${JSON.stringify(line.counter)}`,
+    'well-formed',
+    () => `${line.event} has an invalid counter: ${JSON.stringify(line.counter)}`,
   );
-  const told: Readonly<Record<string, unknown>> = { ...line };
+  const values: Readonly<Record<string, unknown>> = { ...line };
   for (const [field, form] of Object.entries(fields)) {
     demand(
-      form(told[field], nodes),
-      'well formed',
-      () => `its ${field} cannot be ${JSON.stringify(told[field])}`,
+      form(values[field], nodes),
+      'well-formed',
+      () => `invalid ${field}: ${JSON.stringify(values[field])}`,
     );
   }
 }
 
-/** Null: there is no such event. */
+/** Null for an unknown event. */
 function fieldsOf(line: Line): Fields | null {
   switch (line.event) {
     case 'writing':
@@ -142,7 +142,7 @@ function fieldsOf(line: Line): Fields | null {
   }
 }
 
-/** The register, or the records, or both: each as a whole. */
+/** A write contains the whole register, all the records, or both. */
 function writing(line: Line & { readonly event: 'writing' }): Fields {
   const isOf = (fields: Fields) => Object.keys(fields).some((field) => Object.hasOwn(line, field));
   const [hasRegister, hasRecords] = [isOf(register), isOf(records)];
@@ -160,24 +160,24 @@ function answered({ status }: Line & { readonly event: 'answered' }): Fields {
 
 function operationAnswered({ status }: Line & { readonly event: 'operations answered' }): Fields {
   if (status === 503) return { batch: oneOf(null) };
-  const isTaken = status === 200 || status === 409;
+  const isApplied = status === 200 || status === 409;
   return {
     status: oneOf(200, 409, 422, 520),
     batch: number,
     place: natural,
-    ...(isTaken ? { value: amount, slot: positive } : {}),
+    ...(isApplied ? { value: amount, slot: positive } : {}),
   };
 }
 
 /** A 503 has no result. A read without a round can only be answered 503. */
 function readFinished({ status, round }: Line & { readonly event: 'read finished' }): Fields {
-  const isOfNone = round === null;
-  const told =
+  const hasNoRound = round === null;
+  const values =
     status === 503 ? { vote: oneOf(null), total: oneOf('0') } : { vote: orNull(vote), total: amount };
   return {
-    ...told,
-    status: isOfNone ? oneOf(503) : oneOf(200, 503),
+    ...values,
+    status: hasNoRound ? oneOf(503) : oneOf(200, 503),
     round: orNull(number),
-    unheard: (value, nodes) => list(node)(value, nodes) && (!isOfNone || String(value) === ''),
+    unheard: (value, nodes) => list(node)(value, nodes) && (!hasNoRound || String(value) === ''),
   };
 }

@@ -4,13 +4,13 @@ import { recordSeed, tracesOf } from './simulated.ts';
 
 const clean = recordSeed(11);
 
-test('a line that is missing, doubled or out of order is rejected, wherever it is', (t) => {
-  const gaps = /local numbers have no gaps|a life begins with started|a life follows the last event/;
+test('a missing or duplicated line is rejected at any position', (t) => {
+  const gaps = /local numbers have no gaps|a run begins with a started event|a run follows the last event/;
   for (const [node, lines] of clean) {
-    for (let place = 0; place < lines.length - 1; place += 7) {
-      const told = new Map(clean).set(node, lines.toSpliced(place, 1));
-      const { violation } = check(tracesOf(told), { killed: true });
-      t.regex(violation?.guard ?? 'it passed', gaps, `${node}:${place + 1} ${lines[place]}`);
+    for (let position = 0; position < lines.length - 1; position += 7) {
+      const forged = new Map(clean).set(node, lines.toSpliced(position, 1));
+      const { violation } = check(tracesOf(forged), { killed: true });
+      t.regex(violation?.guard ?? 'it passed', gaps, `${node}:${position + 1} ${lines[position]}`);
     }
   }
   const [node, lines] = [...clean][0] ?? ['', []];
@@ -18,7 +18,7 @@ test('a line that is missing, doubled or out of order is rejected, wherever it i
   t.regex(check(tracesOf(doubled), { killed: true }).violation?.guard ?? 'it passed', gaps);
 });
 
-test('the end of a trace is missed, unless its nodes may have been killed', (t) => {
+test('a truncated trace is rejected unless the nodes may have been killed', (t) => {
   const { violation } = check(tracesOf(clean), { killed: false });
-  t.is(violation?.guard, 'a life ends with ended');
+  t.is(violation?.guard, 'a run ends with an ended event');
 });

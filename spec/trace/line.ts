@@ -1,29 +1,32 @@
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { CounterEvent, TraceEvent } from '../../src/trace/events.ts';
-import type { Refusal } from './refusal.ts';
+import type { RuleViolation } from './violation.ts';
 
-/** The node of an event, its life, the event's number in that life, and its Lamport clock. */
+/** An event's node, its incarnation, its sequence number in that incarnation, and its Lamport clock. */
 interface Head {
   readonly node: NodeId;
   readonly incarnation: number;
   readonly number: number;
   readonly clock: number;
-  /** When, in milliseconds of a clock that the processes of a machine share; no rule knows it. Simulated events have none. */
+  /**
+   * Milliseconds on a clock shared by all processes on a machine. No rule uses it, and simulated events omit
+   * it.
+   */
   readonly time?: number;
 }
 
 export type Line = Head & { readonly counter?: string } & TraceEvent;
 export type CounterLine = Head & { readonly counter: string } & CounterEvent;
 
-/** A line, with its place in its file and its text. */
-export interface Placed {
+/** A trace line with its file, line number and text. */
+export interface SourceLine {
   readonly file: string;
-  readonly place: number;
+  readonly lineNumber: number;
   readonly text: string;
-  /** Null: it is no event. */
+  /** Null if the line is not an event. */
   readonly line: Line | null;
   /** Set if the line contradicts the earlier lines of its file, whatever the specification says. */
-  readonly refusal?: Refusal;
+  readonly violation?: RuleViolation;
 }
 
 export function parse(text: string): Line | null {

@@ -10,16 +10,16 @@ interface Options {
 }
 
 const program = new Command('trace')
-  .description('Replay traces of all nodes of a cluster against the specification.')
-  .argument('<files...>', 'what `quorate start --trace FILE` has written, one file per node')
-  .option('--history <files...>', 'what clients were told, as the harness and the bench record it', [])
-  .option('--killed', 'the last life of a node may lack its end, since it was killed', false)
+  .description('Check the traces of all nodes in a cluster against the specification.')
+  .argument('<files...>', 'trace files written by `quorate start --trace FILE`, one per node')
+  .option('--history <files...>', 'client histories recorded by the harness or the benchmarks', [])
+  .option('--killed', 'allow traces that end abruptly because the node was killed', false)
   .action((files: readonly string[], { history, killed }: Options) => {
     const began = performance.now();
     const client = new Client(history.flatMap(readHistory));
     const { violation, summary } = check(files.map(readTrace), {
       killed,
-      ...(history.length > 0 ? { heard: (line) => client.hear(line) } : {}),
+      ...(history.length > 0 ? { onEvent: (line) => client.observe(line) } : {}),
     });
     if (violation !== null) console.error(describe(violation));
     const contradictions = violation === null && history.length > 0 ? client.contradictions() : [];
@@ -27,8 +27,8 @@ const program = new Command('trace')
     const seconds = (performance.now() - began) / 1_000;
     const { events, counters, chosen, crashes } = summary;
     console.log(
-      `${events} events of ${counters} counters in ${seconds.toFixed(1)} s: ${chosen} votes chosen, ${crashes} lives cut off, ` +
-        `${client.size} operations of clients`,
+      `${events} events for ${counters} counters in ${seconds.toFixed(1)} s: ${chosen} votes chosen, ${crashes} crashes, ` +
+        `${client.size} client operations`,
     );
     if (violation !== null || contradictions.length > 0) process.exitCode = 1;
   });

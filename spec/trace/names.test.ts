@@ -3,7 +3,7 @@ import { nextRound } from '../../src/paxos/ballot.ts';
 import { ballotText } from '../../src/trace/events.ts';
 import { ballotOf } from './names.ts';
 
-test('a ballot of the first epoch is as it ever was, and a later one names its epoch', (t) => {
+test('a ballot name includes the epoch only after the first one', (t) => {
   const node = '10.0.0.1:7778';
   const ballot = { round: 3, node };
   t.is(ballotText(ballot), '3.10.0.0.1:7778');

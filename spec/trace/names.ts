@@ -1,11 +1,11 @@
-/** The texts of `src/trace/events.ts`, read back. */
+/** Parses the string formats of `src/trace/events.ts`. */
 
 import type { BatchedOperation } from '../../src/counter/keys.ts';
 import type { BatchNumber } from '../../src/counter/state.ts';
 import { type Ballot, startOf, type VoteId } from '../../src/paxos/ballot.ts';
-import { Refusal } from './refusal.ts';
+import { RuleViolation } from './violation.ts';
 
-/** A vote as an event names it. */
+/** A vote as it appears in an event. */
 export interface Voted extends VoteId {
   /** Without the digest. */
   readonly name: string;
@@ -70,7 +70,7 @@ export function sentOf(text: string): {
   return name.includes('+') ? { origin, ...partOf(name) } : { origin, number: numberOf(name), amount: null };
 }
 
-/** As `operationsText` writes them. */
+/** The inverse of `operationsText`. */
 export function operationsOf(text: string): BatchedOperation[] {
   const revive = (_: string, value: unknown) =>
     typeof value === 'string' && /^-?\d+n$/.test(value) ? BigInt(value.slice(0, -1)) : value;
@@ -78,12 +78,13 @@ export function operationsOf(text: string): BatchedOperation[] {
 }
 
 export function amountOf(text: string): bigint {
-  if (!/^-?(\d+|0x[\da-f]+)$/.test(text)) throw new Refusal('well formed', `${text} is no amount`);
+  if (!/^-?(\d+|0x[\da-f]+)$/.test(text)) throw new RuleViolation('well-formed', `${text} is not an amount`);
   return text.startsWith('-') ? -BigInt(text.slice(1)) : BigInt(text);
 }
 
 function naturalOf(text: string): number {
   const value = Number(text);
-  if (text === '' || !Number.isSafeInteger(value)) throw new Refusal('well formed', `${text} is no number`);
+  if (text === '' || !Number.isSafeInteger(value))
+    throw new RuleViolation('well-formed', `${text} is not a number`);
   return value;
 }

@@ -1,4 +1,4 @@
-/** What others can see is in the trace before they can see it. */
+/** An event must reach the trace before its effect becomes visible to others. */
 import test from 'ava';
 import type { Transport } from '../../src/cluster/messages.ts';
 import type { Store } from '../../src/store/store.ts';
@@ -24,7 +24,7 @@ function traced() {
 
 const REGISTER = { promise: { round: 1, node: 'a' }, vote: null, chosen: null };
 
-test('before a write begins, and not before it ends, it is noted', (t) => {
+test('a write is traced before it starts, and its flush after it completes', (t) => {
   const { log, tracing, held } = traced();
   const under: (() => void)[] = [];
   const memory: Store = new MemoryStore(new MemoryDisk('disk'), {
@@ -40,7 +40,7 @@ test('before a write begins, and not before it ends, it is noted', (t) => {
       allPending: [],
       membership: null,
     },
-    () => t.deepEqual(held(), ['flushed'], 'noted before anything that depends on it is done'),
+    () => t.deepEqual(held(), ['flushed'], 'traced before anything that depends on it'),
   );
   t.deepEqual(log, ['writing', 'the disk writes']);
   t.deepEqual(held(), []);
@@ -50,7 +50,7 @@ test('before a write begins, and not before it ends, it is noted', (t) => {
   t.plan(4);
 });
 
-test('before a frame leaves, all that was noted is flushed', (t) => {
+test('the trace is flushed before a frame is sent', (t) => {
   const { log, tracing } = traced();
   const transport: Transport = tracing.transport({ send: () => log.push('sends') });
   tracing.link('link up', 'b');
@@ -58,7 +58,7 @@ test('before a frame leaves, all that was noted is flushed', (t) => {
   t.deepEqual(log, ['link up', 'sends']);
 });
 
-test('what is shown is flushed at once', (t) => {
+test('a local read is flushed to the trace immediately', (t) => {
   const { log, tracing } = traced();
   tracing.shown('hits', null);
   t.deepEqual(log, ['shown']);

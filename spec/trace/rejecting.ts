@@ -3,9 +3,9 @@ import { check, describe } from './check.ts';
 import { type Case, corrupted } from './forgery.ts';
 import { type Recorded, recordSeed, tracesOf } from './simulated.ts';
 
-/** Seeds whose traces are tried in turn, until one has the event to corrupt. */
+/** Seeds to try in order, until a trace contains the event to corrupt. */
 const SEEDS = [11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26];
-/** A test for each: the checker rejects it by that guard. */
+/** Defines one test per case, asserting that the expected rule rejects the corrupted trace. */
 export function testRejections(cases: readonly Case[], record = (seed: number) => recordSeed(seed)): void {
   const recordings = new Map<number, Recorded>();
   function recording(seed: number): Recorded {
@@ -16,9 +16,9 @@ export function testRejections(cases: readonly Case[], record = (seed: number) =
   for (const [title, corrupt, guard] of cases) {
     test(`rejected: ${title}`, (t) => {
       for (const seed of SEEDS) {
-        const told = corrupted(recording(seed), corrupt);
-        if (told === null) continue;
-        const { violation } = check(tracesOf(told), { killed: true });
+        const forged = corrupted(recording(seed), corrupt);
+        if (forged === null) continue;
+        const { violation } = check(tracesOf(forged), { killed: true });
         t.regex(
           violation?.guard ?? 'it passed',
           guard,

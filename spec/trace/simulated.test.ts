@@ -5,14 +5,15 @@ import { change, corrupted, type Forged } from './forgery.ts';
 import { recordSeed, tracesOf } from './simulated.ts';
 import { BATCHES } from './state.ts';
 
-/** Crashes, cuts, slow disks, full disks, pauses: whatever the simulation draws. */
+/** Each seed injects a random mix of crashes, partitions, disk faults and pauses. */
 const SEEDS = [
   ...Array.from({ length: 40 }, (_, i) => i + 1),
-  // A chosen vote is told whose proposer was not: both who voted for it stopped before they said so, and a read round found their votes.
+  // A vote is reported as chosen without its proposer knowing: both acceptors crashed before replying, and a
+  // read round found their votes.
   1_919,
 ];
 
-test('what simulated clusters do under faults, the specification allows', (t) => {
+test('the specification allows every trace from simulated faults', (t) => {
   let events = 0;
   for (const seed of SEEDS) {
     const { violation, summary } = check(tracesOf(recordSeed(seed)), { killed: true });
@@ -22,12 +23,14 @@ test('what simulated clusters do under faults, the specification allows', (t) =>
   t.true(events > 10_000);
 });
 
-test('a trace is the same whenever it is recorded', (t) => {
+test('the same seed produces the same trace', (t) => {
   t.deepEqual(recordSeed(5), recordSeed(5));
 });
 
-/** A node that another holds for is cut off, comes back, counts many batches at once, and crashes before its disk says so. */
-function comesBackBusy(origin: string): readonly Step[] {
+/**
+ * A follower is partitioned, reconnects, commits many batches quickly, and crashes before persisting that.
+ */
+function reconnectsAndCrashes(origin: string): readonly Step[] {
   const increment = (at: number, node: string): Step => ({
     kind: 'increment',
     at,
@@ -46,7 +49,7 @@ function comesBackBusy(origin: string): readonly Step[] {
   });
   return [
     increment(100, 'a'),
-    // The leader is back first: it stays the leader.
+    // Reconnect to the leader first, so that it stays the leader.
     ...[cutFrom('a', 800), cutFrom('b', 2_000)],
     increment(900, origin),
     ...Array.from({ length: 2 * BATCHES }, (_, i) => increment(1_400 + 10 * i, origin)),
@@ -54,10 +57,10 @@ function comesBackBusy(origin: string): readonly Step[] {
   ];
 }
 
-test('what is on record is sealed again, however many batches were counted since', (t) => {
+test('a recorded batch may be resealed after a crash, however many batches were committed since', (t) => {
   const nodes = ['a', 'b', 'c'];
   const faultRates = { loss: 0, duplication: 0, delay: 1, flush: 1 };
-  const steps = comesBackBusy('c');
+  const steps = reconnectsAndCrashes('c');
   const recorded = recordSeed(4, (plan) => ({
     ...{ ...plan, nodes, faultRates, steps },
     counters: ['hits'],
@@ -69,18 +72,18 @@ test('what is on record is sealed again, however many batches were counted since
 
   const guardOf = (fields: (line: Forged) => object) => {
     const again = (line: Forged) => line.event === 'sealed' && line.incarnation === 2;
-    const told = corrupted(recorded, change('sealed', again, fields));
-    t.truthy(told, 'it was sealed again');
-    return told === null ? null : check(tracesOf(told), { killed: true }).violation?.guard;
+    const forged = corrupted(recorded, change('sealed', again, fields));
+    t.truthy(forged, 'it was sealed again');
+    return forged === null ? null : check(tracesOf(forged), { killed: true }).violation?.guard;
   };
   t.is(
     guardOf(({ batch }) => ({ batch: `${batch}0` })),
-    'batch numbers grow',
+    'batch numbers increase',
     'with another amount',
   );
   t.is(
     guardOf(() => ({ batch: '1.2+64' })),
-    'batch numbers grow',
+    'batch numbers increase',
     'one that is not on record',
   );
 });

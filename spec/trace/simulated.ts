@@ -1,4 +1,4 @@
-/** Traces of simulated clusters: the loop and the roles of production, in a world that a seed decides. */
+/** Records traces of simulated clusters. */
 import { nameOf } from '../../src/cluster/configuration.ts';
 import { firstMembership } from '../../src/cluster/membership.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
@@ -9,10 +9,12 @@ import { drawPlan, type Plan } from '../simulation/plan.ts';
 import { run } from '../simulation/run.ts';
 import { traceOf } from './read.ts';
 
-/** The lines of each node, as its file would have them. */
+/** Each node's trace lines. */
 export type Recorded = ReadonlyMap<NodeId, string[]>;
 
-/** One clock for all nodes is a logical clock, too: it grows with every event, so no cause has a later one than its effect. */
+/**
+ * A single counter shared by all nodes is a valid logical clock, since causes always precede their effects.
+ */
 export function recordSeed(seed: number, change: (plan: Plan) => Plan = (plan) => plan): Recorded {
   return record(change(drawPlan(seed)));
 }
@@ -41,7 +43,7 @@ export function record(plan: Plan): Recorded {
   return lines;
 }
 
-/** A disk that is lost takes the trace of its node with it. */
+/** Removes disk losses, because a lost disk takes the node's trace with it. */
 function withoutLoss(plan: Plan): Plan {
   return { ...plan, steps: plan.steps.filter(({ kind }) => kind !== 'wipe') };
 }

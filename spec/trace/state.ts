@@ -1,4 +1,4 @@
-/** The specification's state of one counter at one moment of the trace. Bounded, however long the trace is. */
+/** The specification's state for one counter. Its size is bounded, however long the trace is. */
 
 import type { BatchedOperation } from '../../src/counter/keys.ts';
 import {
@@ -20,17 +20,17 @@ import {
 import { type Account, openAccount } from './accounts/account.ts';
 import type { Epochs } from './epochs.ts';
 import type { Part, Voted } from './names.ts';
-import { demand, Refusal } from './refusal.ts';
+import { demand, RuleViolation } from './violation.ts';
 
-/** A vote that a proposer has asked for. */
+/** A vote that a proposer has sent in an accept. */
 export interface Proposal extends VoteId {
   readonly name: string;
   readonly digest: string;
-  /** Null if its base is forgotten. */
+  /** Null if its base has been evicted. */
   readonly state: CounterState | null;
-  /** The nodes that hold it, durably. */
+  /** The nodes that hold it durably. */
   readonly acceptors: Set<NodeId>;
-  /** The nodes that have told its proposer so. */
+  /** The nodes that have sent `accepted` for it. */
   readonly accepted: Set<NodeId>;
   isChosen: boolean;
 }
@@ -44,7 +44,7 @@ export interface Disk {
   readonly open: Part | null;
 }
 
-/** A ballot that its proposer has not given up. */
+/** A ballot that its proposer has not abandoned. */
 export interface Leading {
   readonly ballot: Ballot;
   /** The vote that each acceptor has reported. */
@@ -56,20 +56,20 @@ export interface Leading {
 
 /** A batch that has been sealed. */
 export interface Seal extends Part {
-  /** The life in which it was last sealed. */
-  life: number;
+  /** The incarnation that last sealed it. */
+  run: number;
   /** The part of its amount that was answered. */
   answered: bigint;
-  /** The last result told. */
+  /** The last result returned to a client. */
   told: bigint | null;
 }
 
-/** A batch of steps that has been sealed. */
+/** A sealed batch of operations. */
 export interface OperationSeal {
   readonly number: BatchNumber;
   readonly text: string;
   readonly operations: readonly BatchedOperation[];
-  /** The places of the steps that were answered. */
+  /** The indexes of the operations that were answered. */
   readonly answered: Set<number>;
 }
 
@@ -77,22 +77,22 @@ export interface Round {
   reads: number;
   /** The highest chosen vote when the round began. */
   readonly floor: VoteId | null;
-  /** The last batch that each node had answered 202 when the round began. */
+  /** Each node's last batch acknowledged with 202 when the round began. */
   readonly recorded: ReadonlyMap<NodeId, BatchNumber>;
 }
 
-/** The counter at one node. */
+/** One node's state for the counter. */
 export interface Site {
   readonly node: NodeId;
-  life: number;
+  run: number;
   disk: Disk;
-  /** Handed to the store, and not known to be durable. */
+  /** A write that was handed to the store but is not known to be durable. */
   pending: Disk | null;
-  /** A write that may be durable: its life ended before its flush was reported. */
+  /** A write that may be durable, because the node crashed before its flush was reported. */
   maybe: Disk | null;
   /** The highest ballot that it has prepared. */
   prepared: Ballot | null;
-  /** The highest of those that its own acceptor has promised, durably: only then others hear of it. */
+  /** The highest of its own ballots that it has durably promised. Other nodes see only those. */
   ownPromise: Ballot | null;
   leading: Leading | null;
   /** The highest ballot that it has reported as promised. */
@@ -100,7 +100,7 @@ export interface Site {
   /** The highest vote that it has reported as accepted. */
   accepted: Voted | null;
   chosen: Voted | null;
-  /** Its last answer to a voter that carries the counter over, and the epoch of that answer. */
+  /** Its last reply to a transfer request, and the epoch of that reply. */
   told: { readonly epoch: number; readonly vote: Voted | null } | null;
   shown: Voted | null;
   /** The result of its latest successful read. `state` is null if the checker no longer has it. */
@@ -108,11 +108,11 @@ export interface Site {
   /** The last sealed batches. */
   readonly seals: Seal[];
   readonly operationSeals: OperationSeal[];
-  /** The highest number of those that are forgotten. */
+  /** The highest number among the evicted batches. */
   forgotten: BatchNumber | null;
-  /** The highest number of a batch answered 202. */
+  /** The highest batch number acknowledged with 202. */
   recorded: BatchNumber | null;
-  /** The amount of that batch that was answered 202. */
+  /** The amount in that batch that was acknowledged with 202. */
   recordedAmount: bigint;
   readonly rounds: Map<string, Round>;
   readonly account: Account;
@@ -122,13 +122,13 @@ export interface Site {
 interface CountedBatch {
   readonly number: BatchNumber;
   readonly total: bigint;
-  /** The lowest slot of a chosen state that counts it. */
+  /** The lowest slot of a chosen state that includes it. */
   slot: number;
 }
 
 const NOTHING: Disk = { promise: null, vote: null, chosen: null, sealed: null, open: null };
 
-/** How many proposals and batches are kept. Older ones are forgotten, and events about them are believed. */
+/** How many proposals and batches are kept. Events about older, evicted ones are accepted unchecked. */
 const PROPOSALS = 128;
 export const BATCHES = 8;
 
@@ -140,11 +140,11 @@ export class CounterSpec {
   chosen: Proposal | null = null;
   readonly #counted = new Map<NodeId, CountedBatch[]>();
   readonly #applied = new Map<NodeId, (AppliedBatch & { slot: number })[]>();
-  /** The highest number that was ever counted of each node: a state forgets those that are gone. */
+  /** Each node's highest committed batch number. Tracked here because states drop the nodes that are gone. */
   readonly #last = new Map<NodeId, BatchNumber>();
-  /** By epoch. */
+  /** The highest chosen vote in each epoch. */
   readonly #chosenIn = new Map<number, VoteId>();
-  /** Proposals at or below it may be forgotten. */
+  /** Proposals at or below this one may have been evicted. */
   #forgotten: VoteId | null = null;
 
   constructor(epochs: Epochs) {
@@ -161,7 +161,7 @@ export class CounterSpec {
     if (known !== undefined) return known;
     const site: Site = {
       node,
-      life: 0,
+      run: 0,
       disk: NOTHING,
       pending: null,
       maybe: null,
@@ -186,12 +186,12 @@ export class CounterSpec {
     return site;
   }
 
-  /** Null: it was forgotten. */
+  /** Null if the proposal has been evicted. */
   proposal(vote: Voted): Proposal | null {
     const proposal = this.proposals.get(vote.name);
     if (proposal === undefined) {
       if (compareVotes(this.#forgotten, vote) >= 0) return null;
-      throw new Refusal('the vote was proposed', `no node proposed ${vote.name}`);
+      throw new RuleViolation('the vote was proposed', `no node proposed ${vote.name}`);
     }
     demand(
       vote.digest === null || vote.digest === proposal.digest,
@@ -201,12 +201,12 @@ export class CounterSpec {
     return proposal;
   }
 
-  /** The same, and it has to be chosen. */
+  /** Like `proposal`, but also checks that it is chosen. */
   chosenProposal(vote: Voted): Proposal | null {
     const proposal = this.proposal(vote);
     demand(proposal?.isChosen !== false, 'the vote is chosen', () => {
       const acceptors = [...(proposal?.acceptors ?? [])].join(', ') || 'no node';
-      return `${vote.name} is held by ${acceptors}, it takes ${this.epochs.majorityOf(vote)}`;
+      return `${vote.name} is held by ${acceptors}, but a majority is ${this.epochs.majorityOf(vote)}`;
     });
     return proposal;
   }
@@ -216,7 +216,7 @@ export class CounterSpec {
     if (this.proposals.size > PROPOSALS) this.#forget();
   }
 
-  /** `node` holds it durably. A vote that a majority holds is chosen. */
+  /** Records that `node` durably holds the vote. A vote that a majority holds is chosen. */
   hold(node: NodeId, vote: Voted): void {
     const proposal = this.proposal(vote);
     if (proposal === null || !this.epochs.isVoter(node, vote)) return;
@@ -229,25 +229,25 @@ export class CounterSpec {
     const { chosen } = this;
     if (chosen !== null) {
       const [lower, higher] = compareVotes(chosen, proposal) < 0 ? [chosen, proposal] : [proposal, chosen];
-      carriesOn(lower, higher, this.epochs.goneIn(higher));
+      checkExtends(lower, higher, this.epochs.goneIn(higher));
     }
     if (compareVotes(proposal, chosen) > 0) this.chosen = proposal;
     this.#count(proposal);
   }
 
-  /** Whether a chosen state counts the batch of `origin` with that number. */
+  /** Whether a chosen state includes `origin`'s batch with that number. */
   isCounted(origin: NodeId, number: BatchNumber): boolean {
     const last = this.#last.get(origin);
     return last !== undefined && compareNumbers(number, last) <= 0;
   }
 
-  /** Null: it is not counted, or that was forgotten. */
+  /** Null if the batch is not committed or has been evicted. */
   counted(origin: NodeId, number: BatchNumber): CountedBatch | null {
     const batches = this.#counted.get(origin) ?? [];
     return batches.find((batch) => compareNumbers(batch.number, number) === 0) ?? null;
   }
 
-  /** Null: it was forgotten. */
+  /** Null if the batch has been evicted. */
   operationsApplied(
     origin: NodeId,
     number: BatchNumber,
@@ -286,7 +286,10 @@ export class CounterSpec {
     }
   }
 
-  /** Forgets proposals below the highest chosen vote that are on no disk. Only a node that lags far behind needs them. */
+  /**
+   * Evicts proposals below the highest chosen vote that are on no disk. Only a far-behind node would need
+   * them.
+   */
   #forget(): void {
     const needed = new Set<string>();
     for (const { disk, pending, maybe, chosen, leading } of this.sites.values()) {
@@ -304,30 +307,30 @@ export class CounterSpec {
   }
 }
 
-/** A batch of that site with that number may have been sealed, long ago. */
+/** Whether the batch number is old enough to have been evicted. */
 export function isForgotten({ forgotten }: Site, number: BatchNumber): boolean {
   return forgotten !== null && compareNumbers(number, forgotten) <= 0;
 }
 
-function isTaken(state: CounterState, { origin, number }: AppliedBatch): boolean {
+function isApplied(state: CounterState, { origin, number }: AppliedBatch): boolean {
   const last = lastAppliedBatch(state, origin);
   return last !== undefined && compareNumbers(number, last.number) <= 0;
 }
 
-/** Chosen states form a chain: the higher counts all that the lower counts. */
-function carriesOn(lower: Proposal, higher: Proposal, gone: readonly NodeId[]): void {
+/** Checks that chosen states form a chain: the higher one includes everything in the lower one. */
+function checkExtends(lower: Proposal, higher: Proposal, gone: readonly NodeId[]): void {
   const [before, after] = [lower.state, higher.state];
   if (before === null || after === null) return;
   const isCounted = [...before.origins].every(
     ([origin, { number }]) => gone.includes(origin) || counts(after, origin, number),
   );
-  const areTaken = (before.ops?.batches ?? []).every(
-    (batch) => gone.includes(batch.origin) || isTaken(after, batch),
+  const areApplied = (before.ops?.batches ?? []).every(
+    (batch) => gone.includes(batch.origin) || isApplied(after, batch),
   );
   const mayFall = after.ops !== undefined;
   demand(
-    isCounted && areTaken && (mayFall || before.total <= after.total),
+    isCounted && areApplied && (mayFall || before.total <= after.total),
     'chosen states form a chain',
-    () => `${higher.name} does not carry on ${lower.name}`,
+    () => `${higher.name} does not extend ${lower.name}`,
   );
 }

@@ -1,51 +1,51 @@
 /**
- * Book-keeping beside the specification: the earlier events of one counter at one node. Later events of this node and
- * of others have to agree with them.
+ * Bookkeeping on top of the specification: the earlier events for one counter on one node, which later events
+ * on any node must be consistent with.
  */
 import { type BatchNumber, compareNumbers } from '../../../src/counter/state.ts';
 import type { Ballot, NodeId } from '../../../src/paxos/ballot.ts';
 import type { CounterEvent } from '../../../src/trace/events.ts';
 import type { Part, Voted } from '../names.ts';
-import { Contradiction } from '../refusal.ts';
 import type { Rules } from '../rules/rule.ts';
+import { Contradiction } from '../violation.ts';
 
-/** Hears of an event after the specification has allowed it. */
+/** Consistency checks that run on an event after the specification has allowed it. */
 export type Accounts = Partial<Rules<CounterEvent['event']>>;
 
-/** A read round, under all its identifiers. */
-export interface Reading {
-  /** The nodes that have answered. */
+/** A read round, including its retries. */
+export interface ReadRound {
+  /** The nodes that have replied. */
   readonly heard: Set<NodeId>;
-  /** All its reads are answered. */
+  /** Whether all its reads have completed. */
   isOver: boolean;
 }
 
-/** A batch that was settled before all of it was answered: the rest waits for a flush. */
-export interface Owing extends Part {
+/** A settled batch with responses that are still waiting for a flush. */
+export interface Unanswered extends Part {
   flushes: number;
 }
 
 export interface Account {
   /** The chosen vote that was durable after the last flush. */
   durable: Voted | null;
-  /** The node must not report a lower chosen vote than this one any more. */
-  told: Voted | null;
+  /** The lowest chosen vote that the node may still report. */
+  minChosen: Voted | null;
   readonly prepared: Recent<Ballot, null>;
-  /** The accept of its own ballot that is not chosen yet. */
+  /** The node's accept in flight. */
   accepting: string | null;
-  /** The vote of its own ballot that was chosen last. */
+  /** The last vote chosen in the node's own ballot. */
   chosen: string | null;
-  /** The batch that was sealed last, and in which life. */
-  sealed: (Part & { readonly life: number }) | null;
-  /** How much of a batch was answered, in all lives. */
+  /** The last sealed batch, and the incarnation that sealed it. */
+  sealed: (Part & { readonly run: number }) | null;
+  /** The amount of each batch that has been answered, across incarnations. */
   readonly answered: Recent<BatchNumber, { sum: bigint }>;
-  owing: Owing[];
-  readonly asked: Recent<BatchNumber, Reading>;
-  /** The round of which some reads are answered, but not all. */
-  telling: string | null;
-  /** The batches of others that were sent here, by origin. */
+  unanswered: Unanswered[];
+  readonly asked: Recent<BatchNumber, ReadRound>;
+  /** The round whose reads are partly answered. */
+  completing: string | null;
+  /** The batches forwarded to this node, by origin. */
   received: Map<NodeId, Recent<BatchNumber, null>> | null;
-  /** Its own batches that it knows to be counted. */
+  /** The node's own batches that it knows to be committed. */
   readonly counted: Recent<BatchNumber, null>;
 }
 
@@ -58,15 +58,15 @@ const compareRounds = (a: Ballot, b: Ballot) => a.round - b.round;
 export function openAccount(): Account {
   return {
     durable: null,
-    told: null,
+    minChosen: null,
     prepared: new Recent(compareRounds, BALLOTS),
     accepting: null,
     chosen: null,
     sealed: null,
     answered: new Recent(compareNumbers, BATCHES),
-    owing: [],
+    unanswered: [],
     asked: new Recent(compareNumbers, ROUNDS),
-    telling: null,
+    completing: null,
     received: null,
     counted: new Recent(compareNumbers, BATCHES),
   };
@@ -74,17 +74,17 @@ export function openAccount(): Account {
 
 const NONE: readonly never[] = [];
 
-/** Keeps the highest entries. Lower ones are forgotten, and events about them are believed. */
+/** Keeps only the highest entries. Events about evicted ones are accepted unchecked. */
 export class Recent<N, V> {
   readonly #compare: (a: N, b: N) => number;
-  readonly #most: number;
-  /** All empty instances share one array: most are empty. */
+  readonly #capacity: number;
+  /** Most instances are empty, so they share one array. */
   #known: readonly { readonly number: N; readonly value: V }[] = NONE;
   #forgotten: N | null = null;
 
-  constructor(compare: (a: N, b: N) => number, most: number) {
+  constructor(compare: (a: N, b: N) => number, capacity: number) {
     this.#compare = compare;
-    this.#most = most;
+    this.#capacity = capacity;
   }
 
   get last(): N | null {
@@ -95,7 +95,7 @@ export class Recent<N, V> {
     return this.#known.findLast((one) => this.#compare(one.number, number) === 0)?.value;
   }
 
-  /** Also true if the number may be forgotten. */
+  /** Also true if the number may have been evicted. */
   has(number: N): boolean {
     return this.isForgotten(number) || this.find(number) !== undefined;
   }
@@ -105,17 +105,17 @@ export class Recent<N, V> {
   }
 
   add(number: N, value: V): void {
-    const place = this.#known.findLastIndex((one) => this.#compare(one.number, number) < 0) + 1;
+    const position = this.#known.findLastIndex((one) => this.#compare(one.number, number) < 0) + 1;
     const isKnown =
-      this.#known[place] !== undefined && this.#compare(this.#known[place].number, number) === 0;
-    this.#known = this.#known.toSpliced(place, isKnown ? 1 : 0, { number, value });
-    if (this.#known.length <= this.#most) return;
+      this.#known[position] !== undefined && this.#compare(this.#known[position].number, number) === 0;
+    this.#known = this.#known.toSpliced(position, isKnown ? 1 : 0, { number, value });
+    if (this.#known.length <= this.#capacity) return;
     this.#forgotten = this.#known[0]?.number ?? null;
     this.#known = this.#known.slice(1);
   }
 }
 
-/** `detail` is worked out only if it is needed. */
+/** Throws a Contradiction unless `holds`. `detail` is evaluated only on failure. */
 export function agree(holds: boolean, guard: string, detail: () => string): asserts holds {
   if (!holds) throw new Contradiction(guard, detail());
 }

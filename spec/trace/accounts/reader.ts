@@ -1,4 +1,4 @@
-/** Read rounds: each node that counts as heard has answered, and nodes answer only rounds that were begun. */
+/** Read rounds: every node counted as a responder has replied, and every reply is to a round that exists. */
 import { compareNumbers } from '../../../src/counter/state.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { numberText } from '../../../src/trace/events.ts';
@@ -13,17 +13,25 @@ export const readerAccounts: Accounts = {
     const [began, asked] = [numberOf(line.round), numberOf(line.asked)];
     const isAgain = line.asked !== line.round;
     for (const { incarnation } of [began, asked]) {
-      agree(incarnation === line.incarnation, 'a round is of this life', () => `${incarnation} is another`);
+      agree(
+        incarnation === line.incarnation,
+        'a round belongs to the current incarnation',
+        () => `it belongs to incarnation ${incarnation}`,
+      );
     }
     const reading = rounds.find(began);
     const isOpen = reading === undefined ? rounds.isForgotten(began) : !reading.isOver;
-    agree(!isAgain || isOpen, 'what is asked again has begun', () => `${line.round} has not, or it is over`);
+    agree(
+      !isAgain || isOpen,
+      'a retried round is still open',
+      () => `${line.round} never began or has ended`,
+    );
     if (rounds.has(asked)) return;
     const { last } = rounds;
     agree(
       last === null || compareNumbers(asked, last) > 0,
-      'the numbers of rounds grow',
-      () => `${last && numberText(last)} was asked before`,
+      'round numbers increase',
+      () => `${last && numberText(last)} came earlier`,
     );
     rounds.add(asked, reading ?? { heard: new Set(), isOver: false });
   },
@@ -34,7 +42,7 @@ export const readerAccounts: Accounts = {
   },
 
   'read finished'(spec, { account, rounds }, line) {
-    account.telling =
+    account.completing =
       line.status === 200 && line.round !== null && rounds.has(line.round) ? line.round : null;
     const reading = line.round === null ? undefined : account.asked.find(numberOf(line.round));
     if (reading === undefined || line.round === null) return;
@@ -43,8 +51,8 @@ export const readerAccounts: Accounts = {
     for (const node of [...nodes, ...leavers.filter((leaver) => !drained.includes(leaver))]) {
       agree(
         line.unheard.includes(node) || reading.heard.has(node),
-        'a node that was heard has answered',
-        () => `${node} has not`,
+        'every listed responder has replied',
+        () => `${node} did not reply`,
       );
     }
   },
@@ -55,11 +63,11 @@ export function isAsked(
   { to, round }: { readonly to: NodeId; readonly round: string },
 ): void {
   const isKnown = spec.site(to).account.asked.has(numberOf(round));
-  agree(isKnown, 'what is answered was asked', () => `${to} has not asked ${round}`);
+  agree(isKnown, 'a reply has a matching request', () => `${to} never started round ${round}`);
 }
 
-/** All reads of a round are answered at once, with no event in between. Call it before each event. */
-export function tellsAll({ telling }: Account, line: CounterLine): void {
-  const isNext = telling === null || (line.event === 'read finished' && line.round === telling);
-  agree(isNext, 'all reads of a round are told', () => `of ${telling} there are more`);
+/** Checks that all reads of a round complete with no other event in between. Call it before each event. */
+export function checkRoundCompletes({ completing }: Account, line: CounterLine): void {
+  const isNext = completing === null || (line.event === 'read finished' && line.round === completing);
+  agree(isNext, 'all reads of a round complete together', () => `round ${completing} has unanswered reads`);
 }

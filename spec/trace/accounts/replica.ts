@@ -1,4 +1,4 @@
-/** Ballots, votes and chosen votes: a node's reports of its own, and the answers to its ballots. */
+/** Checks that a node's reports of its ballots and votes are consistent with its earlier events. */
 import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';
 import { ballotText, numberText } from '../../../src/trace/events.ts';
 import {
@@ -19,7 +19,7 @@ import { isAsked } from './reader.ts';
 export const replicaAccounts: Accounts = {
   loaded(_spec, { account, disk }) {
     account.durable = disk.chosen;
-    account.told = disk.chosen;
+    account.minChosen = disk.chosen;
     account.accepting = null;
   },
 
@@ -27,14 +27,16 @@ export const replicaAccounts: Accounts = {
     if (line.chosen === undefined) return;
     agree(
       compareVotes(votedOrNone(line.chosen), site.chosen) === 0,
-      'the chosen vote that is written is its own',
-      () => `that is ${site.chosen?.name ?? 'none'}`,
+      'a node writes the chosen vote that it has learned',
+      () => `expected ${site.chosen?.name ?? 'none'}`,
     );
   },
 
-  /** A message waits for this flush at the most. So later messages know the chosen vote of the flush before. */
+  /**
+   * A message waits for at most one flush, so later messages must reflect the previous flush's chosen vote.
+   */
   flushed(_spec, { account, disk }) {
-    if (compareVotes(account.durable, account.told) > 0) account.told = account.durable;
+    if (compareVotes(account.durable, account.minChosen) > 0) account.minChosen = account.durable;
     account.durable = disk.chosen;
   },
 
@@ -45,7 +47,7 @@ export const replicaAccounts: Accounts = {
 
   promise(spec, site, line) {
     wasPrepared(spec, line.ballot);
-    tellsChosen(site, votedOrNone(line.chosen));
+    checkReportedChosen(site, votedOrNone(line.chosen));
   },
 
   nack(spec, site, line) {
@@ -57,7 +59,7 @@ export const replicaAccounts: Accounts = {
     agree(
       compareBallots(promised, promise) >= 0,
       'a nack names the promise',
-      () => `that is ${promise === null ? 'none' : ballotText(promise)}`,
+      () => `expected ${promise === null ? 'none' : ballotText(promise)}`,
     );
   },
 
@@ -65,8 +67,8 @@ export const replicaAccounts: Accounts = {
     const { accepting } = account;
     agree(
       accepting === null,
-      'one accept is under way',
-      () => `no node was told that ${accepting} is chosen`,
+      'only one accept is in flight',
+      () => `${accepting} was never reported as chosen`,
     );
     account.accepting = votedOf(line.vote).name;
     for (const text of line.batches) {
@@ -80,16 +82,16 @@ export const replicaAccounts: Accounts = {
   },
 
   chosen(_spec, { account }, line) {
-    isUnderWay(account.accepting, votedOf(line.vote));
+    checkInFlight(account.accepting, votedOf(line.vote));
     account.chosen = account.accepting;
     account.accepting = null;
   },
 
   piggybackedReply(spec, site, line) {
     const vote = votedOf(line.vote);
-    // The sender knows a chosen vote that answers the read, or it leads the ballot.
+    // The sender either knows a chosen vote that answers the read, or leads the ballot.
     if (compareVotes(vote, site.chosen) !== 0) {
-      isUnderWay(site.account.accepting, vote);
+      checkInFlight(site.account.accepting, vote);
       isAccepted(spec, vote);
     }
     isAsked(spec, line);
@@ -97,14 +99,18 @@ export const replicaAccounts: Accounts = {
 
   counted(spec, { leading, account }, line) {
     spec.site(line.to).account.counted.add(numberOf(line.batch), null);
-    agree(leading !== null, 'a leader tells what is counted', () => 'it has prepared no ballot in this life');
+    agree(
+      leading !== null,
+      'only a leader reports a commit',
+      () => 'it has not prepared a ballot since it started',
+    );
     const { latest } = leading;
     // A proposer with nothing to add to its base answers without an accept, and so without an `elected` event.
     if (!leading.isElected || latest === null) return;
     agree(
       line.slot === latest.slot,
-      'the slot is that of its last accept, or of its base',
-      () => `that is ${latest.slot}`,
+      'the reported slot matches the last accept or the base',
+      () => `expected ${latest.slot}`,
     );
     if (account.accepting === latest.name) isAccepted(spec, latest);
     const state = spec.proposal(latest)?.state ?? null;
@@ -114,77 +120,89 @@ export const replicaAccounts: Accounts = {
         (counted !== undefined &&
           numberText(counted.number) === line.batch &&
           counted.total === amountOf(line.total)),
-      'what it tells to be counted is so in that state',
+      'a reported commit matches the state',
       () =>
-        `that is ${counted === undefined ? 'nothing' : `${numberText(counted.number)}, ${counted.total}`}`,
+        `expected ${counted === undefined ? 'nothing' : `${numberText(counted.number)}, ${counted.total}`}`,
     );
   },
 
   /**
-   * A node sends it to a node that asks for it. A proposer also sends it to nodes that were not asked for a vote:
-   * before it has learned the vote itself, or when it knows a higher chosen vote already.
+   * A node sends `learn` in reply to a fetch. A proposer also sends it to nodes outside the quorum, possibly
+   * before it has learned the vote itself or after it has learned a higher one.
    */
   learn(_spec, site, line) {
     const vote = votedOf(line.vote);
     agree(
       compareVotes(vote, site.chosen) === 0 || vote.name === site.account.chosen,
-      'the chosen it tells is its own',
-      () => `that is ${site.chosen?.name ?? 'none'}`,
+      'a node sends a chosen vote that it knows',
+      () => `expected ${site.chosen?.name ?? 'none'}`,
     );
-    agree(line.to !== line.node, 'the node that asked is another one', () => `it is ${line.to}`);
+    agree(line.to !== line.node, 'learn is sent to another node', () => `it is ${line.to}`);
   },
 
-  /** The answer waits for nothing. So it has the durable register and the chosen vote of this very moment. */
+  /** A read reply is sent immediately, so it must match the current durable register and chosen vote. */
   'read answered'(spec, { disk, chosen }, line) {
     if (line.promised !== null) wasPrepared(spec, line.promised);
     agree(
       compareBallots(ballotOrNone(line.promised), disk.promise) === 0,
-      'the promise it reports is the durable one',
-      () => `that is ${disk.promise === null ? 'none' : ballotText(disk.promise)}`,
+      'the reported promise is the durable one',
+      () => `expected ${disk.promise === null ? 'none' : ballotText(disk.promise)}`,
     );
     agree(
       compareVotes(votedOrNone(line.vote), disk.vote) === 0,
-      'the vote it reports is the durable one',
-      () => `that is ${disk.vote?.name ?? 'none'}`,
+      'the reported vote is the durable one',
+      () => `expected ${disk.vote?.name ?? 'none'}`,
     );
     agree(
       compareVotes(votedOrNone(line.chosen), chosen) === 0,
-      'the chosen it reports is the one it knows',
-      () => `that is ${chosen?.name ?? 'none'}`,
+      'the reported chosen vote is the current one',
+      () => `expected ${chosen?.name ?? 'none'}`,
     );
   },
 };
 
-/** Exactly that ballot, not only a higher one. */
+/** Checks that exactly this ballot was prepared, not just a higher one. */
 function wasPrepared(spec: CounterSpec, text: string): void {
   const ballot = ballotOf(text);
   if (isStart(ballot)) return;
   const { prepared } = spec.site(ballot.node).account;
-  agree(prepared.has(ballot), 'that very ballot was prepared', () => `${ballot.node} never prepared ${text}`);
+  agree(
+    prepared.has(ballot),
+    'that exact ballot was prepared',
+    () => `${ballot.node} never prepared ${text}`,
+  );
 }
 
-function isUnderWay(accepting: string | null, { name }: Voted): void {
-  agree(accepting === name, 'the accept is under way', () => `under way is ${accepting ?? 'none'}`);
+function checkInFlight(accepting: string | null, { name }: Voted): void {
+  agree(
+    accepting === name,
+    'the accept is in flight',
+    () => `the accept in flight is ${accepting ?? 'none'}`,
+  );
 }
 
-/** A majority has told the proposer that it accepted the vote. */
+/** Checks that a majority has sent `accepted` to the proposer. */
 function isAccepted(spec: CounterSpec, vote: Voted): void {
   const accepted = spec.proposal(vote)?.accepted;
   agree(
     accepted === undefined || accepted.size >= spec.epochs.majorityOf(vote),
-    'a majority has said that it accepted',
+    'a majority has sent accepted',
     () => `${vote.name} was accepted by ${[...(accepted ?? [])].join(', ') || 'no node'}`,
   );
 }
 
-/** The chosen vote that it had when the message was made, which may have waited for a flush. */
-function tellsChosen({ account, chosen: own }: Site, chosen: Voted | null): void {
+/** Checks a reported chosen vote, which may be slightly stale if the message waited for a flush. */
+function checkReportedChosen({ account, chosen: own }: Site, chosen: Voted | null): void {
   agree(
     compareVotes(chosen, own) <= 0,
-    'the chosen it reports is its own',
-    () => `that is ${own?.name ?? 'none'}`,
+    'the reported chosen vote has been learned',
+    () => `expected ${own?.name ?? 'none'}`,
   );
-  const { told } = account;
-  agree(compareVotes(chosen, told) >= 0, 'the chosen it reports is its last', () => `it had ${told?.name}`);
-  account.told = chosen;
+  const { minChosen } = account;
+  agree(
+    compareVotes(chosen, minChosen) >= 0,
+    'the reported chosen vote is not stale',
+    () => `it had ${minChosen?.name}`,
+  );
+  account.minChosen = chosen;
 }

@@ -1,4 +1,4 @@
-/** Acceptors and learners (protocol.md, "Phase 1" 2, "Phase 2" 5). */
+/** Rules for acceptors and learners (docs/protocol.md). */
 import {
   type Ballot,
   compareBallots,
@@ -8,8 +8,8 @@ import {
 } from '../../../src/paxos/ballot.ts';
 import { ballotText } from '../../../src/trace/events.ts';
 import { ballotOf, type Voted, votedOf, votedOrNone } from '../names.ts';
-import { demand } from '../refusal.ts';
 import type { CounterSpec, Site } from '../state.ts';
+import { demand } from '../violation.ts';
 import { isPrepared, isTransferred } from './disk.ts';
 import type { Rules } from './rule.ts';
 
@@ -22,10 +22,10 @@ export const acceptorRules: Rules<
     demand(line.to === ballot.node, 'a promise goes to its proposer', () => `it went to ${line.to}`);
     demand(
       compareBallots(site.disk.promise, ballot) >= 0,
-      'the promise is durable before it leaves',
-      () => `durable is ${site.disk.promise === null ? 'none' : ballotText(site.disk.promise)}`,
+      'the promise is durable before it is sent',
+      () => `the disk has ${site.disk.promise === null ? 'none' : ballotText(site.disk.promise)}`,
     );
-    notBelow(site, ballot, 'promises never go down');
+    notBelow(site, ballot, 'promises never decrease');
     reports(spec, site, vote);
     if (chosen !== null) spec.chosenProposal(chosen);
     site.promised = ballot;
@@ -42,14 +42,14 @@ export const acceptorRules: Rules<
     const { told } = site;
     demand(
       told === null || epochOf(vote.ballot) >= told.epoch || compareVotes(vote, told.vote) <= 0,
-      'a node that has told its vote takes no vote of an earlier epoch',
-      () => `it has told ${told?.vote?.name ?? 'none'} in epoch ${told?.epoch}`,
+      'a node accepts no vote from an earlier epoch after replying to a transfer',
+      () => `it reported ${told?.vote?.name ?? 'none'} in epoch ${told?.epoch}`,
     );
     notBelow(site, vote.ballot, 'no vote below a promise');
     demand(
       compareVotes(site.disk.vote, vote) >= 0,
-      'the vote is durable before accepted leaves',
-      () => `durable is ${site.disk.vote?.name ?? 'none'}`,
+      'the vote is durable before accepted is sent',
+      () => `the disk has ${site.disk.vote?.name ?? 'none'}`,
     );
     if (compareVotes(vote, site.accepted) > 0) site.accepted = vote;
     proposal?.accepted.add(line.node);
@@ -64,7 +64,7 @@ export const acceptorRules: Rules<
       'a nack names a promise that is not lower',
       () => `${line.promised} is below ${line.ballot}`,
     );
-    notBelow(site, promised, 'promises never go down');
+    notBelow(site, promised, 'promises never decrease');
   },
 
   learned(spec, site, line) {
@@ -72,7 +72,7 @@ export const acceptorRules: Rules<
     spec.chosenProposal(vote);
     demand(
       compareVotes(vote, site.chosen) > 0,
-      'a chosen vote never goes down',
+      'a chosen vote never decreases',
       () => `it was ${site.chosen?.name}`,
     );
     site.chosen = vote;
@@ -96,12 +96,12 @@ export const acceptorRules: Rules<
   },
 };
 
-/** A node that has closed an epoch begins nothing in it any more. */
-export function isOfItsEpoch({ epochs }: CounterSpec, node: NodeId, ballot: Ballot): void {
+/** Checks that a node starts nothing new in an epoch that it has closed. */
+export function checkEpoch({ epochs }: CounterSpec, node: NodeId, ballot: Ballot): void {
   const { epoch } = epochs.viewOf(node);
   demand(
     epochOf(ballot) === epoch,
-    'a ballot is of the epoch of its node',
+    'a ballot belongs to the current epoch',
     () => `${node} is in epoch ${epoch}`,
   );
 }
@@ -114,7 +114,7 @@ function notBelow({ promised }: Site, ballot: NonNullable<Site['promised']>, gua
   );
 }
 
-/** The vote that an acceptor reports is durable, and not lower than one that it reported before. */
+/** Checks that a reported vote is durable and not lower than one reported earlier. */
 export function reports(spec: CounterSpec, site: Site, vote: Voted | null): void {
   if (vote !== null) spec.proposal(vote);
   demand(
@@ -124,7 +124,7 @@ export function reports(spec: CounterSpec, site: Site, vote: Voted | null): void
   );
   demand(
     compareVotes(vote, site.disk.vote) <= 0,
-    'the vote it reports is durable',
-    () => `durable is ${site.disk.vote?.name ?? 'none'}`,
+    'the reported vote is durable',
+    () => `the disk has ${site.disk.vote?.name ?? 'none'}`,
   );
 }

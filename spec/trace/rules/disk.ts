@@ -1,10 +1,10 @@
-/** Durability: the writes of a node to its store, and the records that it reads back. */
+/** Durability rules: a node's writes to its store, and the records that it loads. */
 import { compareNumbers } from '../../../src/counter/state.ts';
 import { type Ballot, compareBallots, compareVotes, epochOf } from '../../../src/paxos/ballot.ts';
 import { ballotText, type CounterEvent, idText, numberText } from '../../../src/trace/events.ts';
 import { ballotOrNone, type Part, partOf, type Voted, votedOrNone } from '../names.ts';
-import { demand, Refusal } from '../refusal.ts';
 import type { CounterSpec, Disk, Site } from '../state.ts';
+import { demand, RuleViolation } from '../violation.ts';
 import type { Rules } from './rule.ts';
 
 type Written = Extract<CounterEvent, { readonly event: 'writing' }>;
@@ -14,22 +14,22 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
     const read = diskOf(site.disk, line);
     const isAsFlushed = wordsOf(read) === wordsOf(site.disk);
     const isAsWritten = site.maybe !== null && wordsOf(read) === wordsOf(site.maybe);
-    demand(isAsFlushed || isAsWritten, 'what was flushed is read back', () => {
-      const maybe = site.maybe === null ? '' : `, or maybe ${wordsOf(site.maybe)}`;
-      return `durable is ${wordsOf(site.disk)}${maybe}; read back was ${wordsOf(read)}`;
+    demand(isAsFlushed || isAsWritten, 'the loaded state matches the flushed state', () => {
+      const maybe = site.maybe === null ? '' : `, or possibly ${wordsOf(site.maybe)}`;
+      return `expected ${wordsOf(site.disk)}${maybe}; loaded ${wordsOf(read)}`;
     });
     become(spec, site, read);
     site.maybe = null;
-    // The memory of the proposer and the learner is gone.
+    // The proposer's and learner's in-memory state is gone.
     site.leading = null;
     site.chosen = read.chosen;
-    // A ballot that its own acceptor had not promised durably was never heard of.
+    // No other node saw a ballot that the local acceptor had not durably promised.
     if (compareBallots(site.prepared, read.promise) > 0) site.prepared = site.ownPromise;
   },
 
   writing(spec, site, line) {
     const { disk } = site;
-    demand(site.pending === null, 'one flush at a time', () => 'the flush before has not ended');
+    demand(site.pending === null, 'one flush at a time', () => 'the previous flush has not completed');
     const next = diskOf(disk, line);
     const { promise, vote, chosen } = next;
     demand(
@@ -41,7 +41,7 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
     const epoch = promise === null ? 1 : epochOf(promise);
     isTransferred(spec, vote, epoch);
     const order = compareVotes(vote, disk.vote);
-    demand(order >= 0, 'a vote is replaced by a higher one only', () => `${disk.vote?.name} is durable`);
+    demand(order >= 0, 'a vote is replaced only by a higher one', () => `${disk.vote?.name} is durable`);
     if (vote !== null && order > 0) {
       spec.proposal(vote);
       demand(
@@ -57,21 +57,21 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
     } else if (vote !== null && vote.digest !== disk.vote?.digest) spec.proposal(vote);
     demand(
       compareVotes(chosen, disk.chosen) >= 0,
-      'a chosen vote never goes down',
+      'a chosen vote never decreases',
       () => `${disk.chosen?.name} is durable`,
     );
     if (chosen !== null) spec.chosenProposal(chosen);
     if (disk.sealed !== null) keeps(spec, site, next, disk.sealed);
     if (disk.open !== null) keeps(spec, site, next, leastOf(site, disk.open));
     site.pending = next;
-    // The chosen vote came with a page of carried-over counters.
+    // The chosen vote arrived in a state transfer page.
     if (spec.epochs.viewOf(line.node).epoch > 1 && compareVotes(chosen, site.chosen) > 0)
       site.chosen = chosen;
   },
 
   flushed(spec, site) {
     const { pending } = site;
-    demand(pending !== null, 'what is flushed was written', () => 'nothing was handed to the store');
+    demand(pending !== null, 'a flush follows a write', () => 'nothing was handed to the store');
     site.pending = null;
     become(spec, site, pending);
   },
@@ -80,28 +80,28 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
 function become(spec: CounterSpec, site: Site, disk: Disk): void {
   site.disk = disk;
   if (disk.promise?.node === site.node) site.ownPromise = disk.promise;
-  // A vote of an earlier epoch was carried over: it was not accepted here, or not while that counted.
+  // A vote from an earlier epoch was transferred, which does not count as accepting it.
   const { promise, vote } = disk;
   if (vote !== null && promise !== null && epochOf(vote.ballot) === epochOf(promise))
     spec.hold(site.node, vote);
 }
 
-/** No node proposes in the first ballot of an epoch. To promise it is to have carried the counter over. */
+/** No node proposes in an epoch's first ballot. Promising it marks the counter as transferred. */
 export function isStart(ballot: Ballot): boolean {
   return ballot.node === '';
 }
 
-/** In its epoch, a node takes part only with a vote at least as high as every vote chosen before. */
+/** Checks that a node participates only with a vote at least as high as any chosen in an earlier epoch. */
 export function isTransferred(spec: CounterSpec, vote: Voted | null, epoch: number): void {
   const before = spec.chosenBefore(epoch);
   demand(
     compareVotes(vote, before) >= 0,
-    'what was chosen in earlier epochs is carried over',
+    'votes chosen in earlier epochs are transferred',
     () => `${before && idText(before)} was chosen, it has ${vote?.name ?? 'none'}`,
   );
 }
 
-/** Some proposer has prepared that ballot. */
+/** Checks that the ballot's owner has prepared it, or a higher one. */
 export function isPrepared(spec: CounterSpec, ballot: NonNullable<Disk['promise']>): void {
   if (isStart(ballot)) return;
   const { prepared } = spec.site(ballot.node);
@@ -112,18 +112,18 @@ export function isPrepared(spec: CounterSpec, ballot: NonNullable<Disk['promise'
   );
 }
 
-/** An open batch may lose increments that were refused, but none that was answered 202. */
+/** An open batch may lose rejected increments, but none that was acknowledged with 202. */
 function leastOf({ recorded, recordedAmount }: Site, { number }: Part): Part {
   const isRecorded = recorded !== null && compareNumbers(recorded, number) === 0;
   return { number, amount: isRecorded ? recordedAmount : 0n };
 }
 
-/** A pending increment stays until a chosen state counts it. */
+/** Checks that a pending increment stays on disk until a chosen state includes it. */
 function keeps(spec: CounterSpec, { node }: Site, { sealed, open }: Disk, record: Part): void {
   const kept = [sealed, open].find((one) => one !== null && compareNumbers(one.number, record.number) === 0);
   if (kept != null && kept.amount >= record.amount) return;
   if (spec.isCounted(node, record.number)) return;
-  throw new Refusal(
+  throw new RuleViolation(
     'pending increments stay until they are counted',
     `${numberText(record.number)} is not counted`,
   );

@@ -1,8 +1,8 @@
 /** Idempotency keys: every response for a key agrees with the result that a chosen state stores for it. */
 import { type BatchedOperation, type KeyVerdict, NO_KEYS, verdictOn } from '../../../src/counter/keys.ts';
 import { amountOf } from '../names.ts';
-import { demand } from '../refusal.ts';
 import type { CounterSpec } from '../state.ts';
+import { demand, demand } from '../violation.ts';
 
 /** Checks a 200 or 409 response to `operation`. */
 export function keyAnswered(
@@ -18,10 +18,10 @@ export function keyAnswered(
     verdict.type === 'duplicate' &&
       verdict.result.value.total === amountOf(value) &&
       (verdict.result.type === 'counted') === (status === 200),
-    'a key gets its first answer',
+    'a retry gets the original result',
     () =>
       verdict.type === 'duplicate'
-        ? `that is ${verdict.result.type} at ${verdict.result.value.total}`
+        ? `expected ${verdict.result.type} at ${verdict.result.value.total}`
         : verdict.type,
   );
 }

@@ -1,4 +1,4 @@
-/** Batches of steps: the answer to each step of a batch follows from the state before it. */
+/** Rules for batches of operations: each result must follow from the state before the batch. */
 
 import { NO_KEYS } from '../../../src/counter/keys.ts';
 import { applyOperation, createsNothing, isReadOnly } from '../../../src/counter/operation.ts';
@@ -7,8 +7,8 @@ import { NOTHING } from '../../../src/counter/value.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import { resultsIn } from '../../counter/batches.ts';
 import { amountOf, numberOf, operationsOf } from '../names.ts';
-import { demand } from '../refusal.ts';
 import { BATCHES, type CounterSpec, type OperationSeal } from '../state.ts';
+import { demand } from '../violation.ts';
 import { areAllKeyed, chosenVerdict, keyAnswered } from './keys.ts';
 import type { Rules } from './rule.ts';
 
@@ -24,7 +24,7 @@ export const operationRules: Rules<
     const known = site.operationSeals.find((one) => compareNumbers(one.number, number) === 0);
     demand(
       known === undefined || known.text === line.operations,
-      'a batch number is never used for other content',
+      'a batch number is never reused',
       () => `${line.batch} was sealed with ${known?.text}`,
     );
     if (known !== undefined) return;
@@ -32,7 +32,7 @@ export const operationRules: Rules<
     demand(
       number.incarnation === line.incarnation &&
         (last === undefined || compareNumbers(number, last.number) > 0),
-      'batch numbers grow',
+      'batch numbers increase',
       () => `${line.batch} is not after the last`,
     );
     site.operationSeals.push({
@@ -58,26 +58,26 @@ export const operationRules: Rules<
     const [step] = operationsOf(line.operation);
     demand(
       lastRead !== null && step !== undefined,
-      'an unwritten step follows a read',
+      'an operation answered without a write follows a read',
       () => 'there was none',
     );
     demand(
       isReadOnly(step) || (lastRead.isMissing && createsNothing(step, line.at)),
-      'an unwritten step changes nothing',
-      () => `${line.operation} can`,
+      'an operation answered without a write changes nothing',
+      () => `${line.operation} could change the counter`,
     );
     if (lastRead.state === null) return;
     const result = applyOperation(valueIn(lastRead.state), step, line.at);
     demand(
       result.value.total === amountOf(line.value) && (result.type === 'counted') === (line.status === 200),
-      'the answer follows from the state that was read',
-      () => `that is ${result.type} at ${result.value.total}`,
+      'the result follows from the state that was read',
+      () => `expected ${result.type} at ${result.value.total}`,
     );
   },
 
   'operations answered'(spec, site, line) {
     if (line.batch === null) {
-      demand(line.status === 503, 'what is answered is in a batch', () => `${line.status} names none`);
+      demand(line.status === 503, 'a response belongs to a batch', () => `${line.status} has no batch`);
       return;
     }
     const number = numberOf(line.batch);
@@ -85,7 +85,11 @@ export const operationRules: Rules<
     const place = line.place ?? -1;
     if (seal !== null) {
       const isNew = seal.operations[place] !== undefined && !seal.answered.has(place);
-      demand(isNew, 'each step is answered once', () => `${line.batch} has no step ${place} to answer`);
+      demand(
+        isNew,
+        'each operation is answered once',
+        () => `${line.batch} has no unanswered operation ${place}`,
+      );
       seal.answered.add(place);
     }
     const operation = seal?.operations[place];
@@ -109,18 +113,18 @@ export const operationRules: Rules<
     demand(
       result.value.total === amountOf(line.value ?? '') &&
         (result.type === 'counted') === (line.status === 200),
-      'the answer follows from the state before the batch',
-      () => `that is ${result.type} at ${result.value.total}`,
+      'the result follows from the state before the batch',
+      () => `expected ${result.type} at ${result.value.total}`,
     );
     demand(
       (line.slot ?? 0) >= counted.slot,
-      'the slot is that of a state which counts it',
+      'the reported slot includes the batch',
       () => `${counted.slot} is the first`,
     );
   },
 };
 
-/** Null: it may have been sealed, long ago. */
+/** Null if the batch is too old to check. */
 export function operationsSealed(
   spec: CounterSpec,
   origin: NodeId,
@@ -134,12 +138,12 @@ export function operationsSealed(
   demand(
     seal !== undefined || isForgotten,
     'a batch is as its origin sealed it',
-    () => `${origin} has sealed no steps ${number.incarnation}.${number.sequence}`,
+    () => `${origin} never sealed batch ${number.incarnation}.${number.sequence}`,
   );
   return seal ?? null;
 }
 
-/** The batch's record in a chosen state. Null if the checker has dropped it, or the batch contained only retries. */
+/** The batch's record in a chosen state. Null if the checker has evicted it, or the batch contained only retries. */
 function recordOf(spec: CounterSpec, origin: NodeId, number: BatchNumber, seal: OperationSeal | null) {
   const counted = spec.operationsApplied(origin, number);
   if (counted === 'never' && seal !== null && areAllKeyed(seal.operations)) {
@@ -149,7 +153,7 @@ function recordOf(spec: CounterSpec, origin: NodeId, number: BatchNumber, seal: 
   demand(
     counted !== 'never',
     'a chosen state includes it',
-    () => `no chosen state includes the steps ${number.incarnation}.${number.sequence} of ${origin}`,
+    () => `no chosen state includes batch ${number.incarnation}.${number.sequence} from ${origin}`,
   );
   return counted;
 }

@@ -1,9 +1,9 @@
-/** Batches at their origin, and the answers to clients (protocol.md, "Responses"). */
+/** Rules for batches at their origin, and for responses to clients (docs/protocol.md). */
 import { compareNumbers } from '../../../src/counter/state.ts';
 import { numberText } from '../../../src/trace/events.ts';
 import { amountOf, type Part, partOf } from '../names.ts';
-import { demand } from '../refusal.ts';
 import { BATCHES, type CounterSpec, isForgotten, type Seal, type Site } from '../state.ts';
+import { demand } from '../violation.ts';
 import { isCounted, isSealed } from './proposer.ts';
 import type { Rules } from './rule.ts';
 
@@ -13,8 +13,8 @@ export const originRules: Rules<'sealed' | 'submit' | 'answered'> = {
     const { number, amount } = batch;
     demand(
       number.incarnation <= line.incarnation,
-      'a number is of this life, or on record',
-      () => `${line.batch} is of a life to come`,
+      'a batch is from this incarnation or is recorded',
+      () => `${line.batch} is from a future incarnation`,
     );
     const record = [site.disk.sealed, site.disk.open].find((one) => isOf(one, number));
     const isOnRecord = record?.amount === amount;
@@ -22,15 +22,15 @@ export const originRules: Rules<'sealed' | 'submit' | 'answered'> = {
     if (known !== undefined) {
       demand(
         known.amount === amount,
-        'a batch number is never used for other content',
+        'a batch number is never reused',
         () => `${numberText(number)} was sealed with ${known.amount}`,
       );
-      known.life = line.incarnation;
+      known.run = line.incarnation;
     } else if (!isOnRecord || !isForgotten(site, number)) begins(spec, site, batch, line.incarnation);
     demand(
       number.incarnation === line.incarnation || isOnRecord || spec.isCounted(site.node, number),
-      'a number is of this life, or on record',
-      () => `on record is ${record == null ? 'nothing' : record.amount}`,
+      'a batch is from this incarnation or is recorded',
+      () => `the record has ${record == null ? 'nothing' : record.amount}`,
     );
   },
 
@@ -40,7 +40,7 @@ export const originRules: Rules<'sealed' | 'submit' | 'answered'> = {
 
   answered(spec, site, line) {
     if (line.batch === null) {
-      demand(line.status === 503, 'what is answered is in a batch', () => `${line.status} names none`);
+      demand(line.status === 503, 'a response belongs to a batch', () => `${line.status} has no batch`);
       return;
     }
     const { number, amount } = partOf(line.batch);
@@ -51,27 +51,27 @@ export const originRules: Rules<'sealed' | 'submit' | 'answered'> = {
     seal.answered += amount;
     demand(
       seal.answered <= seal.amount,
-      'what is answered is in the batch',
+      'responses do not exceed the batch',
       () => `${seal.answered} of ${numberText(number)} is answered, it has ${seal.amount}`,
     );
   },
 };
 
-function begins(spec: CounterSpec, site: Site, { number, amount }: Part, life: number): void {
+function begins(spec: CounterSpec, site: Site, { number, amount }: Part, run: number): void {
   const last = site.seals.at(-1);
   if (last !== undefined) {
     demand(
       compareNumbers(number, last.number) > 0,
-      'batch numbers grow',
+      'batch numbers increase',
       () => `${numberText(last.number)} was sealed before`,
     );
     demand(
-      last.life < life || spec.isCounted(site.node, last.number),
-      'one batch is under way',
+      last.run < run || spec.isCounted(site.node, last.number),
+      'only one batch is in flight',
       () => `${numberText(last.number)} is not counted`,
     );
   }
-  site.seals.push({ number, amount, life, answered: 0n, told: null });
+  site.seals.push({ number, amount, run, answered: 0n, told: null });
   if (site.seals.length > BATCHES) site.forgotten = site.seals.shift()?.number ?? null;
 }
 
@@ -89,14 +89,10 @@ function is200(
   const before = seal.told ?? counted.total - seal.amount;
   demand(
     value - amount >= before && value <= counted.total,
-    'a result is that right after the increment',
-    () => `${value} is not from ${before} + ${amount} to ${counted.total}`,
+    'a result is the total after the increment',
+    () => `${value} is outside the range ${before} + ${amount} to ${counted.total}`,
   );
-  demand(
-    slot >= counted.slot,
-    'the slot is that of a state which counts it',
-    () => `${counted.slot} is the first`,
-  );
+  demand(slot >= counted.slot, 'the reported slot includes the batch', () => `${counted.slot} is the first`);
   seal.told = value;
 }
 
@@ -104,7 +100,7 @@ function is202(spec: CounterSpec, site: Site, { number, amount }: Part): void {
   const isOnRecord = [site.disk.sealed, site.disk.open].some((one) => isOf(one, number));
   demand(
     isOnRecord || spec.isCounted(site.node, number),
-    'what is answered 202 is on record',
+    'an increment acknowledged with 202 is durable',
     () => `${numberText(number)} is not durable`,
   );
   const order = site.recorded === null ? 1 : compareNumbers(number, site.recorded);

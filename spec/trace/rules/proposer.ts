@@ -1,4 +1,4 @@
-/** Proposers (protocol.md, "Phase 1" 1 and 3, "Phase 2" 4 and 6). */
+/** Rules for proposers (docs/protocol.md). */
 import { counterMachine } from '../../../src/counter/machine.ts';
 import {
   type Command,
@@ -16,9 +16,9 @@ import {
 } from '../../../src/paxos/ballot.ts';
 import { ballotText, digest, numberText } from '../../../src/trace/events.ts';
 import { amountOf, ballotOf, numberOf, type Part, sentOf, votedOf, votedOrNone } from '../names.ts';
-import { demand, Refusal } from '../refusal.ts';
 import { type CounterSpec, isForgotten, type Leading, type Site } from '../state.ts';
-import { isOfItsEpoch } from './acceptor.ts';
+import { demand, RuleViolation } from '../violation.ts';
+import { checkEpoch } from './acceptor.ts';
 import { areAllKeyed } from './keys.ts';
 import { operationsSealed } from './operations.ts';
 import type { Rules } from './rule.ts';
@@ -26,8 +26,8 @@ import type { Rules } from './rule.ts';
 export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 'counted'> = {
   prepare(spec, site, line) {
     const ballot = ballotOf(line.ballot);
-    demand(ballot.node === line.node, 'only that node proposes in it', () => `it is ${line.node}`);
-    isOfItsEpoch(spec, line.node, ballot);
+    demand(ballot.node === line.node, 'a node proposes only in its own ballot', () => `it is ${line.node}`);
+    checkEpoch(spec, line.node, ballot);
     demand(
       compareBallots(ballot, site.prepared) > 0,
       'rounds never repeat',
@@ -43,26 +43,26 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
   },
 
   elected(spec, site, line) {
-    const leading = holdingOf(site, line.ballot);
+    const leading = leadingOf(site, line.ballot);
     const base = votedOrNone(line.base);
-    demand(!leading.isElected, 'a ballot is elected once', () => `${line.ballot} was`);
+    demand(!leading.isElected, 'a ballot is elected once', () => `${line.ballot} was already elected`);
     isMajority(spec, line.promised, leading.ballot);
     const votes = line.promised.map((node) => {
       const vote = leading.promises.get(node);
       if (vote !== undefined) return vote;
-      throw new Refusal('each electing node has promised', `${node} has not promised ${line.ballot}`);
+      throw new RuleViolation('each electing node has promised', `${node} has not promised ${line.ballot}`);
     });
     const highest = highestVote(votes);
     demand(
       compareVotes(base, highest) === 0,
       'the base is the highest vote among the promises',
-      () => `that is ${highest?.name ?? 'none'}`,
+      () => `expected ${highest?.name ?? 'none'}`,
     );
     const { chosen } = spec;
     const isOlder = chosen !== null && compareBallots(chosen.ballot, leading.ballot) < 0;
     demand(
       !isOlder || compareVotes(base, chosen) >= 0,
-      'the base counts what is chosen in lower ballots',
+      'the base includes everything chosen in lower ballots',
       () => `${chosen?.name} is chosen`,
     );
     leading.isElected = true;
@@ -71,7 +71,7 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
 
   accept(spec, site, line) {
     const vote = votedOf(line.vote);
-    const leading = holdingOf(site, ballotText(vote.ballot));
+    const leading = leadingOf(site, ballotText(vote.ballot));
     const { latest } = leading;
     demand(
       !spec.proposals.has(vote.name),
@@ -86,14 +86,14 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
     );
     demand(
       (line.base ?? null) === (latest?.name ?? null),
-      'an accept carries on the last one, or the base',
-      () => `that is ${latest?.name ?? 'none'}`,
+      'an accept extends the previous one or the base',
+      () => `expected ${latest?.name ?? 'none'}`,
     );
     const base = latest === null ? null : spec.proposal(latest);
     const isFirst = latest === null || compareBallots(latest.ballot, vote.ballot) < 0;
     demand(
       isFirst || base?.isChosen !== false,
-      'one accept is under way',
+      'only one accept is in flight',
       () => `${latest?.name} is not chosen`,
     );
     const whole = latest === null ? zero : (base?.state ?? null);
@@ -102,16 +102,16 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
     for (const { origin } of line.batches.map(sentOf)) {
       demand(
         [...nodes, ...leavers].includes(origin),
-        'a batch is of a node of this epoch',
-        () => `${origin} is none of ${[...nodes, ...leavers].join(', ')}`,
+        'a batch comes from a member',
+        () => `${origin} is not one of ${[...nodes, ...leavers].join(', ')}`,
       );
     }
     const state = before === null ? null : applied(spec, before, line.batches, line.at ?? 0);
     if (state !== null) {
       demand(
         state.total === amountOf(line.total),
-        'the total is that of the base and the batches',
-        () => `that is ${state.total}, not ${line.total}`,
+        'the total equals the base plus the batches',
+        () => `expected ${state.total}, not ${line.total}`,
       );
       demand(
         digest(state) === vote.digest,
@@ -138,14 +138,14 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
     const { leading } = site;
     demand(
       leading !== null && leading.latest?.name === vote.name,
-      'the accept is under way here',
-      () => `under way is ${leading?.latest?.name ?? 'none'}`,
+      'the accept is in flight on this node',
+      () => `the accept in flight is ${leading?.latest?.name ?? 'none'}`,
     );
     isMajority(spec, line.accepted, vote.ballot);
     for (const node of line.accepted) {
       demand(
         proposal?.accepted.has(node) !== false,
-        'each accepting node has said so',
+        'each listed acceptor has sent accepted',
         () => `${node} has not accepted ${vote.name}`,
       );
     }
@@ -157,11 +157,11 @@ export const proposerRules: Rules<'prepare' | 'elected' | 'accept' | 'chosen' | 
   },
 };
 
-function holdingOf({ leading }: Site, ballot: string): Leading {
+function leadingOf({ leading }: Site, ballot: string): Leading {
   demand(
     leading !== null && ballotText(leading.ballot) === ballot,
-    'the ballot is its own, and not given up',
-    () => `${ballot} is not what it prepared last in this life`,
+    'a proposer uses its current ballot',
+    () => `${ballot} is not the last ballot it prepared in this run`,
   );
   return leading;
 }
@@ -171,12 +171,12 @@ function isMajority({ epochs }: CounterSpec, nodes: readonly NodeId[], ballot: B
   const distinct = new Set(nodes.filter((node) => epochs.isVoter(node, { ballot })));
   demand(
     distinct.size >= epochs.majorityOf({ ballot }),
-    'it takes a majority',
-    () => `${[...distinct].join(', ') || 'no node'}, it takes ${epochs.majorityOf({ ballot })}`,
+    'a majority is required',
+    () => `${[...distinct].join(', ') || 'no node'}, but a majority is ${epochs.majorityOf({ ballot })}`,
   );
 }
 
-/** Every batch as its origin has sealed it, and none that counts already. Null: its steps are forgotten. */
+/** Applies the batches, checking that each is as sealed and is new. Null if one of them has been evicted. */
 function applied(
   spec: CounterSpec,
   before: CounterState,
@@ -186,10 +186,10 @@ function applied(
   return batches.reduce<CounterState | null>((state, text) => {
     const command = commandOf(spec, text);
     if (state === null || command === null) return null;
-    // Two nodes may bring the same key at once.
+    // Two nodes may submit the same key concurrently.
     const isNew =
       (command.type === 'ops' && areAllKeyed(command.operations)) || !counterMachine.counts(state, command);
-    demand(isNew, 'a batch counts once', () => `${text} is counted in the base`);
+    demand(isNew, 'a batch is applied once', () => `${text} is counted in the base`);
     return counterMachine.apply(state, command, time);
   }, before);
 }
@@ -204,7 +204,7 @@ function commandOf(spec: CounterSpec, text: string): Command | null {
   return { type: 'sum', origin, number, amount };
 }
 
-/** Numbers that may be forgotten are not checked. */
+/** Batches that may have been evicted are not checked. */
 export function isSealed(spec: CounterSpec, origin: NodeId, { number, amount }: Part): void {
   const site = spec.site(origin);
   if (isForgotten(site, number)) return;
@@ -216,7 +216,7 @@ export function isSealed(spec: CounterSpec, origin: NodeId, { number, amount }: 
   );
 }
 
-/** A chosen state counts it; with that total, unless that is forgotten. */
+/** Checks that a chosen state includes the batch, with the given total unless that has been evicted. */
 export function isCounted(spec: CounterSpec, origin: NodeId, number: Part['number'], total: bigint): void {
   demand(
     spec.isCounted(origin, number),
@@ -226,7 +226,7 @@ export function isCounted(spec: CounterSpec, origin: NodeId, number: Part['numbe
   const counted = spec.counted(origin, number);
   demand(
     counted === null || counted.total === total,
-    'the total is that right after the batch',
-    () => `that is ${counted?.total}`,
+    'the reported total is the total after the batch',
+    () => `expected ${counted?.total}`,
   );
 }

@@ -1,11 +1,11 @@
-/** Read rounds and `value` (protocol.md, "Linearizable reads" and "Local reads"). */
+/** Rules for linearizable and local reads (docs/protocol.md). */
 import { compareNumbers, counts, zero } from '../../../src/counter/state.ts';
 import { compareVotes, type NodeId } from '../../../src/paxos/ballot.ts';
 import { majority } from '../../../src/paxos/environment.ts';
 import { numberText } from '../../../src/trace/events.ts';
 import { amountOf, numberOf, type Voted, votedOrNone } from '../names.ts';
-import { demand } from '../refusal.ts';
 import type { CounterSpec } from '../state.ts';
+import { demand } from '../violation.ts';
 import { reports } from './acceptor.ts';
 import type { Rules } from './rule.ts';
 
@@ -14,7 +14,7 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     const recorded = [...spec.sites.values()].flatMap(({ node, recorded: number }) =>
       number === null ? [] : [[node, number] as const],
     );
-    // The round is repeated.
+    // This is a retry of an existing round.
     if (site.rounds.has(line.round)) return;
     const { chosen } = spec;
     const floor = chosen === null ? null : { ballot: chosen.ballot, slot: chosen.slot };
@@ -27,31 +27,31 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     const proposal = chosen === null ? null : spec.chosenProposal(chosen);
     demand(
       compareVotes(chosen, site.chosen) <= 0,
-      'the chosen it reports is its own',
-      () => `that is ${site.chosen?.name ?? 'none'}`,
+      'the reported chosen vote has been learned',
+      () => `expected ${site.chosen?.name ?? 'none'}`,
     );
     const { recorded } = site;
     if (recorded === null) return;
     const isBelow = line.watermark !== null && compareNumbers(numberOf(line.watermark), recorded) >= 0;
-    // A chosen vote that is forgotten is not checked.
+    // An evicted chosen vote is not checked.
     const state = chosen === null ? zero : proposal?.state;
     demand(
       isBelow || state == null || counts(state, line.node, recorded),
-      'a watermark or a chosen has what was answered 202',
+      'a read reply covers every 202',
       () => `${numberText(recorded)} was answered 202, the watermark is ${line.watermark ?? 'none'}`,
     );
   },
 
   'read finished'(spec, site, line) {
     if (line.round === null) {
-      demand(line.status === 503, 'a result is of a round', () => 'it joined none');
+      demand(line.status === 503, 'a result belongs to a round', () => 'the read joined no round');
       return;
     }
     const round = site.rounds.get(line.round);
     demand(
       round !== undefined,
       'the round has begun',
-      () => `${line.round} has not, or all its reads are answered`,
+      () => `${line.round} never began or has no reads left`,
     );
     round.reads -= 1;
     if (round.reads === 0) site.rounds.delete(line.round);
@@ -61,22 +61,22 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     site.lastRead = { isMissing: vote === null, state };
     demand(
       compareVotes(vote, round.floor) >= 0,
-      'a read returns what was chosen when it began, or later',
+      'a read is not stale',
       () => `${round.floor?.ballot.round}.${round.floor?.ballot.node}/${round.floor?.slot} was chosen`,
     );
     const { nodes, leavers } = spec.epochs.viewOf(line.node);
-    const isHeard = (node: NodeId) => !line.unheard.includes(node);
-    const heard = nodes.filter(isHeard);
+    const hasReplied = (node: NodeId) => !line.unheard.includes(node);
+    const heard = nodes.filter(hasReplied);
     demand(
       heard.length >= majority(nodes.length),
-      'it takes a majority',
-      () => `it heard ${heard.join(', ')}`,
+      'a majority is required',
+      () => `the responders were ${heard.join(', ')}`,
     );
-    for (const node of [...heard, ...leavers.filter(isHeard)]) {
+    for (const node of [...heard, ...leavers.filter(hasReplied)]) {
       const recorded = round.recorded.get(node);
       demand(
         recorded === undefined || state === null || counts(state, node, recorded),
-        'a read includes what those that it heard had answered 202',
+        'a read includes every 202 from its responders',
         () => `${node} ${recorded && numberText(recorded)} was answered 202`,
       );
     }
@@ -87,26 +87,26 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     stateOf(spec, vote, line.total);
     demand(
       compareVotes(vote, site.shown) >= 0,
-      'value never goes down',
+      'value never decreases',
       () => `it has shown ${site.shown?.name}`,
     );
     demand(
       compareVotes(vote, site.disk.chosen) === 0,
-      'value is the durable chosen',
-      () => `that is ${site.disk.chosen?.name ?? 'none'}`,
+      'value returns the durable chosen vote',
+      () => `expected ${site.disk.chosen?.name ?? 'none'}`,
     );
     site.shown = vote;
   },
 };
 
-/** The state of a chosen vote, checked against the reported total; null if it is forgotten. */
+/** The state of a chosen vote, checked against the reported total. Null if it has been evicted. */
 function stateOf(spec: CounterSpec, vote: Voted | null, total: string) {
   const proposal = vote === null ? null : spec.chosenProposal(vote);
   const state = vote === null ? zero : (proposal?.state ?? null);
   demand(
     state === null || state.total === amountOf(total),
-    'the total is that of the vote',
-    () => `that is ${state?.total}`,
+    'the total matches the vote',
+    () => `expected ${state?.total}`,
   );
   return state;
 }

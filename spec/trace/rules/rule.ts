@@ -2,7 +2,7 @@ import type { CounterEvent } from '../../../src/trace/events.ts';
 import type { CounterLine } from '../line.ts';
 import type { CounterSpec, Site } from '../state.ts';
 
-/** One action of the specification: throws a Refusal if its guard does not hold, else changes the state. */
+/** One action of the specification. It throws if a guard does not hold, and otherwise updates the state. */
 export type Rule<E extends CounterEvent['event']> = (
   spec: CounterSpec,
   site: Site,

@@ -1,0 +1,20 @@
+/** The specification does not allow the event, because the rule `guard` does not hold. */
+export class RuleViolation extends Error {
+  override readonly name: string = 'RuleViolation';
+  readonly guard: string;
+
+  constructor(guard: string, detail: string) {
+    super(detail);
+    this.guard = guard;
+  }
+}
+
+/** The specification allows the event, but it contradicts other events. */
+export class Contradiction extends RuleViolation {
+  override readonly name = 'Contradiction';
+}
+
+/** Throws unless `holds`. `detail` is evaluated only on failure. */
+export function demand(holds: boolean, guard: string, detail: () => string): asserts holds {
+  if (!holds) throw new RuleViolation(guard, detail());
+}
