@@ -15,7 +15,7 @@ import type { PageReply } from '../../src/sync/page-reader.ts';
 import { keyBorn } from '../counter/born.ts';
 import { describe, type Operation } from '../history/operation.ts';
 import type { MemoryDisk } from '../store/memory-store.ts';
-import { Host, type HostOptions, type Life } from './host.ts';
+import { Host, type HostOptions, type Process } from './host.ts';
 import { caughtUp } from './invariants/caught-up.ts';
 import { covered } from './invariants/covered.ts';
 import { durable } from './invariants/durable.ts';
@@ -26,7 +26,7 @@ import type { Sending } from './sending.ts';
 import { must, Violation } from './violation.ts';
 import type { World } from './world.ts';
 
-/** The invariants that are checked for every message that leaves. */
+/** The invariants that are checked on every outgoing message. */
 const WATCHED: readonly (readonly [string, (sending: Sending) => void])[] = [
   ['durable', durable],
   ['promised', promised],
@@ -34,38 +34,40 @@ const WATCHED: readonly (readonly [string, (sending: Sending) => void])[] = [
   ['covered', covered],
 ];
 
-/** Milliseconds after which a client that was not served tries another node. */
+/** Milliseconds after which a client whose request failed retries on another node. */
 const RETRY_DELAY_MS = 20;
 const INVITE_INTERVAL_MS = 100;
-/** More than the counters of a run. */
+/** A page size larger than the number of counters in any run. */
 const PAGE = 100;
 
-/** A list that a driver was asked for. */
-interface Asked {
+/** A membership change that a node was asked to drive. */
+interface RequestedChange {
   readonly driver: NodeId;
   readonly epoch: number;
   readonly nodes: readonly NodeId[];
 }
 
 export interface ClusterOptions extends Pick<HostOptions, 'minority' | 'hotCounters' | 'pageSize'> {
-  /** These are not started, or not told of the cluster, before their step `configure`. */
+  /** Nodes that stay stopped and uninvited until their `configure` step. */
   readonly late: ReadonlySet<NodeId>;
-  /** Consistent reads ask for all counters at once, as an export does. */
+  /** Whether consistent reads fetch a page of all counters, as an export does. */
   readonly readsPages?: boolean;
 }
 
-/** A whole cluster in one process, from the loop and the roles of production, in a world that a seed decides. */
+/**
+ * An entire cluster in one process: the production engine and roles in an environment determined by a seed.
+ */
 export class Cluster {
   readonly network: Network;
   readonly #world: World;
   readonly #hosts = new Map<NodeId, Host>();
   readonly #late: Set<NodeId>;
-  readonly #asked: Asked[] = [];
-  /** The machines that took the places of those that have lost their disks. */
+  readonly #requested: RequestedChange[] = [];
+  /** The replacement for each machine that lost its disk. */
   readonly #replaced = new Map<NodeId, Host>();
-  /** For each request with a key: the repeat that its client sends if it is not served. */
-  readonly #repeats = new Map<Operation, () => void>();
-  readonly #repeated = new Set<Operation>();
+  /** For each request with an idempotency key, the retry that its client sends on failure. */
+  readonly #keyedRetries = new Map<Operation, () => void>();
+  readonly #retriedWithKey = new Set<Operation>();
   readonly #retries = new Map<Operation, () => void>();
   isHealed = false;
 
@@ -78,11 +80,12 @@ export class Cluster {
     for (const node of [...world.nodes, ...world.spares]) {
       const host = new Host(node, world, {
         ...options,
-        send: (from, life, to, messages) => this.#send(from, life, to, messages),
+        send: (from, proc, to, messages) => this.#send(from, proc, to, messages),
         sendClock: (from, to, message) => this.network.carryClock(from.node, to, message),
         ended: (operations) => {
           for (const operation of operations) this.#end(operation, 'lost');
-          if (this.#askedNow.some(({ driver }) => driver === node)) world.history.count('driver stopped');
+          if (this.#pendingChanges.some(({ driver }) => driver === node))
+            world.history.count('driver stopped');
         },
         inEpoch: (first, configuration) => this.#inEpoch(first, configuration),
         remembered: ({ disk }) => must('caught up', () => caughtUp(node, disk, this.#disks())),
@@ -95,7 +98,7 @@ export class Cluster {
     if (world.spares.length > 0) this.#invite();
   }
 
-  /** The voters that have not lost their disk: the others are kept out for good. */
+  /** The voters that have not lost their disk. The others are locked out permanently. */
   get members(): readonly NodeId[] {
     return this.voters.filter((node) => !this.host(node).isWiped);
   }
@@ -110,44 +113,46 @@ export class Cluster {
     return this.#world.history.latest?.epoch ?? 1;
   }
 
-  /** The requested lists that may still be decided. */
-  get #askedNow(): readonly Asked[] {
-    return this.#asked.filter(({ epoch }) => epoch >= this.epoch);
+  /** The requested changes that may still be decided. */
+  get #pendingChanges(): readonly RequestedChange[] {
+    return this.#requested.filter(({ epoch }) => epoch >= this.epoch);
   }
 
   /**
-   * Lets `driver` ask for other nodes. The history shows the result. With `forgets`, it gives up the removed nodes that
-   * do not run.
+   * Asks `driver` to change the membership. The result shows up in the history. With `forgets`, removed nodes
+   * that are down are also forgotten.
    */
   change(driver: NodeId, voters: readonly NodeId[], forgets: boolean): void {
     const { history } = this.#world;
     const host = this.host(driver);
-    // The driver asks each machine for its store.
+    // The driver probes each machine for its store.
     const hosts = new Set(voters.map((node) => this.#storeAt(this.host(node))).filter((one) => !one.isWiped));
     const members = [...hosts].map(({ node, address }) => ({ address, id: node }));
-    if (members.length === 0 || host.life === null) return;
-    const asked = { driver, epoch: this.epoch, nodes: members.map(({ id }) => id) };
-    if (this.#askedNow.some(({ nodes }) => String(nodes) !== String(asked.nodes))) history.count('rivals');
-    this.#asked.push(asked);
-    host.run(host.life, ({ core }) => {
+    if (members.length === 0 || host.proc === null) return;
+    const requested = { driver, epoch: this.epoch, nodes: members.map(({ id }) => id) };
+    if (this.#pendingChanges.some(({ nodes }) => String(nodes) !== String(requested.nodes)))
+      history.count('rivals');
+    this.#requested.push(requested);
+    host.run(host.proc, ({ core }) => {
       const { configuration, stores } = core.members.membership;
       const former = [...configuration.leavers, ...configuration.voters].map((one) => nameOf(one, stores));
-      const isLost = (node: NodeId) => this.#hosts.get(node)?.life === null && !asked.nodes.includes(node);
+      const isLost = (node: NodeId) =>
+        this.#hosts.get(node)?.proc === null && !requested.nodes.includes(node);
       const change = { voters: members, drained: forgets ? former.filter(isLost) : [] };
       if (formerNode(configuration, change) !== null) return;
       for (const node of change.drained) history.forgotten.add(node);
-      // It may have heard of a later epoch than any node is in.
-      this.#asked.push({ ...asked, epoch: configuration.epoch });
+      // The driver may know of a later epoch than any node has entered.
+      this.#requested.push({ ...requested, epoch: configuration.epoch });
       core.propose(change);
     });
   }
 
-  /** A voter of the first epoch may have no id: then it is the first machine that had the address. */
+  /** A voter of the first epoch may have no ID. In that case it is the first machine that had the address. */
   #nodesOf(members: readonly Member[]): NodeId[] {
     return members.flatMap(({ id, address }) => id ?? this.#nodesAt(address).slice(0, 1));
   }
 
-  /** The nodes of its epoch that a reader names, and all that are in none of its lists. */
+  /** The nodes that a read reported as not responding, plus all nodes outside the reader's configuration. */
   #unheard(reader: NodeId, named: readonly string[]): NodeId[] {
     const { nodes, history } = this.#world;
     const configuration = history.configuration(this.host(reader).epoch);
@@ -157,17 +162,17 @@ export class Cluster {
     return [...nonMembers, ...named.flatMap((name) => this.#nodesAt(name))];
   }
 
-  /** The nodes that a name can mean: an id, or the address of a node that was never met. */
+  /** Resolves a node ID, or the address of a node that was never contacted. */
   #nodesAt(name: string): NodeId[] {
     const found = [...this.#hosts.values()].filter(({ node, address }) => node === name || address === name);
     return found.map(({ node }) => node);
   }
 
-  /** The machine itself; or, once its disk is lost, one that is new, at the same address. */
+  /** Returns `host`, or its replacement at the same address if it has lost its disk. */
   #storeAt(host: Host): Host {
     if (!host.isWiped || this.#world.spares.length === 0) return host;
     const isFree = ({ node, disk }: Host) =>
-      disk.membership === null && !this.#asked.some(({ nodes }) => nodes.includes(node));
+      disk.membership === null && !this.#requested.some(({ nodes }) => nodes.includes(node));
     const spares = this.#world.spares.map((node) => this.host(node));
     const other = this.#replaced.get(host.node) ?? spares.findLast(isFree);
     if (other === undefined) return host;
@@ -179,7 +184,7 @@ export class Cluster {
 
   #inEpoch({ node, disk }: Host, configuration: Configuration): void {
     const { history } = this.#world;
-    // After a crash it would be back in the epoch that it has closed.
+    // Otherwise a crash would put the node back into an epoch that it has closed.
     if ((disk.membership?.configuration.epoch ?? 0) < configuration.epoch)
       throw new Violation('durable', `${node} is in epoch ${configuration.epoch} before that is durable`);
     if (!history.enter(configuration)) return;
@@ -188,24 +193,24 @@ export class Cluster {
     const isAway = (other: Host) =>
       !other.isAwake || (other.node !== node && !this.network.reaches(node, other.node));
     if (before.some(isAway)) history.count('epoch without a node');
-    if (configuration.leavers.some(({ id }) => id === null)) history.count('removed unmet');
-    for (const gone of configuration.gone.filter((one) => history.isGivenUp(one))) {
-      history.count('given up');
+    if (configuration.leavers.some(({ id }) => id === null)) history.count('removed before first contact');
+    for (const gone of configuration.gone.filter((one) => history.isForgotten(one))) {
+      history.count('forgotten');
       history.release(gone);
     }
   }
 
-  /** The node gets its config, or can be told of the cluster from now on. */
+  /** Gives the node its configuration, or lets other nodes invite it from now on. */
   configure(node: NodeId): void {
     this.#late.delete(node);
     this.host(node).start();
   }
 
-  /** Nodes tell each machine that belongs to their cluster, and does not know it yet. */
+  /** Nodes periodically invite every machine that is in their configuration but has not joined yet. */
   #invite(): void {
     for (const host of this.#hosts.values()) {
       if (!host.isAwake) continue;
-      const news = host.life?.core.members.membership;
+      const news = host.proc?.core.members.membership;
       for (const { id } of news?.configuration.voters ?? []) {
         if (id === null || news === undefined || this.#late.has(id)) continue;
         if (!this.network.reaches(host.node, id)) continue;
@@ -221,13 +226,13 @@ export class Cluster {
 
   host(node: NodeId): Host {
     const host = this.#hosts.get(node);
-    if (host === undefined) throw new RangeError(`there is no ${node}`);
+    if (host === undefined) throw new RangeError(`unknown node ${node}`);
     return host;
   }
 
   /**
-   * `node` loses its disk, if the cluster is made for that fault: a majority stays, and the others know the store. They
-   * cannot miss a store that they never heard of. The node's pending increments are lost with the disk.
+   * Destroys `node`'s disk, including its pending increments, if the cluster is designed to survive that: a
+   * majority must remain, and the other nodes must know the old store in order to detect its loss.
    */
   wipe(node: NodeId): void {
     const { history } = this.#world;
@@ -245,20 +250,20 @@ export class Cluster {
       host.isWiped ||
       !nodes.includes(node) ||
       !isKnown ||
-      ![nodes, before, ...this.#askedNow.map((one) => one.nodes)].every(isLeft)
+      ![nodes, before, ...this.#pendingChanges.map((one) => one.nodes)].every(isLeft)
     )
       return;
     host.wipe();
     history.release(node);
   }
 
-  /** Some are listed but were never told, and have nothing that could be carried over. */
+  /** A node that is listed but never joined has no data to transfer. */
   #holdsData(node: NodeId): boolean {
     const { isWiped, disk } = this.host(node);
     return !isWiped && disk.membership !== null;
   }
 
-  /** Stops all faults, also those of the network. */
+  /** Stops all faults, including network faults. */
   heal(): void {
     this.isHealed = true;
     this.#late.clear();
@@ -268,14 +273,17 @@ export class Cluster {
     for (const host of this.#hosts.values()) host.heal();
   }
 
-  /** `again`: where the client asks next if it is not served; as a new increment, or with the key of the first one. */
+  /**
+   * `again` is the node to retry on after a failure, either as a new increment or with the same idempotency
+   * key.
+   */
   increment(node: NodeId, counter: string, again: NodeId | null): void {
     const amount = this.#world.history.nextAmount(counter);
     const bounds = this.isHealed || !this.#world.areBounded ? null : boundsOf(amount);
     const key = again === null || bounds === null ? null : keyOf(amount, this.#world.agenda.now);
-    const ask = ({ core }: Life, answer: (reply: CoreReply) => void) => {
+    const ask = ({ core }: Process, answer: (reply: CoreReply) => void) => {
       if (bounds === null) core.increment(counter, amount, answer);
-      else if (key !== null || placeOf(amount) % 3 !== 0)
+      else if (key !== null || exponentOf(amount) % 3 !== 0)
         core.apply(counter, { ...operationOf(amount, bounds), ...(key && { key }) }, answer);
       else
         core.transact(counter, [GET, operationOf(amount, bounds), GET], (replies) => answer(atomic(replies)));
@@ -286,30 +294,31 @@ export class Cluster {
       counter,
       amount,
       again === null || key !== null ? null : () => this.increment(again, counter, null),
-      (life, operation) => {
-        if (key !== null) this.#repeats.set(operation, () => this.#repeat(operation, again ?? node, ask));
-        ask(life, this.#answering(operation, node));
+      (proc, operation) => {
+        if (key !== null)
+          this.#keyedRetries.set(operation, () => this.#retryWithKey(operation, again ?? node, ask));
+        ask(proc, this.#replyHandler(operation, node));
       },
     );
   }
 
-  /** The client asks another node with the same key. That answer is the outcome of both requests. */
-  #repeat(
+  /** Retries on another node with the same idempotency key. That response is the outcome of both requests. */
+  #retryWithKey(
     operation: Operation,
     node: NodeId,
-    ask: (life: Life, answer: (reply: CoreReply) => void) => void,
+    ask: (proc: Process, answer: (reply: CoreReply) => void) => void,
   ): void {
     const host = this.host(node);
-    this.#world.history.count('repeated with a key');
-    this.#repeated.add(operation);
-    host.life?.operations.add(operation);
-    if (host.life === null) this.#end(operation, 'unknown');
-    else host.run(host.life, (life) => ask(life, this.#answering(operation, node)));
+    this.#world.history.count('retried with a key');
+    this.#retriedWithKey.add(operation);
+    host.proc?.operations.add(operation);
+    if (host.proc === null) this.#end(operation, 'unknown');
+    else host.run(host.proc, (proc) => ask(proc, this.#replyHandler(operation, node)));
   }
 
   read(node: NodeId, counter: string, all: boolean): void {
     this.#operate('read', node, counter, 0n, null, ({ core }, operation) => {
-      const answer = this.#answering(operation);
+      const answer = this.#replyHandler(operation);
       if (all || !this.#readsPages) core.read(counter, all, answer);
       else
         core.readPage(null, PAGE, (reply) => answer(reply.type === 'page' ? readOf(reply, counter) : reply));
@@ -317,9 +326,9 @@ export class Cluster {
   }
 
   value(node: NodeId, counter: string): void {
-    this.#operate('value', node, counter, 0n, null, (life, operation) =>
-      life.core.value(counter, (reply) => {
-        if (this.host(node).life !== life) return;
+    this.#operate('value', node, counter, 0n, null, (proc, operation) =>
+      proc.core.value(counter, (reply) => {
+        if (this.host(node).proc !== proc) return;
         const { epoch } = this.host(node);
         if (reply.type === 'read' && reply.vote === null) this.#world.history.isNew(node, counter, epoch);
         if (reply.type === 'read') operation.value = reply.vote?.state.total ?? 0n;
@@ -334,27 +343,27 @@ export class Cluster {
     counter: string,
     amount: bigint,
     again: (() => void) | null,
-    act: (life: Life, operation: Operation) => void,
+    act: (proc: Process, operation: Operation) => void,
   ): void {
     const host = this.host(node);
     if (host.isWiped) return;
     const operation = this.#world.history.begin(kind, node, counter, amount, this.#world.agenda.now);
     if (again !== null) this.#retries.set(operation, again);
-    host.life?.operations.add(operation);
-    if (host.life === null) this.#end(operation, 'refused');
-    else host.run(host.life, (life) => act(life, operation));
+    host.proc?.operations.add(operation);
+    if (host.proc === null) this.#end(operation, 'refused');
+    else host.run(host.proc, (proc) => act(proc, operation));
   }
 
-  /** Takes answers until the process that was asked has ended. */
-  #answering(operation: Operation, node = operation.node): (reply: CoreReply) => void {
+  /** Returns a reply callback that ignores replies once the process has exited. */
+  #replyHandler(operation: Operation, node = operation.node): (reply: CoreReply) => void {
     const host = this.host(node);
-    const { life } = host;
+    const { proc } = host;
     return (reply) => {
-      if (host.life === life) this.#told(operation, reply);
+      if (host.proc === proc) this.#onReply(operation, reply);
     };
   }
 
-  #told(operation: Operation, reply: CoreReply): void {
+  #onReply(operation: Operation, reply: CoreReply): void {
     switch (reply.type) {
       case 'counted':
         operation.value = reply.value;
@@ -366,7 +375,7 @@ export class Cluster {
         this.#end(operation, 'read');
         break;
       case 'applied':
-        this.#stepped(operation, reply.result);
+        this.#onResult(operation, reply.result);
         break;
       case 'recorded':
       case 'unknown':
@@ -393,7 +402,7 @@ export class Cluster {
     }
   }
 
-  #stepped(operation: Operation, { type, before, value: { total } }: OperationResult): void {
+  #onResult(operation: Operation, { type, before, value: { total } }: OperationResult): void {
     if (type === 'too large') {
       // A key does not keep the total that was too large.
       this.#end(operation, 'refused');
@@ -402,7 +411,7 @@ export class Cluster {
     const { amount } = operation;
     const { max = null, only = [] } = boundsOf(amount) ?? {};
     const last = type === 'counted' ? total - amount : total;
-    // Nothing is deleted, and each amount is above 0.
+    // Nothing is ever deleted, and every amount is positive.
     const exists = last > 0n;
     const isMet = only.every((condition) => (condition === 'existing') === exists);
     const isWithin = isMet && (max === null || last + amount <= max);
@@ -415,21 +424,21 @@ export class Cluster {
     this.#end(operation, type === 'counted' ? type : 'out of bounds');
   }
 
-  #end(operation: Operation, told: Operation['outcome']): void {
+  #end(operation: Operation, reported: Operation['outcome']): void {
     const { agenda, history, journal } = this.#world;
-    for (const { life } of this.#hosts.values()) life?.operations.delete(operation);
-    const repeat = this.#repeats.get(operation);
-    this.#repeats.delete(operation);
-    const isServed = told === 'counted' || told === 'out of bounds';
-    if (repeat !== undefined && !isServed) {
-      agenda.after(RETRY_DELAY_MS, repeat);
+    for (const { proc } of this.#hosts.values()) proc?.operations.delete(operation);
+    const retry = this.#keyedRetries.get(operation);
+    this.#keyedRetries.delete(operation);
+    const isServed = reported === 'counted' || reported === 'out of bounds';
+    if (retry !== undefined && !isServed) {
+      agenda.after(RETRY_DELAY_MS, retry);
       return;
     }
-    // The first request may still be counted.
-    const outcome = this.#repeated.has(operation) && !isServed ? 'unknown' : told;
+    // The first attempt may still be applied.
+    const outcome = this.#retriedWithKey.has(operation) && !isServed ? 'unknown' : reported;
     if (operation.outcome !== 'pending')
       throw new Violation('answered once', `${describe(operation)}, and again ${outcome}`);
-    operation.outcome = outcome === 'recorded' && history.isGivenUp(operation.node) ? 'unknown' : outcome;
+    operation.outcome = outcome === 'recorded' && history.isForgotten(operation.node) ? 'unknown' : outcome;
     operation.end = agenda.now;
     if (outcome === 'recorded') history.recorded.push(operation);
     journal?.note(describe(operation));
@@ -443,11 +452,11 @@ export class Cluster {
     return new Map([...this.#hosts].map(([node, { disk }]) => [node, disk]));
   }
 
-  #send(from: Host, life: Life, to: NodeId, messages: readonly PeerMessage[]): void {
+  #send(from: Host, proc: Process, to: NodeId, messages: readonly PeerMessage[]): void {
     for (const message of messages) {
-      // Something may have happened to it in the midst of the frame.
-      if (from.life !== life) return;
-      // A lost message still shows what its sender did: that it accepted a vote, durably.
+      // A triggered fault may have crashed the node in the middle of the frame.
+      if (from.proc !== proc) return;
+      // Even a lost message is evidence of what its sender did, such as durably accepting a vote.
       if (message.type === 'counter') this.#watch(from, message);
       if (!this.network.isUp(from.node, to)) continue;
       this.network.carry(from.node, to, message);
@@ -472,7 +481,7 @@ export class Cluster {
 
 const ADD = { type: 'add', min: 0n, saturates: false, limits: [] } as const;
 
-/** Checks the replies to a change between two reads in one transaction, and returns that of the change. */
+/** Checks the replies to a read-write-read transaction, and returns the reply to the write. */
 function atomic(replies: readonly CoreReply[]): CoreReply {
   const [first, change, last] = replies as [CoreReply, CoreReply, CoreReply];
   const isAtomic =
@@ -488,28 +497,29 @@ function atomic(replies: readonly CoreReply[]): CoreReply {
 const YEARS: Expiry = { type: 'in', time: MAX_WINDOW_MS, keepsFirst: false };
 
 /** The exponent of a power of 8. */
-function placeOf(amount: bigint): number {
+function exponentOf(amount: bigint): number {
   return amount.toString(8).length - 1;
 }
 
 function keyOf(amount: bigint, now: number): Key | null {
-  const place = placeOf(amount);
-  return place % 4 === 1 ? { id: keyBorn(Math.floor(now) + 1, place), number: 1 } : null;
+  const exponent = exponentOf(amount);
+  return exponent % 4 === 1 ? { id: keyBorn(Math.floor(now) + 1, exponent), number: 1 } : null;
 }
 
 /**
- * Every other increment has bounds. Amounts are powers of 8, so the sum of all earlier ones is below `amount`: a bound of twice the
- * amount is in the way only of those that were overtaken.
+ * Gives about half of the increments a bound. Amounts are powers of 8, so all earlier ones add up to less
+ * than `amount`. A bound of twice the amount therefore rejects only increments that a later one has
+ * overtaken.
  */
 function boundsOf(amount: bigint): (Pick<Add, 'only' | 'expiry'> & { readonly max: bigint | null }) | null {
-  const place = placeOf(amount);
-  // The total is too large for bounds soon.
-  if (place > 30) return null;
+  const exponent = exponentOf(amount);
+  // Beyond this, the total is too large for bounds.
+  if (exponent > 30) return null;
   const max = 2n * amount - 1n;
-  if (place % 13 === 12) return { max: amount - 1n, expiry: null, only: [] };
-  if (place % 13 === 4) return { max, expiry: { type: 'never' }, only: ['new'] };
-  if (place % 6 === 1) return { max: null, expiry: YEARS, only: [] };
-  return place % 2 === 1 ? { max, expiry: null, only: ['existing'] } : null;
+  if (exponent % 13 === 12) return { max: amount - 1n, expiry: null, only: [] };
+  if (exponent % 13 === 4) return { max, expiry: { type: 'never' }, only: ['new'] };
+  if (exponent % 6 === 1) return { max: null, expiry: YEARS, only: [] };
+  return exponent % 2 === 1 ? { max, expiry: null, only: ['existing'] } : null;
 }
 
 /** An increment that requires a new counter is sent as a restore, which has the same effect on the total. */
@@ -519,7 +529,7 @@ function operationOf(amount: bigint, bounds: NonNullable<ReturnType<typeof bound
   return restoreOperation({ name: '', value: `${amount}`, limits }, false, 0);
 }
 
-/** The reply that a read of `counter` alone would have got. */
+/** The reply that a read of `counter` alone would have received. */
 function readOf({ values, unheard }: PageReply & { readonly type: 'page' }, counter: string): CoreReply {
   const total = values.find(([name]) => name === counter)?.[1].total;
   const state = { total: total ?? 0n, origins: new Origins() };

@@ -56,7 +56,7 @@ function isCounted({ history }: World, { counter, amount }: Operation): boolean 
 
 /** Waits for all members to run, since a node that was just added starts a moment later. */
 function awaitMembers(world: World, cluster: Cluster): void {
-  const isRunning = (node: NodeId) => cluster.host(node).life !== null;
+  const isRunning = (node: NodeId) => cluster.host(node).proc !== null;
   waitUntil(world, SETTLE_TIMEOUT_MS, () => cluster.members.every(isRunning) && cluster.network.isSettled);
 }
 

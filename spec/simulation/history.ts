@@ -57,7 +57,7 @@ export class History {
   }
 
   /** Whether an operator's request to forget `node` has been decided. */
-  isGivenUp(node: NodeId): boolean {
+  isForgotten(node: NodeId): boolean {
     return this.forgotten.has(node) && this.latest?.gone.includes(node) === true;
   }
 

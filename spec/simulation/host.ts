@@ -14,7 +14,7 @@ import { MemoryDisk, MemoryStore } from '../store/memory-store.ts';
 import type { World } from './world.ts';
 
 /** One run of the process, from start to crash. */
-export interface Life {
+export interface Process {
   readonly core: Core;
   readonly store: MemoryStore;
   /** Null unless the world has wall clocks. */
@@ -31,7 +31,11 @@ export type DiskFault = 'write error' | 'full' | 'unreadable';
 export type Moment = `sends ${string}` | 'begins a flush' | 'ends a flush';
 
 export interface HostOptions extends Pick<CoreOptions, 'minority' | 'hotCounters' | 'pageSize'> {
-  readonly send: (host: Host, life: Life, ...message: Parameters<CoreOptions['transport']['send']>) => void;
+  readonly send: (
+    host: Host,
+    proc: Process,
+    ...message: Parameters<CoreOptions['transport']['send']>
+  ) => void;
   readonly sendClock: (host: Host, to: NodeId, message: ClockMessage) => void;
   /** Called when the process exits, with the client operations that were in flight. */
   readonly ended: (operations: Iterable<Operation>) => void;
@@ -58,7 +62,7 @@ export class Host {
   /** A replacement machine takes over the address of the one that lost its disk. */
   address: Address;
   disk: MemoryDisk;
-  life: Life | null = null;
+  proc: Process | null = null;
   /** The epoch of the running process. The disk may hold a later one that it is about to enter. */
   epoch = 1;
   isPaused = false;
@@ -105,16 +109,16 @@ export class Host {
   }
 
   get isAwake(): boolean {
-    return this.life !== null && !this.life.hasFailed && !this.isPaused;
+    return this.proc !== null && !this.proc.hasFailed && !this.isPaused;
   }
 
   start(): void {
-    if (this.life !== null || this.#suspendedAt !== null) return;
+    if (this.proc !== null || this.#suspendedAt !== null) return;
     const { membership } = this.disk;
     // The node has not joined a cluster, or has left it.
     if (membership === null || this.hasLeft) return;
     this.#options.inEpoch(this, membership.configuration);
-    const current = () => (this.life?.store === store ? this.life : null);
+    const current = () => (this.proc?.store === store ? this.proc : null);
     let writing: StoreWrite | null = null;
     const store: MemoryStore = new MemoryStore(this.disk, {
       complete: (finish, fail) => {
@@ -148,7 +152,7 @@ export class Host {
       readTimeout: READ_TIMEOUT,
       failed: () => this.#failed(current()),
       entered: ({ configuration }) => {
-        if (this.life?.hasFailed) return;
+        if (this.proc?.hasFailed) return;
         this.#world.journal?.note(`${this.node} is in epoch ${configuration.epoch}`);
         this.epoch = configuration.epoch;
         this.#options.inEpoch(this, configuration);
@@ -157,23 +161,23 @@ export class Host {
       ...this.#options,
     });
     this.epoch = membership.configuration.epoch;
-    this.life = { core, store, clock, operations: new Set(), doubtful: null, hasFailed: false };
+    this.proc = { core, store, clock, operations: new Set(), doubtful: null, hasFailed: false };
     this.#world.journal?.note(`${this.node} starts, incarnation ${store.incarnation}`);
     this.#options.changed(this, false);
   }
 
   /** Loses all unflushed writes. A flush in progress may or may not complete. */
   crash(): void {
-    const { life } = this;
-    if (life === null) return;
+    const { proc } = this;
+    if (proc === null) return;
     this.#world.journal?.note(`${this.node} crashes`);
-    this.life = null;
+    this.proc = null;
     this.isPaused = false;
     this.#mailbox = [];
     this.#isWorking = false;
-    life.store.kill();
-    if (life.doubtful !== null && this.#rngs.disk.chance(0.5)) life.doubtful();
-    this.#options.ended(life.operations);
+    proc.store.kill();
+    if (proc.doubtful !== null && this.#rngs.disk.chance(0.5)) proc.doubtful();
+    this.#options.ended(proc.operations);
     this.#options.changed(this, true);
   }
 
@@ -185,8 +189,8 @@ export class Host {
     this.start();
   }
 
-  leave(life: Life | null): void {
-    if (life === null) return;
+  leave(proc: Process | null): void {
+    if (proc === null) return;
     this.#world.journal?.note(`${this.node} has left`);
     this.#world.history.count('left');
     this.crash();
@@ -208,7 +212,7 @@ export class Host {
     this.pause(isSuspended);
   }
 
-  #clusterClock(current: () => Life | null): ClusterClock {
+  #clusterClock(current: () => Process | null): ClusterClock {
     const { agenda, nodes } = this.#world;
     return new ClusterClock({
       wall: () => Math.floor(EPOCH + agenda.now + this.wallError()),
@@ -234,7 +238,7 @@ export class Host {
 
   /** Delivers `count` ticks at once. */
   jump(count: number): void {
-    for (let i = 0; i < count && this.isAwake; i += 1) this.life?.core.tick();
+    for (let i = 0; i < count && this.isAwake; i += 1) this.proc?.core.tick();
   }
 
   /** Runs `onTrigger` once, the next time the node reaches `moment`. */
@@ -259,62 +263,62 @@ export class Host {
     this.slowness = 0;
     this.clockRate = 1;
     this.wallError = () => 0;
-    if (this.life?.hasFailed) this.crash();
+    if (this.proc?.hasFailed) this.crash();
     this.suspend(false);
     this.start();
   }
 
   /** Runs `act` now or after the queued actions. It is dropped if that run of the process has ended. */
-  run(life: Life | null, act: (life: Life) => void): void {
-    if (life === null || this.life !== life) return;
+  run(proc: Process | null, act: (proc: Process) => void): void {
+    if (proc === null || this.proc !== proc) return;
     if (!this.isPaused && this.slowness === 0 && this.#mailbox.length === 0) {
-      act(life);
+      act(proc);
       return;
     }
-    this.#mailbox.push(() => act(life));
+    this.#mailbox.push(() => act(proc));
     this.#work();
   }
 
   #work(): void {
-    const { life } = this;
+    const { proc } = this;
     if (this.#isWorking || this.isPaused || this.#mailbox.length === 0) return;
     this.#isWorking = true;
     this.#world.agenda.after(this.#rngs.disk.next() * this.slowness, () => {
-      if (this.life !== life) return;
+      if (this.proc !== proc) return;
       this.#isWorking = false;
       if (!this.isPaused) this.#mailbox.shift()?.();
       this.#work();
     });
   }
 
-  #send(life: Life | null, ...message: Parameters<CoreOptions['transport']['send']>): void {
-    if (life !== null && !life.hasFailed) this.#options.send(this, life, ...message);
+  #send(proc: Process | null, ...message: Parameters<CoreOptions['transport']['send']>): void {
+    if (proc !== null && !proc.hasFailed) this.#options.send(this, proc, ...message);
   }
 
-  #failed(life: Life | null): void {
-    if (life === null) return;
+  #failed(proc: Process | null): void {
+    if (proc === null) return;
     this.#world.journal?.note(`${this.node}'s store failed`);
     this.#world.history.count('store failed');
-    life.hasFailed = true;
+    proc.hasFailed = true;
     this.#options.changed(this, true);
   }
 
-  #flush(current: () => Life | null, finish: () => void, fail: (error: Error) => void): void {
+  #flush(current: () => Process | null, finish: () => void, fail: (error: Error) => void): void {
     const { disk: rng } = this.#rngs;
     const takes = rng.next() * this.#world.faultRates.flush * this.diskSlowness;
     if (this.#ambush !== null) this.#world.agenda.after(0, () => this.reach('begins a flush'));
     this.#world.agenda.after(takes, () => {
-      const life = current();
+      const proc = current();
       // After a crash, the flush in progress may or may not have completed.
-      if (life === null) {
+      if (proc === null) {
         if (rng.chance(0.5)) finish();
         return;
       }
-      this.run(life, () => {
-        if (this.diskFault === 'write error') life.doubtful = finish;
+      this.run(proc, () => {
+        if (this.diskFault === 'write error') proc.doubtful = finish;
         if (this.diskFault === 'write error' || this.diskFault === 'full') {
           // The node sends nothing more, however the engine handles the failure.
-          life.hasFailed = true;
+          proc.hasFailed = true;
           fail(new Error(this.diskFault));
           return;
         }
@@ -340,9 +344,9 @@ export class Host {
   /** Ticks at the node's clock rate. As with an interval timer, ticks are lost while the node is busy. */
   #clock(first: number): void {
     this.#world.agenda.after(first, () => {
-      if (this.life !== null && !this.isPaused && this.#mailbox.length === 0) {
-        this.life.core.tick();
-        this.life?.clock?.tick();
+      if (this.proc !== null && !this.isPaused && this.#mailbox.length === 0) {
+        this.proc.core.tick();
+        this.proc?.clock?.tick();
       }
       this.#clock(TICK_MS / this.clockRate);
     });

@@ -90,17 +90,17 @@ export class Network {
       // The message survives a restart of the receiver, but not the loss of its store.
       if (way.to.disk !== disk) return;
       this.#world.journal?.arrived(from, to, message);
-      way.to.run(way.to.life, ({ core }) => core.receive(from, [message]));
+      way.to.run(way.to.proc, ({ core }) => core.receive(from, [message]));
     });
   }
 
   /** Probes are numbered per process, and like the connection they use, they don't outlive either end. */
   carryClock(from: NodeId, to: NodeId, message: ClockMessage): void {
     const way = this.#way(from, to);
-    const [sender, receiver] = [way.from.life, way.to.life];
+    const [sender, receiver] = [way.from.proc, way.to.proc];
     if (!way.isUp) return;
     this.#transmit(way, () => {
-      way.to.run(receiver, ({ clock }) => way.from.life === sender && clock?.receive(from, message));
+      way.to.run(receiver, ({ clock }) => way.from.proc === sender && clock?.receive(from, message));
     });
   }
 
@@ -127,14 +127,14 @@ export class Network {
   /** Brings the link up at both ends, if each admits the other's store (see src/membership/admission.ts). */
   #up(way: Direction): void {
     if (!this.#admit(way)) {
-      this.#world.history.count('link refused');
+      this.#world.history.count('link rejected');
       return;
     }
     for (const one of this.#both(way)) {
       one.isUp = true;
       // Capture the admitted instance now: by the time a slow node handles this, it may have changed.
       const instance = instanceOf(one.to);
-      one.from.run(one.from.life, ({ core, clock }) => {
+      one.from.run(one.from.proc, ({ core, clock }) => {
         core.linkUp(one.to.node, instance, one.to.address);
         clock?.peersChanged();
       });
@@ -145,7 +145,7 @@ export class Network {
     if (!way.isUp) return;
     for (const one of this.#both(way)) {
       one.isUp = false;
-      one.from.run(one.from.life, ({ core, clock }) => {
+      one.from.run(one.from.proc, ({ core, clock }) => {
         core.linkDown(one.to.node);
         clock?.peersChanged();
       });
@@ -154,7 +154,7 @@ export class Network {
 
   #admit(way: Direction): boolean {
     return this.#both(way).every(({ from, to }) => {
-      const known = from.life?.core.instanceOf(to.node) ?? null;
+      const known = from.proc?.core.instanceOf(to.node) ?? null;
       return checkInstance(known, instanceOf(to)) === null;
     });
   }

@@ -127,7 +127,7 @@ class Clients {
 
   read(host: Host): void {
     const found = this.#reader();
-    host.run(host.life, ({ core }) =>
+    host.run(host.proc, ({ core }) =>
       core.read('lock', false, (reply) => {
         if (reply.type === 'read')
           found(reply.vote ? valueAt(valueIn(reply.vote.state), reply.time) : NOTHING);
@@ -137,7 +137,7 @@ class Clients {
 
   list(host: Host): void {
     const found = this.#reader();
-    host.run(host.life, ({ core }) =>
+    host.run(host.proc, ({ core }) =>
       core.readPage(null, 10, (reply) => {
         if (reply.type === 'page') found(new Map(reply.values).get('lock') ?? NOTHING);
       }),
@@ -162,7 +162,7 @@ class Clients {
       if (type === 'counted') this.#observe(counter, start, kindOf(value), value);
       else this.#observe(counter, start, value.exists ? 'found' : 'missed', value);
     };
-    host.run(host.life, ({ core }) => core.apply(counter, operation, done));
+    host.run(host.proc, ({ core }) => core.apply(counter, operation, done));
   }
 
   #observe(counter: string, start: number, kind: Observed['kind'], { total }: Value): void {
@@ -198,8 +198,8 @@ function expiryIsFinal(observed: readonly Observed[]): void {
   }
 }
 
-function checkTime({ node, life }: Host, now: number, tolerance: number): void {
-  const clock = life?.clock;
+function checkTime({ node, proc }: Host, now: number, tolerance: number): void {
+  const clock = proc?.clock;
   const error = clock?.isSynchronized ? clock.now - EPOCH - now : 0;
   if (Math.abs(error) > tolerance)
     throw new Violation('cluster time', `${node} is off by ${error} ms at ${now}`);

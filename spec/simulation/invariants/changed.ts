@@ -9,9 +9,9 @@ import type { Cluster } from '../cluster.ts';
  */
 export function checkChangeCompleted(cluster: Cluster): string | null {
   const { voters, epoch } = cluster;
-  for (const { node, life, isWiped, hasLeft } of cluster.hosts) {
+  for (const { node, proc, isWiped, hasLeft } of cluster.hosts) {
     if (isWiped) continue;
-    const members = life?.core.members;
+    const members = proc?.core.members;
     if (!voters.includes(node)) {
       if (members !== undefined && !isOutOfReach(cluster, members.membership))
         return `${node} was removed but is still running`;
@@ -33,8 +33,8 @@ export function checkChangeCompleted(cluster: Cluster): string | null {
 
 /** Whether `voter` knows that `node` has drained. A voter that lost its disk counts as knowing. */
 function isAware(cluster: Cluster, voter: string, node: string): boolean {
-  const { life, isWiped } = cluster.host(voter);
-  const membership = life?.core.members.membership;
+  const { proc, isWiped } = cluster.host(voter);
+  const membership = proc?.core.members.membership;
   if (isWiped || membership === undefined) return true;
   return membership.drained.includes(node) || membership.configuration.gone.includes(node);
 }
@@ -45,7 +45,7 @@ function isAware(cluster: Cluster, voter: string, node: string): boolean {
  */
 function isOutOfReach({ hosts, voters }: Cluster, membership: Membership): boolean {
   const known = Object.values(membersOf(membership)).flat();
-  const latest = [...hosts].find(({ node }) => voters.includes(node))?.life?.core.members.membership
+  const latest = [...hosts].find(({ node }) => voters.includes(node))?.proc?.core.members.membership
     .configuration;
   const isDropped =
     latest?.gone.includes(membership.self) === true &&

@@ -2,7 +2,7 @@
 import { type BatchedOperation, type KeyVerdict, NO_KEYS, verdictOn } from '../../../src/counter/keys.ts';
 import { amountOf } from '../names.ts';
 import type { CounterSpec } from '../state.ts';
-import { demand, demand } from '../violation.ts';
+import { demand } from '../violation.ts';
 
 /** Checks a 200 or 409 response to `operation`. */
 export function keyAnswered(

@@ -19,7 +19,7 @@ export const operationRules: Rules<
   | 'operations answered'
   | 'operation read'
 > = {
-  'operations sealed'(spec, site, line) {
+  'operations sealed'(_spec, site, line) {
     const number = numberOf(line.batch);
     const known = site.operationSeals.find((one) => compareNumbers(one.number, number) === 0);
     demand(
