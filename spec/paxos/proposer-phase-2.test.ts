@@ -121,7 +121,7 @@ test('a new leader re-proposes a base that might not be chosen before answering 
   ]);
 });
 
-test('a new leader answers from a base that is known to be chosen without re-harness it', (t) => {
+test('a new leader answers from a base that is known to be chosen without re-proposing it', (t) => {
   const harness = new ProposerHarness('a', 'b', 'c');
   harness.see('1.b');
   harness.submit('b1');

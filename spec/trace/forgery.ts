@@ -98,7 +98,7 @@ export const advance =
     return line !== undefined;
   };
 
-/** Duplicates an event in position, overriding some of its fields. */
+/** Duplicates an event in place, overriding some of its fields. */
 export const repeat =
   (event: Event, which: (line: Forged) => boolean, fields: (line: Forged) => object): Corruption =>
   (lines) => {

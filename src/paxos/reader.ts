@@ -100,8 +100,8 @@ export function judge<V extends VoteId>(
 }
 
 /**
- * Serves linearizable reads by querying all nodes, normally without a write or a new ballot
- * (docs/protocol.md).
+ * Serves linearizable reads by querying all nodes, normally without a write or a new ballot (protocol.md,
+ * "Linearizable reads").
  */
 export class Reader<T extends TypeConfig> {
   readonly #machine: Machine<T>;

@@ -15,8 +15,8 @@ export interface PriorVote<T extends TypeConfig> {
 }
 
 /**
- * Transfers a register to a new epoch (see docs/protocol.md). Afterward, this node holds a vote at least as
- * high as any vote chosen in an earlier epoch.
+ * Transfers a register to a new epoch (protocol.md, "Membership changes"). Afterward, this node holds a vote
+ * at least as high as any vote chosen in an earlier epoch.
  *
  * It queries the voters of both the previous and the current epoch. It needs replies from a majority of the
  * previous voters, or from one current voter that has completed its transfer.

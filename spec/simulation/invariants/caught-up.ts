@@ -5,7 +5,7 @@ import type { MemoryDisk } from '../../store/memory-store.ts';
 
 /**
  * If a node has persisted that it is caught up with a peer to change N, it must also have persisted the
- * chosen votes of those changes, because it will not request them again (docs/protocol.md).
+ * chosen votes of those changes, because it will not request them again (protocol.md, "Catch-up").
  */
 export function caughtUp(node: NodeId, own: MemoryDisk, disks: ReadonlyMap<NodeId, MemoryDisk>): void {
   for (const [peer, { identity, since }] of Object.entries(own.membership?.peers ?? {})) {

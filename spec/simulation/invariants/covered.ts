@@ -4,7 +4,7 @@ import type { Sending } from '../sending.ts';
 
 /**
  * A node's read reply must cover every increment that it acknowledged with 202, through either its watermark
- * or its chosen vote (docs/protocol.md).
+ * or its chosen vote (protocol.md, "Linearizable reads" 4).
  */
 export function covered({ from, counter, message, history, now }: Sending): void {
   if (message.type !== 'readReply' || message.watermark !== null) return;

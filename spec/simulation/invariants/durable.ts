@@ -2,7 +2,10 @@ import { compareBallots, compareVotes } from '../../../src/paxos/ballot.ts';
 import { InvariantViolation } from '../../history/operation.ts';
 import type { Sending } from '../sending.ts';
 
-/** Promises and votes must be durable before they are reported to any node (docs/protocol.md). */
+/**
+ * Promises and votes must be durable before they are reported to any node (protocol.md, "Phase 1" 2 and
+ * "Phase 2" 5).
+ */
 export function durable({ from, counter, message, durable: disk }: Sending): void {
   const promise = message.type === 'promise' ? message.ballot : null;
   const vote =

@@ -1,4 +1,4 @@
-/** Rules for acceptors and learners (docs/protocol.md). */
+/** Rules for acceptors and learners (protocol.md, "Phase 1" 2, "Phase 2" 5). */
 import {
   type Ballot,
   compareBallots,

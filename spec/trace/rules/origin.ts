@@ -1,4 +1,4 @@
-/** Rules for batches at their origin, and for responses to clients (docs/protocol.md). */
+/** Rules for batches at their origin, and for responses to clients (protocol.md, "Responses"). */
 import { compareNumbers } from '../../../src/counter/state.ts';
 import { numberText } from '../../../src/trace/events.ts';
 import { amountOf, type Part, partOf } from '../names.ts';

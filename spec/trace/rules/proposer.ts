@@ -1,4 +1,4 @@
-/** Rules for proposers (docs/protocol.md). */
+/** Rules for proposers (protocol.md, "Phase 1" 1 and 3, "Phase 2" 4 and 6). */
 import { counterMachine } from '../../../src/counter/machine.ts';
 import {
   type Command,

@@ -1,4 +1,4 @@
-/** Rules for linearizable and local reads (docs/protocol.md). */
+/** Rules for linearizable and local reads (protocol.md, "Linearizable reads" and "Local reads"). */
 import { compareNumbers, counts, zero } from '../../../src/counter/state.ts';
 import { compareVotes, type NodeId } from '../../../src/paxos/ballot.ts';
 import { majority } from '../../../src/paxos/environment.ts';
