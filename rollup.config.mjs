@@ -17,8 +17,8 @@ const typescript = {
 
 // Copies each file that a module references as `new URL('./page.html', import.meta.url)` into assets/. TypeScript files
 // are meant for browsers, so their types are stripped.
-const filesBeside = {
-  name: 'files-beside',
+const moduleAssets = {
+  name: 'module-assets',
   transform(code, id) {
     if (id.includes('/node_modules/')) return null;
     const emit = (path) => {
@@ -74,8 +74,8 @@ const lmdbAddon = {
 };
 
 // Collects the licenses of all bundled packages, including those of the native code inside them.
-const licences = {
-  name: 'licences',
+const licenses = {
+  name: 'licenses',
   generateBundle(_, bundle) {
     const modules = Object.values(bundle).flatMap(({ moduleIds }) => moduleIds ?? []);
     const packages = new Set(modules.flatMap((id) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []));
@@ -84,7 +84,7 @@ const licences = {
       const name = cwd.replace(/^.*?\/node_modules\//, '');
       return files.map((file) => `=== ${name}/${file}\n\n${readFileSync(join(cwd, file), 'utf8')}`);
     });
-    this.emitFile({ type: 'asset', fileName: 'licences.txt', source: texts.join('\n') });
+    this.emitFile({ type: 'asset', fileName: 'licenses.txt', source: texts.join('\n') });
   },
 };
 
@@ -107,13 +107,13 @@ export default {
   },
   plugins: [
     typescript,
-    filesBeside,
+    moduleAssets,
     httpWithoutFetch,
     lmdbAddon,
     nodeResolve({ exportConditions: ['node'], preferBuiltins: true }),
     commonjs({ requireReturnsDefault: (id) => id === '\0http' }),
     json({ preferConst: true }),
-    licences,
+    licenses,
   ],
   onwarn(warning, warn) {
     // Ignore warnings about the internals of packages (eval, circular imports, odd comments), but show all about our

@@ -100,9 +100,9 @@ async function main(): Promise<number> {
     if (!(error instanceof CommanderError)) throw error;
     return error.exitCode === 0 ? 0 : USAGE;
   }
-  const [asked = []] = program.processedArgs as [string[] | undefined];
+  const [requested = []] = program.processedArgs as [string[] | undefined];
   const options = program.opts<Options>();
-  const names = asked.length === 0 ? ['latency', 'throughput'] : asked;
+  const names = requested.length === 0 ? ['latency', 'throughput'] : requested;
   const chosen = benches.filter(({ name }) => names.includes(name));
   const impossible = chosen.find(({ nodes = options.nodes }) => nodes !== options.nodes);
   if (impossible !== undefined) {
@@ -114,7 +114,7 @@ async function main(): Promise<number> {
     requireDefaultScheduling();
     await withTemporaryDirectory(async () => {
       for (const bench of chosen) {
-        await runBench(bench, { ...options, brief: options.brief || asked.length === 0 });
+        await runBench(bench, { ...options, brief: options.brief || requested.length === 0 });
       }
     });
     return 0;

@@ -21,13 +21,13 @@ const read = (header) => {
   try {
     return `left=${parseDictionary(header).get('left')[0]}`
   } catch (error) {
-    return `refused: ${error.message}`
+    return `rejected: ${error.message}`
   }
 }
 const seen = [59.25, 59.9996, 60].map((seconds) => {
   const header = serializeDictionary({ left: [4, new Map()], reset: [seconds, new Map()] })
   console.log(`${seconds} seconds are written as "${header}", and read as "${read(header)}"`)
-  return read(header).startsWith('refused')
+  return read(header).startsWith('rejected')
 })
 if (seen.join() !== 'false,true,false') throw new Error('This has changed: the library reads what it writes.')
 JS

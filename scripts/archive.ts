@@ -79,10 +79,10 @@ async function program(input: string): Promise<Entry[]> {
   });
   return [
     ...output.map((part) => ({
-      path: part.fileName === 'licences.txt' ? 'licences/packages' : `lib/${part.fileName}`,
+      path: part.fileName === 'licenses.txt' ? 'licenses/packages' : `lib/${part.fileName}`,
       content: part.type === 'chunk' ? part.code : asset(part),
     })),
-    { path: 'licences/quorate', content: await readFile(join(root, 'LICENSE')) },
+    { path: 'licenses/quorate', content: await readFile(join(root, 'LICENSE')) },
   ];
 }
 
@@ -96,7 +96,7 @@ async function native(): Promise<Entry[]> {
   const libraries = new Set([...(await librariesOf(binary)), ...(await librariesOf(addon))]);
   return [
     { path: 'lib/node', content: stripped(await readFile(binary)), executable: true },
-    { path: 'licences/node', content: await readFile(join(binary, '../../LICENSE')) },
+    { path: 'licenses/node', content: await readFile(join(binary, '../../LICENSE')) },
     ...(await Promise.all(
       [...libraries].map(async (file) => ({
         path: `lib/${basename(file)}`,

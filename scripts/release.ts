@@ -23,7 +23,7 @@ Node.js and C library.
     bin/quorate --help
 
 You can symlink bin/quorate into a directory on your PATH. To run a node under systemd, see quorate.service.
-The licenses of all included software are in licences/.
+The licenses of all included software are in licenses/.
 `;
 
 const BACKUP_FILES = ['docs/backup.md', 'deploy/quorate-backup.service', 'deploy/quorate-backup.timer'];

@@ -48,7 +48,7 @@ test('the package contains only what users need', async (t) => {
   t.deepEqual(files.filter((name) => name !== 'assets').sort(), [
     'certificates.mjs',
     'client',
-    'licences.txt',
+    'licenses.txt',
     'program.mjs',
     'quorate.mjs',
   ]);

@@ -114,8 +114,8 @@ export class QuorateClient implements PeerClient {
   async #request(kind: Operation['kind'], counter: string, amount: number): Promise<bigint | null> {
     const operation = this.#begin(kind, counter, amount);
     const path = PATHS[kind](counter);
-    const asked = kind === 'increment' ? this.#client.post(path, String(amount)) : this.#client.get(path);
-    const { status, body } = await asked;
+    const pending = kind === 'increment' ? this.#client.post(path, String(amount)) : this.#client.get(path);
+    const { status, body } = await pending;
     if (status !== 200 && status !== 202) {
       throw new Error(`${kind} of ${counter} returned ${status}: ${body}`);
     }

@@ -27,7 +27,7 @@ class FailoverClient implements PeerClient {
   readonly #random: SeededRandom;
   #node: NodeProcess | null = null;
   #client: Client | null = null;
-  #asked = 0;
+  #operations = 0;
 
   constructor(nodes: AvailableNodes, seed: number) {
     this.#nodes = nodes;
@@ -69,8 +69,12 @@ class FailoverClient implements PeerClient {
 
   #connected(): Client {
     const nodes = this.#nodes();
-    this.#asked += 1;
-    if (this.#node === null || !nodes.includes(this.#node) || this.#asked % OPERATIONS_PER_CONNECTION === 0)
+    this.#operations += 1;
+    if (
+      this.#node === null ||
+      !nodes.includes(this.#node) ||
+      this.#operations % OPERATIONS_PER_CONNECTION === 0
+    )
       this.close();
     if (this.#client === null) {
       this.#node = this.#random.pick(nodes);

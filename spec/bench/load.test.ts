@@ -28,8 +28,8 @@ test("a closed loop measures its workers' operations, excluding the warm-up", as
 });
 
 test('a failing worker stops the loop immediately and aborts the accompanying task', async (t) => {
-  const failing = () => Promise.reject(new Error('refused'));
-  await t.throwsAsync(closedLoop([failing], { seconds: 60, warmUp: 0, cpu }), { message: 'refused' });
+  const failing = () => Promise.reject(new Error('failed'));
+  await t.throwsAsync(closedLoop([failing], { seconds: 60, warmUp: 0, cpu }), { message: 'failed' });
   let isAborted = false;
   const use = async (signal: AbortSignal) => {
     signal.addEventListener('abort', () => {
@@ -37,7 +37,7 @@ test('a failing worker stops the loop immediately and aborts the accompanying ta
     });
     return new Promise(() => {});
   };
-  await t.throwsAsync(meanwhile([failing], use), { message: 'refused' });
+  await t.throwsAsync(meanwhile([failing], use), { message: 'failed' });
   t.true(isAborted);
 });
 

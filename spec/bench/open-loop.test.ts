@@ -71,14 +71,14 @@ test('a stall of the load generator counts as lag for every request due during i
 
 test("an open loop rethrows a worker's error", async (t) => {
   const time = new VirtualTime();
-  const failing = openLoop([() => Promise.reject(new Error('refused'))], {
+  const failing = openLoop([() => Promise.reject(new Error('failed'))], {
     seconds: 0.1,
     warmUp: 0,
     cpu,
     rate: RATE,
     metronome: time,
   });
-  await t.throwsAsync(failing, { message: 'refused' });
+  await t.throwsAsync(failing, { message: 'failed' });
 });
 
 test('the metronome ticks at the requested rate, never early, and passes each scheduled time', async (t) => {

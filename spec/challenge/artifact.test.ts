@@ -194,7 +194,7 @@ isolated(
 
     const network = await site.network();
     for (const variable of ['TMPDIR', 'HOME', 'QUORATE_DATA']) {
-      const directory = `/a place/${variable}`;
+      const directory = `/a directory/${variable}`;
       await mkdir(site.path(directory), { recursive: true });
       await site.chown(directory, UID);
       const program = await start(site, network, variable, { [variable]: directory });
@@ -232,9 +232,9 @@ isolated(
     t.regex(await run('cd /tmp && ln -s ../challenge/bin/challenge-executable a && ./a --help'), /^Usage/);
     const environment = { NODE_OPTIONS: '--nonsense', OPENSSL_CONF: '/nowhere', LD_LIBRARY_PATH: '/nowhere' };
     t.regex(await run(`${EXECUTABLE} --help`, environment), /^Usage/);
-    await rename(site.path('/challenge'), site.path('/a place'));
-    t.regex(await run("'/a place/bin/challenge-executable' --help"), /^Usage/);
-    await rename(site.path('/a place'), site.path('/a:place'));
-    t.regex(await run('/a:place/bin/challenge-executable --help'), /expected a path without :/);
+    await rename(site.path('/challenge'), site.path('/a directory'));
+    t.regex(await run("'/a directory/bin/challenge-executable' --help"), /^Usage/);
+    await rename(site.path('/a directory'), site.path('/a:directory'));
+    t.regex(await run('/a:directory/bin/challenge-executable --help'), /expected a path without :/);
   },
 );

@@ -11,7 +11,7 @@ import {
 const uid = process.getuid?.() ?? 0;
 
 async function temporary(t: ExecutionContext): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), 'quorate-place-'));
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-data-'));
   t.teardown(() => rm(directory, { recursive: true, force: true }));
   return directory;
 }
@@ -21,8 +21,8 @@ async function given(t: ExecutionContext, failing: readonly string[] = []) {
   const directory = await temporary(t);
   const [first, second] = ['first', 'second'].map((name) => join(directory, name));
   if (first === undefined || second === undefined) throw new Error('impossible');
-  const attempt = async (place: string) => {
-    if (failing.some((name) => place.endsWith(name))) throw new Error('no space left');
+  const attempt = async (path: string) => {
+    if (failing.some((name) => path.endsWith(name))) throw new Error('no space left');
   };
   return { first, second, choice: { candidates: [first, second], id: '1', uid, attempt } };
 }

@@ -15,8 +15,8 @@ test('counters can be added to in bulk, listed, summed, deleted and watched', as
   t.is((await node.request('POST', '/counter/shop%2F7', '1')).body, '1');
   t.is((await node.request('GET', '/counters?prefix=shop/7&limit=1')).body, 'shop%2F7 1\n');
 
-  t.is((await node.request('POST', '/counter/refused?max=0', '1')).status, 409);
-  t.is((await node.request('GET', '/counters?prefix=refused')).body, '', 'nothing was ever added');
+  t.is((await node.request('POST', '/counter/rejected?max=0', '1')).status, 409);
+  t.is((await node.request('GET', '/counters?prefix=rejected')).body, '', 'nothing was ever added');
 
   const headers = { Accept: 'text/event-stream' };
   const stream = await fetch(`${node.url}/counter/shop%2F7/value`, { headers });

@@ -184,14 +184,14 @@ scenario(
     async function killed(list: readonly NodeProcess[], isThere: () => Promise<unknown>): Promise<void> {
       let isKilled = false;
       // Retry: the previous change may still be in progress, and a pooled connection may predate the restart.
-      const asked = eventually('the first node coordinates the change', async () => {
+      const requested = eventually('the first node coordinates the change', async () => {
         const answer = await first.request('POST', '/config', configOf(list)).catch(() => null);
         return isKilled || answer?.status === 200 ? true : null;
       });
       await isThere();
       isKilled = true;
       await first.stop('SIGKILL');
-      await asked;
+      await requested;
       for (const node of cluster.nodes) node.signal('SIGCONT');
       await eventually('another node completes the change', async () =>
         (await second.request('POST', '/config', configOf(list))).status === 200 ? true : null,

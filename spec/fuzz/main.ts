@@ -59,8 +59,8 @@ async function visit(site: Site, link: Buffer, tls: readonly Buffer[]): Promise<
   const inFlight = new Set<Promise<void>>();
   const since = performance.now();
   const now = () => (performance.now() - since) / 1_000;
-  const repeat = async (everyMs: number, step: () => unknown) => {
-    for (; now() < seconds; await pause(everyMs)) await step();
+  const repeat = async (intervalMs: number, step: () => unknown) => {
+    for (; now() < seconds; await pause(intervalMs)) await step();
   };
   let calls = 0;
   const call = () => {

@@ -12,7 +12,7 @@ import { Tap } from './tap.ts';
 const REDIS_HOST = '127.0.0.2';
 const COUNTER = 'bench-client';
 /** In a shorter run, memory still grows because of JIT compilation. */
-const SECONDS_FOR_A_TREND = 300;
+const MIN_TREND_SECONDS = 300;
 /** Allows for peer connections that come and go. */
 const SPARE_DESCRIPTORS = 4;
 /** The fraction of increments that may get a 202, since six nodes and the fuzzer share the machine. */
@@ -132,7 +132,7 @@ export class Site {
 
   #growth(): Finding {
     const [seconds = 0, last = 0] = this.#memory.at(-1) ?? [];
-    const trend = seconds < SECONDS_FOR_A_TREND ? null : trendOf(this.#memory);
+    const trend = seconds < MIN_TREND_SECONDS ? null : trendOf(this.#memory);
     const thirds = [1, 2].map((third) => this.#memory[Math.floor((third * this.#memory.length) / 3)]?.[1]);
     const course = [this.#memory[0]?.[1], ...thirds, last].map((mb) => mb?.toFixed(0)).join(', ');
     const verdict = trend === null ? 'too short to show a trend' : trend.grows ? 'grows' : 'flat';

@@ -11,7 +11,7 @@ const CAUGHT: Readonly<Record<Exclude<Flaw, 'none'>, RegExp>> = {
   'serves stale reads': /go back in time/,
   'serves stale reads on one node': /consistent_value of stock-\d is \d+ and \d+/,
   'omits its own 202s from reads': /misses increment .* recorded/,
-  'returns an old result': /miss themselves/,
+  'returns an old result': /does not include its own/,
   'lets local reads go backward': /goes down after/,
   'lets local reads diverge': /value of stock-\d at 127.0.0.1:\d+ is not \d+ within/,
   'invents an increment': /no client sent/,

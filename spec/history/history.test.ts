@@ -17,7 +17,7 @@ for (const [title, wrong, message] of [
   [
     'a result that misses its own increment',
     observed('increment', [40, 50], 'counted', 0o1011n, { amount: 0o100n }),
-    /miss themselves/,
+    /does not include its own/,
   ],
   [
     'two increments with the same result',
@@ -27,7 +27,7 @@ for (const [title, wrong, message] of [
   [
     'a read that sees a later increment',
     observed('read', [12, 14], 'read', 0o11n),
-    /see the future|back in time/,
+    /includes the later|back in time/,
   ],
   [
     'two results that each lack part of the other',

@@ -22,12 +22,12 @@ export function kept({ operations }: Operations, finals: ReadonlyMap<string, big
 
 /** Checks that the totals contain only increments that a client sent. */
 function foreign(operations: readonly Operation[], finals: ReadonlyMap<string, bigint>): void {
-  const asked = new Map<string, bigint>();
+  const sent = new Map<string, bigint>();
   for (const { kind, counter, amount } of operations) {
-    if (kind === 'increment') asked.set(counter, (asked.get(counter) ?? 0n) | amount);
+    if (kind === 'increment') sent.set(counter, (sent.get(counter) ?? 0n) | amount);
   }
   for (const [counter, total] of finals) {
-    if (!isWithin(total, asked.get(counter) ?? 0n))
+    if (!isWithin(total, sent.get(counter) ?? 0n))
       throw new InvariantViolation(
         `${counter} contains an increment that no client sent: 0o${total.toString(8)}`,
       );

@@ -18,15 +18,16 @@ export function linearizable({ operations }: Operations): void {
 
 function checkChain(results: readonly Operation[]): void {
   for (const one of results) {
-    if (hasDoubled(one.value)) fail(one, one, 'count twice');
-    if (one.outcome === 'counted' && !isWithin(one.amount, one.value)) fail(one, one, 'miss themselves');
+    if (hasDoubled(one.value)) fail([one], 'contains an increment twice');
+    if (one.outcome === 'counted' && !isWithin(one.amount, one.value))
+      fail([one], 'does not include its own increment');
   }
   results.reduce<Operation | null>((lower, higher) => {
     if (lower !== null && !isWithin(lower.value, higher.value))
-      fail(lower, higher, 'do not follow from each other');
+      fail([lower, higher], 'do not follow from each other');
     const isSame = lower !== null && lower.value === higher.value;
     if (isSame && lower.outcome === 'counted' && higher.outcome === 'counted')
-      fail(lower, higher, 'have the same result');
+      fail([lower, higher], 'have the same result');
     return higher;
   }, null);
 }
@@ -37,23 +38,23 @@ function checkChain(results: readonly Operation[]): void {
  */
 function checkRealTime(results: readonly Operation[]): void {
   const decrease = firstDecrease(results);
-  if (decrease !== null) fail(decrease.earlier, decrease.later, 'go back in time');
+  if (decrease !== null) fail([decrease.earlier, decrease.later], 'go back in time');
 }
 
 /** An increment must have started before the end of any operation whose total includes it. */
 function checkCausality(results: readonly Operation[], operations: readonly Operation[]): void {
-  const asked = new Map<number, Operation>();
+  const sent = new Map<number, Operation>();
   for (const operation of operations) {
-    if (operation.kind === 'increment') asked.set(operation.amount.toString(8).length - 1, operation);
+    if (operation.kind === 'increment') sent.set(operation.amount.toString(8).length - 1, operation);
   }
   const seen = new Map<number, Operation>();
   for (const one of results.toSorted((a, b) => a.end - b.end)) {
     for (const position of positionsOf(one.value)) if (!seen.has(position)) seen.set(position, one);
   }
   for (const [position, first] of seen) {
-    const increment = asked.get(position);
-    if (increment === undefined) fail(first, first, `include 8^${position}, which no client sent`);
-    else if (first.end < increment.start) fail(first, increment, 'see the future');
+    const increment = sent.get(position);
+    if (increment === undefined) fail([first], `includes 8^${position}, which no client sent`);
+    else if (first.end < increment.start) fail([first], `includes the later ${describe(increment)}`);
   }
 }
 
@@ -61,6 +62,6 @@ function compare(a: bigint, b: bigint): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-function fail(a: Operation, b: Operation, what: string): never {
-  throw new InvariantViolation(`${describe(a)} and ${describe(b)} ${what}`);
+function fail(operations: readonly Operation[], what: string): never {
+  throw new InvariantViolation(`${operations.map(describe).join(' and ')} ${what}`);
 }

@@ -242,14 +242,14 @@ async function killCoordinator(
   if (step === 'probe') fourth.pause();
   if (step === 'decide') await stage.cut(stage.others(first), [first], 'drop');
   let isAnswered = false;
-  const asked = post(first, members).then(() => {
+  const requested = post(first, members).then(() => {
     isAnswered = true;
   });
   if (step === 'probe' || step === 'decide') await pause(HELD_AFTER_MS);
   else while (!isAnswered && (await epochAt(step === 'close' ? first : second)) === epoch) await pause(1);
   await first.stop('SIGKILL');
   fourth.resume();
-  await asked;
+  await requested;
   if (step === 'decide') await stage.site.network.heal([first.id]);
 }
 
