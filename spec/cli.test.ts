@@ -22,7 +22,7 @@ async function run(args: readonly string[], environment: Readonly<Record<string,
   return { code: Number(code), output };
 }
 
-test.serial('what starts a node by a command line of its own has the flags of all nodes', async (t) => {
+test.serial('the shell launchers pass NODE_FLAGS to Node.js', async (t) => {
   for (const path of ['../bin/quorate', '../challenge-skel/challenge/bin/challenge-executable']) {
     const text = await readFile(new URL(path, import.meta.url), 'utf8');
     t.true(text.includes(` ${NODE_FLAGS.join(' ')} `), path);
@@ -31,24 +31,27 @@ test.serial('what starts a node by a command line of its own has the flags of al
 
 testOldNodeError('the launcher', () => SOURCE_LAUNCHER);
 
-test.serial('--version and --help', async (t) => {
-  t.deepEqual(await run(['--version']), { code: 0, output: `${manifest.version}\n` });
-  const { code, output } = await run(['start', '--help']);
-  t.is(code, 0);
-  for (const flag of [
-    'listen',
-    'advertise',
-    'data',
-    'durability',
-    'minority',
-    'commit-timeout',
-    'read-timeout',
-    'log-level',
-  ]) {
-    t.true(output.includes(`--${flag}`), flag);
-    t.true(output.includes(`QUORATE_${flag.toUpperCase().replace('-', '_')}`), flag);
-  }
-});
+test.serial(
+  '--version prints the version, and start --help lists options with their environment variables',
+  async (t) => {
+    t.deepEqual(await run(['--version']), { code: 0, output: `${manifest.version}\n` });
+    const { code, output } = await run(['start', '--help']);
+    t.is(code, 0);
+    for (const flag of [
+      'listen',
+      'advertise',
+      'data',
+      'durability',
+      'minority',
+      'commit-timeout',
+      'read-timeout',
+      'log-level',
+    ]) {
+      t.true(output.includes(`--${flag}`), flag);
+      t.true(output.includes(`QUORATE_${flag.toUpperCase().replace('-', '_')}`), flag);
+    }
+  },
+);
 
 const rejected: readonly [
   args: readonly string[],
@@ -58,7 +61,7 @@ const rejected: readonly [
   [['start'], {}, /missing required argument 'id'/],
   [['start', '../1'], {}, /Expected 1 to 64 letters, digits/],
   [['start', '1', '2'], {}, /too many arguments/],
-  [['start', '1', '--listen', '7777'], {}, /Expected an address and a port, like 0\.0\.0\.0:7777/],
+  [['start', '1', '--listen', '7777'], {}, /Expected an address and a port, such as 0\.0\.0\.0:7777/],
   [['start', '1', '--listen', '127.0.0.1:70000'], {}, /Expected an address and a port/],
   [['start', '1', '--advertise', 'db example'], {}, /is not an IP address or a host name/],
   [['start', '1', '--durability', 'none'], {}, /Allowed choices are disk, process/],
@@ -68,7 +71,7 @@ const rejected: readonly [
     /from env 'QUORATE_DURABILITY'.*Allowed choices are disk, process/,
   ],
   [['start', '1', '--minority', 'maybe'], {}, /Allowed choices are accept, reject/],
-  [['start', '1', '--commit-timeout', '1'], {}, /Expected a duration from 10ms to 10m, like 500ms/],
+  [['start', '1', '--commit-timeout', '1'], {}, /Expected a duration from 10ms to 10m, such as 500ms/],
   [['start', '1'], { QUORATE_READ_TIMEOUT: '1h' }, /QUORATE_READ_TIMEOUT.*Expected a duration/],
   [['start', '1', '--data', ''], {}, /Expected the path of a directory/],
   [['start', '1', '--log-level', 'all'], {}, /Allowed choices are error, warn, info, debug/],
@@ -78,11 +81,14 @@ const rejected: readonly [
 ];
 
 for (const [args, environment, message] of rejected) {
-  test.serial(`refuses: ${JSON.stringify(environment)} quorate ${args.join(' ')}`, async (t) => {
-    const { code, output } = await run(args, environment);
-    t.not(code, 0);
-    t.regex(output, message);
-  });
+  test.serial(
+    `rejects invalid usage: ${JSON.stringify(environment)} quorate ${args.join(' ')}`,
+    async (t) => {
+      const { code, output } = await run(args, environment);
+      t.not(code, 0);
+      t.regex(output, message);
+    },
+  );
 }
 
 async function temporary(t: ExecutionContext): Promise<string> {
@@ -92,7 +98,7 @@ async function temporary(t: ExecutionContext): Promise<string> {
 }
 
 test.serial(
-  'a second process on one data directory refuses; SIGTERM and SIGINT end the first with exit code 0',
+  'a second process cannot use the same data directory, and SIGTERM or SIGINT stops the first with exit code 0',
   async (t) => {
     const data = await temporary(t);
     const [port = 0] = await freePorts(1);
@@ -109,7 +115,7 @@ test.serial(
   },
 );
 
-test.serial('a process that is started before its predecessor has ended waits for it', async (t) => {
+test.serial('a node waits for its predecessor to release the data directory', async (t) => {
   const data = await temporary(t);
   const [port = 0] = await freePorts(1);
   const [first, second] = [new NodeProcess('1', port, data, []), new NodeProcess('1', port, data, [])];
@@ -118,14 +124,16 @@ test.serial('a process that is started before its predecessor has ended waits fo
   await first.request('POST', '/config', JSON.stringify({ actors: [first.node] }));
   await first.request('POST', '/counter/a', '3');
   const started = second.start();
-  await eventually('it waits', async () => (second.log.includes('waiting for another') ? true : null));
+  await eventually('the second process is waiting', async () =>
+    second.log.includes('waiting for another') ? true : null,
+  );
   t.is(await first.stop('SIGTERM'), 0);
   await started;
   await second.ready();
   t.is((await second.request('GET', '/counter/a/consistent_value')).body, '3');
 });
 
-test.serial('two ids with the same --data do not share anything', async (t) => {
+test.serial('two IDs with the same --data have separate data', async (t) => {
   const data = await temporary(t);
   const ports = await freePorts(2);
   const nodes = ports.map((port, index) => new NodeProcess(String(index + 1), port, data, []));
@@ -139,7 +147,7 @@ test.serial('two ids with the same --data do not share anything', async (t) => {
   t.deepEqual((await readdir(data)).sort(), ['1', '2']);
 });
 
-test.serial('a port that is taken is named', async (t) => {
+test.serial('the error for a port in use names the port', async (t) => {
   const data = await temporary(t);
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess('1', port, data, []);

@@ -23,11 +23,11 @@ const NORMALIZED: readonly (readonly [string, string, string, number])[] = [
 ];
 
 for (const [text, node, host, port] of NORMALIZED) {
-  test(`the node at ${text} is ${node}`, (t) => {
+  test(`the address ${text} normalizes to ${node}`, (t) => {
     t.deepEqual(parseNode(text), { kind: 'node', node, endpoint: { host, port } });
     t.is(normalizeNode({ host, port }), node);
     t.deepEqual(nodeEndpoint(node), { host, port });
-    t.deepEqual(parseNode(node), parseNode(text), 'a normalised address is its own normal form');
+    t.deepEqual(parseNode(node), parseNode(text), 'normalization is idempotent');
   });
 }
 
@@ -77,7 +77,7 @@ const INVALID: readonly (readonly [string, RegExp])[] = [
 ];
 
 for (const [text, reason] of INVALID) {
-  test(`${JSON.stringify(text)} is not a node's address`, (t) => {
+  test(`${JSON.stringify(text)} is not a valid node address`, (t) => {
     const parsed = parseNode(text);
     t.is(parsed.kind, 'invalid');
     if (parsed.kind === 'invalid') t.regex(parsed.reason, reason);

@@ -1,4 +1,7 @@
-/** `quorate cluster` and `npm start`. One file, so that one runs at a time: each looks for free ports from 7777 on. */
+/**
+ * `quorate cluster` and `npm start`. These tests share a file so that they run serially, because each tries port 7777
+ * first.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
@@ -10,7 +13,7 @@ import { slowTest } from './extent.ts';
 import { npm } from './npm.ts';
 import { temporaryDirectory } from './store/temporary.ts';
 
-/** Starts `quorate cluster`; returns when it says what to try. */
+/** Starts `quorate cluster` and waits for its example commands. */
 async function startCluster(
   t: ExecutionContext,
   flags: readonly string[] = [],
@@ -28,14 +31,14 @@ async function startCluster(
       running.output += chunk.toString();
     });
   }
-  await eventually('it says what to try', async () => {
-    if (child.exitCode !== null) throw new Error(`it ended: ${running.output}`);
+  await eventually('the cluster is ready', async () => {
+    if (child.exitCode !== null) throw new Error(`the cluster exited: ${running.output}`);
     return running.output.includes('Ctrl-C') ? true : null;
   });
   return running;
 }
 
-test.serial('quorate cluster prints what to try, serves, and leaves nothing behind', async (t) => {
+test.serial('quorate cluster prints working examples and cleans up on exit', async (t) => {
   const temporaries = await temporaryDirectory(t);
   const { child, output } = await startCluster(t, [], { TMPDIR: temporaries });
   const [add = '', , read = ''] = [...output.matchAll(/^ {2}curl .*?(http:[^\s;]+)/gm)].map(([, url]) => url);
@@ -50,7 +53,7 @@ test.serial('quorate cluster prints what to try, serves, and leaves nothing behi
   t.deepEqual(await readdir(temporaries), []);
 });
 
-test.serial('what a cluster says to itself goes through no proxy', async (t) => {
+test.serial('traffic within the cluster ignores proxy settings', async (t) => {
   const proxied: (string | undefined)[] = [];
   const proxy = createServer((request, response) => {
     proxied.push(request.url);
@@ -80,24 +83,24 @@ test.serial('what a cluster says to itself goes through no proxy', async (t) => 
   t.deepEqual(proxied, []);
 });
 
-test.serial('it ends with an error when all its nodes have ended', async (t) => {
+test.serial('quorate cluster fails when all of its nodes have exited', async (t) => {
   const running = await startCluster(t, ['--data', await temporaryDirectory(t)]);
   const closed = once(running.child, 'close');
   for (const [, pid] of running.output.matchAll(/\(pid (\d+)\)/g)) process.kill(Number(pid), 'SIGKILL');
   const [code] = await closed;
   t.is(code, 1);
-  t.regex(running.output, /all nodes have ended/);
+  t.regex(running.output, /all nodes have exited/);
 });
 
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGKILL'] as const) {
   (signal === 'SIGINT' ? test.serial : slowTest)(
-    `${signal} to \`npm start\` stops the cluster in order`,
+    `${signal} to \`npm start\` shuts the cluster down gracefully`,
     async (t) => {
       const temporaries = await temporaryDirectory(t);
       const running = npm(t, ['start', '--', '--nodes', '1'], temporaries);
-      await eventually('it serves', async () => (running.output.includes('Ctrl-C') ? true : null));
+      await eventually('the cluster is ready', async () => (running.output.includes('Ctrl-C') ? true : null));
       running.child.kill(signal);
-      await eventually('all have ended', async () => (running.ended ? true : null));
+      await eventually('all processes have exited', async () => (running.ended ? true : null));
       const left = await readdir(temporaries);
       t.deepEqual(
         left.filter((name) => name.startsWith('quorate-')),

@@ -22,6 +22,6 @@ export function named(names: readonly string[], all: { readonly all?: readonly s
     if (name === 'all' && all.all !== undefined) return [...earlier, ...all.all];
     if (names.includes(name)) return [...earlier, name];
     const known = all.all === undefined ? names : [...names, 'all'];
-    throw new InvalidArgumentError(`There are ${known.join(', ')}.`);
+    throw new InvalidArgumentError(`Expected one of ${known.join(', ')}.`);
   };
 }

@@ -1,6 +1,6 @@
 import { runProgram } from './cli/exit.ts';
 import { program } from './cli/program.ts';
 
-// `quorate` alone.
+// Without arguments, suggest what to do next.
 if (process.argv.length === 2) process.argv.push('welcome');
 runProgram(program);

@@ -7,17 +7,17 @@ import { LOG_LEVELS, type LogLevel } from './observe/levels.ts';
 export interface Settings {
   readonly id: string;
   readonly listen: ListenAddress;
-  /** Where clients of the Redis protocol are served, if they are. */
+  /** The address to listen on for Redis clients. Without it, the Redis protocol is disabled. */
   readonly redis?: ListenAddress;
-  /** The file of the tokens that clients have to show. Without it they need none. */
+  /** The path of the token file. Without it, clients are not authenticated. */
   readonly tokens?: string;
   /** The origins of the web pages that may use counters. */
   readonly allowOrigins?: readonly string[];
   /** Host names that browsers may use over plain HTTP, in addition to private ones. */
   readonly allowHosts?: readonly string[];
-  /** The address of this node in the config, if it cannot find out itself. */
+  /** This node's address in the node list, if it can't be detected automatically. */
   readonly advertise?: Address;
-  /** Parent of the data directories, one per id. */
+  /** The parent of the data directories, which are named after the node IDs. */
   readonly data: string;
   /** What happens to the data directory once the node has left its cluster. */
   readonly removedData: 'keep' | 'archive';
@@ -27,7 +27,7 @@ export interface Settings {
   readonly commitTimeout: number;
   /** Milliseconds. */
   readonly readTimeout: number;
-  /** These are paths. */
+  /** The paths of the credential files. */
   readonly tlsCert?: string;
   readonly tlsKey?: string;
   readonly tlsCa?: string;
@@ -36,18 +36,18 @@ export interface Settings {
   readonly logLevel: LogLevel;
   /** The file that the trace is appended to. */
   readonly trace?: string;
-  /** One of so many counters is traced. */
+  /** One in this many counters is traced. */
   readonly traceSample: number;
 }
 
 export interface ListenAddress {
-  /** `::` means all addresses, including IPv4; `0.0.0.0` all of IPv4. */
+  /** `::` means all IPv4 and IPv6 addresses, and `0.0.0.0` means all IPv4 addresses. */
   readonly host: string;
   /** With 0, the operating system chooses a free port. */
   readonly port: number;
 }
 
-/** Whether other machines reach the node, and need no token. */
+/** Whether other machines can use the node without a token. */
 export function isOpen({
   listen,
   redis = listen,
@@ -82,34 +82,37 @@ const MIN_TIMEOUT_MS = 10;
 const MAX_TIMEOUT_MS = 600_000;
 const MAX_SAMPLE = 999_999;
 
-export const idArgument = new Argument('<id>', 'names the data directory of this node: 1, 2, …').argParser(
+export const idArgument = new Argument('<id>', "name of this node's data directory, such as 1").argParser(
   parseId,
 );
 
-/** All options of a node. `data` is the default of --data; without it the caller must choose a directory. */
+/** All options of a node. `data` is the default for --data. Without it, the caller must choose a directory. */
 export const settingOptions = (data?: string): readonly Option[] => [
   ...networkOptions(),
-  new Option('--data <directory>', 'parent of the data directories, one per id')
+  new Option(
+    '--data <directory>',
+    'parent directory; each node stores its data in a subdirectory named after its ID',
+  )
     .env('QUORATE_DATA')
     .default(data)
     .argParser(parsePath('directory')),
   new Option(
     '--removed-data <action>',
-    'archive: after removal from the cluster, rename the data directory so that the node restarts empty',
+    'what to do with the data directory after removal from the cluster: archive renames it, so the node restarts empty',
   )
     .env('QUORATE_REMOVED_DATA')
     .choices(['keep', 'archive'])
     .default('keep'),
   new Option(
     '--durability <kind>',
-    'disk: survives power cuts; process: survives only kill -9, and is faster',
+    'disk survives power loss; process is faster but only survives a process crash',
   )
     .env('QUORATE_DURABILITY')
     .choices(['disk', 'process'])
     .default('disk'),
   new Option(
     '--minority <kind>',
-    'without a majority: accept increments and count them later, or refuse them',
+    'without a majority, either accept increments and apply them later, or reject them',
   )
     .env('QUORATE_MINORITY')
     .choices(['accept', 'reject'])
@@ -123,90 +126,93 @@ export const settingOptions = (data?: string): readonly Option[] => [
     .default(5_000, '5s')
     .argParser(parseDuration),
   ...securityOptions(),
-  new Option('--log-level <level>', 'lowest level that is logged to stderr')
+  new Option('--log-level <level>', 'minimum level to log to stderr')
     .env('QUORATE_LOG_LEVEL')
     .choices(LOG_LEVELS)
     .default('info'),
-  new Option('--trace <file>', 'appends every protocol event to that file, for the trace checker')
+  new Option('--trace <file>', 'append every protocol event to this file, for the trace checker')
     .env('QUORATE_TRACE')
     .argParser(parsePath('file')),
-  new Option('--trace-sample <count>', 'traces one of this many counters')
+  new Option('--trace-sample <count>', 'trace only one in this many counters')
     .env('QUORATE_TRACE_SAMPLE')
     .default(1)
     .argParser(parseCount(MAX_SAMPLE)),
 ];
 
 const networkOptions = (): Option[] => [
-  new Option('--listen <host:port>', 'address for clients and other nodes')
+  new Option('--listen <host:port>', 'address to listen on for HTTP clients and peers')
     .env('QUORATE_LISTEN')
     .default({ host: '::', port: DEFAULT_PORT }, `[::]:${DEFAULT_PORT}, all addresses`)
     .argParser(parseListen),
-  new Option(
-    '--redis <host:port>',
-    'address for clients of the Redis protocol, which are not served by default',
-  )
+  new Option('--redis <host:port>', 'address to listen on for Redis clients (default: disabled)')
     .env('QUORATE_REDIS')
     .argParser(parseListen),
-  new Option('--tokens <file>', 'serves only clients with a token from this file: see `quorate tokens`')
+  new Option('--tokens <file>', 'require clients to present a token from this file (see `quorate tokens`)')
     .env('QUORATE_TOKENS')
     .argParser(parsePath('file')),
   new Option(
     '--allow-origins <list>',
-    'lets web pages of these origins use counters, like https://shop.example',
+    'comma-separated origins whose web pages may use counters (CORS), such as https://shop.example',
   )
     .env('QUORATE_ALLOW_ORIGINS')
     .argParser(parseOrigins),
   new Option(
     '--allow-hosts <list>',
-    'public host names that browsers may use over plain HTTP, like a.example,*.b.example',
+    'public host names that browsers may use over plain HTTP, such as a.example,*.b.example',
   )
     .env('QUORATE_ALLOW_HOSTS')
     .argParser(parseHosts),
-  new Option('--advertise <address>', 'address of this node in the config, if it cannot find out itself')
+  new Option(
+    '--advertise <address>',
+    "this node's address in the node list, if it can't be detected automatically",
+  )
     .env('QUORATE_ADVERTISE')
     .argParser(parseAddress),
 ];
 
 const securityOptions = (): Option[] => [
-  new Option('--tls-cert <file>', 'certificate of this node: with it, clients and nodes have to speak TLS')
+  new Option('--tls-cert <file>', "this node's TLS certificate; requires TLS from clients and peers")
     .env('QUORATE_TLS_CERT')
     .argParser(parsePath('file')),
-  new Option('--tls-key <file>', 'private key of that certificate')
+  new Option('--tls-key <file>', 'private key for --tls-cert')
     .env('QUORATE_TLS_KEY')
     .argParser(parsePath('file')),
-  tlsCaOption('certificate of the authority: each node needs a certificate that it issued'),
-  new Option('--secret <file>', 'shared secret: each node has to prove that it knows it')
+  tlsCaOption('CA certificate; peers must present a certificate that it issued'),
+  new Option('--secret <file>', 'file with a shared secret that peers must authenticate with')
     .env('QUORATE_SECRET')
     .argParser(parsePath('file')),
-  new Option('--unsecured <kind>', 'accept: also clients and nodes that lack these, while a cluster changes')
+  new Option(
+    '--unsecured <kind>',
+    'whether to allow connections without TLS or the secret; use accept only while securing a running cluster',
+  )
     .env('QUORATE_UNSECURED')
     .choices(['accept', 'refuse'])
     .default('refuse'),
 ];
 
-/** The commands that ask a node have this option, too. */
+/** Shared with the commands that connect to a node. */
 export function tlsCaOption(description: string): Option {
   return new Option('--tls-ca <file>', description).env('QUORATE_TLS_CA').argParser(parsePath('file'));
 }
 
-/** An id is also the name of a directory. */
+/** The ID is used as a directory name, so only safe characters are allowed. */
 function parseId(text: string): string {
   if (/^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/.test(text)) return text;
-  throw new InvalidArgumentError('Expected 1 to 64 letters, digits, "-" or "_", like 1.');
+  throw new InvalidArgumentError('Expected 1 to 64 letters, digits, "-" or "_", such as 1.');
 }
 
 export function parseDuration(text: string): number {
   const [, digits, unit] = /^(\d{1,6})(ms|s|m)$/.exec(text) ?? [];
   const ms = Number(digits) * (unit === 'm' ? 60_000 : unit === 's' ? 1_000 : 1);
   if (ms >= MIN_TIMEOUT_MS && ms <= MAX_TIMEOUT_MS) return ms;
-  throw new InvalidArgumentError('Expected a duration from 10ms to 10m, like 500ms, 2s or 1m.');
+  throw new InvalidArgumentError('Expected a duration from 10ms to 10m, such as 500ms, 2s or 1m.');
 }
 
 export function parseListen(text: string): ListenAddress {
   const [, bracketed, bare, port] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
   const host = canonicalHost(bracketed ?? bare ?? '');
   if (host !== null && Number(port) <= 65_535) return { host, port: Number(port) };
-  throw new InvalidArgumentError('Expected an address and a port, like 0.0.0.0:7777 or [::]:7777.');
+  throw new InvalidArgumentError('Expected an address and a port, such as 0.0.0.0:7777 or [::]:7777.');
 }
 
 export function parseAddress(text: string): Address {
@@ -219,7 +225,7 @@ export function parseOrigins(text: string): string[] {
   const origins = text.split(',');
   if (origins.every((origin) => URL.parse(origin)?.origin === origin)) return origins;
   throw new InvalidArgumentError(
-    'Expected origins without a path, like https://shop.example,http://localhost:3000.',
+    'Expected origins without a path, such as https://shop.example,http://localhost:3000.',
   );
 }
 
@@ -227,7 +233,7 @@ export function parseHosts(text: string): string[] {
   const hosts = text.toLowerCase().split(',');
   if (hosts.every((host) => /^(?:\*|[\w-]+)(?:\.[\w-]+)*$/.test(host))) return hosts;
   throw new InvalidArgumentError(
-    'Expected host names without a port, like a.example,*.b.example, or * for all.',
+    'Expected host names without a port, such as a.example,*.b.example, or * for all.',
   );
 }
 
@@ -238,11 +244,11 @@ export function parsePath(what: string) {
   };
 }
 
-/** Returns a parser of whole numbers from 1 to `most`. */
-export function parseCount(most: number) {
+/** Returns a parser for integers from 1 to `max`. */
+export function parseCount(max: number) {
   return (text: string): number => {
     const count = Number(text);
-    if (/^\d{1,15}$/.test(text) && count >= 1 && count <= most) return count;
-    throw new InvalidArgumentError(`Expected a number from 1 to ${most}.`);
+    if (/^\d{1,15}$/.test(text) && count >= 1 && count <= max) return count;
+    throw new InvalidArgumentError(`Expected a number from 1 to ${max}.`);
   };
 }

@@ -1,22 +1,22 @@
-/** The arguments of a change, and their form in a request. */
+/** Validates the arguments of a write and encodes them as a URL. */
 import { NotCounted } from './errors.ts';
 import { MAX_NAME_BYTES } from './limits.ts';
 
 export type Integer = bigint | number;
 
-/** A number of milliseconds, or a text like `500ms`, `60s`, `5m`, `1h` or `1d`. */
+/** A number of milliseconds, or a string such as `500ms`, `60s`, `5m`, `1h` or `1d`. */
 export type Duration = number | string;
 
 export interface AddOptions {
-  /** The change is refused if the value would be below it. A negative amount needs it. */
+  /** Rejects the write if the result would be below this value. Required for a negative amount. */
   readonly min?: Integer | undefined;
-  /** The change is refused if the value would be above it. */
+  /** Rejects the write if the result would be above this value. */
   readonly max?: Integer | undefined;
-  /** Adds what `min` and `max` leave room for, instead of nothing. */
+  /** Adds as much as `min` and `max` allow instead of rejecting the write. */
   readonly saturate?: boolean | undefined;
-  /** The value is 0 again so long after the first change. */
+  /** Resets the counter to 0 this long after the first write. */
   readonly window?: Duration | undefined;
-  /** Each is the most that may be added within a time. All have to leave room for the amount. */
+  /** Rate limits. Each caps the total added per window, and the write must fit within all of them. */
   readonly limits?: readonly { readonly max: Integer; readonly window: Duration }[] | undefined;
 }
 
@@ -27,7 +27,7 @@ export interface SetOptions {
 
 const OPTIONS = ['min', 'max', 'saturate', 'window', 'limits'];
 
-/** The query of a request, with its question mark; empty without bounds. The node checks its values. */
+/** The query string, including `?`, or an empty string without options. The node validates the values. */
 export function queryOf(options: AddOptions): string {
   checkOptions(options, OPTIONS);
   const { min, max, saturate = false, window, limits = [] } = options;
@@ -36,12 +36,12 @@ export function queryOf(options: AddOptions): string {
     ...(max === undefined ? [] : [`max=${integerOf('max', max)}`]),
     ...(saturate ? ['saturate'] : []),
     ...(window === undefined ? [] : [`window=${durationOf(window)}`]),
-    ...limits.map((limit) => `limit=${integerOf('max of a limit', limit.max)}/${durationOf(limit.window)}`),
+    ...limits.map((limit) => `limit=${integerOf("a limit's max", limit.max)}/${durationOf(limit.window)}`),
   ];
   return parts.length === 0 ? '' : `?${parts.join('&')}`;
 }
 
-/** The query of a PUT, with its question mark; empty without a TTL. */
+/** The query string of a PUT, including `?`, or an empty string without a TTL. */
 export function setQueryOf(options: SetOptions): string {
   checkOptions(options, ['ttl']);
   return options.ttl === undefined ? '' : `?ttl=${durationOf(options.ttl)}`;
@@ -49,27 +49,27 @@ export function setQueryOf(options: SetOptions): string {
 
 /** Ignoring a misspelled option would silently drop a bound or a TTL. */
 function checkOptions(options: object, known: readonly string[]): void {
-  // In `set(name, value, 60)`, the number has no keys.
+  // Catches `set(name, value, 60)`, which the check for unknown keys would miss.
   if (typeof options !== 'object')
     throw new NotCounted('invalid-argument', `options must be an object; got ${show(options)}`);
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown !== undefined)
-    throw new NotCounted('invalid-argument', `there is no option ${show(unknown)}, only ${known.join(', ')}`);
+    throw new NotCounted(
+      'invalid-argument',
+      `unknown option ${show(unknown)}; valid options are ${known.join(', ')}`,
+    );
 }
 
 export function integerOf(what: string, value: Integer): bigint {
   if (typeof value === 'bigint' || Number.isSafeInteger(value)) return BigInt(value);
-  throw new NotCounted(
-    'invalid-argument',
-    `${what} must be a bigint, or a number that is an exact integer; got ${show(value)}`,
-  );
+  throw new NotCounted('invalid-argument', `${what} must be a bigint or a safe integer; got ${show(value)}`);
 }
 
 function durationOf(duration: Duration): string {
   return encodeURIComponent(typeof duration === 'string' ? duration : `${duration}ms`);
 }
 
-/** The path of a counter. */
+/** The URL path of a counter. Throws NotCounted if the name is invalid. */
 export function pathOf(name: string): string {
   if (typeof name !== 'string')
     throw new NotCounted('invalid-argument', `a counter's name must be a string; got ${show(name)}`);
@@ -77,9 +77,9 @@ export function pathOf(name: string): string {
   if (bytes === 0 || bytes > MAX_NAME_BYTES)
     throw new NotCounted(
       'invalid-argument',
-      `a counter's name must have 1 to ${MAX_NAME_BYTES} bytes; this one has ${bytes}`,
+      `a counter's name must be 1 to ${MAX_NAME_BYTES} bytes long; got ${bytes}`,
     );
-  // URLs have no such segments: `fetch` would ask for another path.
+  // URL normalization removes these segments, so `fetch` would request a different path.
   if (name === '.' || name === '..')
     throw new NotCounted('invalid-argument', `a counter's name cannot be ${show(name)} in a URL`);
   try {

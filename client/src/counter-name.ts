@@ -7,8 +7,8 @@ const DIGEST_LENGTH = 64;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
 /**
- * Returns the key itself if it is a valid name. Otherwise returns as much of its beginning as fits, followed by `#sha256:`
- * and the key's digest. Keeping the beginning keeps the counter under the prefix that a token has rights to.
+ * Returns the key itself if it is a valid name. Otherwise returns the longest prefix that fits, followed by `#sha256:`
+ * and the key's digest. That keeps the counter within the prefix that a token is allowed to use.
  *
  * Distinct keys get distinct names: a key that contains the marker is hashed too, so it cannot impersonate a hashed one.
  */

@@ -1,10 +1,10 @@
-/** A store for express-rate-limit: all processes count together, whichever node they ask. */
+/** An express-rate-limit store that shares its counts across all processes, whichever node they connect to. */
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
 import { counterName } from './counter-name.ts';
 import { type Entry, OutOfBounds, type Quorate } from './quorate.ts';
 
 export interface QuorateStoreOptions {
-  /** The prefix of the counters' names: each limiter needs its own. `rate-limit/` if not given. */
+  /** The prefix of the counter names. Each limiter needs its own. Defaults to `rate-limit/`. */
   readonly prefix?: string | undefined;
 }
 

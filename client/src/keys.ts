@@ -1,7 +1,7 @@
 /**
- * Idempotency keys: with one, a change that is repeated counts once. A key is a UUIDv7, which has its time of birth inside, and a
- * number. A counter remembers the last number of each key, and has room for some 400 keys. So a key is used again with the next
- * number, but only when the answer to the one before is known.
+ * Idempotency keys, which make it safe to retry a write. A key is a UUIDv7, which embeds its creation time, plus a
+ * sequence number. A counter retains only a few hundred keys, each with its latest number. The client therefore reuses
+ * a key with the next number, but only once the outcome of the previous number is known.
  */
 import { MAX_COUNTERS } from './limits.ts';
 
@@ -11,17 +11,17 @@ export interface Key {
 }
 
 export class Keys {
-  /** Unused keys by the name of their counter, the longest idle first. */
+  /** Idle keys by counter name, with the least recently used counter first. */
   readonly #idle = new Map<string, Key[]>();
-  /** Milliseconds by which the clock of the nodes is ahead of this one. */
+  /** How far the cluster's clock is ahead of the local one, in milliseconds. */
   #clockOffset = 0;
 
-  /** A key that nothing else uses now, with a number that it never had. */
+  /** Returns a key that is not in use, with a fresh sequence number. */
   acquire(name: string): Key {
     return this.#idle.get(name)?.pop() ?? { id: uuid(Date.now() + this.#clockOffset), number: 1 };
   }
 
-  /** Takes back a key whose last number has its answer. */
+  /** Makes a key available again. The outcome of its latest number must be known. */
   release(name: string, { id, number }: Key): void {
     const keys = this.#idle.get(name) ?? [];
     keys.push({ id, number: number + 1 });
@@ -31,7 +31,7 @@ export class Keys {
     if (this.#idle.size > MAX_COUNTERS && oldest !== undefined) this.#idle.delete(oldest);
   }
 
-  /** A new key, by the clock of a node that refused the last one for its time of birth. */
+  /** Syncs to the `time` of a node that rejected a key's timestamp, and returns a new key. */
   renew(time: string): Key {
     const offset = Date.parse(time) - Date.now();
     if (Number.isFinite(offset)) this.#clockOffset = offset;

@@ -1,4 +1,4 @@
-/** The nodes: which one is asked next, and one request to one of them. */
+/** Node selection, failover and single HTTP requests. */
 import { QuorateError } from './errors.ts';
 import {
   BACKOFF_MS,
@@ -11,28 +11,27 @@ import {
 
 export interface Request {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
-  /** The path with its query. */
+  /** The path, including the query string. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string;
 }
 
 export interface Reply {
-  /** 0 if no whole answer came. */
+  /** 0 if no complete response was received. */
   readonly status: number;
-  /** False if the request surely never reached a node. */
+  /** False if the request definitely never reached a node. */
   readonly isSent: boolean;
   readonly headers: Headers;
   readonly text: string;
-  /** The members of the JSON object in `text`; empty if `text` is no JSON object. */
+  /** The fields of the JSON object in `text`. Empty if `text` is not a JSON object. */
   readonly json: Readonly<Record<string, unknown>>;
   /** The error code, if the request failed. */
   readonly code: string;
-  /** For error messages: the node and its answer. */
+  /** Describes the node and its response, for error messages. */
   readonly reason: string;
 }
 
-/** One node for one attempt. */
 export interface Attempt {
   readonly node: Node;
   readonly timeoutMs: number;
@@ -40,15 +39,15 @@ export interface Attempt {
 
 interface Node {
   readonly url: string;
-  /** A node that failed is asked last until this time. 0 if the node answers. */
+  /** After a failure, the node is tried last until this time. 0 if the node is healthy. */
   cooldownUntil: number;
-  /** A node that reported stale data is asked after the healthy ones until this time. */
+  /** After returning stale data, the node is tried after the healthy ones until this time. */
   staleUntil: number;
 }
 
-/** Errors of Node.js that come before a connection is there. */
+/** Node.js errors that occur before a connection is established. */
 const NOT_CONNECTED = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT', 'bad port'];
-/** The client has refused the certificate of the node, and sent nothing. */
+/** Errors that mean the client rejected the node's certificate and sent nothing. */
 const NOT_TRUSTED = /^CERT_|SELF_SIGNED_CERT|^UNABLE_TO_(?:GET_ISSUER|VERIFY_LEAF)|^ERR_TLS_CERT_ALTNAME/;
 
 export class Nodes {
@@ -59,7 +58,7 @@ export class Nodes {
   readonly #headers: Readonly<Record<string, string>>;
 
   constructor(urls: readonly string[], attemptTimeoutMs: number, fetcher: typeof fetch, token?: string) {
-    // All clients have the same order, in whatever order they were told the nodes.
+    // Sort the URLs so that all clients agree on the order, however they were configured.
     this.#nodes = [...new Set(urls.map(baseOf))]
       .sort()
       .map((url) => ({ url, cooldownUntil: 0, staleUntil: 0 }));
@@ -69,8 +68,8 @@ export class Nodes {
   }
 
   /**
-   * The nodes to ask about a counter, one after the other and round after round, until `deadline`. All clients begin with
-   * the same node, which can then count their changes together. Other counters begin with other nodes.
+   * Yields the nodes to try for a counter, round after round, until `deadline`. All clients start with the same node,
+   * which lets it batch their writes. Hashing the name spreads counters across the nodes.
    */
   async *attempts(name: string, deadline: number, signal?: AbortSignal): AsyncGenerator<Attempt> {
     const first = hash(name) % this.#nodes.length;
@@ -81,11 +80,11 @@ export class Nodes {
         cooldownUntil > now ? cooldownUntil : Number(staleUntil > now);
       for (const node of order.toSorted((one, other) => penalty(one) - penalty(other))) {
         const left = deadline - performance.now();
-        // An attempt without the time for an answer would only make the outcome unknown.
+        // An attempt with no time left for a response would only make the outcome unknown.
         if (left < MIN_ATTEMPT_MS || signal?.aborted) return;
-        // One request tries a node that has rested. For all others it still rests.
+        // After the cooldown, only one request probes the node. The others keep avoiding it.
         if (node.cooldownUntil > 0) node.cooldownUntil = now + COOLDOWN_MS;
-        // A cluster that is slow gets more time in each round, so that repeats do not make it slower.
+        // Double the timeout each round, so that retries don't add to the load of a slow cluster.
         const timeoutMs = Math.min(left, this.#attemptTimeoutMs * 2 ** round, MAX_ATTEMPT_TIMEOUT_MS);
         yield { node, timeoutMs };
       }
@@ -102,10 +101,10 @@ export class Nodes {
     return this.#nodes.some(({ cooldownUntil, staleUntil }) => cooldownUntil === 0 && staleUntil <= now);
   }
 
-  /** Never throws. */
+  /** Never rejects. A network failure is returned as a Reply with status 0. */
   async request({ node, timeoutMs }: Attempt, request: Request): Promise<Reply> {
     const controller = new AbortController();
-    // After a long computation of this process, timers come before answers that are here already.
+    // After the event loop was blocked, timers fire before responses that have already arrived are read.
     let timer = setTimeout(() => {
       timer = setTimeout(() => controller.abort(), GRACE_MS);
     }, timeoutMs);
@@ -122,11 +121,11 @@ export class Nodes {
         text,
         json,
         code: codeOf(headers),
-        reason: `${node.url} answered ${status}: ${detail}`,
+        reason: `${node.url} returned ${status}: ${detail}`,
       };
     } catch (error) {
       const reason = controller.signal.aborted
-        ? `${node.url} did not answer within ${Math.round(timeoutMs)} ms`
+        ? `${node.url} did not respond within ${Math.round(timeoutMs)} ms`
         : `${node.url} could not be reached: ${causeOf(error)}`;
       const isSent = !isBeforeSending(error);
       return {
@@ -145,7 +144,7 @@ export class Nodes {
 
   async open(node: Node, { path, ...request }: Request, signal: AbortSignal): Promise<Response> {
     try {
-      // A redirect would turn a POST into a GET, whose answer looks like that of a counted change.
+      // A redirect would turn a POST into a GET, whose response looks like that of a successful write.
       const headers = { ...request.headers, ...this.#headers };
       const init = { ...request, headers, redirect: 'manual', signal } as const;
       const response = await this.#fetch(`${node.url}${path}`, init);
@@ -166,11 +165,11 @@ function baseOf(text: string): string {
   if (isBase) return url.href.replace(/\/+$/, '');
   throw new QuorateError(
     'invalid-argument',
-    `a node must be a URL like http://10.0.0.1:7777; got ${JSON.stringify(text)}`,
+    `a node must be a URL such as http://10.0.0.1:7777; got ${JSON.stringify(text)}`,
   );
 }
 
-/** FNV-1a (Fowler, Noll and Vo), of characters. */
+/** FNV-1a over UTF-16 code units. */
 function hash(text: string): number {
   let value = 0x811c_9dc5;
   for (let at = 0; at < text.length; at += 1) value = Math.imul(value ^ text.charCodeAt(at), 0x0100_0193);
@@ -179,20 +178,21 @@ function hash(text: string): number {
 
 function isBeforeSending(error: unknown): boolean {
   if (NOT_CONNECTED.includes(causeOf(error)) || NOT_TRUSTED.test(causeOf(error))) return true;
-  // EHOSTUNREACH can also end an open connection. A host with several addresses has an error for each.
+  // Check the syscall, because EHOSTUNREACH can also occur on an open connection. A host with several addresses has one
+  // error per address.
   type Cause = { readonly syscall?: string; readonly errors?: readonly Cause[] };
   const { cause } = error as { readonly cause?: Cause };
   return (cause?.errors?.at(-1) ?? cause)?.syscall === 'connect';
 }
 
-/** `fetch` of Node.js wraps the real error as `cause`. */
+/** Node's `fetch` wraps the underlying error in `cause`. */
 function causeOf(error: unknown): string {
   const { cause = error } = error as { readonly cause?: unknown };
   const { code, message } = cause as { readonly code?: unknown; readonly message?: unknown };
   return String(code ?? message);
 }
 
-/** Characters of an answer in an error. */
+/** How much of a response body an error message quotes. */
 const MAX_QUOTED_LENGTH = 200;
 
 /** The error code of a response. One that doesn't come from a node, such as a proxy's error page, has none. */
@@ -216,7 +216,7 @@ export function isStale(headers: Headers): boolean {
   return headers.has('Counter-Stale');
 }
 
-/** Whether any other node would say the same. */
+/** Whether every other node would respond the same way, so that a retry is pointless. */
 export function isFinal(status: number): boolean {
   return status >= 300 && status < 500 && status !== 408 && status !== 429;
 }
@@ -230,7 +230,7 @@ function parseObject(text: string): Reply['json'] {
   }
 }
 
-/** Ends early if the signal is aborted. */
+/** Resolves early if the signal aborts. */
 export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) return resolve();

@@ -1,4 +1,4 @@
-/** Runs at most `most` tasks at a time, in the order in which they came. */
+/** A FIFO queue that runs at most `concurrency` tasks at a time. */
 export class Queue {
   readonly #concurrency: number;
   #running = 0;
@@ -8,14 +8,14 @@ export class Queue {
     this.#concurrency = concurrency;
   }
 
-  /** Tasks that run or wait. */
+  /** The number of running and waiting tasks. */
   get size(): number {
     return this.#running + this.#waiting.length;
   }
 
   async run<T>(task: () => Promise<T>): Promise<T> {
     if (this.#running < this.#concurrency) this.#running += 1;
-    // The task that ends leaves its place to this one.
+    // A finishing task hands its slot directly to the next one.
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
       return await task();

@@ -1,4 +1,4 @@
-/** The client of Quorate, a replicated database of counters. */
+/** The client for Quorate, a replicated counter database. */
 
 import {
   type AddOptions,
@@ -31,13 +31,13 @@ export type { State } from './watch.ts';
 export type { Added } from './write.ts';
 
 export interface QuorateOptions {
-  /** URLs of the nodes, like `http://10.0.0.1:7777`. */
+  /** The URLs of the nodes, such as `http://10.0.0.1:7777`. */
   readonly nodes: readonly string[];
-  /** The secret that `quorate tokens add` has printed, if the nodes ask for tokens. */
+  /** A token from `quorate tokens add`, if the cluster requires one. */
   readonly token?: string | undefined;
-  /** Milliseconds after which a call settles. Until then it is repeated. 5,000 if not given. */
+  /** The time limit for a call in milliseconds, including retries. Defaults to 5,000. */
   readonly timeout?: number | undefined;
-  /** Milliseconds that one node has to answer before the next one is asked. 500 if not given. */
+  /** How long to wait for one node before trying the next, in milliseconds. Defaults to 500. */
   readonly attemptTimeout?: number | undefined;
   /** Replaces the global `fetch`. */
   readonly fetch?: typeof fetch | undefined;
@@ -59,17 +59,17 @@ export class Quorate {
     if (!Array.isArray(nodes) || nodes.length === 0)
       throw new QuorateError(
         'invalid-argument',
-        "nodes must be a list of the nodes' URLs, like ['http://10.0.0.1:7777']",
+        "nodes must be a non-empty array of URLs, such as ['http://10.0.0.1:7777']",
       );
-    // A token that is invalid in a header would fail at each node in turn, as if none could be reached.
+    // An invalid header value would make `fetch` fail for every node, which would look like an outage.
     if (token !== undefined && !/^[!-~]+$/.test(token))
       throw new QuorateError(
         'invalid-argument',
-        'token must be one that `quorate tokens add` has printed, without white space',
+        'token must be the output of `quorate tokens add`, without whitespace',
       );
     this.#timeoutMs = timeOf('timeout', timeout, MIN_TIMEOUT_MS, MAX_TIMEOUT_MS);
     const attemptMs = timeOf('attemptTimeout', attemptTimeout, 1, MAX_ATTEMPT_TIMEOUT_MS);
-    // A browser's `fetch` has to be called as a function of its window.
+    // Browsers throw if `fetch` is called as a method of another object.
     const fetcher = (...request: Parameters<typeof fetch>) => (options.fetch ?? fetch)(...request);
     this.#nodes = new Nodes(nodes, attemptMs, fetcher, token);
     this.#writes = new Writes(this.#nodes, this.#timeoutMs);
@@ -77,16 +77,16 @@ export class Quorate {
   }
 
   /**
-   * Adds an amount, once, however often the client has to repeat it.
+   * Adds `amount` to a counter. The write is applied at most once, no matter how often the client retries it.
    *
-   * Fails with `OutOfBounds` or `NotCounted` if nothing was changed, and with `Unknown` if no node can tell.
+   * Throws `OutOfBounds` or `NotCounted` if nothing was changed, and `Unknown` if the outcome could not be determined.
    */
   async add(name: string, amount: Integer = 1, options: AddOptions = {}): Promise<Added> {
     const path = pathOf(name);
     const integer = integerOf('the amount', amount);
     const query = queryOf(options);
     const { window: _, ...bounds } = options;
-    // The node refuses a negative amount without bounds. In a sum it would not notice.
+    // Send a negative amount on its own. Inside a sum, the node couldn't reject it for lacking `min`.
     if (queryOf(bounds) === '' && integer >= 0n) return this.#writes.sum(name, path, query, integer);
     return this.#writes.one(name, path, 'POST', query, integer);
   }
@@ -107,17 +107,17 @@ export class Quorate {
     return this.#reads.entry(name, `${pathOf(name)}/consistent_value`);
   }
 
-  /** The last value that one node knows. It is fast, and may be old. */
+  /** A counter's value from one node's local copy. Fast, but may be stale. */
   async value(name: string): Promise<bigint> {
     return (await this.#reads.entry(name, `${pathOf(name)}/value`))?.value ?? 0n;
   }
 
-  /** The current value: with each change that was answered before, to any client. */
+  /** A counter's value (linearizable read), or 0 if it doesn't exist. */
   async consistentValue(name: string): Promise<bigint> {
     return (await this.get(name))?.value ?? 0n;
   }
 
-  /** Sets the counter to 0, and returns its last value. */
+  /** Resets a counter to 0 and returns its previous value. */
   async reset(name: string): Promise<bigint> {
     const { value } = await this.#writes.one(name, pathOf(name), 'DELETE', '', 0n);
     return value;
@@ -129,12 +129,12 @@ export class Quorate {
     return !wasMissing;
   }
 
-  /** Counters in the order of their names, with the values that one node knows. */
+  /** Iterates over counters in name order, from one node's local data. */
   list(options: ListOptions = {}): AsyncGenerator<Counter> {
     return this.#reads.list(options);
   }
 
-  /** The value now, and whenever it changes. Changes that follow each other fast may come as one. Ends with `signal`. */
+  /** Yields the current value and then every change, until `signal` aborts. Rapid changes may be coalesced. */
   watch(name: string, { signal }: { readonly signal?: AbortSignal | undefined } = {}): AsyncGenerator<State> {
     return watch(this.#nodes, name, pathOf(name), this.#timeoutMs, signal);
   }

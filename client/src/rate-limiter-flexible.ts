@@ -1,4 +1,4 @@
-/** A limiter for rate-limiter-flexible: all processes count together, whichever node they ask. */
+/** A rate-limiter-flexible limiter that shares its counts across all processes, whichever node they connect to. */
 import { RateLimiterMemcache, RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flexible';
 import { counterName } from './counter-name.ts';
 import { MAX_DIGITS } from './limits.ts';
@@ -42,7 +42,9 @@ export class RateLimiterQuorate extends StoreAbstract {
     this.#quorate = options.storeClient;
   }
 
-  /** Adds points or, for `set` and `block`, replaces them. Either is a single operation, so no attempt can come in between. */
+  /**
+   * Adds points or, for `set` and `block`, replaces them. Both are atomic, so a concurrent attempt can't slip through.
+   */
   async _upsert(key: Key, points: number | string, durationMs: number, replaces = false): Promise<Entry> {
     const name = await counterName(String(key));
     const amount = amountOf(points);

@@ -1,4 +1,4 @@
-/** Reads, each from one node after the other until one answers. */
+/** Sends reads, retrying each across the nodes until one responds. */
 import { QuorateError } from './errors.ts';
 import { MAX_CALLS, MAX_REQUESTS, PAGE_SIZE } from './limits.ts';
 import { isFinal, isMissing, isStale, type Nodes, type Reply, ttlOf } from './nodes.ts';
@@ -16,11 +16,11 @@ export interface Entry {
 }
 
 export interface ListOptions {
-  /** Only counters whose names begin with it. */
+  /** Lists only counters whose names start with this prefix. */
   readonly prefix?: string | undefined;
-  /** Begins after this name. Names are in the order of their bytes in UTF-8. */
+  /** Starts after this name. Names are sorted by their UTF-8 bytes. */
   readonly after?: string | undefined;
-  /** The most counters that are listed. Without it, all are. */
+  /** The maximum number of counters to list. Unlimited by default. */
   readonly limit?: number | undefined;
 }
 
@@ -42,8 +42,7 @@ export class Reads {
   }
 
   async *list({ prefix, after, limit = Number.POSITIVE_INFINITY }: ListOptions): AsyncGenerator<Counter> {
-    if (!(limit >= 1))
-      throw new QuorateError('invalid-argument', `the limit of a list must be 1 or more; got ${limit}`);
+    if (!(limit >= 1)) throw new QuorateError('invalid-argument', `limit must be at least 1; got ${limit}`);
     const query = new URLSearchParams({ limit: String(Math.min(PAGE_SIZE, limit)) });
     if (prefix !== undefined) query.set('prefix', prefix);
     if (after !== undefined) query.set('after', after);
@@ -62,13 +61,13 @@ export class Reads {
 
   #get(name: string, path: string, accept: string): Promise<Reply> {
     if (this.#queue.size >= MAX_CALLS)
-      throw new QuorateError('too-many-calls', `${MAX_CALLS} reads wait for an answer already`);
+      throw new QuorateError('too-many-calls', `${MAX_CALLS} reads are already pending`);
     const deadline = performance.now() + this.#timeoutMs;
     return this.#queue.run(() => this.#retry(name, path, accept, deadline));
   }
 
   async #retry(name: string, path: string, accept: string, deadline: number): Promise<Reply> {
-    let reason = 'the client waited for other reads';
+    let reason = 'the request was queued behind others';
     let code = 'no-response';
     let stale: Reply | null = null;
     for await (const attempt of this.#nodes.attempts(name, deadline)) {
@@ -80,16 +79,16 @@ export class Reads {
       ({ code, reason } = reply);
     }
     if (stale !== null) return stale;
-    throw new QuorateError(code, `no node answered within ${this.#timeoutMs} ms: ${reason}`);
+    throw new QuorateError(code, `no node responded within ${this.#timeoutMs} ms: ${reason}`);
   }
 }
 
 function integerIn(text: string, reason: string): bigint {
   if (/^-?[0-9]+$/.test(text)) return BigInt(text);
-  throw new QuorateError('bad-response', `instead of a value, ${reason}`);
+  throw new QuorateError('bad-response', `expected a value, but ${reason}`);
 }
 
-/** The query of the next page; null at the end. Any node can answer it. */
+/** The query string of the next page, which any node can serve. Null after the last page. */
 function nextOf(link: string | null): string | null {
   const [, target = null] = /<([^>]*)>\s*;\s*rel="?next"?/.exec(link ?? '') ?? [];
   return target === null ? null : new URL(target, 'http://any').search;

@@ -1,11 +1,11 @@
-/** The states of one counter as they come, from one node after the other. */
+/** Streams the changes of one counter, failing over between nodes. */
 import { QuorateError } from './errors.ts';
 import { BACKOFF_MS, MAX_EVENT_LENGTH, WATCH_IDLE_TIMEOUT_MS } from './limits.ts';
 import { type Attempt, codeOf, isFinal, type Nodes, sleep } from './nodes.ts';
 
 export interface State {
   readonly value: bigint;
-  /** How many states the counter has had. */
+  /** The version of the counter's state, which increases with each committed batch of writes. */
   readonly slot: number;
 }
 
@@ -40,13 +40,13 @@ export async function* watch(
       if (hasReceived) break;
     }
     if (!hasReceived && !signal?.aborted)
-      throw new QuorateError('no-response', `no node answered within ${timeoutMs} ms: ${reason}`);
+      throw new QuorateError('no-response', `no node responded within ${timeoutMs} ms: ${reason}`);
   }
 }
 
 function follows(state: State, last: State): boolean {
   if (state.slot !== last.slot) return state.slot > last.slot;
-  // The end of a window makes the value 0 without a new slot.
+  // When a window expires, the value drops to 0 without a new slot.
   return state.value === last.value || state.value === 0n;
 }
 
@@ -61,7 +61,7 @@ async function latest(nodes: Nodes, attempt: Attempt, path: string): Promise<Sta
   return { value: BigInt(String(json.value)), slot: Number(json.slot) };
 }
 
-/** The states that one node sends, until the connection ends or the node is silent for too long. */
+/** Yields the states that one node sends, until the connection closes or stays idle for too long. */
 async function* states(
   nodes: Nodes,
   { node, timeoutMs }: Attempt,
@@ -80,10 +80,10 @@ async function* states(
     if (isFinal(status) || (status === 200 && !isStream))
       throw new QuorateError(
         codeOf(response.headers),
-        `${node.url} answered ${status} and no events: ${await response.text()}`,
+        `${node.url} returned ${status} instead of an event stream: ${await response.text()}`,
       );
     if (status !== 200 || body === null)
-      throw new Error(`it answered ${status}: ${(await response.text()).trim()}`);
+      throw new Error(`it returned ${status}: ${(await response.text()).trim()}`);
     const reader = body.pipeThrough(new TextDecoderStream()).getReader();
     for (let text = ''; ; ) {
       const { done, value } = await reader.read();
@@ -92,8 +92,7 @@ async function* states(
       timer = setTimeout(end, WATCH_IDLE_TIMEOUT_MS);
       const events = `${text}${value}`.replaceAll('\r\n', '\n').split('\n\n');
       text = events.pop() ?? '';
-      if (text.length > MAX_EVENT_LENGTH)
-        throw new Error(`an event had more than ${MAX_EVENT_LENGTH} characters`);
+      if (text.length > MAX_EVENT_LENGTH) throw new Error(`an event exceeded ${MAX_EVENT_LENGTH} characters`);
       yield* events.flatMap(stateOf);
     }
   } finally {
@@ -103,7 +102,7 @@ async function* states(
   }
 }
 
-/** Returns no state for a comment, which only shows that the node is alive. */
+/** Returns no state for a comment, which is only a heartbeat. */
 function stateOf(event: string): State[] {
   const [, slot] = /^id: ?([0-9]+)$/m.exec(event) ?? [];
   const [, value] = /^data: ?(-?[0-9]+)$/m.exec(event) ?? [];

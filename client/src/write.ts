@@ -1,12 +1,12 @@
-/** One request that changes a counter, with the calls that wait for it. */
+/** One write request, and the calls that are waiting for it. */
 import { NotCounted, Unknown } from './errors.ts';
 
 export interface Added {
-  /** The value of the counter right after this change. */
+  /** The counter's value immediately after this write. */
   readonly value: bigint;
-  /** The amount that was added: less than the requested one if `saturate` met a bound. */
+  /** The amount actually added, which is less than requested if `saturate` hit a bound. */
   readonly applied: bigint;
-  /** How many states the counter has had. */
+  /** The version of the counter's state, which increases with each committed batch of writes. */
   readonly slot: number;
   /** Milliseconds until the counter expires; null if it has no TTL. */
   readonly ttlMs: number | null;
@@ -25,19 +25,19 @@ interface Call {
 
 export class Write {
   readonly method: 'POST' | 'PUT' | 'DELETE';
-  /** The query with its question mark, or an empty text. */
+  /** The query string, including `?`, or an empty string. */
   readonly query: string;
   readonly #timeoutMs: number;
   readonly #calls = new Set<Call>();
-  /** The calls that had not given up when the request left, in the order in which they are counted. */
+  /** The calls that were still waiting when the request was sealed, in the order in which their amounts apply. */
   #sent: readonly Call[] = [];
   sum = 0n;
-  /** When the last of the calls gives up. */
+  /** When the last call times out, on the `performance.now()` clock. */
   deadline = 0;
-  /** Whether a node may count it, or has, without an answer. */
+  /** Whether an attempt without a definite response may have been applied, or may still be. */
   isInDoubt = false;
-  /** Why there is no answer yet. */
-  reason = 'the client waited for other requests';
+  /** Why the write has not completed yet. */
+  reason = 'the request was queued behind others';
   /** The error code of the latest attempt. */
   code = 'no-response';
 
@@ -47,7 +47,7 @@ export class Write {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Adds a call. This is allowed only before the request has left. */
+  /** Adds a call. Must not be used after `seal`. */
   join(amount: bigint): Promise<Written> {
     this.sum += amount;
     this.deadline = performance.now() + this.#timeoutMs;
@@ -59,12 +59,12 @@ export class Write {
         else resolve(outcome);
       };
       const call = { amount, settle };
-      const timer = setTimeout(() => this.#giveUp(call), this.#timeoutMs);
+      const timer = setTimeout(() => this.#timeOut(call), this.#timeoutMs);
       this.#calls.add(call);
     });
   }
 
-  /** Fixes the calls of the request, since each repeat has to be the same. Returns false if all calls have given up. */
+  /** Freezes the set of calls, because every retry must be identical. Returns false if all calls have timed out. */
   seal(): boolean {
     this.#sent = [...this.#calls];
     return this.#sent.length > 0;
@@ -86,16 +86,16 @@ export class Write {
     for (const { settle } of this.#sent) settle(error);
   }
 
-  /** The error for a change without an answer: `Unknown` if a node may count it, otherwise `NotCounted`. */
+  /** The error for a failed write: `Unknown` if it may have been applied, and otherwise `NotCounted`. */
   failure(reason: string): Error {
     return this.isInDoubt
       ? new Unknown(`the write may or may not be applied; last attempt: ${reason}`)
       : new NotCounted(this.code, `the write was not applied: ${reason}`);
   }
 
-  #giveUp(call: Call): void {
-    // A request that has left is repeated for the calls that still wait.
+  #timeOut(call: Call): void {
+    // A sealed request keeps its amount, and is retried for the calls that are still waiting.
     if (this.#sent.length === 0) this.sum -= call.amount;
-    call.settle(this.failure(`${this.reason}; the time of ${this.#timeoutMs} ms is up`));
+    call.settle(this.failure(`${this.reason}; timed out after ${this.#timeoutMs} ms`));
   }
 }

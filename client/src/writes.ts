@@ -1,4 +1,4 @@
-/** Sends changes, each to one node after the other, until an answer tells what became of it. */
+/** Batches and sends writes, retrying each across the nodes until its outcome is known. */
 
 import { NotCounted, OutOfBounds } from './errors.ts';
 import { type Key, Keys } from './keys.ts';
@@ -9,16 +9,16 @@ import { Write, type Written } from './write.ts';
 
 const LARGEST_SUM = 10n ** BigInt(MAX_DIGITS) - 1n;
 
-/** What became of a change, as far as one answer tells. */
+/** The outcome of a write, according to a single response. */
 type Outcome = 'counted' | 'refused' | 'not-counted' | 'unknown';
 
 export class Writes {
   readonly #nodes: Nodes;
   readonly #timeoutMs: number;
   readonly #keys = new Keys();
-  /** Sums that have not left yet, by path and query. */
+  /** Sums that have not been sent yet, by path and query. */
   readonly #open = new Map<string, Write>();
-  /** One queue for the sums of each counter, and one for its other changes. */
+  /** Each counter has one queue for its sums and one for its other writes. */
   readonly #queues = new Map<string, Queue>();
   readonly #all = new Queue(MAX_REQUESTS);
   #calls = 0;
@@ -38,7 +38,7 @@ export class Writes {
       this.#open.set(target, write);
       const result = write.join(amount);
       this.#enqueue(`sum ${target}`, 1, async () => {
-        // Calls that are made in the same turn of the event loop travel together, too.
+        // Yield once, so that calls made in the same tick share this request.
         await null;
         if (this.#open.get(target) === write) this.#open.delete(target);
         await this.#send(name, path, write);
@@ -47,7 +47,7 @@ export class Writes {
     });
   }
 
-  /** A change that travels alone. */
+  /** Sends a write in its own request. */
   one(name: string, path: string, method: Write['method'], query: string, amount: bigint): Promise<Written> {
     return this.#call(() => {
       const write = new Write(method, query, this.#timeoutMs);
@@ -61,7 +61,7 @@ export class Writes {
     if (this.#calls >= MAX_CALLS)
       throw new NotCounted(
         'too-many-calls',
-        `nothing was changed: ${MAX_CALLS} calls wait for an answer already`,
+        `the write was not applied: ${MAX_CALLS} writes are already pending`,
       );
     this.#calls += 1;
     try {
@@ -95,12 +95,12 @@ export class Writes {
         else write.failed(outOfBoundsOf(reply));
         return;
       }
-      // "Unknown" about a key that was never sent before means that the change is not counted.
+      // If the node rejected the key itself, this attempt was not applied, even though the outcome says "unknown".
       write.isInDoubt = wasInDoubt || (outcome === 'unknown' && !isKeyRejected);
       if (isKeyRejected && !wasInDoubt) key = this.#keys.renew(String(reply.json.time));
       else if (isFinal(reply.status)) break;
     }
-    // A key whose last number has no answer is given up.
+    // Never reuse a key whose latest outcome is unknown.
     if (!write.isInDoubt) this.#keys.release(name, key);
     write.failed(write.failure(write.reason));
   }
@@ -114,20 +114,22 @@ function requestOf(path: string, { method, query, sum }: Write, { id, number }: 
   return method === 'DELETE' ? request : { ...request, body: `${sum}` };
 }
 
-/** Proxies answer without the field. Their 4xx mean that they did not pass the request on. */
+/**
+ * Responses from a proxy have no Counter-Outcome header. A 4xx from a proxy means that it didn't forward the request.
+ */
 function outcomeOf({ status, isSent, headers, json }: Reply): Outcome {
   const outcome = headers.get('Counter-Outcome');
   const hasValue = INTEGER.test(String(json.value));
   if (outcome === 'counted' && hasValue) return outcome;
-  // A refusal without a value means that the counter takes no keys.
+  // A rejection without a value means that the counter is too large for idempotency keys.
   if (outcome === 'refused') return hasValue ? outcome : 'not-counted';
-  // "Unknown" speaks of all requests with the key. This one was not tried.
+  // "Unknown" covers all requests with this key, but this particular one was never attempted.
   if (outcome === 'unknown' && NOT_TRIED.includes(status)) return 'not-counted';
   const isRejected = outcome === null && status >= 300 && status < 500 && status !== 409;
   return outcome === 'not-counted' || !isSent || isRejected ? 'not-counted' : 'unknown';
 }
 
-/** With these statuses, the node refused the request before it looked at the change. */
+/** With these statuses, the node rejected the request before attempting the write. */
 const NOT_TRIED = [401, 403, 408, 503];
 
 const INTEGER = /^-?[0-9]+$/;

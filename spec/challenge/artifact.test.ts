@@ -186,7 +186,7 @@ isolated(
     await chmod(site.path('/tmp'), 0o755);
     const failed = await site.run([EXECUTABLE, '1']);
     t.is(await failed.exited(), 1);
-    t.regex(failed.output, /^challenge-executable: no directory works for the data; set QUORATE_DATA/);
+    t.regex(failed.output, /^challenge-executable: no usable data directory found; set QUORATE_DATA/);
     t.regex(
       failed.output,
       /\n {2}\/challenge\/quorate-.*EACCES.*\n {2}\/var\/tmp\/quorate-.*ENOENT.*\n {2}\/tmp\/quorate-/,

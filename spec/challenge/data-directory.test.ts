@@ -77,7 +77,7 @@ test('a candidate that is a symlink, a file or owned by another user is skipped,
   await mkdir(join(first, '1'), { recursive: true });
   const other = { ...choice, candidates: [first], uid: uid + 1 };
   const error = await t.throwsAsync(chooseDirectory(other));
-  t.regex(error.message, new RegExp(`${first}: expected a directory of user ${uid + 1}`));
+  t.regex(error.message, new RegExp(`${first}: expected a directory owned by user ${uid + 1}`));
 
   await rename(first, join(first, '../target'));
   await symlink(join(first, '../target'), first);

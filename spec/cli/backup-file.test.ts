@@ -61,7 +61,7 @@ test('missing, repeated, reordered and appended lines are detected', async (t) =
     t.is(await defectOf(...chunks), 'corrupt', chunks.join(''));
 });
 
-test('other versions and other files are rejected as such', async (t) => {
+test('unsupported versions and other file types get their own error codes', async (t) => {
   t.is(await defectOf(sealed(header.replace('"version":1', '"version":2'), first)), 'unsupported-version');
   t.is(await defectOf(first), 'unsupported-version');
   t.is(await defectOf('{"consistency":"local"}\n', first), 'unsupported-version');

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { makeCertificates } from '../../src/cli/certificates.ts';
 
-test('certs makes an authority and certificates, adds some later, and renews them', async (t) => {
+test('certs creates a CA and node certificates, adds more later, and renews them', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-'));
   t.teardown(() => rm(directory, { recursive: true }));
   const dir = join(directory, 'certs');
@@ -17,7 +17,7 @@ test('certs makes an authority and certificates, adds some later, and renews the
       ),
     );
 
-  // Nodes on one machine share their files.
+  // Nodes on the same host share their files.
   await make([['10.0.0.1'], ['10.0.0.1:7778'], ['[fd00::1]:7778', 'node-2.example.com']]);
   const before = await contents();
   t.deepEqual(Object.keys(before).sort(), [
@@ -34,9 +34,11 @@ test('certs makes an authority and certificates, adds some later, and renews the
   }
 
   await t.throwsAsync(make([['10.0.0.3'], ['10.0.0.1']]), {
-    message: /there already: quorate certs --renew 10\.0\.0\.1$/,
+    message: /already exists\. Run: quorate certs --renew 10\.0\.0\.1$/,
   });
-  await t.throwsAsync(make([['10.0.0.3']], true), { message: /missing: quorate certs 10\.0\.0\.3$/ });
+  await t.throwsAsync(make([['10.0.0.3']], true), {
+    message: /does not exist\. Run: quorate certs 10\.0\.0\.3$/,
+  });
   t.deepEqual(await contents(), before);
 
   await make([['10.0.0.3']]);

@@ -1,4 +1,4 @@
-/** `quorate add`, `get`, `reset`, `ls`, `watch`, `status`, `bench` and `completion`, on a cluster of one node. */
+/** `quorate add`, `get`, `reset`, `ls`, `watch`, `status`, `bench` and `completion`, on a single-node cluster. */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -13,13 +13,13 @@ const cluster = await ProcessCluster.start(1);
 test.after.always(() => cluster.dispose());
 const [{ node, url }] = cluster.nodes as [(typeof cluster.nodes)[0]];
 
-/** Its output without the last line end, and its exit code. */
+/** Returns the command's trimmed output and its exit code. */
 async function run(...args: readonly string[]): Promise<readonly [string, number]> {
   const { output, errors, code } = await quorate(...args, '--node', node);
   return [output.trimEnd() || errors.trimEnd(), code];
 }
 
-test.serial('counters are added to, read, listed and reset', async (t) => {
+test.serial('add, get, ls and reset work on counters', async (t) => {
   t.deepEqual(await run('add', 'shop/apples', '5'), ['5', 0]);
   t.deepEqual(await run('add', 'shop/apples'), ['6', 0]);
   t.deepEqual(await run('add', 'shop/apples', '-2', '--min', '0', '--json'), [
@@ -46,12 +46,12 @@ test.serial('set replaces the value and the TTL', async (t) => {
   t.deepEqual(await run('reset', 'lock'), ['3', 0]);
 });
 
-test.serial('the exit code tells whether an increment was counted', async (t) => {
+test.serial('the exit code distinguishes a rejected write from other failures', async (t) => {
   const [rejected, rejectedCode] = await run('add', 'stock', '-1', '--min', '0', '--json');
   t.is(rejectedCode, 2, rejected);
   t.like(JSON.parse(rejected), { outcome: 'refused' });
   const [malformed, malformedCode] = await run('add', 'stock', 'many', '--json');
-  t.regex(JSON.parse(malformed).error, /Expected an integer of at most 30 digits, like 5/);
+  t.regex(JSON.parse(malformed).error, /Expected an integer of at most 30 digits, such as 5/);
   t.is(malformedCode, 1);
   const [port = 0] = await freePorts(1);
   const nowhere = await quorate('add', 'stock', '--timeout', '2s', '--node', `127.0.0.1:${port}`);
@@ -60,32 +60,35 @@ test.serial('the exit code tells whether an increment was counted', async (t) =>
   t.deepEqual(await run('get', 'stock'), ['0', 0]);
 });
 
-test.serial('an increment whose answer is lost has an exit code of its own', async (t) => {
+test.serial('a write whose response is lost exits with code 3', async (t) => {
   const { createServer } = await import('node:net');
   const server = createServer((socket) => socket.once('data', () => socket.destroy())).listen(0, '127.0.0.1');
   t.teardown(() => server.close());
   await once(server, 'listening');
   const { port } = server.address() as { readonly port: number };
   const { code, errors } = await quorate('add', 'stock', '--timeout', '200ms', '--node', `127.0.0.1:${port}`);
-  t.regex(errors, /^quorate: the change may be counted once or not at all/);
+  t.regex(errors, /^quorate: the write may or may not be applied/);
   t.is(code, 3);
 });
 
-test.serial('an answer that nobody can read is a failure, unless its reader has enough', async (t) => {
-  await run('add', 'odd\u001b[31m\nname\u009b\u202e');
-  t.regex((await run('ls', 'odd'))[0], / {2}odd\\u001b\[31m\\nname\\u009b\\u202e$/);
-  const script = (command: string) =>
-    spawnSync('bash', ['--norc', '-c', command, process.execPath, LAUNCHER], {
-      env: { ...process.env, QUORATE_NODE: node },
-    });
-  const full = script('"$0" "$1" get odd > /dev/full');
-  t.is(full.status, 3);
-  t.regex(full.stderr.toString(), /^quorate: the answer cannot be written: ENOSPC/);
-  const enough = script('"$0" "$1" ls | true');
-  t.is(enough.stderr.toString(), '');
-});
+test.serial(
+  'names are escaped, and an unwritable stdout is an error unless the reader closed the pipe',
+  async (t) => {
+    await run('add', 'odd\u001b[31m\nname\u009b\u202e');
+    t.regex((await run('ls', 'odd'))[0], / {2}odd\\u001b\[31m\\nname\\u009b\\u202e$/);
+    const script = (command: string) =>
+      spawnSync('bash', ['--norc', '-c', command, process.execPath, LAUNCHER], {
+        env: { ...process.env, QUORATE_NODE: node },
+      });
+    const full = script('"$0" "$1" get odd > /dev/full');
+    t.is(full.status, 3);
+    t.regex(full.stderr.toString(), /^quorate: cannot write the output: ENOSPC/);
+    const enough = script('"$0" "$1" ls | true');
+    t.is(enough.stderr.toString(), '');
+  },
+);
 
-test.serial('watch tells the value, and each change of it', async (t) => {
+test.serial('watch prints the current value and every change', async (t) => {
   const watching = spawn(process.execPath, [LAUNCHER, 'watch', 'visits', '--json', '--node', node]);
   t.teardown(() => watching.kill('SIGKILL'));
   const next = async () => JSON.parse(String((await once(watching.stdout, 'data'))[0])).value;
@@ -95,7 +98,7 @@ test.serial('watch tells the value, and each change of it', async (t) => {
   t.is(await changed, '7');
 });
 
-test.serial('status tells who is there, and ends with 1 if nothing is counted', async (t) => {
+test.serial('status lists the nodes, and exits with 1 if the node is not ready', async (t) => {
   const [status, code] = await run('status');
   t.is(code, 0, status);
   t.regex(status, new RegExp(`^One node, ready\\..*\n\nNODE +STATE .*\n${node} +up `));
@@ -105,25 +108,22 @@ test.serial('status tells who is there, and ends with 1 if nothing is counted', 
   await fresh.start();
   const unconfigured = await quorate('status', '--node', fresh.node);
   t.is(unconfigured.code, 1);
-  t.regex(unconfigured.output, /^This node is not configured yet\. Tell it .*quorate members add/);
+  t.regex(unconfigured.output, /^This node is not configured yet\. To create a cluster.*quorate members add/);
 });
 
-test.serial('status --watch prints JSON, too', async (t) => {
+test.serial('status --watch supports --json', async (t) => {
   const watching = spawn(process.execPath, [LAUNCHER, 'status', '--watch', '--json', '--node', node]);
   t.teardown(() => watching.kill('SIGKILL'));
   t.regex(String((await once(watching.stdout, 'data'))[0]), /^\{"own":/);
 });
 
-test.serial('bench counts what it measures', async (t) => {
+test.serial('bench reports throughput and verifies the counters', async (t) => {
   const [output, code] = await run('bench', '--seconds', '1', '--clients', '4', '--counters', '3');
   t.is(code, 0, output);
-  t.regex(
-    output,
-    /^[\d,]+ increments a second, of 4 clients on 1 nodes?\.\n.*\nAll [\d,]+ increments, with those/,
-  );
+  t.regex(output, /^[\d,]+ increments per second from 4 clients on 1 node\.\nLatency: .*\nVerified: /);
 });
 
-test.serial('bash completes commands, options and names of counters', async (t) => {
+test.serial('bash completes commands, options and counter names', async (t) => {
   for (const name of ['shop/red apples', 'shop/red$(echo run)'])
     await fetch(`${url}/counter/${encodeURIComponent(name)}`, { method: 'POST', body: '1' });
   const bin = await mkdtemp(join(tmpdir(), 'quorate-completion-'));
@@ -132,7 +132,7 @@ test.serial('bash completes commands, options and names of counters', async (t) 
   await writeFile(join(bin, 'quorate'), program, { mode: 0o755 });
   const { output } = await quorate('completion', 'bash');
   const complete = (...words: readonly string[]) => {
-    // A busy machine takes longer than people wait for.
+    // The interactive timeout is too short for a busy test machine.
     const script = `${output.replace('500ms', '1m')}\nCOMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _quorate; printf '%s\\n' "\${COMPREPLY[@]}"`;
     const env = { ...process.env, PATH: `${bin}:${process.env.PATH}`, QUORATE_NODE: node };
     return execFileSync('bash', ['--norc', '-c', script, '-', 'quorate', ...words], { env })
@@ -143,14 +143,14 @@ test.serial('bash completes commands, options and names of counters', async (t) 
   t.deepEqual(complete('st'), ['start', 'status']);
   t.deepEqual(complete('members', 're'), ['remove', 'replace']);
   t.deepEqual(complete('start', '1', '--durability', ''), ['disk', 'process']);
-  // Any client can make up a name. The shell must not run it, neither now nor after Enter.
+  // Any client can choose a name, so the shell must never execute it, during completion or after Enter.
   t.deepEqual(complete('get', 'shop/red'), ['shop/red\\ apples', 'shop/red\\$\\(echo\\ run\\)']);
   t.deepEqual(complete('get', 'x', '--l'), ['--local']);
 });
 
-test.serial('quorate alone tells what can be done next', async (t) => {
+test.serial('quorate without a command suggests next steps', async (t) => {
   const there = execFileSync(process.execPath, [LAUNCHER], { env: { ...process.env, QUORATE_NODE: node } });
-  t.regex(there.toString(), /A node answers at .*\n\n.*quorate add apples 5/);
+  t.regex(there.toString(), /A node is running at .*\n\n.*quorate add apples 5/);
   const [port = 0] = await freePorts(1);
   const nobody = { ...process.env, QUORATE_NODE: `127.0.0.1:${port}` };
   t.regex(

@@ -11,7 +11,7 @@ import { quorate } from './quorate.ts';
 
 const record = (name: string, value: string) => ({ name, value });
 
-test('an export goes on page by page, also after a refusal, and names the nodes that were not heard', async (t) => {
+test('an export retries a rejected page and names the unreachable nodes', async (t) => {
   const rejected = new Set<string | null>();
   const { port, service } = await serve(t, {
     page({ after }, done) {
@@ -28,12 +28,12 @@ test('an export goes on page by page, also after a refusal, and names the nodes 
   t.deepEqual(await recordsIn(output), [record('a', '1'), record('b', '2')]);
   t.is(
     errors,
-    'Waiting: no majority\n2 counters are exported.\nThe export may lack increments that were answered 202 by 10.0.0.3.\n',
+    'Waiting: no majority\nExported 2 counters.\nThe export may be missing increments still pending (status 202) on 10.0.0.3.\n',
   );
   t.is(service.calls.length, 3);
 });
 
-test('an export waits while the nodes carry the counters over after a change', async (t) => {
+test('an export waits for the state transfer after a membership change', async (t) => {
   let carriedOver = 0;
   const { port } = await serve(t, {
     configuration() {
@@ -52,7 +52,7 @@ test('an export waits while the nodes carry the counters over after a change', a
   });
   const { output, errors } = await quorate('export', '--node', `127.0.0.1:${port}`);
   t.deepEqual(await recordsIn(output), [record('a', '1')], errors);
-  t.regex(errors, /^Waiting: the nodes were changed/);
+  t.regex(errors, /^Waiting: counters are still being transferred/);
 });
 
 test('an export that fails halfway leaves the previous backup in place', async (t) => {
@@ -69,7 +69,7 @@ test('an export that fails halfway leaves the previous backup in place', async (
 });
 
 test.serial(
-  'what is left of a cluster without a majority is exported by one node, running or not',
+  'without a majority, a surviving node can be exported whether it is running or stopped',
   async (t) => {
     const directory = await mkdtemp(join(tmpdir(), 'quorate-export-'));
     t.teardown(() => rm(directory, { recursive: true, force: true }));
@@ -91,7 +91,7 @@ test.serial(
     t.deepEqual(await readdir(directory), ['counters.ndjson']);
 
     await Promise.all([second.stop('SIGKILL'), third.stop('SIGKILL')]);
-    await eventually('it is alone', async () =>
+    await eventually('the node has lost its majority', async () =>
       (await first.request('GET', '/readyz')).status === 503 ? true : null,
     );
     t.is((await first.request('POST', '/counter/b%2Fc%20%22', '4')).status, 202);
@@ -112,9 +112,9 @@ test.serial(
     const alone = async (...source: readonly string[]) => {
       const { code, output, errors } = await quorate('export', ...source);
       t.is(code, 0, errors);
-      t.regex(errors, /alone knows, and may be old/);
+      t.regex(errors, /local data of .*, which may be stale/);
       t.regex(output, /^\{.*"consistency":"local"/);
-      // It includes the increments that were answered 202.
+      // The export includes pending increments (status 202).
       t.deepEqual(await recordsIn(output), [
         record('a', large),
         record('a2', '6'),

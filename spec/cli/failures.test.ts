@@ -1,4 +1,4 @@
-/** What commands say when a node fails them. */
+/** How commands report a failing node. */
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -15,7 +15,7 @@ async function fakeNode(t: ExecutionContext, handler: RequestListener): Promise<
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test('a bench whose node ends does not claim that nothing was changed', async (t) => {
+test('bench reports an unknown outcome if its node dies', async (t) => {
   const node = await fakeNode(t, ({ method, url, headers, socket }, response) => {
     if (method === 'POST') socket.destroy();
     else response.end(url === '/config' ? JSON.stringify({ nodes: [{ address: headers.host }] }) : '0');
@@ -37,14 +37,14 @@ test('hints for the command line depend on the error code, not on the message', 
   }
 });
 
-slowTest('a node that hangs does not hang who looks at it', async (t) => {
+slowTest('status and welcome time out on a hung node', async (t) => {
   const node = await fakeNode(t, () => {});
   const began = performance.now();
   const [status, welcome] = await Promise.all([
     quorate('status', '--node', node),
     quorate('welcome', '--node', node),
   ]);
-  t.regex(status.errors, /does not answer \(ETIMEDOUT\)/);
-  t.regex(welcome.output, /No node handler/);
+  t.regex(status.errors, /did not respond \(ETIMEDOUT\)/);
+  t.regex(welcome.output, /No node is running/);
   t.true(performance.now() - began < 50_000);
 });

@@ -6,7 +6,7 @@ import { quorate } from './quorate.ts';
 
 let output = '';
 
-/** The words that lead to each command. Also makes the commands throw instead of exiting, and captures their output. */
+/** Returns the path of every command. Also makes the commands throw instead of exiting, and captures their output. */
 function walk(command: Command, path: readonly string[]): (readonly string[])[] {
   const write = (text: string) => {
     output += text;

@@ -54,14 +54,14 @@ test.serial('a restore keeps spent quota and TTLs, and never adds to an existing
     skipped: 1,
     conflicts: 1,
   });
-  t.regex(printed.join('\n'), /Warning.*\n {2}"a" is 3, and 5 in the backup/);
+  t.regex(printed.join('\n'), /Warning.*\n {2}"a" is 3 in the cluster but 5 in the backup/);
   t.is(await fresh.ask('/counter/a/consistent_value'), '200 3');
   const locked = await fetch(`http://${fresh.address}/counter/login?max=3&window=1h`, {
     method: 'POST',
     body: '1',
   });
   t.is(locked.status, 409);
-  t.true(locked.headers.has('Retry-After'), 'the lockout ends');
+  t.true(locked.headers.has('Retry-After'), 'the lockout still expires');
   t.regex(await fresh.ask('/counter/quota?limit=10/1d', '3'), /^409 8 of 10 in 1d are used/);
 
   t.deepEqual(await restore(file, fresh.address, { overwrite: true }), {
@@ -83,7 +83,7 @@ const anyName = fc.oneof(
 );
 const largest = (digits: number) => 10n ** BigInt(digits) - 1n;
 
-/** No window ends during the test. */
+/** No window expires during the test. */
 function anyRecord(now: number): fc.Arbitrary<CounterRecord> {
   const limit = fc
     .record({
@@ -125,7 +125,7 @@ test.serial('any names and states survive import at one node and export at anoth
   );
 });
 
-test.serial('a counter or a window that ended since the backup is not restored', async (t) => {
+test.serial('a counter or a window that expired since the backup is not restored', async (t) => {
   const { port, service } = await serve(t);
   const past = Date.now() - 1;
   const records = [
@@ -138,7 +138,7 @@ test.serial('a counter or a window that ended since the backup is not restored',
   t.regex(service.calls.join(), /^step kept .*"spent":\[\]/);
 });
 
-/** A load balancer that takes turns among `nodes`, and loses the first response. */
+/** A load balancer that rotates through `nodes`, and loses the first response. */
 async function balancer(t: ExecutionContext, nodes: readonly string[]): Promise<string> {
   let requests = 0;
   const server = createServer(async (request, response) => {
@@ -162,7 +162,7 @@ test.serial('an import through a load balancer retries a lost response without c
     counters: 1,
     skipped: 1,
   });
-  t.regex(printed.join('\n'), /Requests were retried.*\nAll skipped counters match the backup/);
+  t.regex(printed.join('\n'), /Some requests were retried.*\nAll skipped counters match the backup/);
   t.is(await a.ask('/counter/b/consistent_value'), '200 100');
 });
 
@@ -231,5 +231,5 @@ test.serial('a truncated backup is rejected before anything is written, from a f
   service.increment('b', 7n, () => {});
   t.is((await piped(TWO)).stdout, '{"name":"b","value":"2","existing":{"name":"b","value":"7"}}\n');
   const listed = service.list(null, 10);
-  t.deepEqual(listed.type === 'page' && listed.values.find(([name]) => name === 'a')?.[1], 1n);
+  t.deepEqual(listed.type === 'page' && listed.values.find(([name]) => name === 'a')?.[1].total, 1n);
 });

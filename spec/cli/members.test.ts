@@ -23,27 +23,27 @@ async function another(t: ExecutionContext, cluster: ProcessCluster, id: string)
   return node;
 }
 
-test.serial('members shows the nodes, adds one and removes another, which ends by itself', async (t) => {
+test.serial('members lists the nodes, adds one, and removes another, which then exits', async (t) => {
   const { cluster, first, last: second, members } = await clusterOf(t, 2);
   t.is((await first.request('POST', '/counter/a', '5')).body, '5');
   const shown = await members();
   t.is(shown.code, 0, shown.errors);
-  t.regex(shown.output, /^NODE +ID +REACHED +COUNTERS\n/);
+  t.regex(shown.output, /^NODE +ID +REACHABLE +TRANSFERRED\n/);
   for (const { node } of cluster.nodes)
-    t.regex(shown.output, new RegExp(`^${node} +[0-9a-f]{8} +yes +100 %$`, 'm'));
+    t.regex(shown.output, new RegExp(`^${node} +[0-9a-f]{8} +yes +100%$`, 'm'));
 
   const third = await another(t, cluster, '3');
   const added = await members('add', third.node);
   t.is(added.code, 0, added.errors);
   t.true(added.output.includes(third.node));
-  // Again, as after a lost answer: nothing changes.
+  // Retrying, as after a lost response, changes nothing.
   t.is((await members('add', third.node)).code, 0);
 
   const removed = await members('remove', second.node);
   t.is(removed.code, 0, removed.errors);
   t.regex(removed.output, new RegExp(`REMOVED[^]*${second.node}`));
-  // It waits until all hold the counters.
-  t.is([...removed.output.matchAll(/ yes +100 %$/gm)].length, 2, removed.output);
+  // The command waits for the state transfer.
+  t.is([...removed.output.matchAll(/ yes +100%$/gm)].length, 2, removed.output);
   t.is(await second.exited(), 0);
   t.is((await third.request('POST', '/counter/a', '1')).body, '6');
   const { output } = await members('--json');
@@ -51,7 +51,7 @@ test.serial('members shows the nodes, adds one and removes another, which ends b
 });
 
 test.serial(
-  'a lost disk is replaced, and the lost node is forgotten by the command that was printed',
+  'a node that lost its disk is replaced, and the printed command forgets the old one',
   async (t) => {
     const { cluster, first } = await clusterOf(t, 3);
     const lost = cluster.nodes[2] as NodeProcess;
@@ -71,21 +71,24 @@ test.serial(
   },
 );
 
-test.serial('what can not be done is said in a sentence, with exit code 1', async (t) => {
+test.serial('an impossible change prints one error message and exits with code 1', async (t) => {
   const { first, members } = await clusterOf(t, 1);
   const [port = 0] = await freePorts(1);
   const nowhere = `127.0.0.1:${port}`;
   const failures: readonly (readonly [readonly string[], string])[] = [
     [['add', nowhere], `${nowhere} is not responding: start a node there first; nothing was changed`],
-    [['remove', nowhere], `${nowhere} is no node of this cluster. Its nodes are ${first.node}.`],
-    [['forget', nowhere], `${nowhere} is no removed node. There is none.`],
+    [['remove', nowhere], `${nowhere} is not a member of this cluster. Members: ${first.node}.`],
+    [['forget', nowhere], `${nowhere} is not a removed node. Removed nodes: none.`],
   ];
   for (const [args, reason] of failures) {
     t.deepEqual(await members(...args), { code: 1, output: '', errors: `quorate: ${reason}\n` });
   }
   const { code, errors } = await quorate('members', '--node', nowhere);
   t.is(code, 1);
-  t.is(errors, `quorate: ${nowhere} does not answer (ECONNREFUSED); --node ADDRESS asks another node\n`);
+  t.is(
+    errors,
+    `quorate: ${nowhere} did not respond (ECONNREFUSED); use --node ADDRESS to try another node\n`,
+  );
 });
 
 test.serial('removing half of the nodes or more needs --force', async (t) => {

@@ -1,4 +1,4 @@
-/** Runs `quorate` as a person or a script does. */
+/** Runs `quorate` in a child process and captures its output. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';

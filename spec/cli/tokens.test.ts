@@ -14,11 +14,11 @@ async function fileOf(t: ExecutionContext) {
   return { directory, file, tokens: (...args: string[]) => quorate('tokens', ...args, '--file', file) };
 }
 
-test('a token is made, shown and removed', async (t) => {
+test('tokens can be created, listed and revoked', async (t) => {
   const { directory, file, tokens } = await fileOf(t);
   const made = await tokens('add', 'shop', '--read', 'shop/', '--read', 'stock', '--add', 'shop/');
   t.is(made.code, 0, made.errors);
-  // A script takes the output as it is.
+  // Scripts can use stdout as is.
   t.regex(made.output, /^quorate_[\w-]{43}\n$/);
   t.deepEqual(parseTokens(await readFile(file, 'utf8')), [
     {
@@ -36,29 +36,32 @@ test('a token is made, shown and removed', async (t) => {
   const { output } = await tokens('list');
   t.regex(
     output,
-    /^NAME +READS +CHANGES +ADMIN\nshop +shop\/ stock +shop\/ +no\nops +everything +everything +yes\n$/,
+    /^NAME +READ +WRITE +ADMIN\nshop +shop\/ stock +shop\/ +no\nops +everything +everything +yes\n$/,
   );
-  t.regex((await tokens('remove', 'shop ')).errors, /has no token shop . There are shop, ops\.\n/);
+  t.regex(
+    (await tokens('remove', 'shop ')).errors,
+    /has no token named shop . Existing tokens: shop, ops\.\n/,
+  );
   t.is((await tokens('remove', 'shop')).code, 0);
   t.is(parseTokens(await readFile(file, 'utf8')).length, 1);
   t.deepEqual(await readdir(directory), ['tokens.json']);
 });
 
-test('a mistake leaves the file as it is', async (t) => {
+test('a failed command leaves the token file unchanged', async (t) => {
   const { directory, file, tokens } = await fileOf(t);
-  // What a variable without a value gives.
+  // An unset shell variable produces an empty prefix.
   const { errors, code } = await tokens('add', 'shop', '--add', '');
   t.is(code, 1);
   t.regex(errors, /token 1 \("shop"\): add\[0\]: expected the beginning of names, like "shop\/"/);
   t.deepEqual(await readdir(directory), []);
   await writeFile(file, '[');
-  t.regex((await tokens('add', 'shop')).errors, /cannot use the tokens in .*: expected JSON/);
+  t.regex((await tokens('add', 'shop')).errors, /cannot load the tokens from .*: expected JSON/);
   t.is(await readFile(file, 'utf8'), '[');
   await writeFile(`${file}.new`, '');
-  t.regex((await tokens('add', 'shop')).errors, /cannot make .*\.new: EEXIST.* remove that file/);
+  t.regex((await tokens('add', 'shop')).errors, /cannot create .*\.new: EEXIST.* remove that file/);
 });
 
-test('a link to the file stays a link', async (t) => {
+test('a symlink to the token file is preserved', async (t) => {
   const { directory, file, tokens } = await fileOf(t);
   await writeFile(join(directory, 'real.json'), '[]');
   await symlink('real.json', file);
@@ -67,41 +70,44 @@ test('a link to the file stays a link', async (t) => {
   t.is(parseTokens(await readFile(join(directory, 'real.json'), 'utf8')).length, 1);
 });
 
-test.serial('a node with the file asks for tokens at each of its ports, and one without warns', async (t) => {
-  const { directory, file, tokens } = await fileOf(t);
-  const token = (await tokens('add', 'ops', '--admin')).output.trim();
-  const [port = 0, redis = 0, other = 0] = await freePorts(3);
-  const start = async (...[id, at, ...flags]: readonly [string, number, ...string[]]) => {
-    const node = new NodeProcess(id, at, directory, ['--listen', `0.0.0.0:${at}`, ...flags]);
-    t.teardown(() => node.stop('SIGKILL').then(() => {}));
-    await node.start();
-    return node;
-  };
-  const secret = join(directory, 'secret');
-  await writeFile(secret, 's'.repeat(32));
-  const [node, open] = await Promise.all([
-    start('1', port, '--tokens', file, '--secret', secret, '--redis', `127.0.0.1:${redis}`),
-    start('2', other),
-  ]);
+test.serial(
+  'a node with --tokens requires a token on every port, and a node without it logs a warning',
+  async (t) => {
+    const { directory, file, tokens } = await fileOf(t);
+    const token = (await tokens('add', 'ops', '--admin')).output.trim();
+    const [port = 0, redis = 0, other = 0] = await freePorts(3);
+    const start = async (...[id, at, ...flags]: readonly [string, number, ...string[]]) => {
+      const node = new NodeProcess(id, at, directory, ['--listen', `0.0.0.0:${at}`, ...flags]);
+      t.teardown(() => node.stop('SIGKILL').then(() => {}));
+      await node.start();
+      return node;
+    };
+    const secret = join(directory, 'secret');
+    await writeFile(secret, 's'.repeat(32));
+    const [node, open] = await Promise.all([
+      start('1', port, '--tokens', file, '--secret', secret, '--redis', `127.0.0.1:${redis}`),
+      start('2', other),
+    ]);
 
-  t.is((await node.request('GET', '/counter/a')).status, 401);
-  t.is((await node.request('POST', '/peer/configuration', '{}')).status, 403);
-  const client = await connectRaw(t, redis);
-  client.write('GET a\r\n');
-  await client.received('-NOAUTH');
-  client.write(`AUTH ${token}\r\n`);
-  await client.received('+OK');
-  const members = () => quorate('members', '--node', `127.0.0.1:${port}`);
-  t.regex((await members()).errors, /needs a token: set QUORATE_TOKEN/);
-  t.regex((await quorate('welcome', '--node', `127.0.0.1:${port}`)).output, /QUORATE_TOKEN/);
-  process.env.QUORATE_TOKEN = token;
-  t.teardown(() => delete process.env.QUORATE_TOKEN);
-  t.regex((await members()).output, /belongs to no cluster yet/);
+    t.is((await node.request('GET', '/counter/a')).status, 401);
+    t.is((await node.request('POST', '/peer/configuration', '{}')).status, 403);
+    const client = await connectRaw(t, redis);
+    client.write('GET a\r\n');
+    await client.received('-NOAUTH');
+    client.write(`AUTH ${token}\r\n`);
+    await client.received('+OK');
+    const members = () => quorate('members', '--node', `127.0.0.1:${port}`);
+    t.regex((await members()).errors, /requires a valid token: set QUORATE_TOKEN/);
+    t.regex((await quorate('welcome', '--node', `127.0.0.1:${port}`)).output, /QUORATE_TOKEN/);
+    process.env.QUORATE_TOKEN = token;
+    t.teardown(() => delete process.env.QUORATE_TOKEN);
+    t.regex((await members()).output, /does not belong to a cluster yet/);
 
-  await Promise.all([node.stop('SIGTERM'), open.stop('SIGTERM')]);
-  t.notRegex(node.log, /open to everybody/);
-  t.is(open.log.match(/open to everybody.*quorate tokens add/g)?.length, 1);
-});
+    await Promise.all([node.stop('SIGTERM'), open.stop('SIGTERM')]);
+    t.notRegex(node.log, /authentication disabled/);
+    t.is(open.log.match(/authentication disabled.*quorate tokens add/g)?.length, 1);
+  },
+);
 
 test('a node with tokens does not start while its peer routes would be open', async (t) => {
   const { directory, file } = await fileOf(t);

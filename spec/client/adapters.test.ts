@@ -13,7 +13,7 @@ import { FakeCluster } from './fake-cluster.ts';
 
 const clientOf = (nodes: readonly string[]) => new Quorate({ nodes, timeout: 60_000, attemptTimeout: 5_000 });
 
-test('express-rate-limit: two processes at different nodes let through exactly the limit', async (t) => {
+test('express-rate-limit: two processes on different nodes admit exactly the limit', async (t) => {
   const { urls } = await FakeCluster.start(t);
   const sites = await Promise.all(
     urls.slice(0, 2).map(async (url) => {
@@ -38,7 +38,7 @@ test('express-rate-limit: two processes at different nodes let through exactly t
   }
 });
 
-test('express-rate-limit: hits are taken back, looked up and reset', async (t) => {
+test('express-rate-limit: hits can be refunded, read and reset', async (t) => {
   const { urls } = await FakeCluster.start(t, 1);
   const store = new QuorateStore(clientOf(urls), { prefix: 'login/' });
   store.init({ windowMs: 60_000 });
@@ -57,7 +57,7 @@ test('express-rate-limit: hits are taken back, looked up and reset', async (t) =
   t.is(await store.get('me'), undefined);
 });
 
-test('rate-limiter-flexible: two processes at different nodes consume exactly the points', async (t) => {
+test('rate-limiter-flexible: two processes on different nodes consume exactly the available points', async (t) => {
   const { urls } = await FakeCluster.start(t);
   const limiters = urls.slice(0, 2).map((url) => {
     return new RateLimiterQuorate({ storeClient: clientOf([url]), points: 5, duration: 60 });
@@ -76,7 +76,7 @@ test('rate-limiter-flexible: two processes at different nodes consume exactly th
   }
 });
 
-test('rate-limiter-flexible: all other operations', async (t) => {
+test('rate-limiter-flexible: get, penalty, reward, set, block and delete work', async (t) => {
   const { urls } = await FakeCluster.start(t, 1);
   const limiter = new RateLimiterQuorate({
     storeClient: clientOf(urls),
@@ -116,7 +116,7 @@ test('rate-limiter-flexible: concurrent attempts cannot slip through while a key
   };
   await Promise.all([...limiters, ...limiters, ...limiters].map(attack));
   t.is(passed, 5);
-  t.is(cluster.asked.filter(({ step }) => step.type === 'set').length, 1);
+  t.is(cluster.received.filter(({ step }) => step.type === 'set').length, 1);
   t.true(Number((await limiters[0]?.get('me'))?.msBeforeNext) > 60_000);
 });
 
@@ -130,7 +130,7 @@ test('a burst on one key is sent as one request, so it cannot delay the block', 
     4,
   );
   t.deepEqual(
-    cluster.asked.map(({ step }) => step.type),
+    cluster.received.map(({ step }) => step.type),
     ['add', 'set'],
   );
 });
@@ -195,7 +195,7 @@ test('rate-limiter-flexible: any sequence of calls has the same results as RateL
   await t.notThrowsAsync(fc.assert(property, { numRuns: 20 }));
 });
 
-test('both adapters report exact milliseconds, whatever the client clock says', async (t) => {
+test('both adapters report exact milliseconds, regardless of the client clock', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
   cluster.frozenAt = Date.now() + 3_600_000;
   const storeClient = clientOf(cluster.urls);
@@ -261,7 +261,7 @@ for (const prefix of ['', 'login']) {
           await Promise.all(KEYS.map(hit)),
           KEYS.map(() => expected),
         );
-      t.true(cluster.asked.every(({ name }) => name.startsWith(prefix)));
+      t.true(cluster.received.every(({ name }) => name.startsWith(prefix)));
     }
   });
 }
@@ -270,7 +270,7 @@ test('a key that spells out the hashed name of another key gets its own counter'
   const cluster = await FakeCluster.start(t, 1);
   const store = new QuorateStore(clientOf(cluster.urls), { prefix: '' });
   await store.increment(LONG);
-  t.is((await store.increment(cluster.asked[0]?.name ?? '')).totalHits, 1);
+  t.is((await store.increment(cluster.received[0]?.name ?? '')).totalHits, 1);
   t.is((await store.get(LONG))?.totalHits, 1);
   await store.decrement(LONG);
   t.is((await store.get(LONG))?.totalHits, 0);
@@ -292,12 +292,12 @@ async function outcomeOf(call: Promise<RateLimiterRes | boolean | null>) {
   return { passed, consumedPoints: consumedPoints + 0, remainingPoints, hours };
 }
 
-/** `throwsAsync` takes only errors. */
+/** `throwsAsync` accepts only Error instances. */
 class Wrapped extends Error {
   readonly res: RateLimiterRes;
 
   constructor(res: RateLimiterRes) {
-    super('refused');
+    super('rejected');
     this.res = res;
   }
 }

@@ -7,7 +7,7 @@ const CALLERS = 40;
 const CALLS_EACH = 25;
 const SEATS = 300;
 
-test('a node is killed while many callers add: the counters have what was answered', async (t) => {
+test('counters match the acknowledged writes when a node is killed under load', async (t) => {
   const cluster = await ProcessCluster.start(3);
   t.teardown(() => cluster.dispose());
   const nodes = cluster.nodes.map(({ url }) => url);
@@ -26,7 +26,7 @@ test('a node is killed while many callers add: the counters have what was answer
     for (let call = 0; call < CALLS_EACH; call += 1) {
       values.push((await quorate.add('clicks', 1)).value);
       acknowledged += 1;
-      // The node that the clients ask first.
+      // Kill the node that the clients try first.
       if (acknowledged === (CALLERS * CALLS_EACH) / 4)
         killed = cluster.nodes.find(({ url }) => asked.startsWith(`${url}/`))?.stop('SIGKILL') ?? killed;
       await quorate.add('seats', 1, { max: SEATS }).then(
@@ -43,7 +43,7 @@ test('a node is killed while many callers add: the counters have what was answer
   });
   const watching = untilValue(clients[0] as Quorate, 'clicks', BigInt(CALLERS * CALLS_EACH));
   await Promise.all(callers);
-  t.is(await killed, null, 'a signal has ended the node');
+  t.is(await killed, null, 'the node was killed by a signal');
   const all = CALLERS * CALLS_EACH;
   t.deepEqual(
     values.sort((one, other) => Number(one - other)),
@@ -58,7 +58,7 @@ test('a node is killed while many callers add: the counters have what was answer
     seen,
     seen.toSorted((one, other) => Number(one - other)),
   );
-  // A list has what one node knows, which may be a moment behind.
+  // A list is a local read, so it may lag briefly.
   const expected = ['clicks 1000', 'seats 300'];
   await eventually('the list is current', async () => {
     const listed: string[] = [];
@@ -67,7 +67,7 @@ test('a node is killed while many callers add: the counters have what was answer
   });
 });
 
-/** All that a watch tells until the counter has this value. */
+/** Collects the values from a watch until the counter reaches `last`. */
 async function untilValue(quorate: Quorate, name: string, last: bigint): Promise<bigint[]> {
   const seen: bigint[] = [];
   for await (const { value } of quorate.watch(name)) {

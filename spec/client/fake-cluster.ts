@@ -1,4 +1,4 @@
-/** Nodes of one cluster in this process: the real HTTP, the real rules of steps and keys, and one state for all. */
+/** An in-process cluster: the real HTTP server and the real rules for operations and keys, on one shared state. */
 import type { ExecutionContext } from 'ava';
 import { NO_TOKENS } from '../../src/auth/access.ts';
 import type { Key } from '../../src/counter/keys.ts';
@@ -10,26 +10,26 @@ import type { Outcome } from '../http/harness.ts';
 import { serve } from '../http/harness.ts';
 
 export interface Received {
-  /** Which node. */
+  /** The index of the node that received the request. */
   readonly node: number;
   readonly name: string;
   readonly step: Operation;
   readonly key: Key;
 }
 
-/** `lost`: the node never sees the request. `answer lost`: it counts, and the client does not learn it. */
-export type Fault = 'lost' | 'answer lost' | 'refused';
+/** `lost`: the node never sees the request. `response lost`: the write is applied, but the client never finds out. */
+export type Fault = 'lost' | 'response lost' | 'rejected';
 
 export class FakeCluster {
   readonly urls: string[] = [];
-  readonly asked: Received[] = [];
+  readonly received: Received[] = [];
   readonly #counters = new Map<string, CounterState>();
-  /** Chooses the fault of a request; null for none. */
-  fault: (asked: Received) => Fault | null = () => null;
-  /** Is called with each request before it is answered. */
-  arrived: (asked: Received) => Promise<void> | void = () => {};
+  /** Picks the fault to inject for a request, or null for none. */
+  fault: (received: Received) => Fault | null = () => null;
+  /** Called for each request before the response is sent. */
+  arrived: (received: Received) => Promise<void> | void = () => {};
 
-  /** Stops the cluster's clock at this time, in milliseconds since 1970. */
+  /** Freezes the cluster's clock at this time, in Unix milliseconds. */
   frozenAt: number | null = null;
 
   get now(): number {
@@ -48,13 +48,13 @@ export class FakeCluster {
         clock: cluster,
         step: async (name, step, key, done) => {
           if (key === null) throw new TypeError('the client sent no key');
-          const asked = { node, name, step, key };
-          cluster.asked.push(asked);
-          const fault = cluster.fault(asked);
-          await cluster.arrived(asked);
-          if (fault === 'refused') done({ type: 'unavailable', reason: 'no majority' });
-          if (fault === 'refused' || fault === 'lost') return;
-          const outcome = cluster.#apply(asked);
+          const received = { node, name, step, key };
+          cluster.received.push(received);
+          const fault = cluster.fault(received);
+          await cluster.arrived(received);
+          if (fault === 'rejected') done({ type: 'unavailable', reason: 'no majority' });
+          if (fault === 'rejected' || fault === 'lost') return;
+          const outcome = cluster.#apply(received);
           if (fault === null) done(outcome);
         },
         value: (name, done) => done(cluster.#read(name)),

@@ -5,12 +5,12 @@ import { counted, failed, type Responder, scripted } from './scripted.ts';
 
 const HOUR = 3_600_000;
 
-/** Each answer once, and then 200. */
+/** Returns each response once, and 200 after that. */
 function respondingWith(...responses: Responder[]) {
   return scripted((sent) => (responses.shift() ?? counted)(sent), { timeout: 60_000 });
 }
 
-/** What a node says whose clock is an hour ahead or behind. */
+/** A key rejection from a node whose clock is `ahead` milliseconds ahead of the client's. */
 const rejected = (type: string, status: number, outcome: string, ahead: number) => () =>
   Response.json(
     { detail: type, time: new Date(Date.now() + ahead).toISOString() },
@@ -21,7 +21,7 @@ for (const [type, status, outcome, ahead] of [
   ['key-too-old', 409, 'unknown', HOUR],
   ['key-ahead', 400, 'not-counted', -HOUR],
 ] as const) {
-  test(`${type}: the client makes its keys by the clock of the node`, async (t) => {
+  test(`after ${type}, the client creates keys with the node's clock`, async (t) => {
     const { quorate, sent } = respondingWith(rejected(type, status, outcome, ahead));
     t.is((await quorate.add('seats', 1)).value, 7n);
     await quorate.add('other', 1);
@@ -33,7 +33,7 @@ for (const [type, status, outcome, ahead] of [
   });
 }
 
-test('keys are UUIDs of version 7, each another one', async (t) => {
+test('keys are unique UUIDv7s', async (t) => {
   const { quorate, sent } = respondingWith();
   await Promise.all(Array.from({ length: 100 }, (_, index) => quorate.add(`counter ${index}`)));
   for (const { id } of sent)
@@ -41,7 +41,7 @@ test('keys are UUIDs of version 7, each another one', async (t) => {
   t.is(new Set(sent.map(({ id }) => id)).size, 100);
 });
 
-test('a change that may be counted keeps its key: if that is too old then, the outcome is unknown', async (t) => {
+test('a write in doubt keeps its key, and its outcome is unknown if the key becomes too old', async (t) => {
   const { quorate, sent } = respondingWith(failed('ECONNRESET'), rejected('key-too-old', 409, 'unknown', 0));
   await t.throwsAsync(quorate.add('seats', 1), { instanceOf: Unknown, message: /key-too-old/ });
   t.is(sent.length, 2);
@@ -50,7 +50,7 @@ test('a change that may be counted keeps its key: if that is too old then, the o
   t.not(sent[2]?.id, sent[0]?.id);
 });
 
-test('the keys of the counters that were used last are kept', (t) => {
+test('keys are cached for the most recently used counters', (t) => {
   const keys = new Keys();
   const names = Array.from({ length: 10_001 }, (_, index) => `counter ${index}`);
   for (const name of names) keys.release(name, keys.acquire(name));
@@ -58,7 +58,7 @@ test('the keys of the counters that were used last are kept', (t) => {
   t.is(keys.acquire('counter 1').number, 2);
 });
 
-test('what a proxy answers is never taken for a count', async (t) => {
+test('a response from a proxy is never mistaken for a successful write', async (t) => {
   const page = (status: number) => () =>
     new Response(status === 200 ? '{"value":"5"}' : 'a page', { status });
   const { quorate, sent } = respondingWith(page(200), page(502), page(504));
@@ -68,11 +68,11 @@ test('what a proxy answers is never taken for a count', async (t) => {
   for (const status of [301, 404])
     await t.throwsAsync(respondingWith(page(status)).quorate.add('seats', 1), {
       instanceOf: NotCounted,
-      message: new RegExp(`http://[abc] answered ${status}: a page`),
+      message: new RegExp(`http://[abc] returned ${status}: a page`),
     });
 });
 
-test('a counter that takes no keys changes nothing', async (t) => {
+test('a write to a counter that is too large for keys throws NotCounted', async (t) => {
   const tooLarge = () =>
     Response.json({ detail: 'too large' }, { status: 409, headers: { 'Counter-Outcome': 'refused' } });
   const { quorate, sent } = respondingWith(tooLarge);

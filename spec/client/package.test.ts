@@ -10,7 +10,7 @@ const run = promisify(execFile);
 const root = join(import.meta.dirname, '../..');
 const tsc = join(root, 'node_modules/.bin/tsc');
 
-/** Runs in Node, and its types are checked as those of a program for browsers. */
+/** Runs in Node.js, but is type-checked as a browser program. */
 const PROGRAM = `
 import { type Added, OutOfBounds, Quorate } from 'quorate-client';
 
@@ -21,7 +21,7 @@ const error: unknown = await quorate.add('seats', 1, { max: 2 }).catch((reason: 
 document.title = String(added.value) + String(error instanceof OutOfBounds);
 `;
 
-test('the package has JavaScript that runs, and types that a program for browsers can use', async (t) => {
+test('the built package runs, and its types work in a browser program', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-client-'));
   t.teardown(() => rm(directory, { recursive: true }));
   const home = join(directory, 'node_modules/quorate-client');
@@ -42,7 +42,7 @@ test('the package has JavaScript that runs, and types that a program for browser
   t.is(stdout, '2true\n');
 });
 
-test('the client imports nothing but its own files, and its adapters only what they are for', async (t) => {
+test('the client has no dependencies, and each adapter imports only its own library', async (t) => {
   const source = join(root, 'client/src');
   for (const file of await readdir(source)) {
     const text = await readFile(join(source, file), 'utf8');

@@ -8,7 +8,7 @@ import { FakeCluster } from './fake-cluster.ts';
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
-/** Nodes that answer as the test says. */
+/** A client for fake nodes, one per handler. */
 async function clientOf(t: ExecutionContext, ...handlers: Handler[]): Promise<Quorate> {
   const servers = handlers.map((handler) => createServer(handler).listen(0, '127.0.0.1'));
   await Promise.all(servers.map((server) => once(server, 'listening')));
@@ -25,7 +25,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   return found;
 }
 
-test('both kinds of value', async (t) => {
+test('value and consistentValue return a bigint, and 0 for a missing counter', async (t) => {
   const { urls } = await FakeCluster.start(t);
   const quorate = new Quorate({ nodes: urls, timeout: 60_000 });
   t.is(await quorate.value('seats'), 0n);
@@ -34,7 +34,7 @@ test('both kinds of value', async (t) => {
   t.is(await quorate.consistentValue('seats'), 10n ** 20n);
 });
 
-test('a read goes on at another node if one has failed, and ends at once if all would refuse it', async (t) => {
+test('a read fails over to another node, but fails immediately on a permanent error', async (t) => {
   let asked = 0;
   const once: Handler = (request, response) => {
     asked += 1;
@@ -46,16 +46,16 @@ test('a read goes on at another node if one has failed, and ends at once if all 
   const quorate = await clientOf(t, missing);
   await t.throwsAsync(quorate.value('seats'), {
     instanceOf: QuorateError,
-    message: /acknowledged 404: no such path$/,
+    message: /returned 404: no such path$/,
   });
   const odd = await clientOf(t, (_, response) => response.end('hello'));
   await t.throwsAsync(odd.value('seats'), {
     instanceOf: QuorateError,
-    message: /^instead of a value, .*: hello$/,
+    message: /^expected a value, but .*: hello$/,
   });
 });
 
-slowTest('reads have a bounded number of requests under way, and of calls that wait', async (t) => {
+slowTest('the numbers of reads in flight and of pending reads are limited', async (t) => {
   let [inFlight, peak] = [0, 0];
   const quorate = await clientOf(t, (_, response) => {
     inFlight += 1;
@@ -66,12 +66,12 @@ slowTest('reads have a bounded number of requests under way, and of calls that w
     });
   });
   const reads = Array.from({ length: 10_000 }, () => quorate.value('seats'));
-  await t.throwsAsync(quorate.value('seats'), { instanceOf: QuorateError, message: /^10000 reads wait/ });
+  await t.throwsAsync(quorate.value('seats'), { instanceOf: QuorateError, code: 'too-many-calls' });
   t.is(new Set(await Promise.all(reads)).size, 1);
   t.true(peak > 1 && peak <= 128, `${peak}`);
 });
 
-/** Some 2,500 counters in byte order, as GET /counters lists them. */
+/** Serves 2,500 counters in byte order, like GET /counters. */
 const listing: Handler = (request, response) => {
   const names = Array.from({ length: 2_500 }, (_, index) => `shop/ä ${10_000 + index}`);
   const { pathname, searchParams } = new URL(request.url ?? '', 'http://any');
@@ -86,7 +86,7 @@ const listing: Handler = (request, response) => {
   response.end(page.map((name) => `${encodeURIComponent(name)} ${name.slice(-5)}\n`).join(''));
 };
 
-test('a list goes on from page to page', async (t) => {
+test('list follows pagination links', async (t) => {
   const quorate = await clientOf(t, listing, listing);
   const counters = await all(quorate.list({ prefix: 'shop/' }));
   t.is(counters.length, 2_500);
@@ -95,16 +95,16 @@ test('a list goes on from page to page', async (t) => {
   t.is(new Set(counters.map(({ name }) => name)).size, 2_500);
 });
 
-test('a list begins after a name, and ends at its limit', async (t) => {
+test('list starts after the given name and stops at the limit', async (t) => {
   const quorate = await clientOf(t, listing);
   const some = await all(quorate.list({ prefix: 'shop/', after: 'shop/ä 10004', limit: 1_200 }));
   t.deepEqual([some.length, some[0]?.value, some.at(-1)?.value], [1_200, 10_005n, 11_204n]);
   await t.throwsAsync(all(quorate.list({ limit: 0 })), {
-    message: /^the limit of a list must be 1 or more; got 0$/,
+    message: /^limit must be at least 1; got 0$/,
   });
 });
 
-/** Tells these states, and then ends the connection or keeps it. */
+/** Sends these chunks as an event stream, and then closes the connection or keeps it open. */
 const streaming =
   (end: 'ends' | 'stays', ...texts: string[]): Handler =>
   (request, response) => {
@@ -114,7 +114,7 @@ const streaming =
     if (end === 'ends') response.end();
   };
 
-/** Serves event streams and linearizable reads, each in order. A read without a state is answered 503. */
+/** Serves event streams and linearizable reads, each in order. A read without a state returns 503. */
 const scripted =
   (streams: Handler[], reads: (object | null)[]): Handler =>
   (request, response) => {
@@ -141,7 +141,7 @@ test('a watch follows a counter that was restored into a new cluster, where slot
   t.deepEqual(values, [45n, 42n, 43n, 7n, 8n]);
 });
 
-test('a watch tells each state, goes on after a cut, and never goes back to an older one', async (t) => {
+test('a watch yields each state, resumes after a disconnect, and never goes back to an older state', async (t) => {
   const connections = [
     streaming('ends', 'id: 3\nda', 'ta: 30\n\n', ':\n\n', 'id: 5\r\ndata: 50\r\n\r\nid: 6\ndata: 6'),
     streaming('stays', 'id: 4\ndata: 40\n\n', 'id: 5\ndata: 50\n\n', 'id: 9\ndata: 0\n\n'),
@@ -158,7 +158,7 @@ test('a watch tells each state, goes on after a cut, and never goes back to an o
   await states.return(undefined);
 });
 
-test('a watch ends with its signal, and when its loop is left; then the node sees the connection close', async (t) => {
+test('a watch closes its connection when its signal aborts or its loop exits', async (t) => {
   const closed: Promise<unknown>[] = [];
   const quorate = await clientOf(t, (request, response) => {
     closed.push(once(response, 'close'));
@@ -175,13 +175,13 @@ test('a watch ends with its signal, and when its loop is left; then the node see
   for await (const _ of quorate.watch('seats', { signal: controller.signal })) t.fail();
 });
 
-test('a watch of a node that knows no events says so', async (t) => {
+test('a watch fails if the response is not an event stream', async (t) => {
   const quorate = await clientOf(t, (_, response) => response.end('5'));
-  const message = /acknowledged 200 and no events: 5$/;
+  const message = /returned 200 instead of an event stream: 5$/;
   await t.throwsAsync(quorate.watch('seats').next(), { instanceOf: QuorateError, message });
 });
 
-test('a watch tells the end of a window, which has no slot of its own, once', async (t) => {
+test('a watch reports an expired window once, although it has no slot of its own', async (t) => {
   const events = ['1\ndata: 5', '1\ndata: 0', '1\ndata: 5', '1\ndata: 0', '2\ndata: 1'];
   const stream = streaming('stays', ...events.map((event) => `id: ${event}\n\n`));
   const quorate = await clientOf(t, scripted([stream], [{ slot: 1, value: '0' }]));
@@ -193,7 +193,7 @@ test('a watch tells the end of a window, which has no slot of its own, once', as
   t.deepEqual(values, [5n, 0n, 1n]);
 });
 
-test('a given fetch is not called as a method, which browsers refuse', async (t) => {
+test('a custom fetch is not called as a method, which browsers reject', async (t) => {
   async function fetch(this: unknown) {
     return Response.json({ value: this === undefined ? '1' : '0' });
   }

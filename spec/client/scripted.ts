@@ -1,4 +1,4 @@
-/** A client whose requests are answered by a script, without any network. */
+/** A client whose responses come from a script instead of the network. */
 import { Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
 
 export interface Sent {
@@ -6,15 +6,15 @@ export interface Sent {
   readonly body: string;
   readonly id: string;
   readonly number: number;
-  /** Milliseconds since 1970: the time inside the key. */
+  /** The timestamp embedded in the key, in Unix milliseconds. */
   readonly timestamp: number;
 }
 
 export type Responder = (sent: Sent) => Response | Promise<Response>;
 
-/** `answer` is asked with each request. */
+/** Calls `respond` for each request. */
 export function scripted(
-  response: Responder,
+  respond: Responder,
   options: Partial<QuorateOptions> = {},
 ): { readonly quorate: Quorate; readonly sent: Sent[] } {
   const sent: Sent[] = [];
@@ -29,7 +29,7 @@ export function scripted(
       sent.push(one);
       return new Promise((resolve, reject) => {
         signal?.addEventListener('abort', () => reject(signal.reason));
-        Promise.resolve(one).then(response).then(resolve, reject);
+        Promise.resolve(one).then(respond).then(resolve, reject);
       });
     },
   });
@@ -44,7 +44,7 @@ export const rejected: Responder = () =>
 
 export const silent: Responder = () => new Promise(() => {});
 
-/** Fails as `fetch` of Node.js does. */
+/** Fails the way Node's `fetch` does. */
 export const failed =
   (code: string): Responder =>
   () =>

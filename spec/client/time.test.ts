@@ -1,4 +1,4 @@
-/** What depends on time, with a clock that stands still while anything can happen. */
+/** Timeouts and retries, tested with a fake clock that advances only when nothing else can run. */
 import { mock } from 'node:test';
 import test from 'ava';
 import { NotCounted, Unknown } from '../../client/src/quorate.ts';
@@ -10,7 +10,7 @@ mock.timers.enable({ apis: ['setTimeout'] });
 mock.method(performance, 'now', () => now);
 test.after.always(() => mock.reset());
 
-/** Lets time pass until the promise settles. */
+/** Advances the clock until the promise settles. */
 async function later<T>(promise: Promise<T>): Promise<T> {
   let isSettled = false;
   const settled = () => {
@@ -31,31 +31,28 @@ function pass(milliseconds: number): void {
 
 const hostOf = ({ url }: { readonly url: string }) => new URL(url).host;
 
-test.serial(
-  'a change that no node answers is Unknown when its time is up, and its key is given up',
-  async (t) => {
-    const responses = { now: silent };
-    const { quorate, sent } = scripted((one) => responses.now(one), { timeout: 2_000 });
-    const from = now;
-    const message =
-      /^the write may or may not be applied; last attempt: http:.* did not response within [0-9]+ ms/;
-    await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: Unknown, message });
-    t.true(now - from > 1_900 && now - from <= 2_000, `${now - from}`);
-    t.is(new Set(sent.slice(0, 3).map(hostOf)).size, 3);
-    t.is(new Set(sent.map(({ id, number }) => `${id}/${number}`)).size, 1);
-    responses.now = counted;
-    await later(quorate.add('seats', 2));
-    t.not(sent.at(-1)?.id, sent[0]?.id);
-    t.is(sent.at(-1)?.number, 1);
-  },
-);
+test.serial('a write that gets no response times out with Unknown, and its key is discarded', async (t) => {
+  const responses = { now: silent };
+  const { quorate, sent } = scripted((one) => responses.now(one), { timeout: 2_000 });
+  const from = now;
+  const message =
+    /^the write may or may not be applied; last attempt: http:.* did not respond within [0-9]+ ms/;
+  await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: Unknown, message });
+  t.true(now - from > 1_900 && now - from <= 2_000, `${now - from}`);
+  t.is(new Set(sent.slice(0, 3).map(hostOf)).size, 3);
+  t.is(new Set(sent.map(({ id, number }) => `${id}/${number}`)).size, 1);
+  responses.now = counted;
+  await later(quorate.add('seats', 2));
+  t.not(sent.at(-1)?.id, sent[0]?.id);
+  t.is(sent.at(-1)?.number, 1);
+});
 
-test.serial('a change that all nodes refuse is NotCounted, and its key is used again', async (t) => {
+test.serial('a write that every node rejects throws NotCounted, and its key is reused', async (t) => {
   const responses = { now: rejected };
   const { quorate, sent } = scripted((one) => responses.now(one));
   await t.throwsAsync(later(quorate.add('seats', 2)), {
     instanceOf: NotCounted,
-    message: /^the write was not applied: http:.* acknowledged 503: no majority/,
+    message: /^the write was not applied: http:.* returned 503: no majority/,
   });
   t.true(sent.length > 10 && sent.length < 50, `${sent.length} requests in 5 s`);
   responses.now = counted;
@@ -64,16 +61,16 @@ test.serial('a change that all nodes refuse is NotCounted, and its key is used a
 });
 
 for (const [what, first] of [
-  ['silent', silent],
-  ['cut off', failed('ECONNRESET')],
+  ['times out', silent],
+  ['is disconnected', failed('ECONNRESET')],
 ] as const) {
-  test.serial(`one node that was ${what} makes it Unknown, although all others refuse`, async (t) => {
+  test.serial(`a write is Unknown if one attempt ${what}, even if all others are rejected`, async (t) => {
     const { quorate, sent } = scripted((one) => (sent.length === 1 ? first : rejected)(one));
     await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: Unknown });
   });
 }
 
-test.serial('a key that is refused at first leaves no doubt', async (t) => {
+test.serial('a key that is rejected on the first attempt does not put the write in doubt', async (t) => {
   const tooOld = () =>
     Response.json(
       { time: new Date().toISOString() },
@@ -91,14 +88,14 @@ test.serial('a slow cluster gets more time with each round', async (t) => {
   t.is(sent.length, 4);
 });
 
-test.serial('without any connection a change is NotCounted', async (t) => {
+test.serial('a write throws NotCounted if no connection could be made', async (t) => {
   const { quorate } = scripted(failed('ECONNREFUSED'));
   const message = /^the write was not applied: http:.* could not be reached: ECONNREFUSED/;
   await t.throwsAsync(later(quorate.add('seats', 2)), { instanceOf: NotCounted, message });
 });
 
 test.serial(
-  'a silent node costs one attempt, and is avoided; after a while one request tries it',
+  'an unresponsive node costs one attempt, is then avoided, and is later probed by a single request',
   async (t) => {
     const silentHosts = new Set<string>();
     const { quorate, sent } = scripted((one) => (silentHosts.has(hostOf(one)) ? silent : counted)(one));
@@ -124,11 +121,11 @@ test.serial(
   },
 );
 
-test.serial('a change that never left is NotCounted', async (t) => {
+test.serial('a write that was never sent throws NotCounted', async (t) => {
   const { quorate, sent } = scripted(silent);
   const calls = Array.from({ length: 16 }, () => quorate.add('seats', 1, { max: 100 }));
   pass(20);
-  // When the others end, it has 20 ms left, too few for an answer.
+  // When the others time out, this one has 20 ms left, which is too little for an attempt.
   calls.push(quorate.add('seats', 1, { max: 100 }));
   const results = await later(Promise.all(calls.map((call) => call.catch((error: unknown) => error))));
   t.is(results.filter((result) => result instanceof Unknown).length, 16);
@@ -136,7 +133,7 @@ test.serial('a change that never left is NotCounted', async (t) => {
   t.is(new Set(sent.map(({ id }) => id)).size, 16);
 });
 
-test.serial('an amount whose call gives up before the request leaves is not in it', async (t) => {
+test.serial('a call that times out before the request is sent is left out of the sum', async (t) => {
   const write = new Write('POST', '', 20);
   await t.throwsAsync(later(write.join(5n)), { instanceOf: NotCounted });
   const response = write.join(10n);
@@ -146,8 +143,8 @@ test.serial('an amount whose call gives up before the request leaves is not in i
   t.is((await response).value, 12n);
 });
 
-test.serial('a read that no node answers says so when its time is up', async (t) => {
+test.serial('a read that gets no response times out with no-response', async (t) => {
   const { quorate } = scripted(silent, { timeout: 1_000 });
-  const message = /^no node acknowledged within 1000 ms: http:.* did not response within/;
-  await t.throwsAsync(later(quorate.value('seats')), { instanceOf: Error, message });
+  const message = /^no node responded within 1000 ms: http:.* did not respond within/;
+  await t.throwsAsync(later(quorate.value('seats')), { code: 'no-response', message });
 });

@@ -7,7 +7,7 @@ import { FakeCluster } from './fake-cluster.ts';
 
 const RIGHTS = { shop: { read: ['shop/'], add: ['shop/'] } };
 
-test('the client shows its token with each request', async (t) => {
+test('the client sends its token with every request', async (t) => {
   const { urls: nodes } = await FakeCluster.start(t, 2, new Authenticator(tokensOf(RIGHTS)));
   const quorate = new Quorate({ nodes, token: 'shop' });
   t.is((await quorate.add('shop/a', 5)).value, 5n);
@@ -16,28 +16,28 @@ test('the client shows its token with each request', async (t) => {
     t.is(value, 5n);
     break;
   }
-  await t.throwsAsync(quorate.add('a'), { instanceOf: NotCounted, message: /may not write "a", only/ });
+  await t.throwsAsync(quorate.add('a'), { instanceOf: NotCounted, code: 'not-allowed' });
   const anonymous = new Quorate({ nodes });
-  await t.throwsAsync(anonymous.add('shop/a'), { instanceOf: NotCounted, message: /asks for a token/ });
-  await t.throwsAsync(anonymous.value('shop/a'), { instanceOf: QuorateError, message: /asks for a token/ });
+  await t.throwsAsync(anonymous.add('shop/a'), { instanceOf: NotCounted, code: 'token-needed' });
+  await t.throwsAsync(anonymous.value('shop/a'), { instanceOf: QuorateError, code: 'token-needed' });
 });
 
-test('a change is in doubt if the token is taken back before its repeat', async (t) => {
+test('a write is in doubt if the token is revoked before the retry', async (t) => {
   const tokens = tokensOf(RIGHTS);
   const cluster = await FakeCluster.start(t, 2, new Authenticator(tokens));
   cluster.fault = () => {
     tokens.replace([]);
-    return 'answer lost';
+    return 'response lost';
   };
   const quorate = new Quorate({ nodes: cluster.urls, token: 'shop', attemptTimeout: 50 });
   await t.throwsAsync(quorate.add('shop/a'), {
     instanceOf: Unknown,
-    message: /knows? no such token|does not know/,
+    message: /returned 401/,
   });
-  t.is(cluster.asked.length, 1);
+  t.is(cluster.received.length, 1);
 });
 
-test('a change is not in doubt if no connection was made, or the certificate was refused', async (t) => {
+test('a write is not in doubt if no connection was made or the certificate was rejected', async (t) => {
   const unreachable = { code: 'ENETUNREACH', syscall: 'connect' };
   const cases = [
     [unreachable, false],

@@ -8,17 +8,17 @@ import { freePorts } from '../cluster/processes.ts';
 import { FakeCluster, type Received } from './fake-cluster.ts';
 import { counted, type Sent, scripted } from './scripted.ts';
 
-/** For tests that count requests: a busy machine causes no repeats. */
+/** For tests that count requests: long timeouts keep a busy machine from causing retries. */
 const patient = (nodes: string[]) => new Quorate({ nodes, timeout: 60_000, attemptTimeout: 5_000 });
 const keyOf = ({ key }: Received) => `${key.id}/${key.number}`;
 const sumOf = ({ step }: Received) => (step.type === 'add' ? step.amount : null);
 
-test('amounts that are added at the same time travel as one request, and each call gets its own value', async (t) => {
-  const { urls, asked } = await FakeCluster.start(t);
+test('concurrent increments share one request, and each call gets its own value', async (t) => {
+  const { urls, received } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const amounts = Array.from({ length: 100 }, (_, index) => index);
   const responses = await Promise.all(amounts.map((amount) => quorate.add('seats', amount)));
-  t.deepEqual(asked.map(sumOf), [4_950n]);
+  t.deepEqual(received.map(sumOf), [4_950n]);
   let sum = 0n;
   for (const [index, { value, applied, slot }] of responses.entries()) {
     sum += BigInt(index);
@@ -26,7 +26,7 @@ test('amounts that are added at the same time travel as one request, and each ca
   }
 });
 
-test('amounts that come while a request is under way gather for the next one, which has the next number', async (t) => {
+test('increments made while a request is in flight share the next request, which uses the next sequence number', async (t) => {
   const cluster = await FakeCluster.start(t);
   const quorate = patient(cluster.urls);
   const later: Promise<unknown>[] = [];
@@ -36,21 +36,21 @@ test('amounts that come while a request is under way gather for the next one, wh
   };
   t.is((await quorate.add('seats', 1)).value, 1n);
   await Promise.all(later);
-  t.deepEqual(cluster.asked.map(sumOf), [1n, 10n]);
-  const [first, second] = cluster.asked.map(({ key }) => key);
+  t.deepEqual(cluster.received.map(sumOf), [1n, 10n]);
+  const [first, second] = cluster.received.map(({ key }) => key);
   t.deepEqual(second, { id: first?.id ?? '', number: 2 });
 });
 
-test('a sum has no more digits than a node takes', async (t) => {
-  const { urls, asked } = await FakeCluster.start(t);
+test('a sum is split so that it stays within the digit limit', async (t) => {
+  const { urls, received } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const large = 9n * 10n ** 29n;
   await Promise.all([quorate.add('seats', large), quorate.add('seats', large)]);
-  t.deepEqual(asked.map(sumOf), [large, large]);
+  t.deepEqual(received.map(sumOf), [large, large]);
 });
 
-test('a negative amount without a bound is refused, and not hidden in a sum', async (t) => {
-  const { urls, asked } = await FakeCluster.start(t);
+test('a negative amount without min is rejected instead of being hidden in a sum', async (t) => {
+  const { urls, received } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const sum = quorate.add('seats', 5);
   await t.throwsAsync(quorate.add('seats', -1), {
@@ -58,31 +58,31 @@ test('a negative amount without a bound is refused, and not hidden in a sum', as
     message: /requires a lower bound/,
   });
   t.is((await sum).value, 5n);
-  t.deepEqual(asked.map(sumOf), [5n]);
+  t.deepEqual(received.map(sumOf), [5n]);
 });
 
-test('a change whose answer is lost is repeated at another node with its key, and counts once', async (t) => {
+test('a write whose response is lost is retried at another node with the same key and applied once', async (t) => {
   const cluster = await FakeCluster.start(t);
-  cluster.fault = () => (cluster.asked.length === 1 ? 'answer lost' : null);
+  cluster.fault = () => (cluster.received.length === 1 ? 'response lost' : null);
   const quorate = new Quorate({ nodes: cluster.urls, timeout: 60_000, attemptTimeout: 300 });
   t.is((await quorate.add('seats', 2)).value, 2n);
-  t.true(new Set(cluster.asked.map(({ node }) => node)).size > 1);
-  t.is(new Set(cluster.asked.map(keyOf)).size, 1);
-  // Its key is free again.
-  const [first] = cluster.asked;
+  t.true(new Set(cluster.received.map(({ node }) => node)).size > 1);
+  t.is(new Set(cluster.received.map(keyOf)).size, 1);
+  // The key is reused with the next sequence number.
+  const [first] = cluster.received;
   await quorate.add('seats', 2);
-  t.deepEqual(cluster.asked.at(-1)?.key, { id: first?.key.id ?? '', number: 2 });
+  t.deepEqual(cluster.received.at(-1)?.key, { id: first?.key.id ?? '', number: 2 });
   t.is(cluster.value('seats'), 4n);
 });
 
-test('a change within bounds is a request of its own; beyond them it is OutOfBounds, with the value', async (t) => {
-  const { urls, asked } = await FakeCluster.start(t);
+test('each bounded write is sent on its own, and exceeding a bound throws OutOfBounds with the value', async (t) => {
+  const { urls, received } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const calls = Array.from({ length: 5 }, () => quorate.add('seats', 2, { max: 7 }));
   const results = await Promise.allSettled(calls);
   t.is(results.filter(({ status }) => status === 'fulfilled').length, 3);
-  t.is(asked.length, 5);
-  t.is(new Set(asked.map(({ key }) => key.id)).size, 5);
+  t.is(received.length, 5);
+  t.is(new Set(received.map(({ key }) => key.id)).size, 5);
   const error = await t.throwsAsync(quorate.add('seats', 2, { max: 7 }), { instanceOf: OutOfBounds });
   t.deepEqual([error?.value, error?.retryAfter], [6n, null]);
   t.is(error?.code, 'out-of-bounds');
@@ -112,10 +112,10 @@ test('set rejects options that would silently drop the TTL', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
   for (const options of [60, { window: '60s' }, { ttl: 0 }, { ttl: null }, { ttl: '' }])
     await t.throwsAsync(patient(cluster.urls).set('c', 1, options as never), { name: 'NotCounted' });
-  t.deepEqual(cluster.asked, []);
+  t.deepEqual(cluster.received, []);
 });
 
-test('windows and limits: the answers tell how many seconds are left', async (t) => {
+test('windows and rate limits report the time remaining', async (t) => {
   const { urls } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const { ttlMs } = await quorate.add('alice', 1, { max: 1, window: '60s' });
@@ -135,7 +135,7 @@ test('windows and limits: the answers tell how many seconds are left', async (t)
   });
 });
 
-test('a counter has a bounded number of requests under way', async (t) => {
+test('the number of requests in flight per counter is limited', async (t) => {
   const cluster = await FakeCluster.start(t);
   const quorate = patient(cluster.urls);
   let [inFlight, peak] = [0, 0];
@@ -150,20 +150,20 @@ test('a counter has a bounded number of requests under way', async (t) => {
   await Promise.all(Array.from({ length: 100 }, () => quorate.add('seats', 1, { max: 1_000 })));
   await Promise.all(later);
   t.true(peak <= 16, `${peak}`);
-  t.is(new Set(cluster.asked.map(({ key }) => key.id)).size, 16);
+  t.is(new Set(cluster.received.map(({ key }) => key.id)).size, 16);
   t.is(cluster.value('seats'), 200n);
 });
 
-test('calls beyond the bound are refused', async (t) => {
+test('writes beyond the pending limit are rejected', async (t) => {
   const { urls } = await FakeCluster.start(t);
   const quorate = patient(urls);
   const calls = Array.from({ length: 10_000 }, () => quorate.add('seats'));
-  await t.throwsAsync(quorate.add('seats'), { instanceOf: NotCounted, message: /10000 calls wait/ });
+  await t.throwsAsync(quorate.add('seats'), { instanceOf: NotCounted, code: 'too-many-calls' });
   t.is((await Promise.all(calls)).at(-1)?.value, 10_000n);
   await quorate.add('seats');
 });
 
-test('a request that found nobody listening was surely not sent', async (t) => {
+test('a request to a closed port is reported as not sent', async (t) => {
   const [port] = await freePorts(1);
   const nodes = new Nodes([`http://127.0.0.1:${port}`], 5_000, fetch);
   for await (const attempt of nodes.attempts('seats', performance.now() + 60_000)) {
@@ -179,11 +179,11 @@ test('a request that found nobody listening was surely not sent', async (t) => {
   }
 });
 
-test('an answer that came while this process was busy is not late', async (t) => {
+test('a response that arrived while the event loop was blocked does not time out', async (t) => {
   const { quorate, sent } = scripted(
     () =>
       new Promise((resolve) => {
-        // The timers of Node.js run between the two.
+        // Timers fire between the two callbacks.
         setImmediate(() => setImmediate(() => resolve(counted({} as Sent))));
         const from = performance.now();
         while (performance.now() - from < 60);
@@ -194,7 +194,7 @@ test('an answer that came while this process was busy is not late', async (t) =>
   t.is(sent.length, 1);
 });
 
-test('a redirect is not followed: the GET that it makes of a POST would seem to count', async (t) => {
+test('redirects are not followed, because the resulting GET would look like a successful write', async (t) => {
   const server = createServer((request, response) => {
     response.setHeader('Counter-Outcome', 'counted');
     if (request.method === 'GET') response.end('{"value":"5","slot":1}');

@@ -69,7 +69,7 @@ test('a node exits with a clear error when its disk is full, and recovers withou
     t.is(await victim.exited(), 74);
     for (const reason of reasons) t.regex(reason, /the store of this node has failed/);
     const { message, reason = '', advice = '' } = lastLine(victim);
-    t.is(message, 'ended by a failure');
+    t.is(message, 'exiting after a failure');
     t.true(reason.startsWith(`${disk}: a write failed`), reason);
     t.regex(advice, /has free space, then start this node again/);
 
@@ -105,7 +105,7 @@ slowTest('a hung disk does not prevent a node from exiting on SIGTERM', async (t
   );
   t.is(await node.stop('SIGTERM'), null);
   t.like(lastLine(node), {
-    message: 'ended by a failure',
+    message: 'exiting after a failure',
     reason: 'the disk has not responded for 10000 ms',
   });
 });

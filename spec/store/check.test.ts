@@ -39,9 +39,9 @@ test('check summarizes intact data, prints the start command and changes nothing
   const before = await filesOf(home);
   const { code, output, errors } = await quorate('check', '1', '--data', data);
   t.is(code, 0, errors);
-  t.regex(output, /^The data in .* are sound\.\n/);
+  t.regex(output, /^The data in .* is intact\.\n/);
   t.regex(output, /^counters +2$/m);
-  t.regex(output, /^increments to count +1180591620717411303429 in 1 counter, answered 202$/m);
+  t.regex(output, /^pending increments +1180591620717411303429 in 1 counter \(status 202\)$/m);
   t.regex(output, /^cluster +10\.0\.0\.1, 10\.0\.0\.2$/m);
   t.true(output.endsWith(`\n  quorate start 1 --data ${data}\n`), output);
   const { output: json } = await quorate('check', '1', '--data', data, '--json');
@@ -50,7 +50,10 @@ test('check summarizes intact data, prints the start command and changes nothing
 
   const inUse = await quorate('check', 'running', '--data', data);
   t.is(inUse.code, 1);
-  t.is(inUse.errors, `quorate: ${running}: the node runs. Stop it first, or ask it: quorate members\n`);
+  t.is(
+    inUse.errors,
+    `quorate: ${running} is in use by a running node. Stop the node first, or inspect it with: quorate members\n`,
+  );
   await store.close();
 });
 
@@ -63,18 +66,15 @@ test('for damaged data, check explains how to rejoin the cluster, and export sav
   await writeFile(file, content);
   const start = await quorate('start', '1', '--data', data);
   t.is(start.code, 1);
-  t.regex(start.errors, /entry 0 is damaged.*\. This tells what to do: quorate check 1 --data .*\n$/);
+  t.regex(start.errors, /entry 0 is damaged.*\. For next steps, run: quorate check 1 --data .*\n$/);
   const { code, output, errors } = await quorate('check', '1', '--data', data);
   t.is(code, 1, errors);
-  t.regex(
-    output,
-    /^The data in .* are damaged:\n {2}.*journal-0: the journal is damaged: entry 0 is damaged/,
-  );
+  t.regex(output, /^The data in .* is damaged:\n {2}.*journal-0: the journal is damaged: entry 0 is damaged/);
   for (const command of [`mv ${home} ${home}.damaged`, `quorate start 1 --data ${data}`])
     t.true(output.includes(`\n  ${command}\n`), output);
   const left = await quorate('export', '--data', home);
   t.is(left.code, 0, left.errors);
-  t.regex(left.errors, /^Left out: .*journal-0: the journal is damaged/);
+  t.regex(left.errors, /^Skipped: .*journal-0: the journal is damaged/);
 });
 
 test('missing, half-written or old-format data is not reported as damage', async (t) => {

@@ -76,7 +76,7 @@ export async function* readBackup(
       rest = rest.subarray(end + 1);
       if (record !== null) yield record;
     }
-    // No line is this long, so the parser rejects it.
+    // No valid line is this long, so the parser throws.
     if (rest.length > MAX_BACKUP_LINE_BYTES) parser.line(rest);
   }
   parser.end(rest);
@@ -114,7 +114,7 @@ class Parser {
     return record;
   }
 
-  /** `rest`: the bytes after the last newline. */
+  /** `rest` holds the bytes after the last newline. */
   end(rest: Buffer): void {
     if (this.#isComplete) {
       if (rest.length > 0) this.line(rest);
@@ -130,7 +130,7 @@ class Parser {
   #record(json: object): CounterRecord {
     const { data: record, error } = CounterRecord.safeParse(json);
     if (record === undefined) throw this.#corrupt(describeIssue(error));
-    // Sorted names reveal a duplicate without remembering all of them.
+    // Because names are sorted, duplicates can be detected without keeping them all in memory.
     const order = compareNames(record.name, this.#lastName);
     if (order <= 0)
       throw this.#corrupt(`${quote(record.name)} is ${order === 0 ? 'a duplicate' : 'out of order'}`);

@@ -1,4 +1,7 @@
-/** `quorate bench`: measures a running cluster. Clients add 1 to one counter after the other, on all nodes. */
+/**
+ * `quorate bench`: a closed-loop benchmark of a running cluster. Clients on all nodes increment the counters in
+ * rotation.
+ */
 import { createHistogram } from 'node:perf_hooks';
 import * as z from 'zod';
 import { count, time } from '../../dashboard/format.ts';
@@ -21,7 +24,7 @@ const Report = z.object({
   nodes: z.array(z.object({ address: z.string(), unreachableSince: z.string().optional() })),
 });
 
-/** Seconds of load that do not count: connections and leaders have to be there first. */
+/** The warm-up is not measured, because connections and leaders are still being established. */
 const WARMUP_SECONDS = 1;
 
 export async function bench(options: BenchOptions): Promise<void> {
@@ -29,10 +32,9 @@ export async function bench(options: BenchOptions): Promise<void> {
   const names = Array.from({ length: counters }, (_, index) => `bench/${index}`);
   const { nodes } = Report.parse(JSON.parse((await requestOk(options.node, '/config')).body));
   const reachable = nodes.filter(({ unreachableSince }) => unreachableSince === undefined);
-  if (reachable.length === 0)
-    throw new Error(`${options.node} belongs to no cluster yet, so it counts nothing`);
+  if (reachable.length === 0) throw new Error(`${options.node} does not belong to a cluster yet`);
   const progress = new Progress();
-  progress.show(`Adding to ${counters} counters for ${seconds + WARMUP_SECONDS} seconds`);
+  progress.show(`Incrementing ${counters} counters for ${seconds + WARMUP_SECONDS} seconds`);
   const connected = await Promise.all(
     Array.from({ length: clients }, (_, index) =>
       Client.open(urlOf(reachable[index % reachable.length]?.address ?? options.node)),
@@ -48,26 +50,26 @@ export async function bench(options: BenchOptions): Promise<void> {
     if (json) console.log(JSON.stringify({ increments: operations, seconds: elapsed, median, p99 }));
     else
       console.log(
-        `${count(operations / elapsed)} increments a second, of ${clients} clients on ${reachable.length} ${reachable.length === 1 ? 'node' : 'nodes'}.\n` +
-          `Half of them took up to ${time(median).join(' ')}, 99 % up to ${time(p99).join(' ')}.`,
+        `${count(operations / elapsed)} increments per second from ${clients} clients on ${reachable.length} ${reachable.length === 1 ? 'node' : 'nodes'}.\n` +
+          `Latency: p50 ${time(median).join(' ')}, p99 ${time(p99).join(' ')}.`,
       );
     if (added !== BigInt(counted))
       throw new Error(
-        `${counted} increments were answered, but the counters grew by ${added}. Did another bench run?`,
+        `${counted} increments were acknowledged, but the counters grew by ${added}. Is another benchmark running?`,
       );
     if (!json)
       console.log(
-        `All ${count(counted)} increments, with those of the first second, are in the counters bench/….`,
+        `Verified: the bench/ counters include all ${count(counted)} increments, including the warm-up.`,
       );
   } catch (error) {
-    throw hasStarted ? new Failure(`the bench has failed: ${explain(error)}`, 'unknown') : error;
+    throw hasStarted ? new Failure(`the benchmark failed: ${explain(error)}`, 'unknown') : error;
   } finally {
     progress.end();
     for (const client of connected) client.close();
   }
 }
 
-/** Each client sends one increment at a time. `counted` includes the warm-up; `took`, `median` and `p99` are in seconds. */
+/** Each client sends one increment at a time. `counted` includes the warm-up; `elapsed`, `median` and `p99` are in seconds. */
 async function generateLoad(clients: readonly Client[], names: readonly string[], seconds: number) {
   const nanoseconds = createHistogram();
   const start = performance.now() + WARMUP_SECONDS * 1_000;
@@ -110,9 +112,9 @@ const HEADERS = token === undefined ? '' : `Authorization: Bearer ${token}\r\n`;
 
 const pathOf = (name: string) => `/counter/${encodeURIComponent(name)}`;
 
-/** The body of a 200. A 202 counts later, which would not be in the sum. */
+/** Throws unless the status is 200. A 202 is applied later, so it could be missing from the final sum. */
 async function bodyOf(response: ReturnType<Client['get']>): Promise<string> {
   const { status, body } = await response;
   if (status === 200) return body;
-  throw new Error(`an increment was answered ${status}: ${body.trim()}`);
+  throw new Error(`a request returned ${status}: ${body.trim()}`);
 }

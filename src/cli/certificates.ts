@@ -1,4 +1,4 @@
-/** Issues X.509 certificates (RFC 5280): a self-signed one for the cluster's CA, and one for each node. */
+/** `quorate certs`: issues X.509 certificates (RFC 5280) for the cluster's CA and for each node. */
 // @peculiar/x509 requires this polyfill to be loaded first.
 import 'reflect-metadata';
 import {
@@ -88,24 +88,24 @@ async function issue(
 
 export interface CertsOptions {
   readonly dir: string;
-  /** Makes new certificates for the keys that are there. */
+  /** Reissues certificates for existing keys. */
   readonly renew: boolean;
   readonly json?: true;
 }
 
-/** 20 years. Before another authority takes over, each node and each client has to know it. */
+/** 20 years, because rotating the CA means updating every node and every client. */
 const CA_DAYS = 7_300;
-/** Two years. Apple's systems refuse certificates for more than 825 days. */
+/** Two years. Apple platforms reject certificates that are valid for more than 825 days. */
 const NODE_DAYS = 730;
-/** For commands and health checks on the machine of the node. */
+/** Included in every certificate, for CLI commands and health checks on the node's own machine. */
 const LOOPBACK_HOSTS = ['localhost', '127.0.0.1', '::1'];
 
-/** Each of `nodes` is a list of addresses of one node. The first one names its files. */
+/** Each entry of `nodes` lists the addresses of one node. The first address determines the file names. */
 export async function makeCertificates(
   nodes: readonly (readonly Address[])[],
   { dir, renew, json }: CertsOptions,
 ): Promise<void> {
-  // Nodes on one machine share their files: a certificate names no port.
+  // Nodes on the same host share their files, because a certificate doesn't include a port.
   const machines = Map.groupBy(nodes, ([first = '']) => nodeEndpoint(first).host);
   const wanted = [...machines.values()].map((together) => {
     const addresses = together.flat();
@@ -116,7 +116,7 @@ export async function makeCertificates(
   for (const { address, key } of wanted) {
     if (existsSync(key) === renew) continue;
     const advice = `quorate certs ${renew ? '' : '--renew '}${address}`;
-    throw new Error(`${key} is ${renew ? 'missing' : 'there already'}: ${advice}`);
+    throw new Error(`${key} ${renew ? 'does not exist' : 'already exists'}. Run: ${advice}`);
   }
   const ca = await loadOrCreateCa(dir, json ? console.error : console.log);
   for (const { address, hosts, certificate, key } of wanted) {
@@ -124,12 +124,12 @@ export async function makeCertificates(
     const previous = await readFile(certificate, 'utf8').then(hostsOf, () => []);
     const names = [...new Set([...hosts, ...previous, ...LOOPBACK_HOSTS])];
     const issued = await certify(await readFile(key, 'utf8'), names, ca, NODE_DAYS);
-    // A running node may look at the file at any moment.
+    // Replace the file atomically, because a running node can reload it at any time.
     await writeFile(`${certificate}.new`, issued);
     await rename(`${certificate}.new`, certificate);
     const until = expiryOf(issued);
     if (json) console.log(JSON.stringify({ address, certificate, key, ca: join(dir, 'ca.pem'), until }));
-    else console.log(`${certificate}, ${key}: for ${address}, until ${until}`);
+    else console.log(`${certificate}, ${key}: certificate and key for ${address}, valid until ${until}`);
   }
 }
 
@@ -140,8 +140,10 @@ async function loadOrCreateCa(dir: string, print: (line: string) => void): Promi
     await mkdir(dir, { recursive: true, mode: 0o700 });
     await writeFile(key, issued.key, { flag: 'wx', mode: 0o600 });
     await writeFile(certificate, issued.certificate, { flag: 'wx' });
-    print(`${certificate}: the authority, for all nodes and clients, until ${expiryOf(issued.certificate)}`);
-    print(`${key}: its key, for no node. Keep it safe: it makes nodes`);
+    print(
+      `${certificate}: CA certificate for all nodes and clients, valid until ${expiryOf(issued.certificate)}`,
+    );
+    print(`${key}: CA private key. Keep it safe and off the nodes: anyone who has it can join the cluster`);
   }
   return { certificate: await readFile(certificate, 'utf8'), key: await readFile(key, 'utf8') };
 }

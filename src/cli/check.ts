@@ -1,4 +1,4 @@
-/** `quorate check`: verifies the data of a node that does not run, and says what to do with them. */
+/** `quorate check`: verifies a stopped node's data directory and suggests next steps. */
 import { join } from 'node:path';
 import { membersOf } from '../cluster/membership.ts';
 import { explain } from '../observe/explain.ts';
@@ -6,35 +6,38 @@ import { StoreInUseError } from '../store/errors.ts';
 import type { Checked, StoreContents } from '../store/offline.ts';
 
 export interface CheckOptions {
-  /** Parent of the data directories, as `quorate start` has it. */
+  /** The parent of the data directories, as in `quorate start`. */
   readonly data: string;
-  /** Prints JSON in place of sentences. */
   readonly json?: true;
 }
 
-/** The next steps for the operator: each is a sentence, and a command if there is one. */
+/** Next steps for the operator. Each is a sentence with an optional command. */
 type Advice = readonly (readonly [sentence: string, command?: string])[];
 
-/** Returns the exit code: 0 if the data are sound, else 1. */
+/** Returns the exit code: 0 if the data is intact, and 1 if it is damaged. */
 export async function checkData(id: string, options: CheckOptions): Promise<number> {
   const { checkStore } = await import('../store/offline.ts');
   const checked = await checkStore(join(options.data, id)).catch((error: unknown) => {
     if (!(error instanceof StoreInUseError)) throw error;
-    throw new Error(`${error.directory}: the node runs. Stop it first, or ask it: quorate members`);
+    throw new Error(
+      `${error.directory} is in use by a running node. Stop the node first, or inspect it with: quorate members`,
+    );
   });
-  const isSound = checked.damages.length === 0;
-  const advice = isSound ? adviceForIntact(id, options, checked) : adviceForDamaged(id, options, checked);
+  const isIntact = checked.damages.length === 0;
+  const advice = isIntact ? adviceForIntact(id, options, checked) : adviceForDamaged(id, options, checked);
   if (options.json) console.log(JSON.stringify(report(checked, advice)));
   else console.log(formatResult(checked, advice));
-  return isSound ? 0 : 1;
+  return isIntact ? 0 : 1;
 }
 
 function adviceForIntact(id: string, { data }: CheckOptions, { contents, lack }: Checked): Advice {
-  const refusal = contents?.identification.rejection ?? null;
+  const rejection = contents?.identification.rejection ?? null;
   if (contents?.membership?.hasLeft) {
-    return [['This node was removed from its cluster, and all its increments are counted. Delete its data.']];
+    return [
+      ['This node was removed from its cluster and has no pending increments. You can delete its data.'],
+    ];
   }
-  if (refusal !== null) return [[`The cluster does not take this node: ${refusal.reason}`]];
+  if (rejection !== null) return [[`The cluster rejects this node: ${rejection.reason}`]];
   return [...freeSpaceAdvice(lack), ['Start the node:', `quorate start ${id} --data ${data}`]];
 }
 
@@ -42,23 +45,28 @@ function adviceForDamaged(id: string, { data }: CheckOptions, { contents, lack }
   const home = join(data, id);
   const kept = `${home}.damaged`;
   const { self, others } = addressesOf(contents);
-  const keep: Advice = [...freeSpaceAdvice(lack), ['Keep the damaged data for now:', `mv ${home} ${kept}`]];
+  const keep: Advice = [...freeSpaceAdvice(lack), ['Move the damaged data aside:', `mv ${home} ${kept}`]];
   const save = `quorate export --data ${kept} --output left.ndjson`;
   if (others?.length === 0) {
     return [
       ...keep,
-      ['No other node has these counters. Save what can be read, and compare it with a backup:', save],
+      [
+        'No other node has these counters. Export what is still readable, and compare it with a backup:',
+        save,
+      ],
     ];
   }
   const rest: Advice = [
-    ['Only if a majority of the nodes is lost for good, save what this one knows:', save],
+    ['If a majority of the nodes is permanently lost, export what is still readable:', save],
   ];
   return [
-    ['Do not start the node on these data: counts could vanish. The other nodes have all that was counted.'],
-    ...keep,
-    ['Start the node without data:', `quorate start ${id} --data ${data}`],
     [
-      'Tell the cluster that its disk was lost:',
+      'Do not start the node with this data, or increments could be lost. The other nodes have every committed write.',
+    ],
+    ...keep,
+    ['Start the node with an empty data directory:', `quorate start ${id} --data ${data}`],
+    [
+      'Add it back to the cluster as a replacement:',
       `quorate members replace ${self} ${self} --node ${others?.[0] ?? 'ANOTHER-NODE'}`,
     ],
     ...(contents === null ? [] : rest),
@@ -66,7 +74,7 @@ function adviceForDamaged(id: string, { data }: CheckOptions, { contents, lack }
 }
 
 function freeSpaceAdvice(lack: Checked['lack']): Advice {
-  return lack === null ? [] : [[`Free some space first. ${lack.message}`]];
+  return lack === null ? [] : [[`Free up disk space first. ${lack.message}`]];
 }
 
 function addressesOf(contents: StoreContents | null) {
@@ -101,12 +109,8 @@ function formatResult(checked: Checked, advice: Advice): string {
   const more = moreDamages === 0 ? [] : [`  and ${moreDamages} more`];
   const verdict =
     damages.length === 0
-      ? [`The data in ${directory} are sound.`]
-      : [
-          `The data in ${directory} are damaged:`,
-          ...damages.map((damage) => `  ${explain(damage)}`),
-          ...more,
-        ];
+      ? [`The data in ${directory} is intact.`]
+      : [`The data in ${directory} is damaged:`, ...damages.map((damage) => `  ${explain(damage)}`), ...more];
   const steps = advice.map(([sentence, command]) => (command ? `${sentence}\n  ${command}` : sentence));
   return [verdict.join('\n'), formatDetails(checked), ...steps].filter((part) => part !== '').join('\n\n');
 }
@@ -114,10 +118,10 @@ function formatResult(checked: Checked, advice: Advice): string {
 function formatDetails({ lastWritten, contents }: Checked): string {
   const { counters, pending, membership } = contents ?? {};
   const { counters: some = 0, sum } = pending ?? {};
-  const waiting = some === 0 ? 'none' : `${sum} in ${some} counter${some === 1 ? '' : 's'}, answered 202`;
+  const waiting = some === 0 ? 'none' : `${sum} in ${some} counter${some === 1 ? '' : 's'} (status 202)`;
   const known: readonly (readonly [string, string | undefined])[] = [
     ['counters', counters?.toLocaleString('en')],
-    ['increments to count', pending && waiting],
+    ['pending increments', pending && waiting],
     ['node', membership ? `${membership.address}, id ${membership.self}` : undefined],
     [
       'cluster',

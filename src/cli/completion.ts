@@ -1,7 +1,7 @@
-/** `quorate completion`: a function of bash that completes what the user types. zsh can run it, too. */
+/** `quorate completion`: generates a bash completion function, which zsh runs through bashcompinit. */
 import type { Command } from 'commander';
 
-/** The commands whose first argument is the name of a counter. */
+/** The commands whose first argument is a counter name. */
 const COUNTER_COMMANDS = ['add', 'set', 'get', 'reset', 'watch'];
 
 export function completion(program: Command, shell: 'bash' | 'zsh'): string {
@@ -29,7 +29,7 @@ ${commands.map(([path, command]) => `    '${path}') words='${wordsOf(command).jo
 ${[...new Set(choices)].join('\n')}
     ${COUNTER_COMMANDS.map((name) => `' ${name} ${name}'`).join(' | ')})
       if [[ $word != -* ]]; then
-        # Names come from clients. compgen would run the commands in them.
+        # Names come from clients, and compgen would execute command substitutions in them.
         COMPREPLY=()
         while IFS= read -r i; do
           COMPREPLY+=("$(printf %q "$i")")
@@ -42,7 +42,7 @@ ${[...new Set(choices)].join('\n')}
 complete -o default -F _quorate quorate`;
 }
 
-/** Each command with the words that lead to it, like ` members add`. */
+/** Every command with its path, such as ` members add`. */
 function all(command: Command, path: string): (readonly [string, Command])[] {
   return [[path, command], ...visible(command).flatMap((one) => all(one, `${path} ${one.name()}`))];
 }

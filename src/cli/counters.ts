@@ -5,12 +5,12 @@ import type { Address } from '../cluster/configuration.ts';
 import { ERROR_HEADER, type ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
 import { exitOnOutputError, Failure } from './exit.ts';
-import { countersAre, Progress } from './output.ts';
+import { Progress } from './output.ts';
 import { fetchNode, token, urlOf } from './request.ts';
 
 export interface RequestOptions {
   readonly node: Address;
-  /** Milliseconds in which the command is repeated. */
+  /** Time limit in milliseconds, including retries. */
   readonly timeout: number;
   readonly json?: true;
 }
@@ -31,7 +31,7 @@ export interface ListOptions extends RequestOptions {
   readonly sum?: true;
 }
 
-/** Milliseconds without an answer after which the command says that it is waiting. */
+/** How long the command stays silent before it shows that it is waiting. */
 const SHOW_WAITING_AFTER_MS = 500;
 
 export function add(name: string, amount: bigint, options: AddOptions): Promise<void> {
@@ -74,14 +74,14 @@ export function list(prefix: string, options: ListOptions): Promise<void> {
         print(`${`${value}`.padStart(VALUE_WIDTH)}  ${escapeName(name)}`, { name, value: `${value}` });
     }
     if (options.sum) print(`${sum}`, { sum: `${sum}`, counters });
-    else if (counters === 0 && process.stderr.isTTY) console.error(`${countersAre(0)} there.`);
+    else if (counters === 0 && process.stderr.isTTY) console.error('No counters found.');
   });
 }
 
-/** Characters. Longer values push their names to the right. */
+/** Width of the value column. Longer values push their names to the right. */
 const VALUE_WIDTH = 12;
 
-/** Runs until a signal ends the process. */
+/** Runs until the process is interrupted. */
 export function watch(name: string, options: RequestOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     for await (const { value } of quorate.watch(name)) {
@@ -92,7 +92,7 @@ export function watch(name: string, options: RequestOptions): Promise<void> {
   });
 }
 
-/** Names come from clients, and could have codes for the terminal in them. */
+/** Names come from clients and could contain terminal escape sequences. */
 function escapeName(name: string): string {
   return name.replace(/\p{C}/gu, (character) => quote(character).slice(1, -1));
 }
@@ -105,7 +105,7 @@ const HINTS: Readonly<Record<string, string>> = {
   'not-configured': 'To create a cluster, run: quorate members add ADDRESS…',
 } satisfies Partial<Record<ErrorCode, string>>;
 
-/** Milliseconds that a failed command spends on asking the node for a reason. */
+/** How long a failed command waits for /readyz to explain the failure. */
 const PROBE_MS = 500;
 
 /** A read without a majority times out before the node explains why. Null if the node is ready or doesn't respond. */
@@ -149,7 +149,7 @@ async function withClient(
   try {
     await use(new Quorate({ fetch: fetchNode, nodes: [urlOf(node)], timeout, token }), (text, content) => {
       clearProgress();
-      // `console` would ignore that the disk is full.
+      // `console.log` would swallow write errors, such as a full disk.
       process.stdout.write(`${json ? JSON.stringify(content) : text}\n`);
     });
   } catch (error) {

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { explain } from '../observe/explain.ts';
 
-/** How a command that asks a node can fail, for scripts: see "Exit codes" in docs/reference.md. */
+/** The exit code for each kind of failure. See "Exit codes" in docs/reference.md. */
 const EXIT_CODES = { 'not changed': 1, refused: 2, unknown: 3 } as const;
 
 export class Failure extends Error {
@@ -13,7 +13,7 @@ export class Failure extends Error {
   }
 }
 
-/** A mistake in the command line is a failure like any other to a script. */
+/** With --json, a usage error is reported in the same format as any other failure. */
 export function reportUsageError(text: string, write: (text: string) => void): void {
   write(text);
   if (process.argv.includes('--json'))
@@ -33,9 +33,9 @@ export function runProgram(program: Command): void {
   });
 }
 
-/** The output cannot be written. A reader that has enough, like `head`, is no failure. */
+/** Handles an error on stdout. A reader that closes the pipe early, such as `head`, is not a failure. */
 export function exitOnOutputError(error: NodeJS.ErrnoException): never {
   if (error.code === 'EPIPE') process.exit(0);
-  console.error(`quorate: the answer cannot be written: ${error.message}`);
+  console.error(`quorate: cannot write the output: ${error.message}`);
   process.exit(EXIT_CODES.unknown);
 }

@@ -10,7 +10,7 @@ import type { Address } from '../cluster/configuration.ts';
 import { syncDirectory } from '../store/directory.ts';
 import { writeBackup } from './backup-file.ts';
 import { waitForTransfer } from './members.ts';
-import { countersAre, Progress } from './output.ts';
+import { formatCounters, Progress } from './output.ts';
 import { type NodeResponse, requestOk, requestWithRetries, UnavailableError } from './request.ts';
 
 export interface ExportOptions {
@@ -18,17 +18,17 @@ export interface ExportOptions {
   readonly output?: string;
   readonly json?: true;
   readonly local?: true;
-  /** A data directory whose node does not run. */
+  /** The data directory of a stopped node. */
   readonly data?: string;
 }
 
 interface Page {
-  /** A line for each counter. */
+  /** One line per counter. */
   readonly lines: string;
   readonly counters: number;
-  /** About how many counters there are in all. */
+  /** The approximate total number of counters, for the progress bar. */
   readonly size: number;
-  /** Nodes that were not heard. */
+  /** Nodes that did not respond to the read. */
   readonly unreachable: readonly Address[];
 }
 
@@ -61,10 +61,12 @@ export async function exportCounters(options: ExportOptions): Promise<void> {
   }
   if (options.json && output !== undefined)
     console.log(JSON.stringify({ counters, output, unreachable: [...unreachable] }));
-  console.error(`${countersAre(counters)} exported.`);
-  if (isLocal) console.error(`They are what ${data ?? node} alone knows, and may be old.`);
+  console.error(`Exported ${formatCounters(counters)}.`);
+  if (isLocal) console.error(`This is the local data of ${data ?? node}, which may be stale.`);
   if (unreachable.size > 0)
-    console.error(`The export may lack increments that were answered 202 by ${[...unreachable].join(', ')}.`);
+    console.error(
+      `The export may be missing increments still pending (status 202) on ${[...unreachable].join(', ')}.`,
+    );
 }
 
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
@@ -103,7 +105,7 @@ function explainClosed(error: unknown): never {
 async function* pagesOf({ node, local }: ExportOptions): AsyncGenerator<Page> {
   const path = (after: string) =>
     `/export?${new URLSearchParams({ after, ...(local ? { consistency: 'local' } : {}) })}`;
-  // Only nodes that hold all counters answer for a page of them.
+  // Nodes can't serve pages while a state transfer is in progress.
   const pageAfter = (after: string, ask: typeof requestOk) =>
     ask(node, path(after)).catch(async (error: unknown) => {
       if (error instanceof UnavailableError && (await waitForTransfer(node)))
@@ -115,7 +117,7 @@ async function* pagesOf({ node, local }: ExportOptions): AsyncGenerator<Page> {
     const { page, next } = parsePage(answer);
     yield page;
     if (next === null) return;
-    // A failover, a restart or a change of the nodes does not end an export that has begun.
+    // Once the export has started, it rides out failovers, restarts and membership changes.
     answer = await pageAfter(next, requestWithRetries);
   }
 }
@@ -133,7 +135,7 @@ function parsePage({ body, headers }: NodeResponse): { readonly page: Page; read
 
 async function* pagesIn(directory: string): AsyncGenerator<Page> {
   const { storedValues } = await import('../store/offline.ts');
-  const damaged = ({ message }: Error) => console.error(`Left out: ${message}`);
+  const damaged = ({ message }: Error) => console.error(`Skipped: ${message}`);
   for await (const { values, size } of storedValues(directory, damaged)) {
     const lines = values.map(([name, value]) => jsonLine(recordOf(name, value)));
     yield { lines: lines.join(''), counters: values.length, size, unreachable: [] };

@@ -11,7 +11,7 @@ import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { readBackup } from './backup-file.ts';
 import { Failure } from './exit.ts';
-import { Progress } from './output.ts';
+import { formatCounters, Progress } from './output.ts';
 import { expectOk, NoResponseError, requestNode, withRetries } from './request.ts';
 
 export interface ImportOptions {
@@ -22,12 +22,15 @@ export interface ImportOptions {
   readonly json?: true;
 }
 
-/** Bytes of the records in one request. nginx rejects bodies above 1 MB by default. */
+/** Target size of the records in one request. nginx rejects bodies above 1 MB by default. */
 const REQUEST_BYTES = 524_288;
-/** Conflicts that the summary names. */
+/** The maximum number of conflicts listed in the summary. */
 const CONFLICTS_SHOWN = 10;
 
-/** Rejects with a Failure of kind `unknown` if part of the backup may be restored, otherwise nothing was changed. */
+/**
+ * Rejects with a Failure of kind `unknown` if part of the backup may have been restored. Any other error means that
+ * nothing was changed.
+ */
 export async function importCounters(file: string, options: ImportOptions): Promise<void> {
   const files = new AsyncDisposableStack();
   await run(file, options, files).finally(() => files.disposeAsync());
@@ -38,7 +41,7 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
     throw new Error(`${file === '-' ? 'stdin' : file}: ${explain(error)}. Nothing was changed.`);
   });
   if (options.check) {
-    console.error(`The backup is intact and has ${counted(counters)}.`);
+    console.error(`The backup is intact and has ${formatCounters(counters)}.`);
     if (options.json) console.log(JSON.stringify({ counters }));
     return;
   }
@@ -47,23 +50,20 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
   let done = 0;
   try {
     for await (const records of requestsOf(readBackup(chunksOf(backup)))) {
-      progress.show(counted(done), done / counters);
+      progress.show(formatCounters(done), done / counters);
       await restore.send(records);
       done += records.length;
     }
   } catch (error) {
     if (!restore.mayHaveWritten) throw error;
-    const advice = 'Part of the backup may be restored. It is safe to run the command again, at any node.';
+    const advice =
+      'Part of the backup may have been restored. It is safe to run the command again, at any node.';
     throw new Failure(`${explain(error)}. ${advice}`, 'unknown');
   } finally {
     progress.end();
   }
   console.error(restore.summary(counters));
   if (options.json) console.log(JSON.stringify({ counters, ...restore.tally }));
-}
-
-function counted(counters: number): string {
-  return counters === 1 ? '1 counter' : `${counters} counters`;
 }
 
 /** Reads the whole backup once. A pipe cannot be read again, so it is copied to a temporary file on the way. */
@@ -78,7 +78,7 @@ async function openVerified(path: string, files: AsyncDisposableStack) {
       throw new Error('reading a pipe needs a temporary file; set TMPDIR to a writable directory', { cause });
     }),
   );
-  // The space is then freed however the process exits.
+  // Unlinking it now frees the space no matter how the process exits.
   await unlink(temporary);
   async function* copied() {
     for await (const chunk of file?.createReadStream({ autoClose: false }) ?? process.stdin) {
@@ -137,11 +137,11 @@ function resultsIn(body: string, expected: number): RestoreResult[] | null {
 
 /** Sends records until each has a final outcome, and counts the outcomes. */
 class Restore {
-  /** `conflicts`: the skipped counters whose state differs from the backup. */
+  /** `conflicts` counts the skipped counters whose state differs from the backup. */
   readonly tally = { created: 0, overwritten: 0, skipped: 0, conflicts: 0, expired: 0 };
   readonly #options: ImportOptions;
   readonly #conflicts: string[] = [];
-  /** An attempt may have written counters without reporting them. Its retry then finds them existing. */
+  /** Set if an attempt may have written counters without reporting them. The retry then sees them as existing. */
   #hasLostResults = false;
 
   constructor(options: ImportOptions) {
@@ -156,7 +156,7 @@ class Restore {
     for (let left = records; left.length > 0; ) left = await withRetries(() => this.#attempt(left));
   }
 
-  /** Returns the records that have to be sent again. Rejects if it settled none. */
+  /** Returns the records that need a retry. Rejects if no record got a final outcome. */
   async #attempt(records: readonly CounterRecord[]): Promise<CounterRecord[]> {
     const { node, overwrite = false } = this.#options;
     const body = { counters: records, overwrite };
@@ -173,7 +173,7 @@ class Restore {
     }
     if (left.length < records.length) return left;
     expectOk(node, response);
-    throw new Error(`${node} did not answer like a Quorate node`);
+    throw new Error(`${node} returned an unexpected response; is it a Quorate node?`);
   }
 
   /** Returns whether the outcome is final. */
@@ -185,8 +185,8 @@ class Restore {
       this.tally.conflicts += 1;
       const how =
         existing.value === record.value
-          ? 'has another TTL or other limit windows'
-          : `is ${existing.value}, and ${record.value} in the backup`;
+          ? 'has a different TTL or different rate limit windows'
+          : `is ${existing.value} in the cluster but ${record.value} in the backup`;
       if (this.#conflicts.length < CONFLICTS_SHOWN) this.#conflicts.push(`  ${quote(record.name)} ${how}`);
     }
     if (outcome === 'skipped' && this.#options.listSkipped) await print(jsonLine({ ...record, existing }));
@@ -198,17 +198,17 @@ class Restore {
     const existing = this.#options.overwrite
       ? `${overwritten} overwritten`
       : `${skipped} skipped (already exist)`;
-    const lines = [`Read ${counted(counters)}: ${created} created, ${existing}, ${expired} expired.`];
+    const lines = [`Read ${formatCounters(counters)}: ${created} created, ${existing}, ${expired} expired.`];
     if (this.#hasLostResults && skipped + overwritten > 0)
       lines.push(
-        'Requests were retried, so this import may itself have created counters that it then found existing.',
+        'Some requests were retried, so counters reported as existing may have been created by this import.',
       );
     if (skipped > 0 && conflicts === 0) lines.push('All skipped counters match the backup.');
     if (conflicts > 0) {
       lines.push(
-        `Warning: the backup differs from the cluster for ${counted(conflicts)} that it skipped:`,
+        `Warning: the backup differs from the cluster for ${formatCounters(conflicts)} that it skipped:`,
         ...this.#conflicts,
-        'If clients wrote during the restore, stop them and run the import with --overwrite. --list-skipped lists all.',
+        'If clients wrote during the restore, stop them and run the import with --overwrite. Use --list-skipped for the full list.',
       );
     }
     return lines.join('\n');

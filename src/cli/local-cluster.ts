@@ -1,4 +1,4 @@
-/** `quorate cluster`: a cluster on this machine to try things out, one process per node. */
+/** `quorate cluster`: a local cluster for development and testing, with one process per node. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { onStop } from './run.ts';
 
 export interface ClusterOptions {
   readonly nodes: number;
-  /** Without it, the data are in a temporary directory that is removed at the end. */
+  /** Defaults to a temporary directory that is deleted on exit. */
   readonly data?: string;
 }
 
@@ -30,14 +30,14 @@ interface Member {
   stage: 'starting' | 'listening' | 'configured';
 }
 
-/** Returns the state of each member in a word or two. */
+/** Returns a short status for each member. */
 type Poll = () => Promise<readonly string[]>;
 
 const HOST = '127.0.0.1';
 const READY = 'ready';
 const STARTUP_POLL_INTERVAL_MS = 50;
 const STATUS_INTERVAL_MS = 1_000;
-/** Limit without any progress. A slow machine may need minutes for one step. */
+/** The time allowed without any progress. On a slow machine, one stage can take minutes. */
 const STARTUP_TIMEOUT_MS = 300_000;
 
 /** Runs until a signal stops it. Resolves with the exit code. */
@@ -50,7 +50,7 @@ export async function runCluster({ nodes: count, data }: ClusterOptions): Promis
     void peers.close();
   };
   onStop(stop, () => kill(members, 'SIGKILL'));
-  // The terminal may be gone. The members must still be stopped.
+  // Ignore write errors: the members must be stopped even if the terminal is gone.
   process.stdout.on('error', () => {});
   const directory = data ?? (await mkdtemp(join(tmpdir(), 'quorate-')));
   try {
@@ -70,7 +70,7 @@ export async function runCluster({ nodes: count, data }: ClusterOptions): Promis
   }
 }
 
-/** Nodes find each other by their addresses, so kept data need the same addresses again. */
+/** Nodes find each other by address, so a persistent cluster must reuse its addresses. */
 async function addresses(count: number, data: string | undefined): Promise<Address[]> {
   if (data === undefined) return freeAddresses(count);
   await mkdir(data, { recursive: true });
@@ -85,11 +85,11 @@ async function addresses(count: number, data: string | undefined): Promise<Addre
   const { actors: nodes } = z.object({ actors: z.array(z.string()) }).parse(JSON.parse(text));
   if (nodes.length === count) return nodes;
   throw new Error(
-    `${file} has the addresses of ${nodes.length} nodes, not of ${count}: use --nodes ${nodes.length}`,
+    `${file} describes a cluster of ${nodes.length} nodes, not ${count}; use --nodes ${nodes.length}`,
   );
 }
 
-/** Ports from 7777 on if all are free, otherwise any free ones. */
+/** Uses consecutive ports from 7777 if they are all free, and ephemeral ports otherwise. */
 async function freeAddresses(count: number): Promise<Address[]> {
   const wanted = Array.from({ length: count }, (_, index) => DEFAULT_PORT + index);
   const ports = (await reserve(wanted).catch(() => null)) ?? (await reserve(wanted.map(() => 0)));
@@ -113,7 +113,10 @@ async function reserve(ports: readonly number[]): Promise<number[]> {
   }
 }
 
-/** The command that runs `script`. The release archive brings Node.js and a C library, whose loader starts Node.js. */
+/**
+ * The command that runs `script`. The release archive bundles Node.js and glibc, so there it goes through glibc's
+ * loader.
+ */
 function nodeCommand(script: string): readonly [string, ...string[]] {
   const lib = dirname(script);
   const loader = join(lib, 'ld-linux-x86-64.so.2');
@@ -127,7 +130,7 @@ function spawnMember(id: string, name: Address, data: string): Member {
   const [command, ...loaded] = nodeCommand(script);
   const node = [...loaded, ...process.execArgv, ...NODE_FLAGS, script];
   const flags = ['--listen', address, '--data', data, '--log-level', 'warn'];
-  // The IPC channel tells the member when this process ends, and this process when the member listens.
+  // Over the IPC channel, the member detects when this process exits and reports when it is listening.
   const child = spawn(command, [...node, 'start', id, ...flags], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
@@ -145,17 +148,17 @@ function spawnMember(id: string, name: Address, data: string): Member {
   return member;
 }
 
-/** Also sends the config to a member that listens but has none. */
+/** Also configures a member that has just started listening. */
 async function stateOf(member: Member, nodes: readonly Address[], requestPeer: RequestPeer): Promise<string> {
   if (member.stage === 'listening') {
     const result = await requestPeer(member.node, '/config', { json: { actors: nodes } });
     if (result?.status === 200) member.stage = 'configured';
-    else if (result !== null) throw new Error(`node ${member.id} refused the config: ${result.body}`);
+    else if (result !== null) throw new Error(`node ${member.id} rejected the configuration: ${result.body}`);
   }
   const response = member.stage === 'configured' ? await requestPeer(member.node, '/readyz') : null;
-  if (hasExited(member)) return 'ended';
+  if (hasExited(member)) return 'exited';
   if (member.stage !== 'configured') return member.stage;
-  if (response === null) return 'does not answer';
+  if (response === null) return 'not responding';
   return response.status === 200 ? READY : 'not ready';
 }
 
@@ -163,7 +166,7 @@ function hasExited({ process: { exitCode, signalCode } }: Member): boolean {
   return exitCode !== null || signalCode !== null;
 }
 
-/** Returns when all members are ready, or on `stopping`. Rejects if one ends or none makes progress. */
+/** Resolves when all members are ready or `stopping` aborts. Rejects if a member exits or startup stalls. */
 async function untilReady(members: readonly Member[], poll: Poll, stopping: AbortSignal): Promise<void> {
   const status = new StatusLine(members);
   let previous = '';
@@ -178,7 +181,7 @@ async function untilReady(members: readonly Member[], poll: Poll, stopping: Abor
       status.show(states, idleMs < 1_000 ? '' : ` (for ${Math.floor(idleMs / 1_000)} s)`);
       if (states.every((state) => state === READY)) return;
       const exited = members.find(hasExited);
-      if (exited !== undefined) throw new Error(`node ${exited.id} failed to start, see its error above`);
+      if (exited !== undefined) throw new Error(`node ${exited.id} failed to start; see its error above`);
       if (idleMs > STARTUP_TIMEOUT_MS)
         throw new Error(`the nodes made no progress for ${STARTUP_TIMEOUT_MS / 60_000} minutes`);
       await wait(STARTUP_POLL_INTERVAL_MS, stopping);
@@ -188,7 +191,7 @@ async function untilReady(members: readonly Member[], poll: Poll, stopping: Abor
   }
 }
 
-/** Returns a function that describes the present load in a few words; an empty text if no node answers. */
+/** Returns a function that summarizes the current load, or returns an empty string if no node responds. */
 function ratesOf(members: readonly Member[], requestPeer: RequestPeer): () => Promise<string> {
   const model = new Model();
   return async () => {
@@ -214,14 +217,14 @@ async function showStatus(
     if (!stopping.aborted) status.show(states, latest);
     if (!stopping.aborted && members.every(hasExited)) {
       status.end();
-      throw new Error('all nodes have ended, see their errors above');
+      throw new Error('all nodes have exited; see their errors above');
     }
     await wait(STATUS_INTERVAL_MS, stopping);
   }
   status.end();
 }
 
-/** On a terminal one line that is updated in place, elsewhere one line per change. */
+/** Updates one line in place on a terminal, and otherwise prints one line per change. */
 class StatusLine {
   readonly #members: readonly Member[];
   #shown = '';
@@ -230,7 +233,7 @@ class StatusLine {
     this.#members = members;
   }
 
-  /** `more`: text that changes all the time. Only a terminal shows it. */
+  /** `more` is text that changes constantly, so it is shown only on a terminal. */
   show(states: readonly string[], more: string): void {
     const { isTTY, columns } = process.stdout;
     const line = this.#members.map(({ id }, index) => `node ${id} ${states[index]}`).join(' · ');
@@ -254,16 +257,18 @@ function introduction(members: readonly Member[], data: string | undefined): str
     '',
     `Quorate: ${members.length} ${members.length === 1 ? 'node' : 'nodes'}, ready.`,
     ...members.map(({ id, url, process: { pid } }) => `  node ${id}  ${url}  (pid ${pid})`),
-    data === undefined ? '  The data are temporary; --data DIR keeps them.' : `  The data are in ${data}.`,
-    `  Each node shows the cluster in a browser, like ${first}/`,
+    data === undefined ? '  The data is temporary. Use --data DIR to keep it.' : `  The data is in ${data}.`,
+    `  Dashboard: ${first}/`,
     '',
     'Try:',
-    `  curl -d 5 ${first}/counter/apples; echo                # adds 5, answers the new value`,
-    `  curl ${first}/counter/apples; echo                     # reads from this node, may be stale`,
-    `  curl ${second}/counter/apples/consistent_value; echo    # reads the current value, at another node`,
-    members.length > 2 ? `  kill -9 ${members.at(-1)?.process.pid}  # ends one node; the others go on` : '',
+    `  curl -d 5 ${first}/counter/apples; echo                # add 5 and print the new value`,
+    `  curl ${first}/counter/apples; echo                     # local read, which may be stale`,
+    `  curl ${second}/counter/apples/consistent_value; echo    # linearizable read from another node`,
+    members.length > 2
+      ? `  kill -9 ${members.at(-1)?.process.pid}  # kill one node; the others keep serving`
+      : '',
     '',
-    'Ctrl-C stops the cluster.',
+    'Press Ctrl-C to stop the cluster.',
     '',
   ].join('\n');
 }

@@ -1,4 +1,4 @@
-/** `quorate members`: shows the nodes of a cluster, and changes them. */
+/** `quorate members`: lists the nodes of a cluster and changes its membership. */
 import { setTimeout as pause } from 'node:timers/promises';
 import * as z from 'zod';
 import { parseNode } from '../cluster/addresses.ts';
@@ -10,7 +10,7 @@ import { jsonOf, NoResponseError, requestNode, requestOk } from './request.ts';
 
 export interface MembersOptions {
   readonly node: Address;
-  /** Prints the answer of GET /config in place of a table. */
+  /** Prints the response of GET /config instead of a table. */
   readonly json?: true;
   /** Confirms a change that keeps less than a majority of the current nodes. */
   readonly force?: true;
@@ -33,9 +33,9 @@ interface Change {
 }
 
 const POLL_MS = 200;
-/** Milliseconds for which a person waits to see that all nodes of a new cluster are there. */
+/** How long to wait for the nodes of a new cluster to connect to each other. */
 const CONNECT_WAIT_MS = 3_000;
-/** Characters of an id that people see. */
+/** Length of an abbreviated node ID. */
 const SHORT_ID = 8;
 
 export async function showMembers(options: MembersOptions): Promise<void> {
@@ -53,7 +53,7 @@ export function removeMembers(addresses: readonly Address[], options: MembersOpt
   });
 }
 
-/** `next` may be `former`: then the node there has lost its disk. */
+/** If `next` equals `previous`, the node at that address has lost its disk. */
 export async function replaceMember(
   previous: Address,
   next: Address,
@@ -68,7 +68,7 @@ export async function replaceMember(
   });
 }
 
-/** Each name is an address or an id, whole or as `quorate members` shows it. */
+/** Each name is an address, or a full or abbreviated ID. */
 export function forgetMembers(names: readonly string[], options: MembersOptions): Promise<void> {
   return change(options, ({ actors, leavers }) => {
     const forget = names.flatMap((name) => {
@@ -77,9 +77,7 @@ export function forgetMembers(names: readonly string[], options: MembersOptions)
       const named = leavers.filter(({ address, id }) => [address, id, shortId(id)].includes(wanted));
       if (named.length > 0) return named.map(({ id }) => id);
       const known = leavers.map(({ address, id }) => `${address} (${shortId(id)})`).join(', ');
-      throw new Error(
-        `${name} is no removed node. ${known === '' ? 'There is none.' : `Removed are ${known}.`}`,
-      );
+      throw new Error(`${name} is not a removed node. Removed nodes: ${known || 'none'}.`);
     });
     return { actors, forget };
   });
@@ -88,8 +86,8 @@ export function forgetMembers(names: readonly string[], options: MembersOptions)
 function expectMember({ actors, leavers }: Report, address: Address): void {
   if ([...actors, ...leavers.map((leaver) => leaver.address)].includes(address)) return;
   if (actors.length === 0)
-    throw new Error('The node that was asked belongs to no cluster: --node ADDRESS asks another one.');
-  throw new Error(`${address} is no node of this cluster. Its nodes are ${actors.join(', ')}.`);
+    throw new Error('This node does not belong to a cluster. Use --node ADDRESS to connect to a member.');
+  throw new Error(`${address} is not a member of this cluster. Members: ${actors.join(', ')}.`);
 }
 
 async function reportOf(node: Address): Promise<Report> {
@@ -97,17 +95,18 @@ async function reportOf(node: Address): Promise<Report> {
   return Report.parse(JSON.parse(body));
 }
 
-/** Milliseconds without progress after which `waitsForChange` gives up. */
+/** `waitForTransfer` gives up after this long without progress. */
 const STALLED_MS = 30_000;
 
-/** Waits until the nodes have taken over all counters. False if they had them already, make no progress, or do not tell. */
+/** Waits for a state transfer to finish. Returns false if none is running, it stalls, or the node doesn't respond. */
 export async function waitForTransfer(node: Address): Promise<boolean> {
   let [shares, deadline] = ['', Infinity];
   while (performance.now() < deadline) {
     const report = await reportOf(node).catch(() => null);
     if (report === null) break;
     if (transferProgress(report).every((share) => share >= 1)) return shares !== '';
-    if (shares === '') console.error('Waiting: the nodes were changed, and still carry the counters over');
+    if (shares === '')
+      console.error('Waiting: counters are still being transferred after a membership change');
     if (transferProgress(report).join() !== shares) deadline = performance.now() + STALLED_MS;
     shares = transferProgress(report).join();
     await pause(POLL_MS);
@@ -115,7 +114,7 @@ export async function waitForTransfer(node: Address): Promise<boolean> {
   return false;
 }
 
-/** Asks for a change, and waits until the nodes hold all counters. */
+/** Requests a membership change and waits for the state transfer to finish. */
 async function change(options: MembersOptions, plan: (report: Report) => Change): Promise<void> {
   const before = await reportOf(options.node);
   const { epoch } = before;
@@ -125,13 +124,15 @@ async function change(options: MembersOptions, plan: (report: Report) => Change)
   print(after, options);
   if (options.json) return;
   for (const id of wanted.forget ?? [])
-    console.log(`\n${shortId(id)} is forgotten. The increments that only it had (posted 202) are given up.`);
-  // The node that was asked may be a removed one.
+    console.log(`\nForgot ${shortId(id)}. Any increments still pending on it (status 202) were discarded.`);
+  // The printed command must not point at a node that was just removed.
   const [node = options.node] = after.actors.includes(options.node) ? [] : after.actors;
   for (const leaver of after.leavers) console.log(`\n${advice(leaver, after, node)}`);
 }
 
-/** The command always sends the epoch, to detect concurrent changes, so the node would not ask for a confirmation. */
+/**
+ * The command always sends the epoch to detect concurrent changes, which disables the node's own version of this check.
+ */
 function expectMajorityRemains({ actors }: Report, wanted: Change): void {
   const remaining = actors.filter((actor) => wanted.actors.includes(actor)).length;
   if (actors.length === 0 || remaining >= majority(actors.length)) return;
@@ -143,7 +144,7 @@ function expectMajorityRemains({ actors }: Report, wanted: Change): void {
 
 async function follow(node: Address, before: Report, wanted: Change): Promise<Report> {
   const progress = new Progress();
-  // A first config is answered before the nodes have met.
+  // The initial configuration is acknowledged before the nodes have connected.
   const meetUntil = before.epoch === 0 ? performance.now() + CONNECT_WAIT_MS : 0;
   let latest = before;
   let status: number | null = null;
@@ -158,7 +159,7 @@ async function follow(node: Address, before: Report, wanted: Change): Promise<Re
       const isDone =
         status === 200 ? performance.now() > meetUntil || areConnected(latest) : isTransferred(latest);
       if (hasAnswered && isDone) return latest;
-      progress.show('The nodes carry the counters over.', Math.min(...transferProgress(latest)));
+      progress.show('Transferring counters', Math.min(...transferProgress(latest)));
       if (hasAnswered) await pause(POLL_MS);
     }
   } finally {
@@ -166,17 +167,20 @@ async function follow(node: Address, before: Report, wanted: Change): Promise<Re
   }
 }
 
-/** Resolves with the status if the change is decided: 200 when it is done, 202 when it is not. */
+/**
+ * Resolves once the change is committed: with 200 if the state transfer has finished, and with 202 if it is still
+ * running.
+ */
 async function post(node: Address, wanted: Change): Promise<number> {
   const { status, body } = await requestNode(node, '/config', wanted).catch((error: unknown) => {
-    const hint = 'The change may have happened or not: `quorate members` tells.';
+    const hint = 'The outcome is unknown; check `quorate members`.';
     throw error instanceof NoResponseError ? new Failure(`${error.message}. ${hint}`, 'unknown') : error;
   });
   if (status === 200 || status === 202) return status;
   throw status === 520 ? new Failure(body.trim(), 'unknown') : new Error(body.trim());
 }
 
-/** The node that was asked may be among the removed ones, and end. Then the others tell how far the change is. */
+/** The original node may have been removed and exited, so fall back to the others for progress. */
 async function latestOf(nodes: readonly Address[], known: Report): Promise<Report> {
   for (const node of nodes) {
     const report = await reportOf(node).catch(() => null);
@@ -185,7 +189,7 @@ async function latestOf(nodes: readonly Address[], known: Report): Promise<Repor
   return known;
 }
 
-/** The share of the counters that each reachable node holds. */
+/** For each reachable node, the fraction of counters transferred to it. */
 function transferProgress({ nodes }: Report): number[] {
   return nodes.flatMap(({ carriedOver, unreachableSince }) =>
     unreachableSince === undefined ? [carriedOver] : [],
@@ -203,13 +207,13 @@ function isTransferred(report: Report): boolean {
 
 function advice({ address, id, drained }: DepartingNode, { actors }: Report, node: Address): string {
   const name = `${address} (${shortId(id)})`;
-  if (drained) return `${name} is removed, and all its increments are counted. It ends by itself.`;
+  if (drained) return `${name} was removed and has no pending increments. It will exit on its own.`;
   return [
     actors.includes(address)
       ? `${name} has lost its disk.`
-      : `${name} is removed, but may have increments to count. Let it run: it ends by itself.`,
-    `If it never comes back: quorate members forget ${id} --node ${node}`,
-    'This gives up the increments that only it has (answered 202).',
+      : `${name} was removed but may have pending increments. Leave it running until it exits.`,
+    `If it is permanently lost, run: quorate members forget ${id} --node ${node}`,
+    'This discards any increments still pending on it (status 202).',
   ].join('\n');
 }
 
@@ -219,23 +223,25 @@ function print(report: Report, { node, json }: MembersOptions): void {
     return;
   }
   if (report.epoch === 0) {
-    console.log(`${node} belongs to no cluster yet: quorate members add ADDRESS… --node ${node}`);
+    console.log(
+      `${node} does not belong to a cluster yet. To create one, run: quorate members add ADDRESS… --node ${node}`,
+    );
     return;
   }
   const nodes = report.nodes.map(({ address, id, carriedOver, unreachableSince }) => [
     address,
     shortId(id),
-    unreachableSince === undefined ? 'yes' : `not since ${unreachableSince}`,
-    `${Math.floor(100 * carriedOver)} %`,
+    unreachableSince === undefined ? 'yes' : `no, since ${unreachableSince}`,
+    `${Math.floor(100 * carriedOver)}%`,
   ]);
-  console.log(table([['NODE', 'ID', 'REACHED', 'COUNTERS'], ...nodes]));
+  console.log(table([['NODE', 'ID', 'REACHABLE', 'TRANSFERRED'], ...nodes]));
   if (report.leavers.length === 0) return;
   const leavers = report.leavers.map(({ address, id, drained }) => [
     address,
     shortId(id),
-    drained ? 'all counted' : 'may have some to count',
+    drained ? 'none' : 'unknown',
   ]);
-  console.log(`\n${table([['REMOVED', 'ID', 'INCREMENTS'], ...leavers])}`);
+  console.log(`\n${table([['REMOVED', 'ID', 'PENDING INCREMENTS'], ...leavers])}`);
 }
 
 function shortId(id: string): string {

@@ -1,4 +1,7 @@
-/** The tree of all commands. Importing it runs nothing. */
+/**
+ * The command tree and all help text. Importing this module runs nothing. Each action imports its implementation
+ * lazily, so that `quorate start` doesn't load the other commands.
+ */
 import { Argument, Command, InvalidArgumentError, Option } from 'commander';
 import manifest from '../../package.json' with { type: 'json' };
 import type { Address } from '../cluster/configuration.ts';
@@ -27,43 +30,45 @@ import { runNode } from './run.ts';
 import type { StatusOptions } from './status.ts';
 import type { TokenGrant } from './tokens.ts';
 
-const JSON_FLAG = ['--json', 'for scripts: print JSON'] as const;
+const JSON_FLAG = ['--json', 'print the result as JSON'] as const;
 
-/** With the options of all commands that ask a node. */
+/** Adds the options shared by all commands that connect to a node. */
 const withNodeOptions = (command: Command) =>
   command
     .addOption(
-      new Option('--node <address>', 'the node to ask')
+      new Option('--node <address>', 'address of the node to connect to')
         .env('QUORATE_NODE')
         .default('127.0.0.1', '127.0.0.1:7777')
         .argParser(parseAddress),
     )
-    .addOption(tlsCaOption('ask by TLS: certificate of the authority that the certificate of the node is by'))
+    .addOption(tlsCaOption('CA certificate used to verify the node (enables TLS)'))
     .hook('preAction', async (target) => {
       const { tlsCa } = target.opts<{ readonly tlsCa?: string }>();
       if (tlsCa !== undefined) await (await import('./request.ts')).useTls(tlsCa);
     });
 
 const OPEN_NODE_ADVICE =
-  'Other machines can read and change all counters. Start the node with --tokens FILE, which `quorate tokens add` makes, ' +
-  'and with --secret FILE or --tls-ca FILE. Or let a firewall close the port.';
+  'Other machines can read and write every counter. Either block the port with a firewall, or start the node with ' +
+  '--tokens FILE (see `quorate tokens add`) and with --secret FILE or --tls-ca FILE.';
 
 function addNodeCommands(program: Command): void {
   const start = program
     .command('start')
-    .description('Run one node. It serves counters once `quorate members add` has named all nodes.')
+    .description(
+      'Run a node. It starts serving counters once `quorate members add` has added it to a cluster.',
+    )
     .addArgument(idArgument)
     .action(async (id: string, options: Omit<Settings, 'id'>) => {
       const log = await runNode({ ...options, id });
-      if (isOpen(options)) log('warn', 'open to everybody', { advice: OPEN_NODE_ADVICE });
+      if (isOpen(options)) log('warn', 'authentication disabled', { advice: OPEN_NODE_ADVICE });
     });
   for (const option of settingOptions('quorate-data')) start.addOption(option);
 
   const check = program
     .command('check')
-    .description('Verify the data of a node that does not run, and say what to do. Changes nothing.')
+    .description("Verify a stopped node's data directory and suggest next steps. Never modifies the data.")
     .addArgument(idArgument)
-    .option('--json', 'for scripts')
+    .option(...JSON_FLAG)
     .action(async (id: string, options: CheckOptions) => {
       process.exitCode = await (await import('./check.ts')).checkData(id, options);
     });
@@ -73,63 +78,68 @@ function addNodeCommands(program: Command): void {
 
   program
     .command('cluster')
-    .description('Run a cluster on this machine, to try things out.')
-    .option('--nodes <count>', 'how many nodes', parseCount(MAX_NODES), 3)
-    .option('--data <directory>', 'keep the data there; without it they are deleted at the end')
+    .description('Run a local cluster for development and testing.')
+    .option('--nodes <count>', 'number of nodes', parseCount(MAX_NODES), 3)
+    .option(
+      '--data <directory>',
+      'keep the data in this directory (default: a temporary directory, deleted on exit)',
+    )
     .action(async (options: ClusterOptions) => {
       const { runCluster } = await import('./local-cluster.ts');
       process.exitCode = await runCluster(options);
     });
 }
 
-const NAME = 'of the counter, like shop/apples';
+const NAME = 'counter name, such as shop/apples';
 
 function addCounterCommands(program: Command): void {
   withRetryOptions(program.command('add'))
-    .description('Add to a counter, once, also if the command has to repeat it. Prints the new value.')
+    .description('Add to a counter and print the new value. Automatic retries never add twice.')
     .argument('<name>', NAME)
-    // Without a description of the default, Commander prints it as JSON, which has no BigInt.
+    // Commander prints an undescribed default as JSON, which can't represent a BigInt.
     .addArgument(
-      new Argument('[amount]', 'a negative amount requires --min').argParser(parseInteger).default(1n, '1'),
+      new Argument('[amount]', 'integer to add; a negative amount requires --min')
+        .argParser(parseInteger)
+        .default(1n, '1'),
     )
-    .option('--min <value>', 'refuse the change if the value would be below it', parseInteger)
-    .option('--max <value>', 'refuse the change if the value would be above it', parseInteger)
-    .option('--saturate', 'add as much as the bounds leave room for')
-    .option('--window <duration>', 'the value is 0 again so long after the first change, like 60s')
+    .option('--min <value>', 'reject the write if the result would be below this value', parseInteger)
+    .option('--max <value>', 'reject the write if the result would be above this value', parseInteger)
+    .option('--saturate', 'add as much as --min and --max allow instead of rejecting the write')
+    .option('--window <duration>', 'reset the counter to 0 this long after the first write, such as 60s')
     .action(async (name: string, amount: bigint, options: AddOptions) =>
       (await import('./counters.ts')).add(name, amount, options),
     );
   withRetryOptions(program.command('set'))
-    .description("Set a counter's value and TTL in one operation. Prints the new value.")
+    .description("Atomically set a counter's value and TTL, and print the new value.")
     .argument('<name>', NAME)
     .argument('<value>', 'an integer, which may be negative', parseInteger)
-    .option('--ttl <duration>', 'expire the counter after this long, like 60s (default: never)')
+    .option('--ttl <duration>', 'expire the counter after this duration, such as 60s (default: never)')
     .action(async (name: string, value: bigint, options: SetOptions) =>
       (await import('./counters.ts')).set(name, value, options),
     );
   withRetryOptions(program.command('get'))
-    .description('Print the value of a counter, with all that was answered before.')
+    .description("Print a counter's value (linearizable read).")
     .argument('<name>', NAME)
-    .option('--local', 'what the node knows itself: faster, and served without a majority, but may be old')
+    .option('--local', "read the node's local copy, which is faster and needs no majority but may be stale")
     .action(async (name: string, options: RequestOptions & { local?: true }) =>
       (await import('./counters.ts')).get(name, options),
     );
   withRetryOptions(program.command('reset'))
-    .description('Set a counter to 0. Prints its last value.')
+    .description('Reset a counter to 0 and print its previous value.')
     .argument('<name>', NAME)
     .action(async (name: string, options: RequestOptions) =>
       (await import('./counters.ts')).reset(name, options),
     );
   withRetryOptions(program.command('ls'))
-    .description('List counters in the order of their names, as the node knows them.')
-    .argument('[prefix]', 'only names that begin with it', '')
-    .option('--limit <count>', 'the most that are listed', parseCount(1_000_000_000))
-    .option('--sum', 'only add them up')
+    .description("List counters by name, from the node's local data.")
+    .argument('[prefix]', 'only list names that start with this prefix', '')
+    .option('--limit <count>', 'maximum number of counters to list', parseCount(1_000_000_000))
+    .option('--sum', 'print only the sum of the values')
     .action(async (prefix: string, options: ListOptions) =>
       (await import('./counters.ts')).list(prefix, options),
     );
   withRetryOptions(program.command('watch'))
-    .description('Print the value of a counter now, and whenever it changes.')
+    .description("Print a counter's current value, and then every change.")
     .argument('<name>', NAME)
     .action(async (name: string, options: RequestOptions) =>
       (await import('./counters.ts')).watch(name, options),
@@ -138,17 +148,17 @@ function addCounterCommands(program: Command): void {
 
 function addInspectionCommands(program: Command): void {
   withNodeOptions(program.command('status'))
-    .description('Show the nodes of a cluster, which of them are reachable, and their load.')
-    .option('--watch', 'show it again twice a second')
+    .description('Show the state and load of each node.')
+    .option('--watch', 'refresh twice per second')
     .option(...JSON_FLAG)
     .action(async (options: StatusOptions) => {
       process.exitCode = await (await import('./status.ts')).showStatus(options);
     });
   withNodeOptions(program.command('bench'))
-    .description('Measure increments a second. It adds to counters that begin with bench/.')
-    .option('--seconds <count>', 'how long', parseCount(3_600), 10)
-    .option('--clients <count>', 'connections, over all nodes', parseCount(1_000), 64)
-    .option('--counters <count>', 'how many', parseCount(100_000), 100)
+    .description('Measure increment throughput and latency. Writes to counters named bench/N.')
+    .option('--seconds <count>', 'duration of the benchmark', parseCount(3_600), 10)
+    .option('--clients <count>', 'number of connections, spread across the nodes', parseCount(1_000), 64)
+    .option('--counters <count>', 'number of counters', parseCount(100_000), 100)
     .option(...JSON_FLAG)
     .action(async (options: BenchOptions) => (await import('./bench.ts')).bench(options));
   withNodeOptions(program.command('welcome', { hidden: true })).action(
@@ -157,8 +167,8 @@ function addInspectionCommands(program: Command): void {
   );
   program
     .command('completion')
-    .description('Print a script that completes commands, options and names of counters in a shell.')
-    .argument('<shell>', 'bash or zsh', parseShell)
+    .description('Print a shell completion script for commands, options and counter names.')
+    .addArgument(new Argument('<shell>', 'the shell to generate the script for').choices(['bash', 'zsh']))
     .addHelpText('after', '\nFor bash, add this to ~/.bashrc:   source <(quorate completion bash)')
     .action(async (shell: 'bash' | 'zsh') =>
       console.log((await import('./completion.ts')).completion(program, shell)),
@@ -168,7 +178,7 @@ function addInspectionCommands(program: Command): void {
 function withRetryOptions(command: Command): Command {
   return withNodeOptions(command)
     .addOption(
-      new Option('--timeout <duration>', 'how long the command repeats a request without an answer')
+      new Option('--timeout <duration>', 'time limit for the request, including retries')
         .default(5_000, '5s')
         .argParser(parseDuration),
     )
@@ -177,12 +187,7 @@ function withRetryOptions(command: Command): Command {
 
 function parseInteger(text: string): bigint {
   if (/^-?\d{1,30}$/.test(text)) return BigInt(text);
-  throw new InvalidArgumentError('Expected an integer of at most 30 digits, like 5.');
-}
-
-function parseShell(text: string): 'bash' | 'zsh' {
-  if (text === 'bash' || text === 'zsh') return text;
-  throw new InvalidArgumentError('Expected bash or zsh.');
+  throw new InvalidArgumentError('Expected an integer of at most 30 digits, such as 5.');
 }
 
 const FORCE_FLAG = [
@@ -192,7 +197,7 @@ const FORCE_FLAG = [
 
 const parseAddresses = (text: string, previous: Address[] = []) => [...previous, parseAddress(text)];
 
-/** The names of one node have commas between them. */
+/** Each argument is a comma-separated list of one node's addresses. */
 const parseNodes = (text: string, previous: Address[][] = []) => [
   ...previous,
   text.split(',').map(parseAddress),
@@ -210,36 +215,36 @@ discards what the client wrote.`;
 function addMemberCommands(program: Command): void {
   const members = withNodeOptions(program.command('members'))
     .helpCommand(true)
-    .description('Show the nodes of a cluster, or change them while clients count.')
-    .option('--json', 'for scripts: print what GET /config answers')
+    .description("List the cluster's nodes, or change the membership without downtime.")
+    .option('--json', 'print the response of GET /config as JSON')
     .action(async (options: MembersOptions) => (await import('./members.ts')).showMembers(options));
   const options = () => members.opts<MembersOptions>();
   members
     .command('add')
-    .description('Add nodes. Start them first, on empty data directories and without a config.')
-    .argument('<address...>', 'where they are reached', parseAddresses)
+    .description('Add nodes to a cluster, or create one. Start the nodes first, with empty data directories.')
+    .argument('<address...>', 'node addresses, as HOST or HOST:PORT', parseAddresses)
     .action(async (nodes: Address[]) => (await import('./members.ts')).addMembers(nodes, options()));
   members
     .command('remove')
-    .description('Remove nodes. They end by themselves when all their increments are counted.')
-    .argument('<address...>', 'where they are reached', parseAddresses)
+    .description('Remove nodes. Each one exits once its pending increments are applied.')
+    .argument('<address...>', 'node addresses, as HOST or HOST:PORT', parseAddresses)
     .option(...FORCE_FLAG)
     .action(async (nodes: Address[], own: { force?: true }) =>
       (await import('./members.ts')).removeMembers(nodes, { ...options(), ...own }),
     );
   members
     .command('replace')
-    .description('Put a new node in the place of another one. Twice the same address: its disk was lost.')
-    .argument('<old>', 'address of the node that goes', parseAddress)
-    .argument('<new>', 'address of the node that comes', parseAddress)
+    .description('Replace a node. If a node lost its disk, pass its address twice.')
+    .argument('<old>', 'address of the node to remove', parseAddress)
+    .argument('<new>', 'address of the node to add', parseAddress)
     .option(...FORCE_FLAG)
     .action(async (previous: Address, next: Address, own: { force?: true }) =>
       (await import('./members.ts')).replaceMember(previous, next, { ...options(), ...own }),
     );
   members
     .command('forget')
-    .description('Give up removed nodes that are lost, and the increments that only they had.')
-    .argument('<id-or-address...>', 'as `quorate members` shows them')
+    .description('Forget removed nodes that will never return, and discard their pending increments.')
+    .argument('<id-or-address...>', 'removed nodes, as listed by `quorate members`')
     .action(async (names: string[]) => (await import('./members.ts')).forgetMembers(names, options()));
 }
 
@@ -247,9 +252,9 @@ function addBackupCommands(program: Command): void {
   withNodeOptions(program.command('export'))
     .description('Back up all counters, with their TTLs and rate limit windows.')
     .option('--output <file>', 'replace this file once the backup is complete (default: stdout)')
-    .option('--local', 'without a majority: what this node alone knows, which may be old')
-    .option('--data <directory>', 'the same from a data directory whose node does not run')
-    .option('--json', 'for scripts: with --output, print the result as JSON')
+    .option('--local', "export the node's local data, which needs no majority but may be stale")
+    .option('--data <directory>', "export directly from a stopped node's data directory")
+    .option('--json', 'with --output, print the result as JSON')
     .addHelpText('after', RECOVERY_HELP)
     .action(async (options: ExportOptions) => (await import('./export.ts')).exportCounters(options));
   withNodeOptions(program.command('import'))
@@ -268,16 +273,14 @@ function addBackupCommands(program: Command): void {
 function addCertsCommand(program: Command): void {
   program
     .command('certs')
-    .description(
-      'Make an authority for the cluster, and a certificate for each node. Nothing is overwritten.',
-    )
+    .description('Create a CA for the cluster and a TLS certificate for each node. Never overwrites a key.')
     .argument(
       '<address...>',
-      'each node as the config lists it; several names of one: 10.0.0.1,db1',
+      'node addresses; separate several names of one node with commas, as in 10.0.0.1,db1',
       parseNodes,
     )
-    .option('--dir <directory>', 'where the files are', 'certs')
-    .option('--renew', 'make new certificates for nodes that have some, with the same keys', false)
+    .option('--dir <directory>', 'directory for the certificates and keys', 'certs')
+    .option('--renew', 'reissue the certificates of existing nodes, keeping their keys', false)
     .option(...JSON_FLAG)
     .action(async (nodes: Address[][], options: CertsOptions) =>
       (await import('./certificates.ts')).makeCertificates(nodes, options),
@@ -290,7 +293,7 @@ interface TokenOptions {
 }
 
 const fileOption = () =>
-  new Option('--file <file>', 'where the tokens are: what `quorate start --tokens` is given')
+  new Option('--file <file>', 'token file, as passed to `quorate start --tokens`')
     .env('QUORATE_TOKENS')
     .default('quorate-tokens.json')
     .argParser(parsePath('file'));
@@ -300,27 +303,29 @@ const collect = (text: string, previous: string[]) => [...previous, text];
 function addTokenCommands(program: Command): void {
   const tokens = program
     .command('tokens')
-    .description(
-      'Manage the tokens that may read and change counters. Nodes follow the file within a second.',
-    );
+    .description('Manage access tokens. Nodes reload the token file within a second.');
   tokens
     .command('add')
-    .description('Make a token, and print it.')
-    .argument('<name>', 'of the client that gets it, like shop')
+    .description('Create a token and print it.')
+    .argument('<name>', 'name that identifies the client, such as shop')
     .option(
-      '--read <beginning>',
-      'reads the counters whose names begin so; "*": all. Can be repeated',
+      '--read <prefix>',
+      'allow reading counters with this prefix, or "*" for all (repeatable)',
       collect,
       [],
     )
     .option(
-      '--add <beginning>',
-      'changes the counters whose names begin so; "*": all. Can be repeated',
+      '--add <prefix>',
+      'allow writing counters with this prefix, or "*" for all (repeatable)',
       collect,
       [],
     )
-    .option('--admin', 'may do everything', false)
-    .option('--new-counters <count>', 'begins at most so many counters in a minute, at each node', parseQuota)
+    .option('--admin', 'allow everything, including membership changes and imports', false)
+    .option(
+      '--new-counters <count>',
+      'maximum number of counters the token can create per minute on each node',
+      parseQuota,
+    )
     .addOption(fileOption())
     .option(...JSON_FLAG)
     .action(async (name: string, { file, json, ...rights }: TokenOptions & TokenGrant) =>
@@ -328,14 +333,14 @@ function addTokenCommands(program: Command): void {
     );
   tokens
     .command('list')
-    .description('Show the tokens by their names.')
+    .description('List tokens and their permissions.')
     .addOption(fileOption())
     .option(...JSON_FLAG)
     .action(async ({ file, json }: TokenOptions) => (await import('./tokens.ts')).listTokens(file, json));
   tokens
     .command('remove')
-    .description('Take a token back.')
-    .argument('<name>')
+    .description('Revoke a token.')
+    .argument('<name>', 'name of the token')
     .addOption(fileOption())
     .option(...JSON_FLAG)
     .action(async (name: string, { file, json }: TokenOptions) =>
@@ -349,10 +354,10 @@ function parseQuota(text: string): number {
 }
 
 export const program = new Command('quorate')
-  .description('A highly available, replicated database of counters.')
+  .description('A highly available, replicated counter database.')
   .version(manifest.version, '--version', 'print the version')
   .helpCommand(false)
-  .showHelpAfterError('(more with --help)')
+  .showHelpAfterError('(run with --help for usage)')
   .configureOutput({ outputError: reportUsageError })
   .configureHelp({ showGlobalOptions: true });
 
@@ -367,7 +372,7 @@ addTokenCommands(program);
 // Commander's own help command looks only one level deep, so `quorate help members add` would describe `members`.
 program
   .command('help')
-  .description('Show the help of a command.')
+  .description('Show help for a command.')
   .argument('[command...]', 'for example: members add')
   .action((names: readonly string[]) => {
     let command = program;

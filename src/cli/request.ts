@@ -1,4 +1,4 @@
-/** The HTTP requests of the operator's commands to a node. */
+/** HTTP requests from CLI commands to a node. */
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { Readable } from 'node:stream';
@@ -11,23 +11,23 @@ import { type HttpResponse, httpRequest } from '../net/http-client.ts';
 import { OPEN, Security } from '../net/security.ts';
 import { peerUrl } from '../transport/peer-client.ts';
 
-/** Milliseconds. A change of the nodes may be answered after 15 seconds. */
+/** In milliseconds. A membership change can take 15 seconds to respond. */
 const TIMEOUT = { connect: 5_000, request: 60_000 };
-/** A node answers these from its memory. If it takes longer, it hangs. */
+/** A node serves these paths from memory, so a slow response means that it is hung. */
 const FAST = { paths: ['/config', '/readyz', '/dashboard/nodes'], timeout: { request: 5_000 } };
 
 let agent = OPEN.agent({ keepAlive: true });
 
 let usesTls = false;
 
-/** From now on, a node is asked by TLS, and has to have a certificate by the authority in that file. */
+/** Switches all later requests to TLS. Nodes must present a certificate issued by the CA in the file `tlsCa`. */
 export async function useTls(tlsCa: string): Promise<void> {
   const security = new Security(checkCredentials(await readCredentials({ tlsCa })));
   agent = security.agent({ keepAlive: true });
   usesTls = true;
 }
 
-/** The URL of a node for people, browsers and `fetchNode`. */
+/** A node's URL, for display and for `fetchNode`. */
 export function urlOf(node: Address, path = ''): string {
   const url = peerUrl(node, path);
   return usesTls ? url.replace('http:', 'https:') : url;
@@ -43,7 +43,7 @@ export const fetchNode: typeof fetch = async (url, init = {}) => {
   const headers = Object.fromEntries(new Headers(init.headers));
   const options = { method, headers, signal: signal ?? undefined, agent };
   const sent = request(String(url).replace('https:', 'http:'), options).end(init.body ?? undefined);
-  // The body reports errors that come after the head.
+  // Errors after the response headers surface through the body stream.
   sent.on('error', () => {});
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
   return new Response(Readable.toWeb(response) as ReadableStream, {
@@ -57,23 +57,26 @@ export interface NodeResponse extends HttpResponse {
   readonly code: ErrorCode | undefined;
 }
 
-/** The node did not answer. A change that it was asked for may have happened. */
+/** The node did not respond. If the request was a write, it may have been applied. */
 export class NoResponseError extends Error {
-  override readonly name = 'NoAnswer';
+  override readonly name = 'NoResponseError';
   /** False if no connection was made, so the node cannot have acted on the request. */
   readonly mayHaveArrived: boolean;
 
   constructor(node: Address, code: string) {
-    super(`${node} does not answer (${code}); --node ADDRESS asks another node`);
+    super(`${node} did not respond (${code}); use --node ADDRESS to try another node`);
     this.mayHaveArrived = !['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN'].includes(code);
   }
 }
 
-/** The token of the operator. It is no option, because every user of this machine can read the list of processes. */
+/** There is no option for the token, because command lines are visible to every user of the machine. */
 export const token = process.env.QUORATE_TOKEN?.trim() || undefined;
 const AUTHORIZATION = token === undefined ? {} : { Authorization: `Bearer ${token}` };
 
-/** With `json` the request is a POST. Rejects with a NoAnswer, or if the authority has not certified the node. */
+/**
+ * Sends a GET, or a POST if `json` is given. Rejects with a NoResponseError, or if the node's certificate is not
+ * trusted.
+ */
 export async function requestNode(
   node: Address,
   path: string,
@@ -90,8 +93,7 @@ export async function requestNode(
     const code = response.headers[ERROR_HEADER.toLowerCase()];
     return { ...response, code: isErrorCode(code) ? code : undefined };
   } catch (error) {
-    if (error instanceof PeerAuthError)
-      throw new Error(`${node} cannot prove to be a node: ${error.message}`);
+    if (error instanceof PeerAuthError) throw new Error(`${node} failed authentication: ${error.message}`);
     throw new NoResponseError(node, (error as NodeJS.ErrnoException).code ?? String(error));
   }
 }
@@ -101,20 +103,19 @@ export class UnavailableError extends Error {
   override readonly name = 'Unavailable';
 }
 
-/** Resolves with an answer of status 200. Any other answer becomes an error with the node's message. */
+/** Like `requestNode`, but rejects with the node's message unless the status is 200. */
 export async function requestOk(node: Address, path: string, json?: unknown): Promise<NodeResponse> {
   return expectOk(node, await requestNode(node, path, json));
 }
 
-/** A node answers 503, and a proxy in front of it the others. */
+/** Statuses that are worth retrying, whether they come from a node or from a proxy in front of it. */
 const TRANSIENT = [408, 429, 502, 503, 504, 520];
 
 /** Throws an UnavailableError if a retry may succeed. */
 export function expectOk(node: Address, response: NodeResponse): NodeResponse {
   if (response.status === 200) return response;
-  if (response.status === 401)
-    throw new Error(`${node} needs a token: set QUORATE_TOKEN to one that it knows`);
-  const reason = reasonIn(response) || `${node} answered ${response.status}`;
+  if (response.status === 401) throw new Error(`${node} requires a valid token: set QUORATE_TOKEN`);
+  const reason = reasonIn(response) || `${node} returned ${response.status}`;
   throw TRANSIENT.includes(response.status) ? new UnavailableError(reason) : new Error(reason);
 }
 
@@ -127,23 +128,23 @@ export function jsonOf({ body }: NodeResponse): Record<string, unknown> {
   }
 }
 
-/** Empty for the error page of a proxy. */
+/** The error message in a response. Empty for a proxy's HTML error page. */
 function reasonIn({ body, headers }: NodeResponse): string {
   const type = String(headers['content-type']);
   if (type.startsWith('text/html')) return '';
   return type === 'application/problem+json' ? String(JSON.parse(body).detail) : body.trim();
 }
 
-/** Attempts of `insist`, and milliseconds between two. A node takes seconds to restart, or to join. */
+/** Enough attempts for a node to restart or join, which takes seconds. */
 const MAX_ATTEMPTS = 30;
 const RETRY_DELAY_MS = 1_000;
 
-/** Like `expect`, for requests that are safe to repeat. Waits for a node that restarts or has no majority, and says so. */
+/** Like `requestOk`, for idempotent requests. Waits for a node that is restarting or has no majority. */
 export function requestWithRetries(node: Address, path: string): Promise<NodeResponse> {
   return withRetries(() => requestOk(node, path));
 }
 
-/** Retries `attempt` while it rejects with a NoAnswer or an UnavailableError, up to TRIES times. */
+/** Retries `attempt` while it rejects with a NoResponseError or an UnavailableError, and prints each new reason. */
 export async function withRetries<T>(attempt: () => Promise<T>): Promise<T> {
   let lastMessage = '';
   for (let attempts = 1; ; attempts += 1) {

@@ -1,4 +1,4 @@
-/** Runs one node as a process: V8 flags, signals and exit codes. */
+/** Runs a node as a process: V8 flags, signals, systemd notification and exit codes. */
 
 import { execFile } from 'node:child_process';
 import { flushCompileCache } from 'node:module';
@@ -11,44 +11,46 @@ import type { Settings } from '../settings.ts';
 import { FullDiskError, StoreError, StoreInUseError } from '../store/errors.ts';
 
 const BUG_ADVICE =
-  'This is a bug: please report this line, and keep a copy of the data. Then start this node again.';
+  'This is a bug. Please report this log line and keep a copy of the data, then restart the node.';
 
 const SYSTEMD_ADVICE =
-  'This node serves, but systemd will end it, as it waits for a word. Install systemd-notify, or set Type=exec.';
+  'systemd will kill this node because it received no readiness notification. Install systemd-notify, or set Type=exec.';
 
-/** Resolves when the node serves. The process then runs until a signal or a failure ends it. */
+/** Resolves once the node is listening. The process then runs until it receives a signal or the node fails. */
 export async function runNode(settings: Settings): Promise<Log> {
   for (const flag of V8_FLAGS) setFlagsFromString(flag);
-  // Imported late, which makes `--help` and `quorate cluster` three times as fast.
+  // Importing these lazily makes `--help` and `quorate cluster` three times as fast.
   const [{ createLog }, { startNode }] = await Promise.all([
     import('../observe/log.ts'),
     import('../node/node.ts'),
   ]);
-  // By itself Node.js writes its compile cache only at exit, so never for a node that is killed.
+  // Node.js normally writes its compile cache at exit, which never happens if the node is killed.
   flushCompileCache();
   const log = createLog(settings.logLevel, { id: settings.id });
-  // A broken invariant ends the process, because anything it did next could be wrong.
+  // Exit on a violated invariant, because anything the node did next could be wrong.
   process.on('uncaughtException', (error) => {
-    log('error', 'broken', { reason: explain(error), stack: error.stack, advice: BUG_ADVICE });
+    log('error', 'internal error', { reason: explain(error), stack: error.stack, advice: BUG_ADVICE });
     process.exit(70);
   });
   const check = `quorate check ${settings.id} --data ${settings.data}`;
-  const diskAdvice = `Check that the disk works and has free space, then start this node again. If that fails: ${check}`;
+  const diskAdvice = `Check that the disk works and has free space, then restart the node. If that fails, run: ${check}`;
   const node = await startNode(settings, log).catch((cause: unknown) => {
     const isOther = cause instanceof StoreInUseError || cause instanceof FullDiskError;
     if (!(cause instanceof StoreError) || isOther) throw cause;
-    throw new Error(`${explain(cause)}. This tells what to do: ${check}`);
+    throw new Error(`${explain(cause)}. For next steps, run: ${check}`);
   });
-  // Tells `quorate cluster` that this node listens. That process may have ended.
+  // Notify `quorate cluster`, if it is still running, that this node is listening.
   if (process.connected) process.send?.('listening', () => {});
   superviseNode(node, settings, log, diskAdvice);
-  // Logged only after the signal handlers are set: a reader of this line may send a signal at once.
+  // Log this only after installing the signal handlers, because a reader of the log may send a signal right away.
   log('info', 'started', node.started);
   const notifyError = await notifySystemd();
-  if (notifyError !== null) log('warn', 'systemd not told', { reason: notifyError, advice: SYSTEMD_ADVICE });
+  if (notifyError !== null)
+    log('warn', 'systemd notification failed', { reason: notifyError, advice: SYSTEMD_ADVICE });
   return log;
 }
 
+/** Exits the process when the node fails, leaves the cluster or receives a signal. */
 function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvice: string): void {
   let failure: unknown = null;
   let isStopping = false;
@@ -64,9 +66,9 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvi
       },
     );
     if (failure !== null)
-      log('error', 'ended by a failure', { reason: explain(failure), advice: diskAdvice });
+      log('error', 'exiting after a failure', { reason: explain(failure), advice: diskAdvice });
     if (hasStopped) process.exit(failure === null ? 0 : 74);
-    // process.exit() would wait for the hanging disk.
+    // process.exit() would block on the hung disk.
     kill();
   };
   void node.left.then(() => {
@@ -81,17 +83,14 @@ function superviseNode(node: RunningNode, settings: Settings, log: Log, diskAdvi
     failure = error;
     return stop();
   });
-  // A second Ctrl-C may kill the node: everything it has acknowledged is durable.
+  // It is safe for a second Ctrl-C to kill the node, because everything it acknowledged is durable.
   onStop(stop, kill);
 }
 
-/** Handles the signals that stop a process, whether a shell, a supervisor or npm started it. */
-
-/** SIGHUP: the terminal was closed. */
+/** The signals that trigger a graceful shutdown. SIGHUP arrives when the terminal is closed. */
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
-/** Milliseconds in which one Ctrl-C can arrive twice: from the terminal, and passed on by npm. */
+/** One Ctrl-C can arrive twice within this time: once from the terminal, and once forwarded by npm. */
 const DUPLICATE_SIGNAL_MS = 500;
-/** Milliseconds between two checks that npm still runs. */
 const PARENT_CHECK_INTERVAL_MS = 250;
 
 const { npm_package_name: packageName, npm_lifecycle_event: script = '' } = process.env;
@@ -101,7 +100,7 @@ const launcher = process.ppid;
 // Without a listener, Node.js opens a debugger port on this signal.
 process.on('SIGUSR1', () => {});
 
-/** Calls `stop` once, at the first signal. Calls `abort` at a later Ctrl-C. */
+/** Calls `stop` on the first signal or when the parent process exits. Calls `abort` on a later Ctrl-C. */
 export function onStop(stop: () => void, abort: () => void): void {
   let stoppedAt: number | null = null;
   const begin = () => {
@@ -116,19 +115,19 @@ export function onStop(stop: () => void, abort: () => void): void {
       else begin();
     });
   }
-  // The parent process, `quorate cluster`, has ended.
+  // The IPC channel closes when the parent process, `quorate cluster`, exits.
   process.on('disconnect', begin);
   if (process.send !== undefined && !process.connected) begin();
-  // npm passes on only SIGTERM and SIGINT. Another signal ends npm and leaves this process running.
+  // npm forwards only SIGTERM and SIGINT. Any other signal kills npm and orphans this process.
   if (isScript) setInterval(() => process.ppid !== launcher && begin(), PARENT_CHECK_INTERVAL_MS).unref();
 }
 
-/** Milliseconds. systemd may be slow to take the message. */
+/** Generous, because systemd can be slow to accept the message. */
 const NOTIFY_TIMEOUT_MS = 10_000;
 
 /**
- * Tells systemd that this node is ready, if systemd waits for that (`Type=notify`). Node.js cannot write to its
- * socket, so this runs `systemd-notify`. Resolves with null, or with the reason of a failure.
+ * Sends the readiness notification if systemd expects one (`Type=notify`). Node.js can't write to the notification
+ * socket, so this runs `systemd-notify`. Resolves with null on success, or with an error message.
  */
 function notifySystemd(): Promise<string | null> {
   if (process.env.NOTIFY_SOCKET === undefined) return Promise.resolve(null);

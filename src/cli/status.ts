@@ -1,4 +1,4 @@
-/** `quorate status`: the state of a cluster, as one of its nodes sees it. The dashboard shows the same. */
+/** `quorate status`, which shows the same data as the dashboard, and `quorate` without a command. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { ago, count, time } from '../../dashboard/format.ts';
 import { type ClusterStatus, healthOf, Model, type NodeView, type View } from '../../dashboard/model.ts';
@@ -10,15 +10,15 @@ import { jsonOf, type NodeResponse, NoResponseError, requestNode, requestOk, url
 export interface StatusOptions {
   readonly node: Address;
   readonly json?: true;
-  /** Shows it again and again, until a signal ends the process. */
+  /** Refreshes until the process is interrupted. */
   readonly watch?: true;
 }
 
-/** Milliseconds between two polls. Rates are computed from the first and the last poll of a second. */
+/** Rates are computed over one second, from the first and the last of three polls. */
 const POLL_INTERVAL_MS = 500;
 const POLLS = 3;
 
-/** Resolves with the exit code: 1 if the node counts nothing now. */
+/** Resolves with the exit code, which is 1 if the node is not ready. */
 export async function showStatus({ node, json, watch }: StatusOptions): Promise<number> {
   process.stdout.on('error', exitOnOutputError);
   const model = new Model();
@@ -37,14 +37,14 @@ export async function showStatus({ node, json, watch }: StatusOptions): Promise<
       console.log(json ? JSON.stringify(view.cluster) : formatStatus(view, node));
       return view.cluster.own.ready ? 0 : 1;
     }
-    if (json) console.log(JSON.stringify(view?.cluster ?? { error: `${node} does not answer` }));
+    if (json) console.log(JSON.stringify(view?.cluster ?? { error: `${node} did not respond` }));
     else if (watch && polls >= POLLS)
-      redraw(view === null ? `${node} does not answer.` : formatStatus(view, node));
+      redraw(view === null ? `${node} did not respond.` : formatStatus(view, node));
     await pause(POLL_INTERVAL_MS);
   }
 }
 
-/** Prints the state. On a terminal it replaces the former state. */
+/** On a terminal, replaces the previous output. */
 function redraw(text: string): void {
   console.log(process.stdout.isTTY ? `\x1b[H\x1b[J${text}` : `${text}\n`);
 }
@@ -52,7 +52,7 @@ function redraw(text: string): void {
 function formatStatus(view: View, node: Address): string {
   const { headline, detail } = healthOf(view);
   if (view.nodes.length === 0)
-    return `${headline}. Tell it the nodes of the cluster: quorate members add ADDRESS… --node ${node}`;
+    return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}`;
   const rows = view.nodes.map(({ address, state, since, status, rates }: NodeView) => [
     address,
     state === 'up' || since === null ? state : `${state} for ${ago(since)}`,
@@ -65,7 +65,7 @@ function formatStatus(view: View, node: Address): string {
     '',
     table([['NODE', 'STATE', 'LEADS', 'INCREMENTS/S', 'READS/S', 'P99'], ...rows]),
     '',
-    `Counters: ${count(view.cluster.own.counters)}. In a browser: ${urlOf(node, '/')}`,
+    `Counters: ${count(view.cluster.own.counters)}. Dashboard: ${urlOf(node, '/')}`,
   ].join('\n');
 }
 
@@ -76,10 +76,10 @@ export async function welcome(node: Address, version: string): Promise<void> {
   const next = nextSteps(response, node);
   console.log(
     [
-      `Quorate ${version}, a replicated database of counters.`,
-      response === null ? `No node answers at ${node}.` : `A node answers at ${node}.`,
+      `Quorate ${version}, a replicated counter database.`,
+      response === null ? `No node is running at ${node}.` : `A node is running at ${node}.`,
       '',
-      table([...next, ['quorate --help', 'lists all commands']].map((row) => ['', ...row])),
+      table([...next, ['quorate --help', 'list all commands']].map((row) => ['', ...row])),
     ].join('\n'),
   );
 }
@@ -87,20 +87,20 @@ export async function welcome(node: Address, version: string): Promise<void> {
 function nextSteps(response: NodeResponse | null, node: Address): string[][] {
   if (response === null)
     return [
-      ['quorate cluster', 'runs three nodes on this machine, to try things out'],
-      ['quorate start 1', 'runs one node, and keeps its data'],
+      ['quorate cluster', 'run a local three-node cluster'],
+      ['quorate start 1', 'run a single node with persistent data'],
     ];
   if (response.code === 'token-needed')
-    return [['export QUORATE_TOKEN=…', 'the node asks for a token that it knows']];
-  if (response.code === 'tls-required') return [['export QUORATE_TLS_CA=ca.pem', 'the node speaks TLS only']];
+    return [['export QUORATE_TOKEN=…', 'the node requires a valid token']];
+  if (response.code === 'tls-required') return [['export QUORATE_TLS_CA=ca.pem', 'the node requires TLS']];
   if (jsonOf(response).epoch === 0)
     return [
-      [`quorate members add ${node}`, 'makes it a cluster of one node'],
-      ['quorate members add ADDRESS…', 'makes a cluster of several nodes that run'],
+      [`quorate members add ${node}`, 'create a single-node cluster'],
+      ['quorate members add ADDRESS…', 'create a cluster from several running nodes'],
     ];
   return [
-    ['quorate add apples 5', 'adds 5 to a counter, and prints its value'],
-    ['quorate status', 'shows the cluster'],
-    [urlOf(node, '/'), 'shows it in a browser'],
+    ['quorate add apples 5', 'add 5 to a counter and print its value'],
+    ['quorate status', 'show the cluster status'],
+    [urlOf(node, '/'), 'open the dashboard in a browser'],
   ];
 }

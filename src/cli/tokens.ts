@@ -1,4 +1,4 @@
-/** `quorate tokens`: makes, shows and removes the tokens that clients of a node have to show. */
+/** `quorate tokens`: creates, lists and revokes access tokens. It edits the token file and never contacts a node. */
 import { open, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { createSecret, formatTokens, hashOf, parseTokens, type Token } from '../auth/tokens.ts';
 import { explain } from '../observe/explain.ts';
@@ -6,12 +6,12 @@ import { table } from './output.ts';
 
 export type TokenGrant = Pick<Token, 'read' | 'add' | 'admin' | 'newCounters'>;
 
-/** Prints the secret. It is stored nowhere. */
+/** Prints the secret, which is not stored anywhere. */
 export async function addToken(file: string, name: string, rights: TokenGrant, json = false): Promise<void> {
   const secret = createSecret();
   await change(file, (tokens) => [...tokens, { name, sha256: hashOf(secret), ...rights }]);
   console.log(json ? JSON.stringify({ name, token: secret }) : secret);
-  console.error(`This is the token. It is not shown again: ${file} has only its hash.`);
+  console.error(`Save this token now. It can't be shown again, because ${file} stores only its hash.`);
 }
 
 export async function removeToken(file: string, name: string, json = false): Promise<void> {
@@ -19,9 +19,7 @@ export async function removeToken(file: string, name: string, json = false): Pro
     const others = tokens.filter((token) => token.name !== name);
     if (others.length < tokens.length) return others;
     const names = tokens.map((token) => token.name).join(', ');
-    throw new Error(
-      `${file} has no token ${name}. ${names === '' ? 'There is none.' : `There are ${names}.`}`,
-    );
+    throw new Error(`${file} has no token named ${name}. Existing tokens: ${names || 'none'}.`);
   });
   if (json) console.log(JSON.stringify({ removed: name }));
 }
@@ -37,26 +35,26 @@ export async function listTokens(file: string, json = false): Promise<void> {
       ? [name, 'everything', 'everything', 'yes']
       : [name, read.join(' ') || '-', add.join(' ') || '-', 'no'],
   );
-  console.log(table([['NAME', 'READS', 'CHANGES', 'ADMIN'], ...rows]));
+  console.log(table([['NAME', 'READ', 'WRITE', 'ADMIN'], ...rows]));
 }
 
 async function tokensIn(file: string): Promise<Token[]> {
   try {
     return parseTokens(await readFile(file, 'utf8'));
   } catch (cause) {
-    throw new Error(`cannot use the tokens in ${file}`, { cause });
+    throw new Error(`cannot load the tokens from ${file}`, { cause });
   }
 }
 
-/** A node finds the old file or the new one, never a part. */
+/** Replaces the file atomically, so that a node never reads a partial one. */
 async function change(file: string, edit: (tokens: readonly Token[]) => Token[]): Promise<void> {
   // If the file is a symbolic link, replace its target and keep the link.
   const target = await realpath(file).catch(() => null);
   const next = `${target ?? file}.new`;
-  // The hashes are readable for all users, so that root can write the file and a node of another user can read it.
+  // The hashes are world-readable, so that root can write the file and a node running as another user can read it.
   const written = await open(next, 'wx', 0o644).catch((cause: unknown) => {
-    const advice = 'If no other command changes the tokens now, remove that file';
-    throw new Error(`cannot make ${next}: ${explain(cause)}. ${advice}`, { cause });
+    const advice = 'If no other command is editing the tokens, remove that file';
+    throw new Error(`cannot create ${next}: ${explain(cause)}. ${advice}`, { cause });
   });
   try {
     const text = formatTokens(edit(target === null ? [] : await tokensIn(target)));

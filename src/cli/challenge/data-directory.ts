@@ -1,4 +1,4 @@
-/** Chooses the directory of the data without --data, so that a restart finds it again. */
+/** Picks a default data directory that the node will find again after a restart. */
 import { createHash } from 'node:crypto';
 import { lstat, mkdir, stat } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
@@ -6,9 +6,9 @@ import { explain } from '../../observe/explain.ts';
 import { syncDirectory } from '../../store/directory.ts';
 
 /**
- * Identifies one extraction of the program: the same at every start, another after a new extraction. It uses
- * the inode and the birth time of `file`. Without a birth time (Linux before 4.11), it uses the device
- * number, which can change with every mount.
+ * Identifies an extracted copy of the program. The key is stable across restarts and changes when the archive is
+ * extracted again. It is derived from the inode and creation time of `file`. Linux before 4.11 has no creation time, so
+ * there it uses the device number, which can change between mounts.
  */
 export async function extractionKey(file: string): Promise<string> {
   const { dev, ino, birthtimeNs } = await stat(file, { bigint: true });
@@ -22,11 +22,11 @@ export interface Extraction {
   readonly key: string;
   readonly uid: number;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Null if the directory was removed. */
+  /** Null if the working directory was deleted. */
   readonly cwd: string | null;
 }
 
-/** Candidates, the best first. Those that may differ at the next start come last. */
+/** In order of preference. Directories that may differ on the next start come last. */
 export function candidateDirectories({ folder, key, uid, environment, cwd }: Extraction): string[] {
   const { TMPDIR, HOME } = environment;
   const parents = [folder, '/var/tmp', '/tmp', TMPDIR, HOME, cwd].filter((parent) => parent != null);
@@ -42,7 +42,7 @@ export interface Choice {
   readonly attempt: (directory: string) => Promise<void>;
 }
 
-/** The first candidate that has data of `id`, otherwise the first where a store works. */
+/** Returns the first candidate that already has data for `id`, or else the first one where a store works. */
 export async function chooseDirectory({ candidates, id, uid, attempt }: Choice): Promise<string> {
   for (const directory of candidates) {
     if ((await isOwn(directory, uid)) && (await isOwn(join(directory, id), uid))) return directory;
@@ -58,7 +58,7 @@ export async function chooseDirectory({ candidates, id, uid, attempt }: Choice):
     }
   }
   throw new Error(
-    `no directory works for the data; set QUORATE_DATA to one that does. Tried:${failures.join('')}`,
+    `no usable data directory found; set QUORATE_DATA to a writable directory. Tried:${failures.join('')}`,
   );
 }
 
@@ -69,11 +69,11 @@ async function prepare(directory: string, uid: number): Promise<void> {
   } catch (error) {
     if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST')) throw error;
     if (!(await isOwn(directory, uid)))
-      throw new Error(`expected a directory of user ${uid}`, { cause: error });
+      throw new Error(`expected a directory owned by user ${uid}`, { cause: error });
   }
 }
 
-/** In /tmp, another user may have created a link of this name, or a directory open to others. */
+/** In /tmp, another user could have created a symlink or a directory with this name. */
 async function isOwn(path: string, uid: number): Promise<boolean> {
   const found = await lstat(path).catch(() => null);
   return found?.isDirectory() === true && found.uid === uid;

@@ -1,6 +1,6 @@
 /**
- * The command line of the challenge's executable. It gets only an id and finds a directory for the data
- * itself. The bundle puts this file into `lib` of the extracted folder.
+ * The entry point of the challenge executable. It receives only an ID and picks its own data directory. The bundle
+ * places this file in the `lib` directory of the extracted archive.
  */
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -17,19 +17,19 @@ interface Options extends Omit<Settings, 'id' | 'data'> {
 
 const program = new Command('challenge-executable')
   .description(
-    'Run one node of Quorate, a replicated database of counters. It serves counters once a node has ' +
-      'received all addresses by POST /config.',
+    'Run a node of Quorate, a replicated counter database. It starts serving counters once any node has ' +
+      'received the node list through POST /config.',
   )
   .addArgument(idArgument)
   .showHelpAfterError(
-    'Usage: challenge-executable <id>, with another id for each node: 1, 2, … (more with --help)',
+    'Usage: challenge-executable <id>, with a different ID for each node: 1, 2, … (see --help)',
   )
   .addHelpText(
     'after',
     `
-Without --data, the data are beside the program. If that does not work, they are
-in /var/tmp, /tmp, $TMPDIR, $HOME or the working directory. Each id has its own
-data, and so has each extraction of the program.`,
+Without --data, the data is stored next to the program. If that fails, the node
+tries /var/tmp, /tmp, $TMPDIR, $HOME and the working directory. Each ID and each
+extracted copy of the program has its own data.`,
   )
   .action(async (id: string, options: Options) => {
     await runNode({ ...options, id, data: options.data ?? (await findDirectory(id)) });
