@@ -114,7 +114,7 @@ test.serial(
     await rm(cluster.home(c), { recursive: true });
     await cp(copy, cluster.home(c), { recursive: true });
     const configsSent = () =>
-      a.log.split('\n').filter((line) => /config told/.test(line) && line.includes(c.node)).length;
+      a.log.split('\n').filter((line) => /configuration sent/.test(line) && line.includes(c.node)).length;
     const before = configsSent();
     await c.start();
     await expectRejected(t, c, /runs on an old copy of its data/);

@@ -76,11 +76,11 @@ test('TLS can be enabled and certificates rotated while clients keep writing', a
   await outsider.start();
   const added = await quorate('members', 'add', outsider.node, '--node', first.node, '--tls-ca', ca);
   t.is(added.code, 1);
-  t.regex(added.errors, /cannot prove to be a node of this cluster: TLS fails: .*; nothing was changed$/m);
+  t.regex(added.errors, /failed peer authentication: TLS handshake failed: .*; nothing was changed$/m);
 
   await certs('certs', '--renew');
   await eventually('all nodes reload the certificate', async () =>
-    nodes.every(({ log }) => log.includes('credentials exchanged')) ? true : null,
+    nodes.every(({ log }) => log.includes('credentials reloaded')) ? true : null,
   );
   t.is((await first.request('POST', '/counter/a', '1')).body, String(expected + 1));
 });

@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { beat, FrameDecoder, FrameError, fillHeader } from '../../src/codec/frame.ts';
+import { FrameDecoder, FrameError, fillHeader, HEARTBEAT } from '../../src/codec/frame.ts';
 import { frame } from '../transport/raw.ts';
 
 const LIMIT = 1_000;
@@ -44,8 +44,11 @@ test('byte by byte, a payload is there with its last byte and not before', (t) =
   t.deepEqual(decoder.push(bytes.subarray(-1), LIMIT), [Buffer.from('quorum')]);
 });
 
-test('a beat is a frame of nothing', (t) => {
-  t.deepEqual(new FrameDecoder().push(Buffer.concat([beat, beat]), 0), [Buffer.alloc(0), Buffer.alloc(0)]);
+test('a heartbeat is an empty frame', (t) => {
+  t.deepEqual(new FrameDecoder().push(Buffer.concat([HEARTBEAT, HEARTBEAT]), 0), [
+    Buffer.alloc(0),
+    Buffer.alloc(0),
+  ]);
 });
 
 test('a frame at the limit passes; one byte more is refused as soon as its length is known', (t) => {

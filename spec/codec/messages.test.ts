@@ -164,7 +164,7 @@ const malformed: readonly [string, Buffer, RegExp][] = [
   ['a number for no name', fields(34, 0, ''), /^counter: expected at least 1 byte/],
   ['a number for a name too long', fields(34, 0, long), /^counter: expected at most 512 bytes/],
   ['a number for nothing', fields(34, 0), /^counter: expected more bytes/],
-  ['an identity that is too long', fields(32, long, 0), /^identity of a store: expected at most/],
+  ['an identity that is too long', fields(32, long, 0), /^store identity: expected at most/],
   ['an unknown flag of changes', fields(33, 'x', 0, 1, 4, 0), /^flags of a page of changes: .* below 4/],
   ['more changes than there are', fields(33, 'x', 0, 1, 0, 2 ** 40), /^changes: expected more bytes/],
   ['a change with a name too long', fields(33, 'x', 0, 1, 0, 1, long, id), /^counter: expected at most/],

@@ -12,7 +12,7 @@ import { Authenticator } from '../../src/http/authenticator.ts';
 import { createHandler } from '../../src/http/handler.ts';
 import { TICK_MS } from '../../src/limits.ts';
 import { NO_CREDENTIALS } from '../../src/net/credentials.ts';
-import { type Opening, Security } from '../../src/net/security.ts';
+import { type OpenOptions, Security } from '../../src/net/security.ts';
 import { Service } from '../../src/node/service.ts';
 import type { Settings } from '../../src/settings.ts';
 import { Links } from '../../src/transport/links.ts';
@@ -29,7 +29,7 @@ class Cables extends Security {
     return true;
   }
 
-  override async open(to: TcpNetConnectOpts, opening: Opening): Promise<Socket> {
+  override async open(to: TcpNetConnectOpts, opening: OpenOptions): Promise<Socket> {
     const socket = this.cut.has(to.port) ? null : await super.open(to, opening);
     if (socket === null || this.cut.has(to.port)) {
       socket?.destroy();

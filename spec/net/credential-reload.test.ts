@@ -56,7 +56,9 @@ const rejected = [
   ],
 ] as const;
 
-/** The files as Kubernetes mounts them: links into a directory, which is a link to the latest version. */
+/**
+ * Mounts files the way Kubernetes does: as symlinks into a directory that is itself a symlink to the latest version.
+ */
 async function mounted(t: ExecutionContext, initial: Readonly<Record<string, string>>) {
   const directory = await mkdtemp(join(tmpdir(), 'quorate-spec-'));
   t.teardown(() => rm(directory, { recursive: true }));
@@ -73,98 +75,102 @@ async function mounted(t: ExecutionContext, initial: Readonly<Record<string, str
   await mount(initial);
   for (const file of ['cert', 'key', 'ca']) await symlink(join('..data', file), at(file));
   const logged: Logged[] = [];
-  const renewal = await CredentialReloader.start({
+  const reloader = await CredentialReloader.start({
     files: { tlsCert: at('cert'), tlsKey: at('key'), tlsCa: initial.ca && at('ca') },
     acceptsUnsecured: false,
     log: (level, event, fields = {}) => logged.push({ level, event, fields }),
   });
   return {
     mount,
-    renewal,
+    reloader,
     logged,
-    present: () => renewal.security.credentials.tls?.pem.cert,
-    said: () =>
+    inUse: () => reloader.security.credentials.tls?.pem.cert,
+    takeLog: () =>
       logged.splice(0).map(({ event, fields }) => [event, fields.reason].join(' ').replaceAll(directory, '')),
   };
 }
 
-test('a node takes each renewal, and looks at nothing twice', async (t) => {
-  const { mount, renewal, present, said } = await mounted(t, filesOf(first));
+test('each renewed certificate is loaded once', async (t) => {
+  const { mount, reloader, inUse, takeLog } = await mounted(t, filesOf(first));
   for (const { certificate, key } of [second, third]) {
     await mount({ cert: certificate, key, ca });
-    await renewal.reload();
-    t.is(present(), certificate);
-    t.deepEqual(said(), ['credentials exchanged ']);
-    await renewal.reload();
-    t.deepEqual(said(), []);
+    await reloader.reload();
+    t.is(inUse(), certificate);
+    t.deepEqual(takeLog(), ['credentials reloaded ']);
+    await reloader.reload();
+    t.deepEqual(takeLog(), []);
   }
 });
 
-const wrong: readonly (readonly [string, Readonly<Record<string, string>>, RegExp])[] = [
-  ['another key', { cert: second.certificate, key: first.key, ca }, /key in \/key is not that of .* \/cert$/],
+const invalid: readonly (readonly [string, Readonly<Record<string, string>>, RegExp])[] = [
   [
-    'half a certificate',
+    'a mismatched key',
+    { cert: second.certificate, key: first.key, ca },
+    /key in \/key does not match .* \/cert$/,
+  ],
+  [
+    'a truncated certificate',
     { cert: second.certificate.slice(0, 300), key: second.key, ca },
-    /\/cert has no whole/,
+    /\/cert contains no complete/,
   ],
   [
-    'half an authority',
+    'a truncated CA bundle',
     { cert: first.certificate, key: first.key, ca: ca + ca.slice(0, 300) },
-    /\/ca has half/,
+    /\/ca contains a truncated/,
   ],
   [
-    'a spoilt key',
+    'a corrupted key',
     { cert: first.certificate, key: first.key.replace(/M/, '!'), ca },
     /\/key is not valid PEM: /,
   ],
   [
     'a foreign certificate',
     { cert: foreign.certificate, key: foreign.key, ca },
-    /not by an authority in \/ca$/,
+    /not issued by a CA in \/ca$/,
   ],
   ['no key', { cert: second.certificate, ca }, /ENOENT.*\/key/],
   ['a certificate for another host', filesOf(elsewhere), /ALTNAME_INVALID/],
   ...rejected,
 ];
 
-for (const [what, contents, reason] of wrong) {
-  test(`${what} is not taken, and the log says why if it stays so`, async (t) => {
-    const { mount, renewal, present, said } = await mounted(t, filesOf(first));
-    renewal.peers = { host: () => '127.0.0.1', accepting: async () => [] };
+for (const [what, contents, reason] of invalid) {
+  test(`${what} is not loaded, and the reason is logged if it persists`, async (t) => {
+    const { mount, reloader, inUse, takeLog } = await mounted(t, filesOf(first));
+    reloader.peers = { host: () => '127.0.0.1', accepting: async () => [] };
     await mount(contents);
-    await renewal.reload();
-    t.deepEqual(said(), []);
-    await renewal.reload();
-    await renewal.reload();
-    const [warning = '', ...more] = said();
-    t.regex(warning, /^credentials not exchanged /);
+    await reloader.reload();
+    t.deepEqual(takeLog(), []);
+    await reloader.reload();
+    await reloader.reload();
+    const [warning = '', ...more] = takeLog();
+    t.regex(warning, /^credentials reload failed /);
     t.regex(warning, reason);
     t.deepEqual(more, []);
-    t.is(present(), first.certificate);
+    t.is(inUse(), first.certificate);
     await mount({ cert: second.certificate, key: second.key, ca });
-    await renewal.reload();
-    t.is(present(), second.certificate);
+    await reloader.reload();
+    t.is(inUse(), second.certificate);
   });
 }
 
-test('a certificate that expires soon is told of once', async (t) => {
-  const { renewal, logged } = await mounted(t, filesOf(old));
-  await renewal.reload();
+test('a certificate that expires soon is logged once', async (t) => {
+  const { reloader, logged } = await mounted(t, filesOf(old));
+  await reloader.reload();
   t.deepEqual(
     logged.map(({ level, event }) => [level, event]),
     [['warn', 'certificate expires']],
   );
 });
 
-test('a node does not start with files that are wrong', async (t) => {
-  const begin = (files: object) =>
+test('a node does not start with invalid credential files', async (t) => {
+  const start = (files: object) =>
     CredentialReloader.start({ files, acceptsUnsecured: false, log: () => {} });
   await t.throwsAsync(mounted(t, { ...filesOf(first), key: second.key }), {
-    message: /is not that of/,
+    message: /does not match/,
   });
-  await t.throwsAsync(begin({ tlsCert: import.meta.filename }), { message: /need each other/ });
-  await t.throwsAsync(begin({ tlsCa: import.meta.filename }), { message: /--tls-ca needs --tls-cert/ });
-  await t.throwsAsync(begin({ secret: '/dev/null' }), {
+  await t.throwsAsync(start({ tlsCert: import.meta.filename }), { message: /must be used together/ });
+  await t.throwsAsync(start({ tlsCa: import.meta.filename }), { message: /--tls-ca requires --tls-cert/ });
+  await t.throwsAsync(start({ secret: '/dev/null' }), {
     message: '/dev/null has 0 bytes; a secret needs at least 32',
   });
 });
@@ -177,31 +183,31 @@ for (const [what, contents, message] of rejected) {
 
 test('without --tls-ca, a server-only certificate from any CA is accepted, but not an expired one', async (t) => {
   const { cert, key } = await changed({ purposes: [SERVER_AUTH] });
-  const { mount, renewal, present } = await mounted(t, { cert, key });
+  const { mount, reloader, inUse } = await mounted(t, { cert, key });
   await mount(await changed({ validUntil: -1 }));
-  await renewal.reload();
-  t.is(present(), cert);
+  await reloader.reload();
+  t.is(inUse(), cert);
   await mount(filesOf(foreign));
-  await renewal.reload();
-  t.is(present(), foreign.certificate);
+  await reloader.reload();
+  t.is(inUse(), foreign.certificate);
 });
 
-test('files that would lose a peer are retried until the peer accepts them', async (t) => {
-  const { mount, renewal, present, said } = await mounted(t, filesOf(first));
+test('files that would break a peer connection are retried until the peer accepts them', async (t) => {
+  const { mount, reloader, inUse, takeLog } = await mounted(t, filesOf(first));
   const accepted = new Set([first.certificate]);
-  renewal.peers = {
+  reloader.peers = {
     host: () => null,
     accepting: async ({ credentials }) =>
       accepted.has(credentials.tls?.pem.cert ?? '') ? ['a', 'b'] : ['a'],
   };
   await mount(filesOf(foreign, ca + foreignAuthority.certificate));
-  await renewal.reload();
-  await renewal.reload();
-  t.regex(said().join(), /^credentials not exchanged .* break connections to b: /);
-  t.is(present(), first.certificate);
+  await reloader.reload();
+  await reloader.reload();
+  t.regex(takeLog().join(), /^credentials reload failed .* break connections to b: /);
+  t.is(inUse(), first.certificate);
   accepted.add(foreign.certificate);
-  await renewal.reload();
-  t.is(present(), foreign.certificate);
+  await reloader.reload();
+  t.is(inUse(), foreign.certificate);
 });
 
 test('the expiry is the earliest in the chain, and ignores other CAs in the bundle', async (t) => {
@@ -209,14 +215,14 @@ test('the expiry is the earliest in the chain, and ignores other CAs in the bund
   const own = await identity(intermediate);
   const superseded = await reissued(root, root, { validUntil: 3 });
   const trusted = expiredCa.certificate + superseded.certificate + root.certificate;
-  const { mount, renewal } = await mounted(t, {
+  const { mount, reloader } = await mounted(t, {
     ...filesOf(own, trusted),
     cert: own.certificate + intermediate.certificate,
   });
   const days = () =>
-    Math.round((Number(renewal.security.credentials.tls?.expiresAt) - Date.now()) / 86_400_000);
+    Math.round((Number(reloader.security.credentials.tls?.expiresAt) - Date.now()) / 86_400_000);
   t.is(days(), 5);
   await mount(filesOf(await identity(root, ['a'], 20), trusted));
-  await renewal.reload();
+  await reloader.reload();
   t.is(days(), 20);
 });

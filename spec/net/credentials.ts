@@ -1,4 +1,4 @@
-/** Credentials for tests, and the Security objects that are made of them. */
+/** Test credentials, and Security objects built from them. */
 import 'reflect-metadata';
 import { createPrivateKey } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
@@ -35,7 +35,7 @@ interface Changes {
   readonly isCa?: true;
 }
 
-/** The same subject and key with other properties, signed by `by`. */
+/** Reissues a certificate with the same subject and key but different properties, signed by `by`. */
 export async function reissued(own: Identity, by: Identity, changes: Changes): Promise<Identity> {
   const { validFrom = -2, validUntil = 10, purposes, isCa } = changes;
   const { subjectName, publicKey, extensions } = new x509.X509Certificate(own.certificate);
@@ -81,7 +81,7 @@ export function contentsOf({ own, ca, secret }: Given): Contents {
   };
 }
 
-/** With all that it logs. */
+/** The result also collects its log lines. */
 export function securityOf(
   given: Given,
   options: SecurityOptions = {},

@@ -1,4 +1,4 @@
-/** One token or one machine cannot take all connections of a node, nor all lists. */
+/** No single token or address can monopolize a node's connections or list requests. */
 import type { Socket } from 'node:net';
 import { mock } from 'node:test';
 import test from 'ava';
@@ -10,7 +10,7 @@ import { ALL, tokensOf } from '../auth/access.ts';
 import { ask, connectRaw, plain, post, serve, TO_NODE_HTTP } from '../http/harness.ts';
 import { serveResp } from '../resp/harness.ts';
 
-/** Passes when a test says so. */
+/** A fake clock that the tests advance. */
 let now = 0;
 test.before(() => {
   mock.method(performance, 'now', () => now);
@@ -27,7 +27,7 @@ function arrive(clients: ConnectionLimits, remoteAddress: string) {
   return { socket, isServed: clients.enter(socket) };
 }
 
-test.serial('a machine that keeps all connections busy has to give half of them to others', (t) => {
+test.serial('an address that keeps all connections busy must give up half of them to others', (t) => {
   const clients = new ConnectionLimits(limitOf(100));
   const greedy = Array.from({ length: 200 }, () => arrive(clients, 'greedy').socket);
   for (const socket of greedy) clients.busy(socket);
@@ -39,7 +39,7 @@ test.serial('a machine that keeps all connections busy has to give half of them 
   t.false(others.some(({ socket }) => socket.destroyed));
 });
 
-test.serial('a health check cuts no request of a proxy that has all connections', (t) => {
+test.serial('a health check does not abort requests from a proxy that holds all connections', (t) => {
   const clients = new ConnectionLimits(limitOf(4));
   const proxied = Array.from({ length: 4 }, () => arrive(clients, 'proxy').socket);
   for (const socket of proxied) clients.busy(socket);
@@ -51,7 +51,7 @@ for (const [path, field] of [
   ['the fast path', 'X: y'],
   ['Koa', TO_NODE_HTTP],
 ] as const) {
-  test.serial(`a token has half of the connections: ${path}`, async (t) => {
+  test.serial(`a token is limited to half of the connections: ${path}`, async (t) => {
     const { port } = await serve(t, {
       authenticator: new Authenticator(tokensOf(ALL)),
       clients: new ConnectionLimits(limitOf(4)),
@@ -74,7 +74,7 @@ for (const [path, field] of [
   });
 }
 
-test.serial('a token has half of the connections: Redis', async (t) => {
+test.serial('a token is limited to half of the connections: Redis', async (t) => {
   const { client, connect } = await serveResp(t, {}, limitOf(2), OPEN, tokensOf(ALL));
   client.write('AUTH adder\r\nAUTH adder\r\n');
   await client.received('+OK\r\n+OK');
@@ -83,7 +83,7 @@ test.serial('a token has half of the connections: Redis', async (t) => {
   t.regex(await second.received('PONG'), /^-ERR max number of clients reached.*-NOAUTH.*\+OK/s);
 });
 
-test.serial('a token has half of the lists and sums', async (t) => {
+test.serial('a token is limited to half of the concurrent lists and sums', async (t) => {
   let isLast = false;
   const { port } = await serve(t, {
     authenticator: new Authenticator(tokensOf(ALL)),

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { adopt, connect, receive, stopReceiving } from '../../src/net/sockets.ts';
 
-/** Both ends of a connection, either read as ours are. */
+/** Both ends of a connection, each reading into the shared buffer. */
 async function pair(t: ExecutionContext, allowHalfOpen = true) {
   const server = createServer({ allowHalfOpen });
   server.listen(0, '127.0.0.1');
@@ -22,22 +22,22 @@ async function pair(t: ExecutionContext, allowHalfOpen = true) {
   return { server, dialed, accepted };
 }
 
-/** What `socket` receives, copied when it comes. */
+/** Collects what `socket` receives, copying it on arrival. */
 function listen(socket: Socket) {
   let text = '';
   let changed = () => {};
-  const memories = new Set<ArrayBufferLike>();
+  const buffers = new Set<ArrayBufferLike>();
   const receiver = (bytes: Buffer) => {
     text += bytes.toString();
-    memories.add(bytes.buffer);
+    buffers.add(bytes.buffer);
     changed();
   };
   receive(socket, receiver);
   return {
     receiver,
-    memories,
+    buffers,
     text: () => text,
-    async heard(wanted: string): Promise<void> {
+    async waitFor(wanted: string): Promise<void> {
       while (text !== wanted) {
         await new Promise<void>((resolve) => {
           changed = resolve;
@@ -49,22 +49,22 @@ function listen(socket: Socket) {
 
 const all = (length: number) => Buffer.from(Array.from({ length }, (_, at) => at % 251));
 
-test('all sockets are read into the same memory, whoever has dialed', async (t) => {
-  const memories = new Set<ArrayBufferLike>();
+test('dialed and accepted sockets all read into the same buffer', async (t) => {
+  const buffers = new Set<ArrayBufferLike>();
   for (const { dialed, accepted } of [await pair(t), await pair(t)]) {
     const [there, here] = [listen(accepted), listen(dialed)];
     for (const round of [1, 2]) {
       dialed.write(`to ${round}`);
       accepted.write(`from ${round}`);
-      await there.heard(round === 1 ? 'to 1' : 'to 1to 2');
-      await here.heard(round === 1 ? 'from 1' : 'from 1from 2');
+      await there.waitFor(round === 1 ? 'to 1' : 'to 1to 2');
+      await here.waitFor(round === 1 ? 'from 1' : 'from 1from 2');
     }
-    for (const memory of [...there.memories, ...here.memories]) memories.add(memory);
+    for (const buffer of [...there.buffers, ...here.buffers]) buffers.add(buffer);
   }
-  t.is(memories.size, 1);
+  t.is(buffers.size, 1);
 });
 
-test('a socket without a receiver is a stream: what it has read stays as it was', async (t) => {
+test('a socket without a receiver emits chunks that later reads do not overwrite', async (t) => {
   const { dialed, accepted } = await pair(t);
   const chunks: Buffer[] = [];
   accepted.on('data', (chunk: Buffer) => chunks.push(chunk));
@@ -75,7 +75,7 @@ test('a socket without a receiver is a stream: what it has read stays as it was'
   t.deepEqual(chunks.map(String), ['one', 'two', 'three']);
 });
 
-test('what was read before there is a receiver goes to it first', async (t) => {
+test('a receiver first gets the bytes that were buffered before it was attached', async (t) => {
   const { dialed, accepted } = await pair(t);
   accepted.pause();
   dialed.write('read and given back');
@@ -84,13 +84,13 @@ test('what was read before there is a receiver goes to it first', async (t) => {
   accepted.pause();
   accepted.unshift(early);
   dialed.write(', then more');
-  const heard = listen(accepted);
+  const inbox = listen(accepted);
   accepted.resume();
-  await heard.heard('read and given back, then more');
+  await inbox.waitFor('read and given back, then more');
   t.pass();
 });
 
-test('who is paused reads nothing, and all of it later', async (t) => {
+test('a paused socket delivers nothing, and loses nothing', async (t) => {
   const { dialed, accepted } = await pair(t);
   const sent = all(20_000_000);
   let length = 0;
@@ -111,52 +111,52 @@ test('who is paused reads nothing, and all of it later', async (t) => {
   await whole;
   t.true(Buffer.concat(parts).equals(sent));
   dialed.write('later');
-  // The other direction comes after it.
+  // A round of traffic in the other direction gives those bytes time to arrive.
   const back = listen(dialed);
   accepted.write('back');
-  await back.heard('back');
+  await back.waitFor('back');
   t.is(length, sent.length);
 });
 
-test('what is read although a socket is paused waits until it is not', async (t) => {
+test('bytes read while a socket is paused are delivered when it resumes', async (t) => {
   const { dialed, accepted } = await pair(t);
-  const heard = listen(accepted);
+  const inbox = listen(accepted);
   accepted.pause();
   dialed.write('too soon');
   accepted.read(0);
   while (accepted.readableLength === 0) await setImmediate();
-  t.is(heard.text(), '');
+  t.is(inbox.text(), '');
   accepted.resume();
-  await heard.heard('too soon');
+  await inbox.waitFor('too soon');
 });
 
-test('after receiveNoMore it is a stream again, whose reader sets its pace', async (t) => {
+test('after stopReceiving, the socket is an ordinary stream with backpressure', async (t) => {
   const { dialed, accepted } = await pair(t);
-  const heard = listen(accepted);
+  const inbox = listen(accepted);
   dialed.write('first');
-  await heard.heard('first');
+  await inbox.waitFor('first');
   accepted.pause();
-  stopReceiving(accepted, heard.receiver);
+  stopReceiving(accepted, inbox.receiver);
   const sent = all(20_000_000);
   dialed.end(sent);
   accepted.read(0);
-  // Others meanwhile read thousands of times.
+  // Meanwhile, other sockets overwrite the shared buffer thousands of times.
   const others = await pair(t);
   const [there, here] = [listen(others.accepted), listen(others.dialed)];
   for (let words = 'x'; words.length <= 1_000; words += 'x') {
     others.dialed.write('x');
-    await there.heard(words);
+    await there.waitFor(words);
     others.accepted.write('x');
-    await here.heard(words);
+    await here.waitFor(words);
   }
   t.true(accepted.readableLength > 0 && accepted.readableLength < 1_000_000);
   const parts: Buffer[] = [];
   for await (const chunk of accepted) parts.push(chunk as Buffer);
   t.true(Buffer.concat(parts).equals(sent));
-  t.is(heard.text(), 'first');
+  t.is(inbox.text(), 'first');
 });
 
-test('an end is told, and the other half stays open where the server allows it', async (t) => {
+test('a half-closed connection emits end and stays writable if the server allows it', async (t) => {
   const { dialed, accepted } = await pair(t);
   listen(accepted);
   const back = listen(dialed);
@@ -165,12 +165,12 @@ test('an end is told, and the other half stays open where the server allows it',
   dialed.end('last word');
   await ended;
   accepted.end('answer');
-  await back.heard('answer');
+  await back.waitFor('answer');
   await closed;
   t.pass();
 });
 
-test('without half-open connections an end closes both', async (t) => {
+test('without allowHalfOpen, ending one side closes both', async (t) => {
   const { dialed, accepted } = await pair(t, false);
   listen(accepted);
   listen(dialed);
@@ -180,7 +180,7 @@ test('without half-open connections an end closes both', async (t) => {
   t.pass();
 });
 
-test('a reset is an error of the socket, and closes it', async (t) => {
+test('a connection reset emits an error and closes the socket', async (t) => {
   const { dialed, accepted } = await pair(t);
   listen(accepted);
   const failed = once(accepted, 'error') as Promise<[NodeJS.ErrnoException]>;
@@ -190,7 +190,7 @@ test('a reset is an error of the socket, and closes it', async (t) => {
   await closed;
 });
 
-test('it counts as a connection of its server, which closes after it', async (t) => {
+test('an adopted socket counts as a connection of its server, and delays the server closing', async (t) => {
   const { server, dialed, accepted } = await pair(t);
   const count = () =>
     new Promise<number>((resolve) => server.getConnections((_, connections) => resolve(connections)));
@@ -210,7 +210,7 @@ test('it counts as a connection of its server, which closes after it', async (t)
   t.is(await count(), 0);
 });
 
-test('a socket that is none of these is heard by its events', async (t) => {
+test('receive also works on an ordinary socket', async (t) => {
   const server = createServer();
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -221,8 +221,8 @@ test('a socket that is none of these is heard by its events', async (t) => {
     dialed.destroy();
     server.close();
   });
-  const heard = listen(accepted);
+  const inbox = listen(accepted);
   dialed.write('a word');
-  await heard.heard('a word');
+  await inbox.waitFor('a word');
   t.pass();
 });

@@ -5,13 +5,13 @@ import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { linked, startNode, type TestNode, tick, turn } from './nodes.ts';
 import { type Cable, type RawServer, startProxy } from './raw.ts';
 
-interface Reached {
+interface Proxied {
   readonly node: TestNode;
   readonly proxy: Cable & RawServer;
 }
 
 /** A node that its peers reach through a proxy. */
-async function reached(host: string): Promise<Reached> {
+async function proxied(host: string): Promise<Proxied> {
   const [proxy, inner] = await Promise.all([startProxy(host), startNode(host)]);
   proxy.target = nodeEndpoint(inner.node);
   return { node: { ...inner, node: proxy.node }, proxy };
@@ -37,7 +37,7 @@ const step = fc.oneof(
 
 type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
 
-async function perform(step: Step, all: readonly Reached[]): Promise<void> {
+async function perform(step: Step, all: readonly Proxied[]): Promise<void> {
   const nodes = all.map(({ node }) => node);
   const chosen = 'which' in step ? all[step.which] : undefined;
   switch (step.kind) {
@@ -83,10 +83,10 @@ async function perform(step: Step, all: readonly Reached[]): Promise<void> {
   }
 }
 
-/** Up and down by turns for each peer, beginning with up; messages only while it is up. */
-function consistent({ happened, links }: TestNode): boolean {
+/** For each peer, up and down must alternate, starting with up, and messages may arrive only while it is up. */
+function consistent({ events, links }: TestNode): boolean {
   const up = new Set<string>();
-  for (const { kind, peer } of happened) {
+  for (const { kind, peer } of events) {
     if (kind === 'up' && up.has(peer)) return false;
     if (kind !== 'up' && !up.has(peer)) return false;
     if (kind === 'up') up.add(peer);
@@ -95,8 +95,8 @@ function consistent({ happened, links }: TestNode): boolean {
   return [...links.alive()].every((peer) => up.has(peer)) && links.alive().size === up.size;
 }
 
-test('whatever is cut and when: nothing breaks, and when it ends all are linked again', async (t) => {
-  const all = await Promise.all(['127.0.0.1', '127.0.0.2', '127.0.0.3'].map(reached));
+test('links stay consistent under random connection failures, and all recover afterward', async (t) => {
+  const all = await Promise.all(['127.0.0.1', '127.0.0.2', '127.0.0.3'].map(proxied));
   const nodes = all.map(({ node }) => node);
   const names = nodes.map(({ node }) => node);
   for (const { links, node } of nodes) {
@@ -115,13 +115,13 @@ test('whatever is cut and when: nothing breaks, and when it ends all are linked 
     fc.asyncProperty(fc.array(step, { maxLength: 60, size: 'max' }), async (steps) => {
       for (const each of steps) await perform(each, all);
       await linked(...nodes);
-      downs += nodes.flatMap(({ happened }) => happened.filter(({ kind }) => kind === 'down')).length;
+      downs += nodes.flatMap(({ events }) => events.filter(({ kind }) => kind === 'down')).length;
       const fine = nodes.every(consistent);
-      for (const { happened, links } of nodes) {
+      for (const { events, links } of nodes) {
         const ups = [...links.alive()].map((peer) =>
-          happened.findLast((each) => each.kind === 'up' && each.peer === peer),
+          events.findLast((each) => each.kind === 'up' && each.peer === peer),
         );
-        happened.splice(0, happened.length, ...ups.flatMap((each) => each ?? []));
+        events.splice(0, events.length, ...ups.flatMap((each) => each ?? []));
       }
       return fine;
     }),

@@ -15,7 +15,7 @@ async function gone(before: readonly string[]): Promise<void> {
   for (let turns = 0; turns < 1_000 && handles().length > before.length; turns += 1) await turn();
 }
 
-test.serial('close() leaves nothing of links that are up, and is told as down', async (t) => {
+test.serial('close() reports open links as down and leaks no handles', async (t) => {
   const before = handles();
   const nodes = await Promise.all(['127.0.0.1', '127.0.0.2', '127.0.0.3'].map((host) => startNode(host)));
   await link(...nodes);
@@ -26,7 +26,7 @@ test.serial('close() leaves nothing of links that are up, and is told as down', 
   t.deepEqual(handles(), before);
 });
 
-test.serial('close() leaves nothing of a dial that is under way, nor of a telling', async (t) => {
+test.serial('close() aborts dials and gossip requests in flight, and leaks no handles', async (t) => {
   const before = handles();
   const silent = createServer();
   silent.listen(0, '127.0.0.2');
@@ -46,12 +46,12 @@ test.serial('close() leaves nothing of a dial that is under way, nor of a tellin
   a.configure([a.node, b]);
   tick(1, a);
   await until(() => sockets.length === 1);
-  // Long enough for a telling and the next dial.
+  // Long enough for one gossip request and the next dial.
   tick(ticks(GOSSIP_DELAY_MS) + 1, a);
-  const asked = a.links.whoAmI([b]);
+  const found = a.links.whoAmI([b]);
   await until(() => sockets.length === 4);
   await a.links.close();
-  t.deepEqual(await asked, []);
+  t.deepEqual(await found, []);
   await until(() => closed === 4);
   a.server.close();
   silent.close();
@@ -59,7 +59,7 @@ test.serial('close() leaves nothing of a dial that is under way, nor of a tellin
   t.deepEqual(handles(), before);
 });
 
-test.serial('close() before the dial has begun to connect', async (t) => {
+test.serial('close() leaks no handles if a dial has not connected yet', async (t) => {
   const before = handles();
   const a = await startNode('127.0.0.1');
   a.configure([a.node, '127.0.0.2:9']);
@@ -69,34 +69,34 @@ test.serial('close() before the dial has begun to connect', async (t) => {
   t.deepEqual(handles(), before);
 });
 
-test.serial('close() leaves nothing of callers that have not said all yet', async (t) => {
+test.serial('close() drops peers that have not finished the handshake', async (t) => {
   const before = handles();
   const b = await startNode('127.0.0.2');
   const a = '127.0.0.1:9';
   b.configure([a, b.node]);
-  const greeted = await call(b.node, '127.0.0.1', helloOf(a, b.node, [a, b.node]));
+  const pending = await call(b.node, '127.0.0.1', helloOf(a, b.node, [a, b.node]));
   await b.links.close();
-  await greeted.closed;
+  await pending.closed;
   await t.throwsAsync(call(b.node, '127.0.0.1', helloOf(a, b.node, [a, b.node])), { code: 'ECONNRESET' });
   b.server.close();
   await gone(before);
   t.deepEqual(handles(), before);
 });
 
-test.serial('after close() nothing happens any more', async (t) => {
+test.serial('after close(), no link opens and no event is reported', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   await link(a, b);
   await a.links.close();
   await a.links.close();
   await until(() => downs(b).length === 1);
-  const { length } = a.happened;
+  const { length } = a.events;
   a.configure([a.node, b.node]);
   a.links.send(b.node, [numbered(1)]);
   for (let turns = 0; turns < 500; turns += 1) {
     if (turns % 10 === 0) tick(1, a);
     await turn();
   }
-  t.is(a.happened.length, length);
+  t.is(a.events.length, length);
   t.is(b.links.alive().size, 0);
   t.deepEqual(await a.links.whoAmI([a.node]), []);
   await Promise.all([a.kill(), b.kill()]);

@@ -1,20 +1,20 @@
 import test from 'ava';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
-import { beat } from '../../src/codec/frame.ts';
+import { HEARTBEAT } from '../../src/codec/frame.ts';
 import { CONGESTED_BYTES, MAX_OUTBOX_BYTES, MAX_OUTBOX_MESSAGES } from '../../src/limits.ts';
 import { reader } from './messages.ts';
 import { link, numbered, received, startNode, type TestNode, tick, turn, until } from './nodes.ts';
 import { call, collect, helloOf, serve, welcome } from './raw.ts';
 
 const filling = 'x'.repeat(500);
-/** Far more than the kernel's buffers, the socket's and the outbox may hold. */
+/** Far more than the kernel, the socket and the outbox can buffer together. */
 const MANY = 100_000;
 
 function numbersOf(messages: readonly PeerMessage[]): number[] {
   return messages.flatMap((message) => (message.type === 'changes' ? [message.since] : []));
 }
 
-/** Empty payloads are beats. */
+/** Empty payloads are heartbeats. */
 function allNumbers(payloads: readonly Buffer[]): number[] {
   const filled = payloads.filter(({ length }) => length > 0);
   return numbersOf(filled.flatMap(reader()));
@@ -31,7 +31,7 @@ async function sendMany(from: TestNode, to: string): Promise<void> {
   }
 }
 
-/** Goes on while what waits goes out bit by bit; returns how many were sent in all. */
+/** Keeps sending until the outbox has drained, and returns the total number of messages sent. */
 async function sendUntilDrained(from: TestNode, to: string): Promise<number> {
   let sent = MANY;
   do {
@@ -44,10 +44,10 @@ async function sendUntilDrained(from: TestNode, to: string): Promise<number> {
 }
 
 function overflows(node: TestNode): number {
-  return node.logged.filter(({ level, event }) => level === 'warn' && event === 'outbox overflows').length;
+  return node.logged.filter(({ level, event }) => level === 'warn' && event === 'outbox full').length;
 }
 
-/** Begin and end arrive, in order; in the middle a gap. Returns how many came after it. */
+/** Counts the gaps in a sequence of numbers, and how many numbers follow the last gap. */
 function gap(numbers: readonly number[]): { readonly gaps: number; readonly after: number } {
   let gaps = 0;
   let after = 0;
@@ -60,13 +60,13 @@ function gap(numbers: readonly number[]): { readonly gaps: number; readonly afte
   return { gaps, after };
 }
 
-test('a dialer whose peer stops reading holds messages back, and loses the oldest of them', async (t) => {
+test('when a peer stops reading, the dialing side queues messages and drops the oldest', async (t) => {
   const a = await startNode('127.0.0.1');
   const payloads: Buffer[] = [];
   let pause: () => void = () => {};
   let resume: () => void = () => {};
   const stub = await serve('127.0.0.2', {
-    called(request, socket) {
+    onUpgrade(request, socket) {
       welcome(request, socket, nodes);
       pause = () => void socket.pause();
       resume = () => void socket.resume();
@@ -79,19 +79,22 @@ test('a dialer whose peer stops reading holds messages back, and loses the oldes
   await until(() => a.links.alive().size === 1);
   pause();
   await sendMany(a, stub.node);
-  t.is(overflows(a), 1, 'logged once in an episode');
+  t.is(overflows(a), 1, 'logged once per overflow');
   resume();
   const sent = await sendUntilDrained(a, stub.node);
   await until(() => last(payloads) === sent - 1);
   const numbers = allNumbers(payloads);
   const { gaps, after } = gap(numbers);
   t.is(gaps, 1);
-  // All that the outbox held came: it is as full as it may be.
+  // Everything in the full outbox was delivered.
   t.true(
     after - (sent - MANY) <= MAX_OUTBOX_MESSAGES && after >= (MAX_OUTBOX_BYTES / 520) * 0.95,
     `${after}`,
   );
-  t.true(Math.max(...payloads.map(({ length }) => length)) > 100_000, 'joined to few frames');
+  t.true(
+    Math.max(...payloads.map(({ length }) => length)) > 100_000,
+    'queued messages are combined into large frames',
+  );
   t.like(
     a.logged.find(({ event }) => event === 'outbox drained'),
     { fields: { dropped: sent - numbers.length } },
@@ -100,12 +103,12 @@ test('a dialer whose peer stops reading holds messages back, and loses the oldes
   stub.close();
 });
 
-test('an accepting node whose peer stops reading does likewise', async (t) => {
+test('when a peer stops reading, the accepting side queues messages and drops the oldest', async (t) => {
   const b = await startNode('127.0.0.2');
   const a = '127.0.0.1:9';
   b.configure([a, b.node]);
   const called = await call(b.node, '127.0.0.1', helloOf(a, b.node, [a, b.node]));
-  called.socket.write(beat);
+  called.socket.write(HEARTBEAT);
   await until(() => b.links.alive().size === 1);
   called.socket.pause();
   await sendMany(b, a);
@@ -120,16 +123,16 @@ test('an accepting node whose peer stops reading does likewise', async (t) => {
   await b.kill();
 });
 
-test('who reads slowly loses nothing that fits, and gets it in order', async (t) => {
+test('a slow reader receives every message in order as long as the outbox does not overflow', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   await link(a, b);
   let count = Math.floor((CONGESTED_BYTES + MAX_OUTBOX_BYTES / 2) / 520);
-  // In one turn: nothing is read meanwhile.
+  // All in one turn of the event loop, so the peer reads nothing in between.
   for (let number = 0; number < count; number += 1) {
     a.links.send(b.node, [numbered(number, filling)]);
     b.links.send(a.node, [numbered(number, filling)]);
   }
-  // From here on, what waits goes out bit by bit while more comes.
+  // Keep sending while the queue drains.
   for (const more = count + 3_000; count < more; count += 1) {
     a.links.send(b.node, [numbered(count, filling)]);
     b.links.send(a.node, [numbered(count, filling)]);

@@ -3,7 +3,7 @@ import { createServer } from 'node:net';
 import test from 'ava';
 import fc from 'fast-check';
 import { nodeEndpoint, normalizeNode } from '../../src/cluster/addresses.ts';
-import { beat } from '../../src/codec/frame.ts';
+import { HEARTBEAT } from '../../src/codec/frame.ts';
 import { encodeFrame } from '../../src/codec/messages.ts';
 import { SentNames } from '../../src/codec/name-table.ts';
 import { byName } from '../../src/codec/node-names.ts';
@@ -16,9 +16,9 @@ const caller = '127.0.0.1:9';
 
 async function linkedCall(b: TestNode): Promise<Call> {
   const called = await call(b.node, '127.0.0.1', helloOf(caller, b.node, [caller, b.node]));
-  const ups = b.happened.length;
-  called.socket.write(beat);
-  await until(() => b.happened.length > ups);
+  const ups = b.events.length;
+  called.socket.write(HEARTBEAT);
+  await until(() => b.events.length > ups);
   return called;
 }
 
@@ -29,19 +29,23 @@ function uint32(value: number): Buffer {
 }
 
 const garbage: readonly [string, Buffer, RegExp][] = [
-  ['half a message', frame(fields(1, 0, 'c', 1)), /^garbled: node of a ballot: expected more bytes/],
-  ['an unknown message', frame(fields(99, 0, 'c')), /^garbled: code of a message/],
   [
-    'a number that no node has',
-    frame(fields(1, 0, 'c', 1, 3)),
-    /^garbled: number of a node: expected an assigned one, found 1/,
+    'a truncated message',
+    frame(fields(1, 0, 'c', 1)),
+    /^protocol error: node of a ballot: expected more bytes/,
   ],
-  ['a frame too long', uint32(MAX_FRAME_BYTES + 1), /^garbled: a frame has 16777217 bytes/],
-  ['text', Buffer.from('GET / HTTP/1.1\r\n\r\n'), /^garbled: a frame has 1195725856 bytes/],
+  ['an unknown message', frame(fields(99, 0, 'c')), /^protocol error: code of a message/],
+  [
+    'an unassigned node number',
+    frame(fields(1, 0, 'c', 1, 3)),
+    /^protocol error: number of a node: expected an assigned one, found 1/,
+  ],
+  ['an oversized frame', uint32(MAX_FRAME_BYTES + 1), /^protocol error: a frame has 16777217 bytes/],
+  ['text', Buffer.from('GET / HTTP/1.1\r\n\r\n'), /^protocol error: a frame has 1195725856 bytes/],
 ];
 
 for (const [what, bytes, reason] of garbage) {
-  test(`a caller that sends ${what} is cut off, with a reason`, async (t) => {
+  test(`a dialing peer that sends ${what} is disconnected with a reason`, async (t) => {
     const b = await startNode('127.0.0.2');
     b.configure([caller, b.node]);
     const called = await linkedCall(b);
@@ -49,15 +53,15 @@ for (const [what, bytes, reason] of garbage) {
     await until(() => downs(b).length > 0);
     t.regex(downs(b)[0] ?? '', reason);
     await called.closed;
-    t.deepEqual(received(b), [], 'nothing that comes after it counts');
+    t.deepEqual(received(b), [], 'later messages are discarded');
     await b.kill();
   });
 
-  test(`an answering peer that sends ${what} is cut off, with a reason`, async (t) => {
+  test(`an accepting peer that sends ${what} is disconnected with a reason`, async (t) => {
     const a = await startNode('127.0.0.1');
     let cut = false;
     const stub = await serve('127.0.0.2', {
-      called: (request, socket) => {
+      onUpgrade: (request, socket) => {
         welcome(request, socket, nodes);
         socket.resume().once('close', () => {
           cut = true;
@@ -75,17 +79,17 @@ for (const [what, bytes, reason] of garbage) {
   });
 }
 
-test('words before the word that the caller admits this node', async (t) => {
+test('a peer that sends data before confirming the link is disconnected', async (t) => {
   const b = await startNode('127.0.0.2');
   b.configure([caller, b.node]);
   const called = await call(b.node, '127.0.0.1', helloOf(caller, b.node, [caller, b.node]));
   called.socket.write(frame(Buffer.from([0x90])));
   await called.closed;
-  t.deepEqual(b.happened, []);
+  t.deepEqual(b.events, []);
   await b.kill();
 });
 
-test('frames that come in one piece with the word that the caller admits this node are no garbage', async (t) => {
+test('frames that arrive in the same chunk as the link confirmation are delivered', async (t) => {
   const b = await startNode('127.0.0.2');
   b.configure([caller, b.node]);
   const called = await call(b.node, '127.0.0.1', helloOf(caller, b.node, [caller, b.node]));
@@ -94,14 +98,14 @@ test('frames that come in one piece with the word that the caller admits this no
     isCut = true;
   });
   const messages = Array.from({ length: 5_000 }, (_, index) => numbered(index));
-  called.socket.write(Buffer.concat([beat, encodeFrame(messages, byName, new SentNames())]));
-  await until(() => isCut || b.happened.length > 1);
+  called.socket.write(Buffer.concat([HEARTBEAT, encodeFrame(messages, byName, new SentNames())]));
+  await until(() => isCut || b.events.length > 1);
   t.deepEqual([received(b), downs(b)], [messages, []]);
   called.socket.destroy();
   await b.kill();
 });
 
-test('whatever bytes come after the hello, the next link works', async (t) => {
+test('random bytes after the handshake do not affect the next link', async (t) => {
   const b = await startNode('127.0.0.2');
   b.configure([caller, b.node]);
   await fc.assert(
@@ -120,20 +124,26 @@ test('whatever bytes come after the hello, the next link works', async (t) => {
 });
 
 const replies: readonly [string, string][] = [
-  ['a server that is no node', 'HTTP/1.1 404 Not Found\r\nContent-Length: 9\r\n\r\nNot Found'],
-  ['no HTTP', 'SSH-2.0-OpenSSH_9.2\r\n'],
-  ['half a head', 'HTTP/1.1 200 O'],
+  ['a server that is not a node', 'HTTP/1.1 404 Not Found\r\nContent-Length: 9\r\n\r\nNot Found'],
+  ['a non-HTTP response', 'SSH-2.0-OpenSSH_9.2\r\n'],
+  ['truncated headers', 'HTTP/1.1 200 O'],
   [
-    'a redirection',
+    'a redirect',
     'HTTP/1.1 303 See Other\r\nLocation: /elsewhere\r\nConnection: close\r\nContent-Length: 0\r\n\r\n',
   ],
-  ['chunks that are none', 'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n'],
-  ['another protocol', 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n'],
-  ['an answer that is over', 'HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n'],
-  ['an endless refusal', `HTTP/1.1 403 Forbidden\r\nContent-Length: 1000000\r\n\r\n${'no '.repeat(5_000)}`],
+  ['invalid chunked encoding', 'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n'],
+  [
+    'an upgrade to another protocol',
+    'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n',
+  ],
+  ['an empty 200 response', 'HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n'],
+  [
+    'an oversized rejection',
+    `HTTP/1.1 403 Forbidden\r\nContent-Length: 1000000\r\n\r\n${'no '.repeat(5_000)}`,
+  ],
 ];
 for (const [what, reply] of replies) {
-  test(`a dialer survives ${what}, and tries again`, async (t) => {
+  test(`a dialer survives ${what}, and retries`, async (t) => {
     let calls = 0;
     const paths = new Set<string>();
     const server = createServer((socket) => {
@@ -142,7 +152,7 @@ for (const [what, reply] of replies) {
         paths.add(head.toString().split(' ')[1] ?? '');
         calls += 1;
         socket.write(reply);
-        if (what === 'half a head') socket.end();
+        if (what === 'truncated headers') socket.end();
       });
     });
     server.listen(0, '127.0.0.2');
@@ -158,7 +168,7 @@ for (const [what, reply] of replies) {
         if (turns++ % 20 === 0) tick(1, a);
       },
     );
-    t.deepEqual(a.happened, []);
+    t.deepEqual(a.events, []);
     t.is(a.logged.length, 1);
     t.deepEqual([...paths], ['/peer/link']);
     await a.kill();

@@ -11,7 +11,7 @@ import { linkTimings } from '../../src/transport/timings.ts';
 import { reader } from './messages.ts';
 import { numbered } from './nodes.ts';
 
-/** A link whose socket takes a chunk when the test says so, and not before. */
+/** A link whose socket accepts a chunk only when the test calls `take`. */
 function slow() {
   const decoder = new FrameDecoder();
   const read = reader(new NodeTable());
@@ -42,17 +42,17 @@ function slow() {
   return { link, output, logged, taken, take: () => takeNext() };
 }
 
-/** Of 600,000 bytes. */
+/** A 600,000-byte integer. */
 const total = 1n << 4_799_999n;
 function message(number: number): PeerMessage {
   const vote = { ballot: { round: number, node: 'b' }, slot: 1, state: { total, origins: new Origins() } };
   return { type: 'counter', counter: 'c', message: { type: 'accept', vote } };
 }
 
-test('what was held back goes before what comes later, though the socket has room again', (t) => {
+test('queued messages are sent before new ones, even once the socket has capacity again', (t) => {
   const { link, output, taken, take } = slow();
   for (let number = 0; number < 4; number += 1) link.send([message(number)]);
-  t.true(output.writableLength < 1_300_000, 'two are on their way, two are held back');
+  t.true(output.writableLength < 1_300_000, 'two are in the socket and two are queued');
   take();
   t.true(output.writableLength < 700_000);
   link.send([numbered(9)]);
@@ -60,7 +60,7 @@ test('what was held back goes before what comes later, though the socket has roo
   t.deepEqual(taken, [message(0), message(1), message(2), message(3), numbered(9)]);
 });
 
-test('numbers that were given in a frame that was too long, so that it left in pieces, are told again', (t) => {
+test('names that were assigned numbers in an oversized frame are announced again', (t) => {
   const { link, taken, take } = slow();
   const small = (slot: number): PeerMessage => {
     const ballot = { round: 1, node: 'b' };
@@ -75,7 +75,7 @@ test('numbers that were given in a frame that was too long, so that it left in p
   t.deepEqual(taken, [small(1), message(0), message(1), small(2), small(3)]);
 });
 
-test('a message longer than any frame is dropped, and the link stays', (t) => {
+test('a message that exceeds the frame limit is dropped, and the link stays up', (t) => {
   const { link, taken, take, logged } = slow();
   const endless = 'x'.repeat(MAX_FRAME_BYTES);
   link.send([numbered(1), { type: 'changes', identity: endless, since: 1 }, numbered(2)]);

@@ -2,7 +2,7 @@ import { type ChannelListener, subscribe, unsubscribe } from 'node:diagnostics_c
 import { connect, type Socket } from 'node:net';
 import test from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
-import { beat } from '../../src/codec/frame.ts';
+import { HEARTBEAT } from '../../src/codec/frame.ts';
 import { encodeFrame } from '../../src/codec/messages.ts';
 import { SentNames } from '../../src/codec/name-table.ts';
 import { byName } from '../../src/codec/node-names.ts';
@@ -25,15 +25,15 @@ import { call, helloOf, serve, welcome } from './raw.ts';
 const numbers = (from: number, to: number) =>
   Array.from({ length: to - from }, (_, index) => numbered(from + index));
 
-test('a link comes up on both sides, with what each says of itself', async (t) => {
+test("a link comes up on both sides, and each receives the other's hello", async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   const nodes = [b.node, a.node];
   a.configure(nodes, { incarnation: 7, identity: 'disk of a' });
   b.configure([a.node, b.node], { incarnation: 8, identity: 'disk of b' });
-  // One tick and no more: the rest is waiting for each other.
+  // One tick starts the dial. The rest of the handshake needs no timer.
   a.links.tick();
-  await until(() => a.happened.length > 0 && b.happened.length > 0);
-  const [atA, atB] = [a.happened[0], b.happened[0]];
+  await until(() => a.events.length > 0 && b.events.length > 0);
+  const [atA, atB] = [a.events[0], b.events[0]];
   if (atA?.kind !== 'up' || atB?.kind !== 'up') return t.fail();
   t.is(atA.peer, b.node);
   t.is(atB.peer, a.node);
@@ -43,7 +43,7 @@ test('a link comes up on both sides, with what each says of itself', async (t) =
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('messages go both ways, in order, those of one send() in one frame', async (t) => {
+test('messages arrive in order in both directions, with one frame per send()', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   await link(a, b);
   for (let first = 0; first < 1_000; first += 10) {
@@ -54,11 +54,11 @@ test('messages go both ways, in order, those of one send() in one frame', async 
   await until(() => received(a).length >= 1_000 && received(b).length >= 1_000);
   t.deepEqual(received(a), numbers(0, 1_000));
   t.deepEqual(received(b), numbers(0, 1_000));
-  t.is(a.happened.filter(({ kind }) => kind === 'receive').length, 100);
+  t.is(a.events.filter(({ kind }) => kind === 'receive').length, 100);
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('a frame is with the operating system when send() returns: what its sender does next does not delay it', async (t) => {
+test('send() hands the frame to the operating system before it returns', async (t) => {
   const sockets: Socket[] = [];
   const dialed = ({ socket }: { readonly socket: Socket }) => void sockets.push(socket);
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
@@ -85,7 +85,7 @@ test('a frame is with the operating system when send() returns: what its sender 
   }
 });
 
-test('both ends mean the same nodes, whichever way round they were configured', async (t) => {
+test('node IDs decode correctly even if the two sides list the nodes in a different order', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   const absent = '127.0.0.3:9';
   a.configure([a.node, b.node, absent]);
@@ -106,7 +106,7 @@ test('both ends mean the same nodes, whichever way round they were configured', 
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('what comes in one piece with the head of a call, or of its answer, is heard', async (t) => {
+test('frames that arrive in the same chunk as the upgrade request or response are delivered', async (t) => {
   const frame = encodeFrame([numbered(7)], byName, new SentNames());
   const b = await startNode('127.0.0.2');
   const caller = '127.0.0.1:9';
@@ -115,7 +115,7 @@ test('what comes in one piece with the head of a call, or of its answer, is hear
   const socket = connect({ host, port, localAddress: '127.0.0.1' });
   const hello = helloOf(caller, b.node, [caller, b.node]);
   const head = `GET /peer/link HTTP/1.1\r\nHost: b\r\nConnection: Upgrade\r\nUpgrade: ${LINK_PROTOCOL}\r\n${HELLO_HEADER}: ${hello}\r\n\r\n`;
-  socket.write(Buffer.concat([Buffer.from(head), beat, frame]));
+  socket.write(Buffer.concat([Buffer.from(head), HEARTBEAT, frame]));
   await until(() => received(b).length === 1);
   t.deepEqual(received(b), [numbered(7)]);
   socket.destroy();
@@ -123,8 +123,8 @@ test('what comes in one piece with the head of a call, or of its answer, is hear
 
   const a = await startNode('127.0.0.1');
   const stub = await serve('127.0.0.2', {
-    called: (request, answered) => {
-      welcome(request, answered, nodes, { early: frame });
+    onUpgrade: (request, response) => {
+      welcome(request, response, nodes, { early: frame });
     },
   });
   const nodes = [a.node, stub.node];
@@ -138,15 +138,15 @@ test('what comes in one piece with the head of a call, or of its answer, is hear
   stub.close();
 });
 
-test('who asks for a link without an Upgrade is told', async (t) => {
+test('a link request without an Upgrade header gets a 426', async (t) => {
   const b = await startNode('127.0.0.2');
   const { host, port } = nodeEndpoint(b.node);
-  const answered = await fetch(`http://${host}:${port}/peer/link`);
-  t.deepEqual([answered.status, answered.headers.get('upgrade')], [426, LINK_PROTOCOL]);
+  const response = await fetch(`http://${host}:${port}/peer/link`);
+  t.deepEqual([response.status, response.headers.get('upgrade')], [426, LINK_PROTOCOL]);
   await b.kill();
 });
 
-test('a state of megabytes arrives', async (t) => {
+test('a message of several megabytes is delivered', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   await link(a, b);
   const chosen = { ballot: { round: 1, node: a.node }, slot: 1 };
@@ -161,7 +161,7 @@ test('a state of megabytes arrives', async (t) => {
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('three nodes: one link for each pair', async (t) => {
+test('three nodes open one link per pair', async (t) => {
   const nodes = await Promise.all(['127.0.0.1', '127.0.0.2', '127.0.0.3'].map((host) => startNode(host)));
   await link(...nodes);
   for (const from of nodes) for (const to of nodes) from.links.send(to.node, [numbered(1, from.node)]);
@@ -169,7 +169,7 @@ test('three nodes: one link for each pair', async (t) => {
   for (const each of nodes) {
     const others = nodes.filter((other) => other !== each).map(({ node }) => node);
     t.deepEqual(
-      each.happened
+      each.events
         .filter(({ kind }) => kind === 'up')
         .map(({ peer }) => peer)
         .sort(),
@@ -185,23 +185,23 @@ test('three nodes: one link for each pair', async (t) => {
   await Promise.all(nodes.map((each) => each.kill()));
 });
 
-test('IPv6', async (t) => {
+test('link requests work over IPv6', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('::1')]);
   t.true(a.node < b.node);
   const answer = await call(b.node, '::1', helloOf('[::1]:1', b.node, ['[::1]:1', b.node]));
   t.is(answer.response.statusCode, 503);
-  b.admit = () => 'only here to see that it was asked';
+  b.admit = () => 'admit was called';
   b.configure(['[::1]:1', b.node]);
   const admitted = await call(b.node, '::1', helloOf('[::1]:1', b.node, ['[::1]:1', b.node]));
-  t.is(await admitted.text, 'only here to see that it was asked\n');
+  t.is(await admitted.text, 'admit was called\n');
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('a cut link is down at once on both sides, and up again soon', async (t) => {
+test('a broken link goes down immediately on both sides, and reconnects', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   await link(a, b);
   b.cut();
-  // Not a tick from here on: it is not silence that is noticed.
+  // No ticks from here on, so the failure cannot be detected by a heartbeat timeout.
   await until(() => downs(a).length > 0 && downs(b).length > 0);
   t.deepEqual([...a.links.alive(), ...b.links.alive()], []);
   a.links.send(b.node, [numbered(1)]);
@@ -211,19 +211,19 @@ test('a cut link is down at once on both sides, and up again soon', async (t) =>
   b.links.send(a.node, [numbered(2)]);
   await until(() => received(a).length > 0 && received(b).length > 0);
   for (const each of [a, b]) {
-    t.deepEqual(received(each), [numbered(2)], 'what was sent while the link was down is lost');
-    const kinds = each.happened.map(({ kind }) => kind);
+    t.deepEqual(received(each), [numbered(2)], 'messages sent while the link was down are lost');
+    const kinds = each.events.map(({ kind }) => kind);
     t.deepEqual(kinds, ['up', 'down', 'up', 'receive']);
   }
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('after a link was up for a while, pauses begin short again; one that is closed at once is no success', async (t) => {
+test('the dial backoff resets only after a link has stayed up for a while', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
-  let refusals = 5;
-  b.admit = () => (refusals-- > 0 ? 'not yet' : null);
+  let rejections = 5;
+  b.admit = () => (rejections-- > 0 ? 'not yet' : null);
   await link(a, b);
-  const ups = () => b.happened.filter(({ kind }) => kind === 'up').length;
+  const ups = () => b.events.filter(({ kind }) => kind === 'up').length;
   const cut = async (times: number) => {
     b.cut();
     await until(() => downs(a).length === times && downs(b).length === times);
@@ -243,7 +243,7 @@ test('after a link was up for a while, pauses begin short again; one that is clo
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('a killed peer is down at once, whichever of the two has dialed', async (t) => {
+test('a killed peer goes down immediately, whichever side dialed', async (t) => {
   const nodes = await Promise.all(['127.0.0.1', '127.0.0.2', '127.0.0.3'].map((host) => startNode(host)));
   await link(...nodes);
   const [first, second, third] = nodes;
@@ -255,29 +255,29 @@ test('a killed peer is down at once, whichever of the two has dialed', async (t)
   await Promise.all([first.kill(), third.kill()]);
 });
 
-test('a new link of a peer replaces its older one', async (t) => {
+test('a new link from a peer replaces its old one', async (t) => {
   const b = await startNode('127.0.0.2');
   const a = '127.0.0.1:9';
   b.configure([a, b.node]);
-  const ups = () => b.happened.filter(({ kind }) => kind === 'up').length;
+  const ups = () => b.events.filter(({ kind }) => kind === 'up').length;
   const older = await call(b.node, '127.0.0.1', helloOf(a, b.node, [a, b.node]));
-  older.socket.write(beat);
+  older.socket.write(HEARTBEAT);
   await until(() => ups() === 1);
 
-  const refused = await call(b.node, '127.0.0.1', helloOf(a, b.node, [a]));
-  t.is(refused.response.statusCode, 409);
+  const rejected = await call(b.node, '127.0.0.1', helloOf(a, b.node, [a]));
+  t.is(rejected.response.statusCode, 409);
   const newer = await call(b.node, '127.0.0.1', helloOf(a, b.node, [a, b.node], { incarnation: 2 }));
   t.is(newer.response.statusCode, 101);
   t.deepEqual(
-    b.happened.map(({ kind }) => kind),
+    b.events.map(({ kind }) => kind),
     ['up'],
-    'neither a refused one, nor one that has not admitted',
+    'a rejected or unconfirmed link replaces nothing',
   );
 
-  newer.socket.write(beat);
+  newer.socket.write(HEARTBEAT);
   await until(() => ups() === 2);
   t.deepEqual(
-    b.happened.map(({ kind }) => kind),
+    b.events.map(({ kind }) => kind),
     ['up', 'down', 'up'],
   );
   t.deepEqual(downs(b), ['replaced by a new link']);
@@ -289,19 +289,19 @@ test('a new link of a peer replaces its older one', async (t) => {
   await newer.closed;
 });
 
-test('another config gives up the links of the one before; the same one does not', async (t) => {
+test('configuring a different cluster closes all links, and repeating the same one does not', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   await link(a, b);
   a.configure([a.node, b.node]);
   t.deepEqual(downs(a), []);
   a.configure([a.node]);
-  t.deepEqual(downs(a), ['this node has a new config']);
+  t.deepEqual(downs(a), ['this node was reconfigured']);
   await until(() => downs(b).length === 1);
   a.links.send(b.node, [numbered(1)]);
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('a change of the nodes leaves the links alone that stay, opens the new ones and closes the rest', async (t) => {
+test('a membership change keeps existing links, opens new ones and closes those to removed nodes', async (t) => {
   const nodes = await Promise.all(['127.0.0.1', '127.0.0.2', '127.0.0.3'].map((host) => startNode(host)));
   const [a, b, c] = nodes;
   if (a === undefined || b === undefined || c === undefined) return t.fail();
@@ -309,7 +309,7 @@ test('a change of the nodes leaves the links alone that stay, opens the new ones
   const settings = (each: TestNode) => ({ cluster, id: `id of ${each.node}` });
   for (const each of [a, b]) each.configure(cluster, settings(each));
   await linked(a, b);
-  // With or without itself.
+  // The node list may or may not include the node itself.
   a.configure([b.node, c.node], settings(a));
   b.configure([c.node, b.node, a.node], settings(b));
   c.configure([a.node, b.node], settings(c));
@@ -326,53 +326,53 @@ test('a change of the nodes leaves the links alone that stay, opens the new ones
   await until(() => received(b).length === 1);
   t.deepEqual(downs(b), []);
   a.configure([b.node], { ...settings(a), cluster: [a.node] });
-  t.deepEqual(downs(a).slice(1), ['this node has a new config']);
+  t.deepEqual(downs(a).slice(1), ['this node was reconfigured']);
   await Promise.all(nodes.map((each) => each.kill()));
 });
 
-test('a caller whose address is removed before it confirms the link has none', async (t) => {
+test('a peer that is removed before it confirms the link gets no link', async (t) => {
   const b = await startNode('127.0.0.2');
   const a = '127.0.0.1:9';
   const cluster = [a, b.node];
   b.configure(cluster);
   const called = await call(b.node, '127.0.0.1', helloOf(a, b.node, cluster));
   b.configure([b.node], { cluster });
-  called.socket.write(beat);
+  called.socket.write(HEARTBEAT);
   await called.closed;
-  t.deepEqual(b.happened, []);
+  t.deepEqual(b.events, []);
   await b.kill();
 });
 
-test('links beat at the pace of as many nodes as there are now', async (t) => {
+test('the heartbeat timeout of an open link scales with the current cluster size', async (t) => {
   const b = await startNode('127.0.0.2');
   const a = '127.0.0.1:9';
   const cluster = [a, b.node];
   b.configure(cluster);
   const called = await call(b.node, '127.0.0.1', helloOf(a, b.node, cluster));
-  called.socket.write(beat);
+  called.socket.write(HEARTBEAT);
   await until(() => b.links.alive().size === 1);
   const others = Array.from({ length: 2 * UNSCALED_NODES - 2 }, (_, at) => `127.0.1.${at}:9`);
   b.configure([...cluster, ...others], { cluster });
   tick(2 * ticks(HEARTBEAT_TIMEOUT_MS) - 1, b);
   t.deepEqual(downs(b), []);
   tick(1, b);
-  t.deepEqual(downs(b), ['silent']);
+  t.deepEqual(downs(b), ['heartbeat timeout']);
   await b.kill();
 });
 
-test('of two links to one node, at two addresses, the newer stays', async (t) => {
+test('if a node connects from two addresses, the newer link wins', async (t) => {
   const b = await startNode('127.0.0.3');
-  const [former, present] = ['127.0.0.1:9', '127.0.0.2:9'];
-  const nodes = [former, present, b.node];
+  const [previous, current] = ['127.0.0.1:9', '127.0.0.2:9'];
+  const nodes = [previous, current, b.node];
   b.configure(nodes);
-  const older = await call(b.node, '127.0.0.1', helloOf(former, b.node, nodes, { id: 'a' }));
-  older.socket.write(beat);
+  const older = await call(b.node, '127.0.0.1', helloOf(previous, b.node, nodes, { id: 'a' }));
+  older.socket.write(HEARTBEAT);
   await until(() => b.links.alive().size === 1);
-  const newer = await call(b.node, '127.0.0.2', helloOf(present, b.node, nodes, { id: 'a' }));
-  newer.socket.write(beat);
+  const newer = await call(b.node, '127.0.0.2', helloOf(current, b.node, nodes, { id: 'a' }));
+  newer.socket.write(HEARTBEAT);
   await older.closed;
   t.deepEqual(
-    b.happened.map(({ kind, peer }) => [kind, peer]),
+    b.events.map(({ kind, peer }) => [kind, peer]),
     [
       ['up', 'a'],
       ['down', 'a'],
@@ -384,7 +384,7 @@ test('of two links to one node, at two addresses, the newer stays', async (t) =>
   await b.kill();
 });
 
-test('cut links are no failures of the server', async (t) => {
+test('broken links are not reported as HTTP server errors', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   for (let round = 0; round < 5; round += 1) {
     await link(a, b);

@@ -1,11 +1,11 @@
-/** Any message about the nodes of a cluster, for properties. */
+/** Arbitraries for all membership messages, for property tests. */
 import fc from 'fast-check';
 import type { Configuration, Member } from '../../src/cluster/configuration.ts';
 import type { MemberMessage, NextConfigurationMessage } from '../../src/cluster/messages.ts';
 import type { NodeId, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import { state, voteId } from '../codec/arbitraries.ts';
 
-/** Complete: a type of message that is missing in such a table does not compile. */
+/** Omitting a message type from such a table is a compile error. */
 type Table<M extends { readonly type: string }> = {
   readonly [T in M['type']]: fc.Arbitrary<Omit<Extract<M, { readonly type: T }>, 'type'>>;
 };

@@ -1,4 +1,4 @@
-/** Any message that travels between nodes, for properties. */
+/** Arbitraries for all peer messages, for property tests. */
 
 import fc from 'fast-check';
 import type { CounterMessage, PageMessage, PeerMessage } from '../../src/cluster/messages.ts';
@@ -20,7 +20,7 @@ const natural = fc.oneof(fc.nat(300), fc.maxSafeNat());
 const name = fc.oneof(fc.string({ maxLength: 20 }), fc.string({ unit: 'binary', maxLength: 120 }));
 const counter = name.filter((text) => text !== '');
 const total = fc.oneof(fc.bigInt(0n, 300n), fc.bigInt(0n, 1n << 70n), fc.bigInt(0n, 1n << 2_000n));
-/** Some nodes that messages name are not in the table, and go by name. */
+/** Some of the nodes in messages are not in the table, and are sent by name. */
 export const nodes = numbered(['10.0.0.1', '10.0.0.2:7778']);
 const node = fc.constantFrom('10.0.0.1', '10.0.0.2:7778', '[fd00::1]:7777', '');
 
@@ -46,7 +46,7 @@ function type<T extends Type>(of: T): fc.Arbitrary<T> {
   return fc.constant(of);
 }
 
-/** Complete: a type of message that is missing here does not compile. */
+/** Omitting a message type here is a compile error. */
 export const counterMessages: { readonly [T in Type]: fc.Arbitrary<Of<T>> } = {
   prepare: fc.record({ type: type('prepare'), ballot }),
   promise: fc.oneof(
@@ -151,13 +151,13 @@ export function aboutCounter(message: fc.Arbitrary<CounterMessage>): fc.Arbitrar
   return fc.record({ type: fc.constant<'counter'>('counter'), counter, message });
 }
 
-/** One end of a link: what it reads in the payloads of one frame after the other. */
+/** The receiving end of a link: decodes successive frame payloads. */
 export function reader(names: NodeCodec = nodes): (payload: Buffer) => PeerMessage[] {
   const known = new ReceivedNames();
   return (payload) => decodeFrame(payload, names, known, { clock: () => {}, time: () => {} });
 }
 
-/** The messages of the first frame of a link. */
+/** Decodes the first frame of a link. */
 export function decodeMessages(payload: Buffer): PeerMessage[] {
   return reader()(payload);
 }

@@ -1,4 +1,4 @@
-/** Nodes that have nothing but links: an HTTP server each, on an address and a port of the loopback network. */
+/** Test nodes that consist of the transport only, each with its own HTTP server on a loopback address. */
 
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
@@ -17,7 +17,7 @@ import { GONE, type Hello, type LinkSettings } from '../../src/transport/hello.t
 import { Links } from '../../src/transport/links.ts';
 import type { Invitation } from '../../src/transport/peer-routes.ts';
 
-export type Happening =
+export type LinkEvent =
   | { readonly kind: 'up'; readonly peer: NodeId; readonly hello: Hello }
   | { readonly kind: 'down'; readonly peer: NodeId; readonly reason: string }
   | { readonly kind: 'receive'; readonly peer: NodeId; readonly messages: readonly PeerMessage[] };
@@ -32,21 +32,21 @@ export interface TestNode {
   readonly node: NodeId;
   readonly links: Links;
   readonly server: Server;
-  readonly happened: Happening[];
+  readonly events: LinkEvent[];
   readonly logged: Logged[];
   /** The errors that Koa reported, each with its path. */
   readonly failures: { readonly path: string | undefined; readonly error: unknown }[];
   readonly invitations: Invitation[];
-  /** The configuration that it tells nodes without one. */
+  /** The configuration that it sends to unconfigured peers. */
   configuration: Configuration;
-  /** Replace it to refuse. */
+  /** Replace this to reject peers. */
   admit: (hello: Hello) => string | null;
-  /** Replace it to remember peers. */
+  /** Replace this to remember peers. */
   known: (peer: NodeId) => RememberedInstance | null;
   configure(nodes: readonly NodeId[], other?: Partial<LinkSettings>): void;
-  /** Cuts all connections that it has accepted. */
+  /** Destroys all accepted connections. */
   cut(): void;
-  /** As if the process were gone: its connections are cut, its server no longer listens. */
+  /** Simulates a killed process: destroys its connections and stops listening. */
   kill(): Promise<void>;
 }
 
@@ -55,7 +55,7 @@ export async function startNode(
   nonce = `nonce of ${host}`,
   security: Security = OPEN,
 ): Promise<TestNode> {
-  const happened: Happening[] = [];
+  const events: LinkEvent[] = [];
   const logged: Logged[] = [];
   const invitations: Invitation[] = [];
   let first: readonly string[] = [];
@@ -70,9 +70,9 @@ export async function startNode(
     security,
     listener: {
       receiveClock: () => {},
-      up: (peer, hello) => void happened.push({ kind: 'up', peer, hello }),
-      down: (peer, reason) => void happened.push({ kind: 'down', peer, reason }),
-      receive: (peer, messages) => void happened.push({ kind: 'receive', peer, messages }),
+      up: (peer, hello) => void events.push({ kind: 'up', peer, hello }),
+      down: (peer, reason) => void events.push({ kind: 'down', peer, reason }),
+      receive: (peer, messages) => void events.push({ kind: 'receive', peer, messages }),
       admit(hello) {
         const reason = started.admit(hello);
         return reason === null ? null : { status: GONE, reason };
@@ -101,7 +101,7 @@ export async function startNode(
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
   };
-  const door = new Listener({
+  const listener = new Listener({
     security,
     clients: new ConnectionLimits(UNLIMITED),
     serve(socket) {
@@ -111,7 +111,7 @@ export async function startNode(
     reject: (socket) => socket.end('HTTP/1.1 400 Bad Request\r\nContent-Length: 8\r\n\r\nTLS only').resume(),
   });
   if (security.isEnabled)
-    server.removeAllListeners('connection').on('connection', (socket) => door.enter(socket));
+    server.removeAllListeners('connection').on('connection', (socket) => listener.enter(socket));
   else server.on('connection', serve);
   server.on('upgrade', links.accept);
   server.listen(0, host);
@@ -121,7 +121,7 @@ export async function startNode(
     node,
     links,
     server,
-    happened,
+    events,
     logged,
     failures,
     invitations,
@@ -147,7 +147,7 @@ export async function startNode(
     },
     async kill() {
       server.close();
-      door.close();
+      listener.close();
       started.cut();
       await links.close();
     },
@@ -165,12 +165,12 @@ export function portOf(server: { address(): AddressInfo | string | null }): numb
   return address.port;
 }
 
-/** One turn of the event loop: all that can be read by now is handed over. */
+/** Waits for one turn of the event loop, in which pending I/O is delivered. */
 export function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Lets the event loop turn until it holds. No clock: a test that waits in vain ends by its own timeout. */
+/** Runs the event loop until the condition holds. The only timeout is the test's own. */
 export async function until(holds: () => boolean, each: () => void = () => {}): Promise<void> {
   while (!holds()) {
     each();
@@ -178,14 +178,14 @@ export async function until(holds: () => boolean, each: () => void = () => {}): 
   }
 }
 
-/** Links all of them, each configured with all. One tick lets a dialer try. */
+/** Configures the nodes as one cluster, and waits until they are fully linked. */
 export async function link(...nodes: readonly TestNode[]): Promise<void> {
   const all = nodes.map(({ node }) => node);
   for (const each of nodes) each.configure(all);
   await linked(...nodes);
 }
 
-/** Ticks until each has links to all others: every tenth turn, so that answers get through between two ticks. */
+/** Ticks until the nodes are fully linked, but only every tenth turn, so that responses arrive before a timeout. */
 export async function linked(...nodes: readonly TestNode[]): Promise<void> {
   let turns = 0;
   await until(
@@ -201,14 +201,14 @@ export function tick(times: number, ...nodes: readonly TestNode[]): void {
 }
 
 export function received(node: TestNode): PeerMessage[] {
-  return node.happened.flatMap((each) => (each.kind === 'receive' ? each.messages : []));
+  return node.events.flatMap((each) => (each.kind === 'receive' ? each.messages : []));
 }
 
 export function downs(node: TestNode): string[] {
-  return node.happened.flatMap((each) => (each.kind === 'down' ? [each.reason] : []));
+  return node.events.flatMap((each) => (each.kind === 'down' ? [each.reason] : []));
 }
 
-/** A message told from others by its number. */
+/** A message that can be identified by its number. */
 export function numbered(since: number, filling = ''): PeerMessage {
   return { type: 'changes', identity: filling, since };
 }

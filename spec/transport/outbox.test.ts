@@ -8,16 +8,16 @@ function message(text: string): Buffer {
   return Buffer.from(text);
 }
 
-test('overflow loses the oldest messages, and counts them', (t) => {
+test('an overflow drops the oldest messages and counts them', (t) => {
   const outbox = new Outbox(limits);
   for (let number = 0; number < 13; number += 1) outbox.put(message(`${number}`));
   t.is(outbox.length, 10);
   t.is(outbox.dropped, 3);
   t.deepEqual(outbox.take(1_000).map(String), ['3', '4', '5', '6', '7', '8', '9', '10', '11', '12']);
-  t.is(outbox.dropped, 0, 'a new episode starts when it is empty');
+  t.is(outbox.dropped, 0, 'the count resets when the outbox is empty');
 });
 
-test('overflow by bytes loses as many as it takes', (t) => {
+test('exceeding the byte limit drops as many messages as needed', (t) => {
   const outbox = new Outbox(limits);
   outbox.put(message('a'.repeat(60)));
   outbox.put(message('b'.repeat(30)));
@@ -27,7 +27,7 @@ test('overflow by bytes loses as many as it takes', (t) => {
   t.deepEqual([outbox.length, outbox.bytes, outbox.dropped], [0, 0, 4]);
 });
 
-test('takes what fits, but at least one message', (t) => {
+test('take returns the messages that fit, but at least one', (t) => {
   const outbox = new Outbox(limits);
   for (const text of ['aaaa', 'bb', 'cc', 'd']) outbox.put(message(text));
   t.deepEqual(outbox.take(3).map(String), ['aaaa']);
@@ -36,7 +36,7 @@ test('takes what fits, but at least one message', (t) => {
   t.deepEqual(outbox.take(4), []);
 });
 
-test('is a bounded queue, whatever is put and taken', (t) => {
+test('the outbox behaves like a bounded queue for any sequence of puts and takes', (t) => {
   const step = fc.oneof(
     fc.record({ kind: fc.constant<'put'>('put'), size: fc.nat(30) }),
     fc.record({ kind: fc.constant<'take'>('take'), size: fc.nat(60) }),

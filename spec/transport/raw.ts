@@ -23,26 +23,26 @@ export function helloOf(
   nodes: readonly NodeId[],
   other: Partial<Hello> = {},
 ): string {
-  const said = hello(
+  const ours = hello(
     { self: from, id: from, initialAddress: from, cluster: nodes, ...instanceAt(from) },
     to,
     null,
   );
-  return encodeHello({ ...said, ...other });
+  return encodeHello({ ...ours, ...other });
 }
 
 export interface Call {
-  /** The socket of the link, if it was not refused. */
+  /** The link's socket, unless the request was rejected. */
   readonly socket: Socket;
   readonly response: IncomingMessage;
   /** The payloads received so far. */
   readonly payloads: Buffer[];
-  /** The text of a refusal. */
+  /** The body of a rejection. */
   readonly text: Promise<string>;
   readonly closed: Promise<unknown>;
 }
 
-/** Dials as a node does, with that hello. Rejects if the connection is cut instead of an answer. */
+/** Dials like a node, with the given hello. Rejects if the connection closes without a response. */
 export async function call(to: NodeId, fromHost: string, hello: string): Promise<Call> {
   const { host, port } = nodeEndpoint(to);
   const sent = request({
@@ -72,7 +72,7 @@ async function textOf(response: IncomingMessage): Promise<string> {
   return text;
 }
 
-/** Adds the payloads of all frames that come. */
+/** Appends the payload of every received frame to `payloads`. */
 export function collect(input: Readable, payloads: Buffer[]): void {
   const decoder = new FrameDecoder();
   input.on('data', (chunk: Buffer) => void payloads.push(...decoder.push(chunk, MAX_FRAME_BYTES)));
@@ -83,26 +83,26 @@ export interface RawServer {
   close(): void;
 }
 
-export interface Handling {
-  /** Handles requests for a link. Without it, they are requests like others. */
-  readonly called?: (request: IncomingMessage, socket: Duplex) => void;
-  readonly asked?: (request: IncomingMessage, response: ServerResponse) => void;
+export interface Handlers {
+  /** Handles link requests. Without it, they are treated as ordinary requests. */
+  readonly onUpgrade?: (request: IncomingMessage, socket: Duplex) => void;
+  readonly onRequest?: (request: IncomingMessage, response: ServerResponse) => void;
 }
 
-/** A server of HTTP that does as it is told. */
+/** An HTTP server with the given handlers. */
 export async function serve(
   host: string,
-  { called, asked = (_, response) => void response.end() }: Handling,
+  { onUpgrade, onRequest = (_, response) => void response.end() }: Handlers,
 ): Promise<RawServer> {
   const sockets = new Set<Duplex>();
   const server = createServer(
-    { requestTimeout: 0, shouldUpgradeCallback: () => called !== undefined },
-    asked,
+    { requestTimeout: 0, shouldUpgradeCallback: () => onUpgrade !== undefined },
+    onRequest,
   );
   server.on('upgrade', (request, socket) => {
     sockets.add(socket);
     socket.on('error', () => {}).on('end', () => socket.end());
-    called?.(request, socket);
+    onUpgrade?.(request, socket);
   });
   server.listen(0, host);
   await once(server, 'listening');
@@ -116,16 +116,16 @@ export async function serve(
   };
 }
 
-/** Answers a dialing node's hello as a node would, and says `early` in the same piece. */
+/** Responds to a hello like a node, and sends `early` in the same chunk. */
 export function welcome(
   { headers }: IncomingMessage,
   socket: Duplex,
   nodes: readonly NodeId[],
   { other = {}, early = Buffer.alloc(0) }: { readonly other?: Partial<Hello>; readonly early?: Buffer } = {},
 ): void {
-  const said = decodeHello(headers[HELLO_HEADER]);
-  if ('reason' in said) throw new Error(said.reason);
-  const hello = helloOf(said.to, said.from, nodes, other);
+  const theirs = decodeHello(headers[HELLO_HEADER]);
+  if ('reason' in theirs) throw new Error(theirs.reason);
+  const hello = helloOf(theirs.to, theirs.from, nodes, other);
   const head = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${LINK_PROTOCOL}\r\n${HELLO_HEADER}: ${hello}\r\n\r\n`;
   socket.write(Buffer.concat([Buffer.from(head), early]));
 }
@@ -134,11 +134,11 @@ export interface Cable {
   readonly node: NodeId;
   readonly sockets: ReadonlySet<Socket>;
   target: { readonly host: string; readonly port: number };
-  /** Forwards nothing any more, not even the end of a connection: as if the cable were cut. */
+  /** Stops forwarding everything, including the close of a connection, like a cut cable. */
   cut(direction: 'both' | 'to target' | 'to caller'): void;
 }
 
-/** Forwards connections to `target`, each from the address it came from. */
+/** Forwards connections to `target`, preserving their source address. */
 export async function startProxy(host: string): Promise<Cable & RawServer> {
   const sockets = new Set<Socket>();
   const pairs: { readonly caller: Socket; readonly target: Socket }[] = [];

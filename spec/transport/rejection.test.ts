@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
-import { beat } from '../../src/codec/frame.ts';
+import { HEARTBEAT } from '../../src/codec/frame.ts';
 import { type Hello, LINK_PROTOCOL, PROTOCOLS } from '../../src/transport/hello.ts';
 import { startNode, type TestNode, tick, turn, until } from './nodes.ts';
 import { call, helloOf, serve, welcome } from './raw.ts';
@@ -11,7 +11,7 @@ import { call, helloOf, serve, welcome } from './raw.ts';
 const caller = '127.0.0.2:9';
 const outsider = '127.0.0.9:9';
 
-/** A node that two others may call: 127.0.0.2:9 and 127.0.0.3:9. */
+/** A node that accepts links from 127.0.0.2:9 and 127.0.0.3:9. */
 async function accepting(): Promise<{ node: TestNode; nodes: string[] }> {
   const node = await startNode('127.0.0.5');
   const nodes = [caller, '127.0.0.3:9', node.node];
@@ -19,25 +19,25 @@ async function accepting(): Promise<{ node: TestNode; nodes: string[] }> {
   return { node, nodes };
 }
 
-async function refused(t: ExecutionContext, node: TestNode, host: string, hello: string) {
+async function rejection(t: ExecutionContext, node: TestNode, host: string, hello: string) {
   const { response, text, closed } = await call(node.node, host, hello);
   const reason = await text;
   await closed;
   t.true(reason.endsWith('\n') && reason.split('\n').length === 2, 'one line');
-  t.deepEqual(node.happened, []);
+  t.deepEqual(node.events, []);
   return `${response.statusCode} ${reason.trim()}`;
 }
 
-test('refused before this node is configured', async (t) => {
+test('a link is rejected while this node has no configuration', async (t) => {
   const node = await startNode('127.0.0.5');
   const hello = helloOf(caller, node.node, [caller, node.node]);
-  t.is(await refused(t, node, '127.0.0.2', hello), '503 not configured');
+  t.is(await rejection(t, node, '127.0.0.2', hello), '503 not configured');
   await node.kill();
 });
 
-test('refused: a hello that is none', async (t) => {
+test('a malformed hello is rejected', async (t) => {
   const { node } = await accepting();
-  for (const said of [
+  for (const text of [
     '',
     '[',
     '7',
@@ -48,94 +48,97 @@ test('refused: a hello that is none', async (t) => {
     JSON.stringify({ protocols: PROTOCOLS }),
     JSON.stringify({ ...JSON.parse(helloOf(caller, node.node, [caller])), incarnation: -1 }),
   ]) {
-    t.regex(await refused(t, node, '127.0.0.2', said), /^400 .*expected/, said);
+    t.regex(await rejection(t, node, '127.0.0.2', text), /^400 .*expected/, text);
   }
   await node.kill();
 });
 
-test('refused: only later protocols, or only earlier ones', async (t) => {
+test('a peer that supports only newer or only older protocols is rejected', async (t) => {
   const { node } = await accepting();
   const [oldest, latest] = PROTOCOLS;
   for (const protocols of [
     [latest + 1, latest + 3],
     [1, oldest - 1],
   ]) {
-    const said = await refused(t, node, '127.0.0.2', JSON.stringify({ protocols, what: 'ever' }));
-    t.regex(said, /^409 the peer supports protocols \d+ to \d+ and this node .* `quorate export`/);
+    const text = await rejection(t, node, '127.0.0.2', JSON.stringify({ protocols, what: 'ever' }));
+    t.regex(text, /^409 the peer supports protocols \d+ to \d+ and this node .* `quorate export`/);
   }
   await node.kill();
 });
 
-test('a later version that still speaks this protocol is welcome, whatever else it says', async (t) => {
+test('a newer version that still supports this protocol is accepted, even with unknown fields', async (t) => {
   const { node, nodes } = await accepting();
-  const said = JSON.parse(helloOf(caller, node.node, nodes));
-  const later = { ...said, protocols: [PROTOCOLS[0], PROTOCOLS[1] + 3], more: ['what', 'ever'] };
+  const text = JSON.parse(helloOf(caller, node.node, nodes));
+  const later = { ...text, protocols: [PROTOCOLS[0], PROTOCOLS[1] + 3], more: ['what', 'ever'] };
   const { response } = await call(node.node, '127.0.0.2', JSON.stringify(later));
   t.is(response.statusCode, 101);
   await node.kill();
 });
 
-test('refused: another cluster', async (t) => {
+test('a peer from another cluster is rejected', async (t) => {
   const { node, nodes } = await accepting();
   const hello = helloOf(caller, node.node, [...nodes, outsider]);
   t.is(
-    await refused(t, node, '127.0.0.2', hello),
-    `409 the first configs of the two nodes list different nodes: ${node.node} has ${nodes.join(', ')}`,
+    await rejection(t, node, '127.0.0.2', hello),
+    `409 the two nodes were bootstrapped with different node lists: ${node.node} has ${nodes.join(', ')}`,
   );
   await node.kill();
 });
 
-test('the order in which the nodes are listed makes no other cluster', async (t) => {
+test('the order of the initial node list does not affect the cluster identity', async (t) => {
   const { node, nodes } = await accepting();
   const { response } = await call(node.node, '127.0.0.2', helloOf(caller, node.node, nodes.toReversed()));
   t.is(response.statusCode, 101);
   await node.kill();
 });
 
-test('refused: who is no node', async (t) => {
+test('a peer that is not in the configuration is rejected', async (t) => {
   const { node, nodes } = await accepting();
   const hello = helloOf(outsider, node.node, nodes);
-  t.is(await refused(t, node, '127.0.0.9', hello), `403 127.0.0.9:9 is not in the config of ${node.node}`);
+  t.is(
+    await rejection(t, node, '127.0.0.9', hello),
+    `403 127.0.0.9:9 is not in the configuration of ${node.node}`,
+  );
   await node.kill();
 });
 
-test('refused: who meant somebody else', async (t) => {
+test('a hello addressed to another node is rejected', async (t) => {
   const { node, nodes } = await accepting();
   const hello = helloOf(caller, '127.0.0.3:9', nodes);
   t.is(
-    await refused(t, node, '127.0.0.2', hello),
+    await rejection(t, node, '127.0.0.2', hello),
     `409 the hello is for 127.0.0.3:9, but this node is ${node.node}`,
   );
   await node.kill();
 });
 
-test('refused: who should be dialed instead', async (t) => {
+test('a link from a peer that this node should dial is rejected', async (t) => {
   const node = await startNode('127.0.0.5');
   const higher = '127.0.0.6:9';
   node.configure([node.node, higher]);
   const hello = helloOf(higher, node.node, [node.node, higher]);
   t.is(
-    await refused(t, node, '127.0.0.6', hello),
-    `409 ${node.node} opens the link to ${higher}, not the reverse`,
+    await rejection(t, node, '127.0.0.6', hello),
+    `409 ${node.node} dials ${higher}, not the other way around`,
   );
   await node.kill();
 });
 
-test('refused: who is not admitted; asked with all that it said', async (t) => {
+test('admit receives the whole hello, and can reject the peer', async (t) => {
   const { node, nodes } = await accepting();
-  const asked: Hello[] = [];
+  const calls: Hello[] = [];
   node.admit = (hello) => {
-    asked.push(hello);
+    calls.push(hello);
     return 'it lost its disk';
   };
   const hello = helloOf(caller, node.node, nodes, { incarnation: 4, identity: 'new disk' });
-  t.is(await refused(t, node, '127.0.0.2', hello), '410 it lost its disk');
-  t.like(asked, [{ from: caller, to: node.node, incarnation: 4, identity: 'new disk' }]);
+  t.is(await rejection(t, node, '127.0.0.2', hello), '410 it lost its disk');
+  t.like(calls, [{ from: caller, to: node.node, incarnation: 4, identity: 'new disk' }]);
   await node.kill();
 });
 
-/** Dials as a node that nobody knows, by hand. */
-async function strangerTo({ node }: TestNode): Promise<Socket> {
+/** Sends a link request without a hello, from an unknown address. */
+async function outsiderTo({ node }: TestNode): Promise<Socket> {
   const socket = connect({ ...nodeEndpoint(node), localAddress: '127.0.0.9', allowHalfOpen: true });
   await once(socket, 'connect');
   socket.write(
@@ -144,38 +147,38 @@ async function strangerTo({ node }: TestNode): Promise<Socket> {
   return socket;
 }
 
-test('who is refused keeps no connection, whether it closes its end or not', async (t) => {
+test('a rejected peer is disconnected even if it keeps its end open', async (t) => {
   const { node } = await accepting();
-  const stranger = await strangerTo(node);
-  await once(stranger.resume(), 'end');
-  t.false(stranger.destroyed, 'its end is open');
+  const socket = await outsiderTo(node);
+  await once(socket.resume(), 'end');
+  t.false(socket.destroyed, 'its end is open');
   const connections = promisify(node.server.getConnections.bind(node.server));
   while ((await connections()) > 0) await turn();
-  stranger.destroy();
+  socket.destroy();
   await node.kill();
 });
 
-test('who resets its connection before it can be refused harms nobody', async (t) => {
+test('a peer that resets its connection before the rejection does no harm', async (t) => {
   const { node, nodes } = await accepting();
-  for (let times = 0; times < 5; times += 1) (await strangerTo(node)).resetAndDestroy();
+  for (let times = 0; times < 5; times += 1) (await outsiderTo(node)).resetAndDestroy();
   const { response } = await call(node.node, '127.0.0.2', helloOf(caller, node.node, nodes));
   t.is(response.statusCode, 101);
   await node.kill();
 });
 
-test('a dialer logs a refusal once for each reason, and keeps trying', async (t) => {
+test('a dialer logs each rejection reason once, and keeps retrying', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   const nodes = [a.node, b.node];
-  let asked = 0;
+  let calls = 0;
   a.configure(nodes);
-  const refusals = () => a.logged.filter(({ event }) => event === 'link refused');
+  const rejections = () => a.logged.filter(({ event }) => event === 'link rejected');
   await until(
-    () => refusals().length === 1,
+    () => rejections().length === 1,
     () => a.links.tick(),
   );
   b.admit = () => {
-    asked += 1;
-    return asked < 4 ? 'first reason' : asked < 8 ? 'second reason' : null;
+    calls += 1;
+    return calls < 4 ? 'first reason' : calls < 8 ? 'second reason' : null;
   };
   b.configure(nodes);
   await until(
@@ -183,23 +186,23 @@ test('a dialer logs a refusal once for each reason, and keeps trying', async (t)
     () => a.links.tick(),
   );
   t.deepEqual(
-    refusals().map(({ level, fields }) => ({ level, ...fields })),
+    rejections().map(({ level, fields }) => ({ level, ...fields })),
     [
       { level: 'info', peer: b.node, status: 503, reason: 'not configured' },
       { level: 'warn', peer: b.node, status: 410, reason: 'first reason' },
       { level: 'warn', peer: b.node, status: 410, reason: 'second reason' },
     ],
   );
-  t.is(asked, 9, 'admitted at its hello, and again as the link comes up');
+  t.is(calls, 9, 'admit is called for the hello, and again when the link opens');
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('who is not admitted by its dialer never has a link up', async (t) => {
+test('a link never comes up if the dialer rejects the accepting peer', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
-  let asked = 0;
+  let calls = 0;
   a.admit = () => {
-    asked += 1;
-    return asked <= 3 ? 'it lost its disk' : null;
+    calls += 1;
+    return calls <= 3 ? 'it lost its disk' : null;
   };
   const nodes = [a.node, b.node];
   a.configure(nodes);
@@ -209,43 +212,43 @@ test('who is not admitted by its dialer never has a link up', async (t) => {
     () => a.links.tick(),
   );
   t.deepEqual(
-    [...a.happened, ...b.happened].map(({ kind }) => kind),
+    [...a.events, ...b.events].map(({ kind }) => kind),
     ['up', 'up'],
   );
-  t.is(asked, 4);
+  t.is(calls, 4);
   t.like(
-    a.logged.find(({ event }) => event === 'link refused'),
+    a.logged.find(({ event }) => event === 'link rejected'),
     { fields: { reason: 'it lost its disk' } },
   );
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('refused: who runs on a copy of the data of this node', async (t) => {
+test("a peer that runs on a copy of this node's data is rejected", async (t) => {
   const { node, nodes } = await accepting();
   const hello = helloOf(caller, node.node, nodes, { id: node.node });
   const reason = `409 ${caller} and ${node.node} run on copies of the same data`;
-  t.is(await refused(t, node, '127.0.0.2', hello), reason);
+  t.is(await rejection(t, node, '127.0.0.2', hello), reason);
   await node.kill();
 });
 
-test('who was removed hears that, though its address is in the config no more', async (t) => {
+test('a removed node is told that it was removed, even though its address is no longer configured', async (t) => {
   const { node, nodes } = await accepting();
   node.admit = ({ id }) => (id === 'removed' ? 'it was removed from the cluster' : null);
   const hello = helloOf(outsider, node.node, nodes, { id: 'removed' });
-  t.is(await refused(t, node, '127.0.0.9', hello), '410 it was removed from the cluster');
+  t.is(await rejection(t, node, '127.0.0.9', hello), '410 it was removed from the cluster');
   await node.kill();
 });
 
-const answers: readonly [string, (nodes: readonly string[]) => Partial<Hello>, RegExp][] = [
-  ['as somebody else', () => ({ from: '127.0.0.3' }), /but 127\.0\.0\.3 answered/],
-  ['to somebody else', () => ({ to: '127.0.0.3' }), /the hello is for 127\.0\.0\.3/],
-  ['for another cluster', () => ({ cluster: 'other' }), /list different nodes/],
+const responses: readonly [string, (nodes: readonly string[]) => Partial<Hello>, RegExp][] = [
+  ['from another address', () => ({ from: '127.0.0.3' }), /but 127\.0\.0\.3 responded/],
+  ['addressed to another node', () => ({ to: '127.0.0.3' }), /the hello is for 127\.0\.0\.3/],
+  ['from another cluster', () => ({ cluster: 'other' }), /different node lists/],
 ];
-for (const [how, other, reason] of answers) {
-  test(`a dialer refuses who answers ${how}`, async (t) => {
+for (const [how, other, reason] of responses) {
+  test(`a dialer rejects a hello ${how}`, async (t) => {
     const a = await startNode('127.0.0.1');
     const stub = await serve('127.0.0.2', {
-      called: (request, socket) => {
+      onUpgrade: (request, socket) => {
         welcome(request, socket, nodes, { other: other(nodes) });
       },
     });
@@ -256,13 +259,13 @@ for (const [how, other, reason] of answers) {
       () => tick(1, a),
     );
     t.regex(String(a.logged[0]?.fields.reason), reason);
-    t.deepEqual(a.happened, []);
+    t.deepEqual(a.events, []);
     await a.kill();
     stub.close();
   });
 }
 
-test('refused after all: who was admitted, but another store of that node was before its link is up', async (t) => {
+test('an admitted peer is rejected if another store of the same node completes its link first', async (t) => {
   const { node, nodes } = await accepting();
   const first = await call(node.node, '127.0.0.2', helloOf(caller, node.node, nodes));
   const second = await call(
@@ -271,13 +274,13 @@ test('refused after all: who was admitted, but another store of that node was be
     helloOf(caller, node.node, nodes, { identity: 'another store' }),
   );
   t.deepEqual([first.response.statusCode, second.response.statusCode], [101, 101]);
-  first.socket.write(beat);
-  await until(() => node.happened.length === 1);
+  first.socket.write(HEARTBEAT);
+  await until(() => node.events.length === 1);
   node.admit = ({ identity }) => (identity === 'another store' ? 'its store is another' : null);
-  second.socket.write(beat);
+  second.socket.write(HEARTBEAT);
   await second.closed;
   t.deepEqual(
-    node.happened.map(({ kind }) => kind),
+    node.events.map(({ kind }) => kind),
     ['up'],
   );
   await node.kill();

@@ -28,7 +28,7 @@ const root = await newCa(null);
 const [intermediate, sibling] = [await newCa(root), await newCa(root)];
 const belowIntermediate = { own: await identity(intermediate), ca: intermediate.certificate };
 
-/** Two nodes that know each other's address. The first one dials. Their clocks run as in a process of their own. */
+/** Two configured nodes on real timers. The first one dials. */
 async function pair(t: ExecutionContext, dialing: Security, accepting: Security) {
   const first = await startNode('127.0.0.1', 'first', dialing);
   const second = await startNode('127.0.0.2', 'second', accepting);
@@ -44,27 +44,27 @@ async function pair(t: ExecutionContext, dialing: Security, accepting: Security)
   return nodes;
 }
 
-/** Why the node has refused another one, or was refused. */
-async function refusalAt({ logged }: TestNode): Promise<unknown> {
-  const refusal = () => logged.find(({ event }) => event === 'link refused');
-  await until(() => refusal() !== undefined);
-  return refusal()?.fields.reason;
+/** Waits for a link rejection in the node's log, and returns its reason. */
+async function rejectionAt({ logged }: TestNode): Promise<unknown> {
+  const rejection = () => logged.find(({ event }) => event === 'link rejected');
+  await until(() => rejection() !== undefined);
+  return rejection()?.fields.reason;
 }
 
-const ways: Readonly<Record<string, Given>> = {
+const modes: Readonly<Record<string, Given>> = {
   'a secret': { secret },
-  'certificates by the authority': { own, ca },
+  'certificates from the CA': { own, ca },
   'an intermediate CA as the trust anchor': belowIntermediate,
   'any certificates and a secret': { own, secret },
-  'certificates by the authority and a secret': { own, ca, secret },
+  'certificates from the CA and a secret': { own, ca, secret },
 };
 
-for (const [what, given] of Object.entries(ways)) {
-  test.serial(`a node with ${what} refuses a caller that has proven nothing`, (t) => {
-    t.regex(String(securityOf(given).rejectionReason(new Socket())), /^only for nodes: /);
+for (const [what, given] of Object.entries(modes)) {
+  test.serial(`a node with ${what} rejects an unauthenticated client`, (t) => {
+    t.regex(String(securityOf(given).rejectionReason(new Socket())), /^peer authentication required: /);
   });
 
-  test.serial(`nodes with ${what} have a link, and ask each other`, async (t) => {
+  test.serial(`nodes with ${what} open a link and can send each other requests`, async (t) => {
     const [first, second] = await pair(t, securityOf(given), securityOf(given));
     await until(() => first.links.alive().size + second.links.alive().size === 2);
     first.links.send(second.node, [{ type: 'changes', identity: 'x', since: 7 }]);
@@ -72,18 +72,21 @@ for (const [what, given] of Object.entries(ways)) {
     t.deepEqual(await first.links.whoAmI([first.node, second.node]), [first.node]);
   });
 
-  test.serial(`a node with ${what} refuses an open one, and is refused by it`, async (t) => {
+  test.serial(`a node with ${what} cannot link to an unsecured node in either direction`, async (t) => {
     const security = securityOf(given);
     const [open] = await pair(t, OPEN, security);
-    t.regex(String(await refusalAt(open)), given.own === undefined ? /^only for nodes: / : /^TLS only/);
+    t.regex(
+      String(await rejectionAt(open)),
+      given.own === undefined ? /^peer authentication required: / : /^TLS only/,
+    );
     const [secured] = await pair(t, securityOf(given), OPEN);
     t.regex(
-      String(await refusalAt(secured)),
-      given.own === undefined ? /has no secret/ : /does not speak TLS/,
+      String(await rejectionAt(secured)),
+      given.own === undefined ? /has no secret/ : /does not use TLS/,
     );
   });
 
-  test.serial(`while a cluster is given ${what}, its nodes have links`, async (t) => {
+  test.serial(`nodes stay linked during a rolling change to ${what}`, async (t) => {
     const changing = () => securityOf(given, { acceptsUnsecured: true });
     const steps: readonly (readonly [Security, Security])[] = [
       [OPEN, changing()],
@@ -105,92 +108,92 @@ test.serial(
   async (t) => {
     const changing = () =>
       securityOf({ own, ca, secret }, { acceptsUnsecured: true, requiresPeerAuth: true });
-    t.regex(String(changing().rejectionReason(new Socket())), /^only for nodes: /);
+    t.regex(String(changing().rejectionReason(new Socket())), /^peer authentication required: /);
     for (const given of [{ secret }, { own, ca }, { own, ca, secret }]) {
       const [dialing] = await pair(t, changing(), securityOf(given));
       const [dialed] = await pair(t, securityOf(given), changing());
       await until(() => dialing.links.alive().size + dialed.links.alive().size === 2);
     }
     const [open] = await pair(t, OPEN, changing());
-    t.regex(String(await refusalAt(open)), /^only for nodes: /);
+    t.regex(String(await rejectionAt(open)), /^peer authentication required: /);
     const [secured] = await pair(t, changing(), OPEN);
-    t.regex(String(await refusalAt(secured)), /has no secret/);
+    t.regex(String(await rejectionAt(secured)), /has no secret/);
   },
 );
 
-const strangers: readonly (readonly [string, Given, Given, RegExp])[] = [
-  ['another secret', { secret }, { secret: 'b'.repeat(32) }, /does not have the same secret/],
+const mismatches: readonly (readonly [string, Given, Given, RegExp])[] = [
+  ['a different secret', { secret }, { secret: 'b'.repeat(32) }, /has a different secret/],
   [
-    'a certificate by another authority',
+    'a certificate from another CA',
     { own, ca },
     { own: foreign, ca: foreignCa },
-    /^TLS fails: self-signed certificate in certificate chain/,
+    /^TLS handshake failed: self-signed certificate in certificate chain/,
   ],
   [
     'a certificate for another address',
     { own, ca },
     { own: elsewhere, ca },
-    /^TLS fails: IP: 127\.0\.0\.2 is not in the cert's list: 10\.0\.0\.1/,
+    /^TLS handshake failed: IP: 127\.0\.0\.2 is not in the cert's list: 10\.0\.0\.1/,
   ],
-  ['a certificate that has expired', { own, ca }, { own: expired, ca }, /expired/],
+  ['an expired certificate', { own, ca }, { own: expired, ca }, /expired/],
 ];
 
-for (const [what, given, other, reason] of strangers) {
-  test.serial(`a node with ${what} has no link, and the log says why`, async (t) => {
+for (const [what, given, other, reason] of mismatches) {
+  test.serial(`a node with ${what} gets no link, and the reason is logged`, async (t) => {
     const [first] = await pair(t, securityOf(given), securityOf(other));
-    t.regex(String(await refusalAt(first)), reason);
+    t.regex(String(await rejectionAt(first)), reason);
     t.is(first.links.alive().size, 0);
   });
 }
 
-test.serial('a node verifies its callers, too, and logs each reason once', async (t) => {
+test.serial('a node verifies client certificates, and logs each failure reason once', async (t) => {
   const security = securityOf({ own, ca });
-  // This one takes any certificate of nodes that it calls, and shows its own.
+  // This node trusts both CAs, but presents a certificate from the foreign one.
   const caller = securityOf({ own: foreign, ca: `${foreignCa}${ca}` });
   const [first] = await pair(t, caller, security);
-  const reason = await refusalAt(first);
-  t.regex(String(reason), /^only for nodes: .*SELF_SIGNED_CERT_IN_CHAIN$/);
+  const reason = await rejectionAt(first);
+  t.regex(String(reason), /^peer authentication required: .*SELF_SIGNED_CERT_IN_CHAIN$/);
   t.deepEqual(
     security.logged.map(({ event, fields }) => [event, fields.from, fields.reason]),
-    [['caller refused', '127.0.0.1', reason]],
+    [['connection rejected', '127.0.0.1', reason]],
   );
 });
 
-test.serial('a node whose certificate has expired is told so, and what to do', async (t) => {
+test.serial('a node with an expired certificate logs the reason and advice', async (t) => {
   const [first] = await pair(t, securityOf({ own: expired, ca }), securityOf({ own, ca }));
-  t.regex(String(await refusalAt(first)), /CERT_HAS_EXPIRED$/);
-  t.regex(String(first.logged.find(({ event }) => event === 'link refused')?.fields.advice), /--tls-cert/);
+  t.regex(String(await rejectionAt(first)), /CERT_HAS_EXPIRED$/);
+  t.regex(String(first.logged.find(({ event }) => event === 'link rejected')?.fields.advice), /--tls-cert/);
 });
 
-test.serial('a node without TLS is not told that the other one lacks the secret', async (t) => {
+test.serial('a node without TLS that dials a TLS port gets a hint about TLS', async (t) => {
   const [first] = await pair(t, securityOf({ secret }), securityOf({ own, secret }));
-  t.regex(String(await refusalAt(first)), /speaks TLS only/);
+  t.regex(String(await rejectionAt(first)), /requires TLS/);
 });
 
-test.serial('what a node has sent to prove itself proves nothing when it is sent again', async (t) => {
+test.serial('a recorded challenge-response cannot be replayed', async (t) => {
   const security = securityOf({ secret });
   const { node, kill } = await startNode('127.0.0.1', 'called', security);
   t.teardown(kill);
   const { host, port } = nodeEndpoint(node);
   const sent: Buffer[] = [];
-  const between = createServer((caller) => {
+  const proxy = createServer((caller) => {
     const called = connect(port, host);
     caller.on('data', (bytes: Buffer) => sent.push(bytes)).pipe(called);
     called.pipe(caller);
   }).listen(0, host);
-  await once(between, 'listening');
-  t.teardown(() => between.close());
-  const inquiries = createPeerClient(securityOf({ secret }));
-  t.is((await inquiries.requestPeer(`${host}:${portOf(between)}`, '/peer/nonce'))?.body, 'called');
+  await once(proxy, 'listening');
+  t.teardown(() => proxy.close());
+  const client = createPeerClient(securityOf({ secret }));
+  t.is((await client.requestPeer(`${host}:${portOf(proxy)}`, '/peer/nonce'))?.body, 'called');
 
-  const thief = connect(port, host);
-  thief.end(Buffer.concat(sent));
-  const answer = await buffer(thief);
+  const attacker = connect(port, host);
+  attacker.end(Buffer.concat(sent));
+  const answer = await buffer(attacker);
   t.false(answer.includes('called'));
   t.is(answer.length, 1 + 32 + 32);
   t.deepEqual(
     security.logged.map(({ fields }) => fields.reason),
-    ['the caller has another secret'],
+    ['the client has a different secret'],
   );
 });
 
@@ -200,8 +203,8 @@ test.serial('trusting an intermediate CA does not trust its root or its siblings
     const chain = certificate + (issuer === root ? '' : issuer.certificate) + root.certificate;
     const outsider = { own: { key, certificate: chain }, ca: root.certificate + intermediate.certificate };
     const [dialing] = await pair(t, securityOf(outsider), securityOf(belowIntermediate));
-    t.regex(String(await refusalAt(dialing)), /^only for nodes: /);
+    t.regex(String(await rejectionAt(dialing)), /^peer authentication required: /);
     const [member] = await pair(t, securityOf(belowIntermediate), securityOf(outsider));
-    t.regex(String(await refusalAt(member)), /^TLS fails: /);
+    t.regex(String(await rejectionAt(member)), /^TLS handshake failed: /);
   }
 });

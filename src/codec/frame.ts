@@ -8,7 +8,7 @@ export class FrameError extends Error {
 }
 
 /** An empty frame, which shows that the sender is alive. */
-export const beat: Buffer = Buffer.alloc(HEADER_BYTES);
+export const HEARTBEAT: Buffer = Buffer.alloc(HEADER_BYTES);
 
 /** Writes the payload's length into the first HEADER_BYTES of `bytes`. */
 export function fillHeader(bytes: Buffer): Buffer {

@@ -1,79 +1,77 @@
 /**
- * Two nodes prove to each other that they know the same secret, and do not send it:
+ * Mutual authentication with a shared secret, which is never sent:
  *
- *   caller → called   PROOF, nonce
- *   called → caller   PROOF, nonce
- *   caller → called   HMAC(secret, "caller", both nonces, channel)
- *   called → caller   HMAC(secret, "called", both nonces, channel)
+ *   client → server   CHALLENGE, nonce
+ *   server → client   CHALLENGE, nonce
+ *   client → server   HMAC(secret, "client", both nonces, channel)
+ *   server → client   HMAC(secret, "server", both nonces, channel)
  *
- * The caller proves first, so that a stranger that connects to a node gets nothing to try secrets on. `channel` is a
- * key that only the two ends of a TLS connection know: an attacker between them cannot pass the proofs on.
+ * The client responds first, so that an attacker who connects to a node gets nothing to brute-force offline. `channel`
+ * is keying material exported from the TLS session (channel binding), so a man in the middle cannot relay a response.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
-/** The first byte of this exchange. No request of HTTP or Redis and no TLS handshake begins with it. */
-export const PROOF = 0x01;
+/** The first byte of the exchange. No HTTP request, Redis command or TLS handshake starts with it. */
+export const CHALLENGE = 0x01;
 
-/** Bytes of a nonce, and of a proof. */
+/** The length of a nonce and of an HMAC, in bytes. */
 const LENGTH = 32;
 
-/** The other end cannot prove to be a node of this cluster. */
+/** The other end failed to authenticate as a node of this cluster. */
 export class PeerAuthError extends Error {
   override readonly name = 'PeerAuthError';
 }
 
-/** The caller's side. Rejects if the other end does not know the secret, or refuses this one. */
-export async function prove(socket: Socket, secret: Buffer): Promise<void> {
+/** The client's side. Rejects with a PeerAuthError unless both ends have the same secret. */
+export async function authenticateAsClient(socket: Socket, secret: Buffer): Promise<void> {
   const nonce = randomBytes(LENGTH);
-  socket.write(Buffer.concat([Buffer.of(PROOF), nonce]));
-  const [first] = await take(socket, 1);
-  if (first !== PROOF)
-    throw new PeerAuthError('it has no secret, or it speaks TLS only and the caller does not');
-  const proofOf = prover(socket, secret, nonce, await take(socket, LENGTH));
-  socket.write(proofOf('caller'));
-  const answer = await take(socket, LENGTH);
-  if (!timingSafeEqual(answer, proofOf('called')))
-    throw new PeerAuthError('it does not have the same secret');
+  socket.write(Buffer.concat([Buffer.of(CHALLENGE), nonce]));
+  const [first] = await readExactly(socket, 1);
+  if (first !== CHALLENGE) throw new PeerAuthError('it has no secret, or it requires TLS');
+  const sign = signer(socket, secret, nonce, await readExactly(socket, LENGTH));
+  socket.write(sign('client'));
+  const response = await readExactly(socket, LENGTH);
+  if (!timingSafeEqual(response, sign('server'))) throw new PeerAuthError('it has a different secret');
 }
 
-/** The called node's side, once PROOF is the next byte. Resolves with whether the caller knows the secret. */
-export async function verify(socket: Socket, secret: Buffer): Promise<boolean> {
-  const hello = await take(socket, 1 + LENGTH);
+/** The server's side, called when the next byte is CHALLENGE. Resolves with whether the client knows the secret. */
+export async function authenticateAsServer(socket: Socket, secret: Buffer): Promise<boolean> {
+  const challenge = await readExactly(socket, 1 + LENGTH);
   const nonce = randomBytes(LENGTH);
-  socket.write(Buffer.concat([Buffer.of(PROOF), nonce]));
-  const proofOf = prover(socket, secret, hello.subarray(1), nonce);
-  const isKnown = timingSafeEqual(await take(socket, LENGTH), proofOf('caller'));
-  // A refused caller gets an answer, too: it could not tell silence from a lost connection.
-  socket.write(isKnown ? proofOf('called') : Buffer.alloc(LENGTH));
-  return isKnown;
+  socket.write(Buffer.concat([Buffer.of(CHALLENGE), nonce]));
+  const sign = signer(socket, secret, challenge.subarray(1), nonce);
+  const isValid = timingSafeEqual(await readExactly(socket, LENGTH), sign('client'));
+  // Respond even on failure, or the client could not distinguish a wrong secret from a lost connection.
+  socket.write(isValid ? sign('server') : Buffer.alloc(LENGTH));
+  return isValid;
 }
 
-function prover(socket: Socket, secret: Buffer, ...nonces: readonly Buffer[]) {
+function signer(socket: Socket, secret: Buffer, ...nonces: readonly Buffer[]) {
   const channel =
     socket instanceof TLSSocket
       ? socket.exportKeyingMaterial(LENGTH, 'EXPORTER-quorate', Buffer.alloc(0))
       : Buffer.alloc(0);
-  return (role: 'caller' | 'called'): Buffer =>
+  return (role: 'client' | 'server'): Buffer =>
     createHmac('sha256', secret)
       .update(Buffer.concat([Buffer.from(role), ...nonces, channel]))
       .digest();
 }
 
-/** Reads the next `length` bytes. The others stay in the socket. */
-async function take(socket: Socket, length: number): Promise<Buffer> {
-  let taken = Buffer.alloc(0);
-  while (taken.length < length) {
-    const more: Buffer | null = socket.read(Math.min(socket.readableLength, length - taken.length));
-    if (more !== null) taken = Buffer.concat([taken, more]);
+/** Reads exactly `length` bytes, and leaves the rest in the socket. */
+async function readExactly(socket: Socket, length: number): Promise<Buffer> {
+  let bytes = Buffer.alloc(0);
+  while (bytes.length < length) {
+    const more: Buffer | null = socket.read(Math.min(socket.readableLength, length - bytes.length));
+    if (more !== null) bytes = Buffer.concat([bytes, more]);
     else if (socket.readable) await untilReadable(socket);
-    else throw new Error('the connection has ended');
+    else throw new Error('the connection was closed');
   }
-  return taken;
+  return bytes;
 }
 
-/** Resolves when the socket has bytes to read, or has ended. Call it only while there are none. */
+/** Resolves when the socket becomes readable or ends. Call it only while nothing is buffered. */
 export function untilReadable(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {

@@ -1,26 +1,26 @@
 /**
- * Limits the connections of clients: each takes a descriptor, and the node's files and links need some, too. At the
- * limit, the connection that has been idle for longest makes room for a new one. So a client that leaks connections
- * loses those.
+ * Limits client connections, because each takes a file descriptor and the node needs some for its files and links. At
+ * the limit, a new connection evicts the one that has been idle longest, so a client that leaks connections loses the
+ * leaked ones.
  *
- * A connection belongs to the machine that it comes from, until it shows a token. A token has at most half of the connections. A
- * machine can have all, since it may be a proxy, but it has to give half of them up when other machines need them.
+ * A connection counts against its source address until it presents a token. A token can hold at most half of all
+ * connections. An address can hold all of them, since it may be a proxy, but must give up half when others need them.
  */
 import type { Socket } from 'node:net';
 import { MIN_IDLE_MS, SPARE_CONNECTIONS } from '../limits.ts';
 
 export interface ConnectionLimitsOptions {
-  /** Connections at once. */
+  /** The maximum number of open connections. */
   readonly limit: number;
-  /** Called when the limit is reached. It is not called again until a tenth of the connections is gone. */
+  /** Called when the limit is reached, and not again until the count has dropped by 10%. */
   readonly full: () => void;
 }
 
 export const UNLIMITED: ConnectionLimitsOptions = { limit: Infinity, full: () => {} };
 
-const RELAXED = 0.9;
+const LOW_WATERMARK = 0.9;
 
-/** The connections of one machine or one token. */
+/** The connections of one source address or one token. */
 interface Share {
   readonly owner: string;
   readonly sockets: Set<Socket>;
@@ -30,9 +30,9 @@ export class ConnectionLimits {
   readonly #options: ConnectionLimitsOptions;
   readonly #connected = new Map<Socket, Share>();
   readonly #shares = new Map<string, Share>();
-  /** The machine that has more than half of the connections. */
+  /** The address that holds more than half of the connections, if any. */
   #greedy: Share | null = null;
-  /** The connections without a request under way, the longest idle first, each with the time when it became idle. */
+  /** Connections with no request in flight and when they became idle, longest idle first. */
   readonly #idle = new Map<Socket, number>();
   #isFull = false;
 
@@ -40,7 +40,9 @@ export class ConnectionLimits {
     this.#options = options;
   }
 
-  /** False if there is no room, since no connection is idle. Then the socket may only serve a peer or an operator. */
+  /**
+   * Returns false if the node is full and nothing can be evicted. The socket may then serve only a peer or an operator.
+   */
   enter(socket: Socket): boolean {
     const { limit, full } = this.#options;
     if (this.#connected.size >= limit && !this.#isFull) {
@@ -48,27 +50,29 @@ export class ConnectionLimits {
       full();
     }
     const owner = socket.remoteAddress ?? '';
-    const hasRoom = this.#makeRoom(owner);
-    if (this.#connected.size < limit + SPARE_CONNECTIONS) this.#give(socket, owner);
+    const hasCapacity = this.#evictFor(owner);
+    if (this.#connected.size < limit + SPARE_CONNECTIONS) this.#assign(socket, owner);
     else socket.destroy();
     this.idle(socket);
-    return hasRoom;
+    return hasCapacity;
   }
 
-  /** The connection has shown the token with that name. False if the token has its half, and none of these is idle. */
+  /**
+   * Assigns a connection to a token. Returns false if the token is at its limit and has no idle connection to evict.
+   */
   claim(socket: Socket, token: string): boolean {
     const owner = `token ${token}`;
-    const former = this.#connected.get(socket);
-    if (former === undefined || former.owner === owner) return true;
+    const previous = this.#connected.get(socket);
+    if (previous === undefined || previous.owner === owner) return true;
     const share = this.#shares.get(owner);
     if (share !== undefined && share.sockets.size >= this.#half && !this.#closeLongestIdle(share))
       return false;
     this.#release(socket);
-    this.#give(socket, owner);
+    this.#assign(socket, owner);
     return true;
   }
 
-  /** Notes that the connection has a request under way. */
+  /** Marks the connection as having a request in flight. */
   busy(socket: Socket): void {
     this.#idle.delete(socket);
   }
@@ -77,18 +81,18 @@ export class ConnectionLimits {
     if (this.#connected.has(socket)) this.#idle.set(socket, performance.now());
   }
 
-  /** Forgets a connection that was closed, or has become a link. */
+  /** Forgets a connection that was closed or upgraded to a link. */
   leave(socket: Socket): void {
     this.#release(socket);
     this.#idle.delete(socket);
-    if (this.#connected.size < RELAXED * this.#options.limit) this.#isFull = false;
+    if (this.#connected.size < LOW_WATERMARK * this.#options.limit) this.#isFull = false;
   }
 
   get #half(): number {
     return Math.ceil(this.#options.limit / 2);
   }
 
-  #give(socket: Socket, owner: string): void {
+  #assign(socket: Socket, owner: string): void {
     const share = this.#shares.get(owner) ?? { owner, sockets: new Set() };
     this.#shares.set(owner, share);
     this.#connected.set(socket, share);
@@ -104,18 +108,18 @@ export class ConnectionLimits {
     if (share === this.#greedy && share.sockets.size <= this.#half) this.#greedy = null;
   }
 
-  #makeRoom(owner: string): boolean {
+  #evictFor(owner: string): boolean {
     const { limit } = this.#options;
     while (this.#connected.size >= limit) if (!this.#closeLongestIdle(this.#greedy)) break;
     if (this.#connected.size < limit) return true;
     if (this.#greedy === null || this.#greedy.owner === owner) return false;
-    // Spare connections are used first: the outcome of a request that is cut is unknown.
+    // Use up the spare connections first, because closing a busy one leaves the outcome of its request unknown.
     const [oldest] = this.#greedy.sockets;
     if (oldest !== undefined && this.#connected.size >= limit + SPARE_CONNECTIONS) this.#close(oldest);
     return true;
   }
 
-  /** Closes the longest idle connection of `share`; with null, of any share. */
+  /** Closes the longest idle connection of `share`, or of any share if that is null. */
   #closeLongestIdle(share: Share | null): boolean {
     const latest = performance.now() - MIN_IDLE_MS;
     for (const [socket, since] of this.#idle) {

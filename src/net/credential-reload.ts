@@ -25,7 +25,7 @@ export interface CredentialReloaderOptions {
   readonly log: Log;
 }
 
-/** What new credentials have to keep working with. */
+/** The peers that reloaded credentials must keep working with. */
 export interface Peers {
   /** The host name or IP address that peers dial to reach this node. Null if it has no peers. */
   host(): string | null;
@@ -48,27 +48,29 @@ export class CredentialReloader extends FileReloader<Contents> {
       by: ['reason', 'file', 'until'],
     });
     this.security = new Security(credentials, options);
-    this.#warnOfExpiry();
+    this.#warnIfExpiring();
   }
 
-  /** Rejects with an error for the operator if a file is missing or wrong. */
+  /** Rejects with an error for the operator if a file is missing or invalid. */
   static async start(options: CredentialReloaderOptions): Promise<CredentialReloader> {
     const { files } = options;
     if (files.tlsCa !== undefined && files.tlsCert === undefined)
-      throw new Error('--tls-ca needs --tls-cert and --tls-key: the other nodes want a certificate, too');
+      throw new Error(
+        '--tls-ca requires --tls-cert and --tls-key: the other nodes need a certificate to verify',
+      );
     const contents = await readCredentials(files);
-    const renewal = new CredentialReloader(options, contents, await validated(contents, null));
-    if (renewal.security.isEnabled && options.acceptsUnsecured)
-      options.log('warn', 'not secured yet', {
-        advice: 'When all nodes have TLS or the secret, start without --unsecured.',
+    const reloader = new CredentialReloader(options, contents, await validated(contents, null));
+    if (reloader.security.isEnabled && options.acceptsUnsecured)
+      options.log('warn', 'unsecured connections allowed', {
+        advice: 'Restart without --unsecured once all nodes have TLS or the secret.',
       });
-    if (renewal.security.isEnabled) renewal.poll(CREDENTIALS_RELOAD_INTERVAL_MS);
-    return renewal;
+    if (reloader.security.isEnabled) reloader.poll(CREDENTIALS_RELOAD_INTERVAL_MS);
+    return reloader;
   }
 
   override async reload(): Promise<void> {
     await super.reload();
-    this.#warnOfExpiry();
+    this.#warnIfExpiring();
   }
 
   protected read(): Promise<Contents> {
@@ -77,23 +79,23 @@ export class CredentialReloader extends FileReloader<Contents> {
 
   protected async apply(contents: Contents): Promise<void> {
     const credentials = await validated(contents, this.peers.host());
-    await this.#expectSamePeers(credentials);
+    await this.#assertPeersStillConnect(credentials);
     this.security.credentials = credentials;
-    this.#options.log('info', 'credentials exchanged', {});
+    this.#options.log('info', 'credentials reloaded', {});
   }
 
   protected onFailure(reason: string, isRepeated: boolean): void {
     // A certificate and its key are never replaced at the same instant, so a mismatch may be gone by the next reload.
     if (!isRepeated) return;
     const advice = 'The node keeps using the previous credentials. Fix the files before you restart it.';
-    this.#throttledLog('warn', 'credentials not exchanged', { reason, advice });
+    this.#throttledLog('warn', 'credentials reload failed', { reason, advice });
   }
 
   /**
    * Throws if `next` would break a connection that works now. Files that are consistent with each other can still
    * come from a CA that the peers don't trust, or drop the CA of the peers' certificates.
    */
-  async #expectSamePeers({ tls, ...next }: Credentials): Promise<void> {
+  async #assertPeersStillConnect({ tls, ...next }: Credentials): Promise<void> {
     const current = this.security.credentials;
     if (tls === null || current.tls === null) return;
     if (JSON.stringify(tls.pem) === JSON.stringify(current.tls.pem)) return;
@@ -112,15 +114,15 @@ export class CredentialReloader extends FileReloader<Contents> {
     if (failure !== null) throw new Error(`the certificate in ${this.#options.files.tlsCert} ${failure}`);
   }
 
-  #warnOfExpiry(): void {
+  #warnIfExpiring(): void {
     for (const { file, certificate } of this.security.credentials.certificates) {
       const [from, until] = [certificate.validFromDate, certificate.validToDate];
       const isSoon =
         until.getTime() - Date.now() < EXPIRY_WARNING_FRACTION * (until.getTime() - from.getTime());
       if (!isSoon) continue;
       const advice =
-        'Nodes and clients refuse it from then on. Replace the file; the node needs no restart. ' +
-        'For a node: quorate certs --renew ADDRESS';
+        'Nodes and clients will reject it once it expires. Replace the file; no restart is needed. ' +
+        'For a node certificate, run: quorate certs --renew ADDRESS';
       this.#throttledLog('warn', 'certificate expires', { file, until: until.toISOString(), advice });
     }
   }

@@ -1,11 +1,11 @@
-/** The certificates and the secret by which a node proves itself. They are read from files, and checked before use. */
+/** Reads and validates the certificates and the secret that a node authenticates with. */
 
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { MIN_SECRET_BYTES } from '../limits.ts';
 import { clientContext, type Tls } from './handshake.ts';
 
-/** The paths. */
+/** File paths. */
 export interface CredentialFiles {
   readonly tlsCert?: string | undefined;
   readonly tlsKey?: string | undefined;
@@ -14,22 +14,18 @@ export interface CredentialFiles {
 }
 
 export interface Credentials {
-  /** Null: without TLS. */
   readonly tls: Tls | null;
-  /** Null: there is none. */
   readonly secret: Buffer | null;
-  /** All certificates, each with its file. */
-  readonly certificates: readonly FiledCertificate[];
+  readonly certificates: readonly CertificateFromFile[];
 }
 
-export interface FiledCertificate {
+export interface CertificateFromFile {
   readonly file: string;
   readonly certificate: X509Certificate;
 }
 
 export const NO_CREDENTIALS: Credentials = { tls: null, secret: null, certificates: [] };
 
-/** A file and its text. */
 interface Content {
   readonly file: string;
   readonly text: string;
@@ -47,35 +43,36 @@ export async function readCredentials(files: CredentialFiles): Promise<Contents>
   return { tlsCert: tlsCert ?? null, tlsKey: tlsKey ?? null, tlsCa: tlsCa ?? null, secret: secret ?? null };
 }
 
-/** Throws an error that says which file is wrong, and why. */
+/** Throws an error that says which file is invalid, and why. */
 export function checkCredentials({ tlsCert, tlsKey, tlsCa, secret }: Contents): Credentials {
-  if ((tlsCert === null) !== (tlsKey === null)) throw new Error('--tls-cert and --tls-key need each other');
+  if ((tlsCert === null) !== (tlsKey === null))
+    throw new Error('--tls-cert and --tls-key must be used together');
   const chain = tlsCert === null ? [] : certificatesIn(tlsCert);
-  const authorities = tlsCa === null ? [] : certificatesIn(tlsCa);
+  const cas = tlsCa === null ? [] : certificatesIn(tlsCa);
   if (tlsCert !== null && tlsKey !== null && chain[0]?.certificate.checkPrivateKey(keyIn(tlsKey)) !== true)
-    throw new Error(`the key in ${tlsKey.file} is not that of the certificate in ${tlsCert.file}`);
-  const isIssued = authorities.some((authority) => chain.some((one) => hasIssued(authority, one)));
+    throw new Error(`the key in ${tlsKey.file} does not match the certificate in ${tlsCert.file}`);
+  const isIssued = cas.some((ca) => chain.some((one) => hasIssued(ca, one)));
   if (tlsCert !== null && tlsCa !== null && !isIssued)
-    throw new Error(`the certificate in ${tlsCert.file} is not by an authority in ${tlsCa.file}`);
+    throw new Error(`the certificate in ${tlsCert.file} was not issued by a CA in ${tlsCa.file}`);
   const pem = {
     ...(tlsCert === null ? {} : { cert: tlsCert.text }),
     ...(tlsKey === null ? {} : { key: tlsKey.text }),
     ...(tlsCa === null ? {} : { ca: tlsCa.text }),
   };
-  const expiresAt = chain[0] === undefined ? null : expiryOf(chain[0], [...chain.slice(1), ...authorities]);
+  const expiresAt = chain[0] === undefined ? null : expiryOf(chain[0], [...chain.slice(1), ...cas]);
   return {
     tls: tlsCert === null && tlsCa === null ? null : { pem, context: clientContext(pem), expiresAt },
     secret: secret === null ? null : secretIn(secret),
-    certificates: [...chain, ...authorities],
+    certificates: [...chain, ...cas],
   };
 }
 
-function certificatesIn({ file, text }: Content): FiledCertificate[] {
+function certificatesIn({ file, text }: Content): CertificateFromFile[] {
   const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
-  if (blocks.length === 0) throw new Error(`${file} has no whole certificate in PEM format`);
-  // node:tls would silently take only the complete certificates.
+  if (blocks.length === 0) throw new Error(`${file} contains no complete PEM certificate`);
+  // node:tls would silently ignore a truncated certificate.
   if (text.split('-----BEGIN').length !== blocks.length + 1)
-    throw new Error(`${file} has half a certificate`);
+    throw new Error(`${file} contains a truncated certificate`);
   return blocks.map((block) => ({ file, certificate: parsed(file, () => new X509Certificate(block)) }));
 }
 
@@ -84,7 +81,7 @@ function keyIn({ file, text }: Content): KeyObject {
 }
 
 function secretIn({ file, text }: Content): Buffer {
-  // Editors end a file with a new line, and Kubernetes does not.
+  // Editors add a trailing newline, and Kubernetes doesn't.
   const secret = Buffer.from(text.trim());
   if (secret.length >= MIN_SECRET_BYTES) return secret;
   throw new Error(`${file} has ${secret.length} bytes; a secret needs at least ${MIN_SECRET_BYTES}`);
@@ -98,12 +95,15 @@ function parsed<T>(file: string, parse: () => T): T {
   }
 }
 
-function hasIssued({ certificate: issuer }: FiledCertificate, { certificate }: FiledCertificate): boolean {
+function hasIssued(
+  { certificate: issuer }: CertificateFromFile,
+  { certificate }: CertificateFromFile,
+): boolean {
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 }
 
 /** Ignores CAs outside the chain. If a CA was reissued with the same key, its longest-lived certificate counts. */
-function expiryOf(subject: FiledCertificate, others: readonly FiledCertificate[]): Date {
+function expiryOf(subject: CertificateFromFile, others: readonly CertificateFromFile[]): Date {
   const own = subject.certificate.validToDate;
   const issuers = others.filter((other) => hasIssued(other, subject));
   const [issuer] = issuers.toSorted((a, b) => +b.certificate.validToDate - +a.certificate.validToDate);

@@ -13,25 +13,26 @@ import {
 import { SECURE_CONNECT_TIMEOUT_MS } from '../limits.ts';
 
 export interface Tls {
-  /** `ca`: the authority of all nodes. Without it, the authorities that Node.js knows are those of the nodes. */
+  /** `ca` is the CA of all nodes. Without it, peers are verified against the CAs that Node.js trusts. */
   readonly pem: { readonly cert?: string; readonly key?: string; readonly ca?: string };
-  /** The same certificates as a context, for connections to other nodes. */
+  /** A context with the same files, for outgoing connections. */
   readonly context: SecureContext;
   /** The earliest expiry in the chain from the node's certificate to its CA. Null without a certificate. */
   readonly expiresAt: Date | null;
 }
 
-/** The context of a server. node:tls sets this field, but its types do not declare it. */
+/** A server's secure context. node:tls sets this field, but doesn't declare it. */
 interface WithContext {
   readonly _sharedCreds: SecureContext;
 }
 
 /**
- * A server that does not listen: emit `connection` with a socket. node:tls verifies client certificates only for its
- * own servers. It reports the result in `authorized`, because clients need no certificate.
+ * A TLS server that doesn't listen: emit `connection` to hand it a socket. It is needed because node:tls verifies
+ * client certificates only in its own servers. Clients don't need a certificate, so the result is only reported in
+ * `authorized`.
  */
 export function tlsServer({ pem }: Pick<Tls, 'pem'>): Server {
-  // Browsers ask their users for a certificate only if they have one from that CA.
+  // Browsers prompt for a certificate only if the user has one from that CA.
   const server = createServer({ ...pem, requestCert: pem.ca !== undefined, rejectUnauthorized: false });
   // createServer ignores the option allowPartialTrustChain.
   (server as Server & WithContext)._sharedCreds.context.setAllowPartialTrustChain();

@@ -1,11 +1,11 @@
 /**
- * Admits the connections of a server. With TLS or a secret, a connection has to finish its handshake within the time
- * for a request, before the server gets it. Until then it counts as an idle client.
+ * Accepts a server's connections. With TLS or a secret, a connection must complete its handshake within the request
+ * timeout before the server sees it. Until then, it counts as an idle client.
  */
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
-import { PeerAuthError, PROOF, untilReadable, verify } from './challenge-response.ts';
+import { authenticateAsServer, CHALLENGE, PeerAuthError, untilReadable } from './challenge-response.ts';
 import type { ConnectionLimits } from './connection-limits.ts';
 import { type Tls, tlsServer } from './handshake.ts';
 import { asPeerAuthError, type Security } from './security.ts';
@@ -14,19 +14,19 @@ import { adopt, limitReadAhead } from './sockets.ts';
 export interface ListenerOptions {
   readonly security: Security;
   readonly clients: ConnectionLimits;
-  /** Gets a connection that reads and writes like any other. */
+  /** Receives each connection once it is ready for plain reads and writes. */
   readonly serve: (socket: Socket) => void;
-  /** Tells a client that it has to speak TLS, and closes the connection. */
+  /** Responds that TLS is required, and closes the connection. */
   readonly reject: (socket: Socket) => void;
   readonly timeoutMs?: number;
 }
 
-/** The first byte of a connection that begins with TLS (RFC 8446, section 5.1). */
+/** The first byte of a TLS connection (RFC 8446, section 5.1). */
 const HANDSHAKE = 0x16;
 
 export class Listener {
   readonly #options: ListenerOptions;
-  readonly #arriving = new Set<Socket>();
+  readonly #handshaking = new Set<Socket>();
   #handshakes: { readonly tls: Tls; readonly secure: Secure } | null = null;
 
   constructor(options: ListenerOptions) {
@@ -34,25 +34,25 @@ export class Listener {
   }
 
   enter(accepted: Socket): void {
-    const { security, clients, serve, timeoutMs: withinMs = REQUEST_TIMEOUT_MS } = this.#options;
+    const { security, clients, serve, timeoutMs = REQUEST_TIMEOUT_MS } = this.#options;
     if (!security.isEnabled) {
       serve(adopt(accepted));
       return;
     }
-    this.#arriving.add(accepted);
+    this.#handshaking.add(accepted);
     clients.enter(accepted);
-    const late = setTimeout(() => accepted.destroy(), withinMs);
+    const timer = setTimeout(() => accepted.destroy(), timeoutMs);
     const leave = () => {
-      clearTimeout(late);
+      clearTimeout(timer);
       clients.leave(accepted);
-      this.#arriving.delete(accepted);
+      this.#handshaking.delete(accepted);
     };
     accepted.on('error', () => {}).once('close', leave);
     this.#admit(accepted).then(
       (socket) => {
         if (socket === null) return;
         leave();
-        // A destroyed socket may have emitted its last event already, so the server would never notice its end.
+        // A destroyed socket may already have emitted its last event, so the server would never see it close.
         if (!socket.destroyed) serve(socket);
       },
       () => accepted.destroy(),
@@ -61,27 +61,27 @@ export class Listener {
 
   /** Closes the connections that are still in their handshake. */
   close(): void {
-    for (const socket of this.#arriving) socket.destroy();
+    for (const socket of this.#handshaking) socket.destroy();
   }
 
-  /** Null: the connection is refused, and will be closed. */
+  /** Resolves with null if the connection is rejected. */
   async #admit(accepted: Socket): Promise<Socket | null> {
-    const { security, reject: refuse } = this.#options;
+    const { security, reject } = this.#options;
     const { tls, secret } = security.credentials;
     const isSecured = tls !== null && (await firstByte(accepted)) === HANDSHAKE;
     if (tls !== null && !isSecured && !security.acceptsUnsecured) {
-      refuse(accepted);
+      reject(accepted);
       return null;
     }
     const socket = isSecured ? await this.#secure(accepted, tls) : accepted;
-    const isProving = secret !== null && (await firstByte(socket)) === PROOF;
-    if (isProving && !(await verify(socket, secret))) {
-      security.logRejection(socket, 'the caller has another secret');
+    const hasChallenge = secret !== null && (await firstByte(socket)) === CHALLENGE;
+    if (hasChallenge && !(await authenticateAsServer(socket, secret))) {
+      security.logRejection(socket, 'the client has a different secret');
       socket.end();
       return null;
     }
     const served = isSecured ? socket : adopt(socket);
-    if (isProving) security.trust(served);
+    if (hasChallenge) security.trust(served);
     return served;
   }
 
@@ -91,7 +91,7 @@ export class Listener {
       this.#handshakes = { tls, secure };
     }
     const { allowHalfOpen } = accepted;
-    // Otherwise a client that leaves now would take a descriptor until it is late.
+    // Otherwise a client that disconnects now would hold a descriptor until the timeout.
     accepted.allowHalfOpen = false;
     const secured = await this.#handshakes.secure(accepted);
     secured.allowHalfOpen = allowHalfOpen;
@@ -102,7 +102,7 @@ export class Listener {
 
 type Secure = (accepted: Socket) => Promise<TLSSocket>;
 
-/** The socket below a TLS socket of a server. node:tls sets this field, but its types do not declare it. */
+/** The TCP socket under a server's TLS socket. node:tls sets this field, but doesn't declare it. */
 interface Secured {
   readonly _parent?: Socket;
 }
@@ -124,11 +124,11 @@ function handshaker(tls: Tls, reject: (socket: Socket, reason: string) => void):
     });
 }
 
-/** Returns the first byte, and leaves it in the socket. */
+/** Peeks at the first byte. */
 async function firstByte(socket: Socket): Promise<number> {
   if (socket.readableLength === 0) await untilReadable(socket);
   const byte: Buffer | null = socket.read(1);
-  if (byte === null) throw new Error('the connection has ended');
+  if (byte === null) throw new Error('the connection was closed');
   socket.unshift(byte);
   return byte.readUInt8();
 }

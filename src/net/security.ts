@@ -1,4 +1,4 @@
-/** How nodes know each other: by certificates, by a secret, by both, or not at all. */
+/** Peer authentication: by certificate, by shared secret, by both, or none. */
 import { once } from 'node:events';
 import { Agent, type ClientRequestArgs } from 'node:http';
 import { Socket, type TcpNetConnectOpts } from 'node:net';
@@ -7,35 +7,35 @@ import { connect as connectTls, TLSSocket } from 'node:tls';
 import { SECURE_CONNECT_TIMEOUT_MS } from '../limits.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
-import { PeerAuthError, prove } from './challenge-response.ts';
+import { authenticateAsClient, PeerAuthError } from './challenge-response.ts';
 import { type Credentials, NO_CREDENTIALS } from './credentials.ts';
 import { connect } from './sockets.ts';
 
 export interface SecurityOptions {
-  /** Also takes connections without TLS, and nodes without a certificate or the secret. */
+  /** Also accepts connections without TLS, and nodes without a certificate or the secret. */
   readonly acceptsUnsecured?: boolean;
   /** Limits `acceptsUnsecured`: a node still needs either a certificate or the secret. */
   readonly requiresPeerAuth?: boolean;
   readonly log?: Log;
 }
 
-export interface Opening {
-  /** Called when the other machine has answered, and after each step that makes the connection secure. */
+export interface OpenOptions {
+  /** Called when TCP connects, and again after the TLS handshake and after the challenge-response. */
   readonly connected?: () => void;
-  /** Gives up while the connection is being opened. */
+  /** Aborts the attempt. It has no effect once the connection is open. */
   readonly signal: AbortSignal;
 }
 
-const CALLER_ADVICE =
+const REJECTION_ADVICE =
   'If this machine is yours, compare its certificates and its secret with those of this node.';
 
 export class Security {
-  /** Holds for connections that are opened from now on. */
+  /** Replacing them affects only new connections. */
   credentials: Credentials;
   readonly acceptsUnsecured: boolean;
   readonly #requiresPeerAuth: boolean;
   readonly #log: Log;
-  readonly #proven = new WeakSet<Socket>();
+  readonly #authenticated = new WeakSet<Socket>();
 
   constructor(
     credentials: Credentials,
@@ -52,71 +52,78 @@ export class Security {
   }
 
   /** Opens a connection to a node. */
-  async open(to: TcpNetConnectOpts, { connected, signal }: Opening): Promise<Socket> {
+  async open(to: TcpNetConnectOpts, { connected, signal }: OpenOptions): Promise<Socket> {
     const { tls, secret } = this.credentials;
     if (!this.acceptsUnsecured) return openWith({ tls, secret }, to, signal, connected);
-    // The other node may have less than this one, until it is restarted, too.
-    const parts: readonly Way[] = [
+    // During a rolling change, the peer may not have TLS or the secret yet, so fall back to weaker modes.
+    const parts: readonly Mode[] = [
       { tls, secret: null },
       { tls: null, secret },
     ];
-    const ways = [{ tls, secret }, ...(tls === null || secret === null ? [] : parts)];
-    const last = (this.#requiresPeerAuth ? ways.pop() : undefined) ?? { tls: null, secret: null };
-    for (const way of ways) {
-      let isThere = false;
+    const modes = [{ tls, secret }, ...(tls === null || secret === null ? [] : parts)];
+    const last = (this.#requiresPeerAuth ? modes.pop() : undefined) ?? { tls: null, secret: null };
+    for (const mode of modes) {
+      let isReachable = false;
       try {
-        return await openWith(way, to, signal, () => {
-          isThere = true;
+        return await openWith(mode, to, signal, () => {
+          isReachable = true;
           connected?.();
         });
       } catch (error) {
-        if (!isThere) throw error;
+        if (!isReachable) throw error;
       }
     }
     return openWith(last, to, signal, connected);
   }
 
-  /** For HTTP requests to nodes. Their URLs begin with `http:`, as TLS is a matter of the connection. */
+  /** An agent for requests to nodes. URLs always start with `http:`, because the agent adds TLS itself. */
   agent(options: { readonly keepAlive: boolean }): Agent {
     return new NodeAgent(this, options);
   }
 
-  /** Notes that the caller has proven that it knows the secret. */
-  trust(caller: Socket): void {
-    this.#proven.add(caller);
+  /** Records that the client has passed the challenge-response. */
+  trust(client: Socket): void {
+    this.#authenticated.add(client);
   }
 
-  /** The reason to refuse the caller on routes that are only for nodes. Null if it may use them. */
-  rejectionReason(caller: Socket): string | null {
+  /** Why the client may not use the peer routes, or null if it may. */
+  rejectionReason(client: Socket): string | null {
     const { tls, secret } = this.credentials;
-    const isCertified = tls?.pem.ca !== undefined && hasValidCertificate(caller);
-    const knowsSecret = this.#proven.has(caller);
+    const isCertified = tls?.pem.ca !== undefined && hasValidCertificate(client);
+    const knowsSecret = this.#authenticated.has(client);
     if (this.acceptsUnsecured && (!this.#requiresPeerAuth || isCertified || knowsSecret)) return null;
     if (tls?.pem.ca !== undefined && !isCertified)
-      return this.logRejection(caller, `only for nodes: ${certificateProblem(caller)}`);
+      return this.logRejection(client, `peer authentication required: ${certificateProblem(client)}`);
     if (secret !== null && !knowsSecret)
-      return this.logRejection(caller, 'only for nodes: the caller has not proven that it knows the secret');
+      return this.logRejection(
+        client,
+        'peer authentication required: the client did not authenticate with the secret',
+      );
     return null;
   }
 
-  /** Logs each reason once a while: strangers can call as often as they like. Returns `reason`. */
-  logRejection(caller: Socket, reason: string): string {
-    this.#log('warn', 'caller refused', { from: caller.remoteAddress, reason, advice: CALLER_ADVICE });
+  /** Returns `reason`. The log is throttled, because anyone can connect as often as they like. */
+  logRejection(client: Socket, reason: string): string {
+    this.#log('warn', 'connection rejected', {
+      from: client.remoteAddress,
+      reason,
+      advice: REJECTION_ADVICE,
+    });
     return reason;
   }
 }
 
-function hasValidCertificate(caller: Socket): boolean {
-  return caller instanceof TLSSocket && caller.authorized && caller.getPeerX509Certificate() !== undefined;
+function hasValidCertificate(client: Socket): boolean {
+  return client instanceof TLSSocket && client.authorized && client.getPeerX509Certificate() !== undefined;
 }
 
-function certificateProblem(caller: Socket): string {
-  return caller instanceof TLSSocket && caller.getPeerX509Certificate() !== undefined
-    ? `the certificate of the caller fails the check against --tls-ca: ${caller.authorizationError}`
-    : 'the caller has no certificate by the authority in --tls-ca';
+function certificateProblem(client: Socket): string {
+  return client instanceof TLSSocket && client.getPeerX509Certificate() !== undefined
+    ? `the client certificate failed verification against --tls-ca: ${client.authorizationError}`
+    : 'the client has no certificate from the CA in --tls-ca';
 }
 
-/** Every connection is plain, and every caller may be a node. */
+/** No TLS and no peer authentication. */
 export const OPEN = new Security(NO_CREDENTIALS);
 
 class NodeAgent extends Agent {
@@ -135,63 +142,66 @@ class NodeAgent extends Agent {
     const to = { host: options.host ?? 'localhost', port: Number(options.port) };
     this.#security.open(to, { signal: AbortSignal.timeout(SECURE_CONNECT_TIMEOUT_MS) }).then(
       (socket) => done?.(null, socket),
-      // With an error, the socket does not matter.
+      // The socket is ignored when there is an error.
       (error: Error) => done?.(error, new Socket()),
     );
     return null;
   }
 }
 
-type Way = Pick<Credentials, 'tls' | 'secret'>;
+type Mode = Pick<Credentials, 'tls' | 'secret'>;
 
 async function openWith(
-  { tls, secret }: Way,
+  { tls, secret }: Mode,
   to: TcpNetConnectOpts,
   signal: AbortSignal,
   connected?: () => void,
 ): Promise<Socket> {
   signal.throwIfAborted();
-  let isThere = false;
+  let isReachable = false;
   const socket =
     tls === null
       ? connect(to)
       : connectTls({
           ...to,
           secureContext: tls.context,
-          // The proof of the secret covers the connection, so that it does not matter what certificate the node has.
+          // The challenge-response is bound to the TLS session, so with a secret any certificate will do.
           rejectUnauthorized: tls.pem.ca !== undefined || secret === null,
         });
-  const abandon = () => socket.destroy(new Error('no answer in time'));
-  signal.addEventListener('abort', abandon, { once: true });
-  // A cut connection can raise several errors, at any time. All users listen to its end.
+  const abort = () => socket.destroy(new Error('timed out'));
+  signal.addEventListener('abort', abort, { once: true });
+  // A broken connection can emit several errors at any time. Its users listen for `close` instead.
   socket.on('error', () => {});
   socket.once('connect', () => {
-    isThere = true;
+    isReachable = true;
     connected?.();
   });
   try {
     await once(socket, tls === null ? 'connect' : 'secureConnect');
     if (tls !== null) connected?.();
     if (secret !== null) {
-      await prove(socket, secret);
+      await authenticateAsClient(socket, secret);
       connected?.();
     }
     return socket;
   } catch (error) {
     socket.destroy();
-    throw isThere ? asPeerAuthError(error) : error;
+    throw isReachable ? asPeerAuthError(error) : error;
   } finally {
-    signal.removeEventListener('abort', abandon);
+    signal.removeEventListener('abort', abort);
   }
 }
 
-/** The error codes of a connection that is lost by chance. */
-const LOST = ['ECONNRESET', 'EPIPE', 'ETIMEDOUT'];
+/** Errors that indicate a network failure rather than failed authentication. */
+const NETWORK_ERRORS = ['ECONNRESET', 'EPIPE', 'ETIMEDOUT'];
 
-/** Turns an error of node:tls about a node's certificate into a message for operators. Other errors stay. */
+/** Converts a TLS error into a PeerAuthError with a message for operators. Other errors are returned unchanged. */
 export function asPeerAuthError(error: unknown): unknown {
-  if (!(error instanceof Error) || !('code' in error) || LOST.includes(String(error.code))) return error;
+  if (!(error instanceof Error) || !('code' in error) || NETWORK_ERRORS.includes(String(error.code)))
+    return error;
   const isPlain = error.code === 'ERR_SSL_WRONG_VERSION_NUMBER';
   const reason = 'reason' in error ? String(error.reason) : error.message;
-  return new PeerAuthError(isPlain ? 'it does not speak TLS' : `TLS fails: ${reason}`, { cause: error });
+  return new PeerAuthError(isPlain ? 'it does not use TLS' : `TLS handshake failed: ${reason}`, {
+    cause: error,
+  });
 }

@@ -1,4 +1,4 @@
-/** The accepting side of a link: answers the hello of the dialing peer with its own, or a refusal. */
+/** The accepting side of a link. It responds to the dialer's hello with its own hello or with a rejection. */
 
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -21,15 +21,15 @@ import {
   UNCONFIGURED,
 } from './hello.ts';
 
-/** The configured node that accepts links. */
+/** What the acceptor needs from a node that has a configuration. */
 export interface LinkHost {
   readonly settings: LinkSettings;
-  /** Ticks that the peer has to confirm the link after this node's hello. */
+  /** How many ticks the peer has to confirm the link after this node's hello. */
   readonly handshakeTimeout: number;
   established(channel: Channel, hello: Hello): void;
 }
 
-/** The verdict on a hello. `answer` is this node's own hello, null if it has no config. */
+/** The verdict on a hello. `ours` is this node's encoded hello, or null if it has no configuration. */
 export type Verdict = { readonly ours: string | null } & (
   | { readonly rejection: Rejection }
   | { readonly rejection: null; readonly host: LinkHost; readonly hello: Hello }
@@ -46,7 +46,7 @@ export class LinkAcceptor {
   readonly #registry: PeerRegistry;
   readonly #security: Security;
 
-  /** `host` returns null while this node has no config. */
+  /** `host` returns null while this node has no configuration. */
   constructor(host: () => LinkHost | null, registry: PeerRegistry, security: Security) {
     this.#host = host;
     this.#registry = registry;
@@ -64,11 +64,11 @@ export class LinkAcceptor {
     const rejection = checkHello(settings, theirs, admit);
     if (rejection !== null) return { ours, rejection };
     if (settings.nodes.includes(theirs.from)) return { ours, rejection, host, hello: theirs };
-    const reason = `${theirs.from} is not in the config of ${settings.self}`;
+    const reason = `${theirs.from} is not in the configuration of ${settings.self}`;
     return { ours, rejection: { status: 403, reason } };
   }
 
-  /** Turns the request's connection into a link, or refuses it. `early`: bytes after the request's head. */
+  /** Upgrades the connection to a link, or rejects it. `head` holds the bytes that arrived after the headers. */
   accept(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     // The channel handles the `close` that follows.
     socket.on('error', () => {});
@@ -88,7 +88,7 @@ export class LinkAcceptor {
     if (!dials(theirs.from, self)) {
       reject(
         socket,
-        { status: 409, reason: `${self} opens the link to ${theirs.from}, not the reverse` },
+        { status: 409, reason: `${self} dials ${theirs.from}, not the other way around` },
         headers,
       );
       return;
@@ -99,9 +99,9 @@ export class LinkAcceptor {
       // The first frame confirms that the peer admits this node.
       frame: (payload) => {
         this.#pending.delete(pending);
-        // Check again: since the hello, this node may have met another store of that peer.
+        // Check again, because this node may have seen a different store for that peer since the hello.
         const rejection = this.#registry.admit(theirs);
-        if (payload.length > 0) channel.close('garbled: the first frame after the hello is not empty');
+        if (payload.length > 0) channel.close('protocol error: the first frame after the hello is not empty');
         else if (rejection !== null) channel.close(rejection.reason);
         else host.established(channel, theirs);
       },

@@ -1,4 +1,4 @@
-/** Sends and receives frames over one connection, and counts the ticks of silence. */
+/** Sends and receives frames on one connection, and tracks how long each direction has been idle. */
 import type { Duplex } from 'node:stream';
 import { FrameDecoder, FrameError } from '../codec/frame.ts';
 import { MAX_FRAME_BYTES } from '../limits.ts';
@@ -6,9 +6,9 @@ import { receive } from '../net/sockets.ts';
 
 export interface ChannelHandler {
   frame(payload: Buffer): void;
-  /** The socket's buffer is empty again. */
+  /** The socket's write buffer is empty again. */
   drained(): void;
-  /** Called once, also after a local close(). */
+  /** Called exactly once, even after a local `close`. */
   closed(reason: string): void;
 }
 
@@ -17,13 +17,14 @@ export class Channel {
   #handler: ChannelHandler;
   readonly #decoder = new FrameDecoder();
   #open = true;
-  #ticksUnheard = 0;
-  #ticksUnsaid = 0;
+  #ticksSinceRead = 0;
+  #ticksSinceWrite = 0;
 
   constructor(socket: Duplex, handler: ChannelHandler) {
     this.#socket = socket;
     this.#handler = handler;
-    // This listener stays: a cut connection can raise several errors, and an unhandled one ends the process.
+    // Never remove this listener: a broken connection can emit several errors, and an unhandled one crashes the
+    // process.
     socket.on('error', (error: Error) => this.close(describe(error)));
     socket.on('end', () => this.close('the peer closed the connection'));
     socket.on('close', () => this.close('connection lost'));
@@ -37,33 +38,32 @@ export class Channel {
     return this.#open;
   }
 
-  /** Bytes that the operating system has not taken yet. */
-  get waiting(): number {
+  /** Bytes that are written but not yet handed to the operating system. */
+  get bufferedBytes(): number {
     return this.#socket.writableLength;
   }
 
-  get ticksUnheard(): number {
-    return this.#ticksUnheard;
+  get ticksSinceRead(): number {
+    return this.#ticksSinceRead;
   }
 
-  get ticksUnsaid(): number {
-    return this.#ticksUnsaid;
+  get ticksSinceWrite(): number {
+    return this.#ticksSinceWrite;
   }
 
-  /** Replaces the handler. */
-  handTo(handler: ChannelHandler): void {
+  setHandler(handler: ChannelHandler): void {
     this.#handler = handler;
   }
 
   write(frame: Buffer): void {
     if (!this.#open) return;
-    this.#ticksUnsaid = 0;
+    this.#ticksSinceWrite = 0;
     this.#socket.write(frame);
   }
 
   tick(): void {
-    this.#ticksUnheard += 1;
-    this.#ticksUnsaid += 1;
+    this.#ticksSinceRead += 1;
+    this.#ticksSinceWrite += 1;
   }
 
   close(reason: string): void {
@@ -75,19 +75,19 @@ export class Channel {
 
   #receive(bytes: Buffer): void {
     if (!this.#open) return;
-    this.#ticksUnheard = 0;
-    for (const payload of this.#cut(bytes)) {
+    this.#ticksSinceRead = 0;
+    for (const payload of this.#decode(bytes)) {
       if (!this.#open) return;
       this.#handler.frame(payload);
     }
   }
 
-  #cut(bytes: Buffer): Buffer[] {
+  #decode(bytes: Buffer): Buffer[] {
     try {
       return this.#decoder.push(bytes, MAX_FRAME_BYTES);
     } catch (error) {
       if (!(error instanceof FrameError)) throw error;
-      this.close(`garbled: ${error.message}`);
+      this.close(`protocol error: ${error.message}`);
       return [];
     }
   }

@@ -5,7 +5,7 @@ import { networkInterfaces } from 'node:os';
 import got, { type Request, type Response } from 'got';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { beat } from '../codec/frame.ts';
+import { HEARTBEAT } from '../codec/frame.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
 import type { Security } from '../net/security.ts';
 import { Channel } from './channel.ts';
@@ -74,7 +74,7 @@ export class Dialer {
     }
     state.ticks -= 1;
     if (state.ticks > 0) return;
-    if (state.kind === 'dialing') state.attempt.abort('no answer in time');
+    if (state.kind === 'dialing') state.attempt.abort('timed out');
     else this.#dial();
   }
 
@@ -203,13 +203,14 @@ class Attempt {
     if (head.length > 0) socket.unshift(head);
     const channel = new Channel(socket, { frame: () => {}, drained: () => {}, closed: () => {} });
     // The peer waits for this first frame, which confirms that this node admits it.
-    channel.write(beat);
+    channel.write(HEARTBEAT);
     this.#options.established(channel, result);
   }
 
   #check(theirs: Hello): Rejection | null {
     const { settings, peer, registry } = this.#options;
-    if (theirs.from !== peer) return { status: 409, reason: `expected ${peer}, but ${theirs.from} answered` };
+    if (theirs.from !== peer)
+      return { status: 409, reason: `expected ${peer}, but ${theirs.from} responded` };
     return checkHello(settings, theirs, registry.admit);
   }
 }

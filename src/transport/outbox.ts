@@ -1,4 +1,4 @@
-/** The encoded messages that wait for one peer's congested socket. When it is full, it drops the oldest. */
+/** A bounded queue of encoded messages for a congested link. When it is full, it drops the oldest. */
 import { MAX_OUTBOX_BYTES, MAX_OUTBOX_MESSAGES } from '../limits.ts';
 
 export interface OutboxLimits {
@@ -6,7 +6,7 @@ export interface OutboxLimits {
   readonly bytes: number;
 }
 
-/** Replaces a removed message, to free its memory. */
+/** Replaces a dequeued message, so that its memory can be freed. */
 const nothing = Buffer.alloc(0);
 
 const defaults: OutboxLimits = { messages: MAX_OUTBOX_MESSAGES, bytes: MAX_OUTBOX_BYTES };
@@ -45,7 +45,7 @@ export class Outbox {
     }
   }
 
-  /** Removes the oldest messages: as many as fit into `bytes`, but at least one if there is one. */
+  /** Dequeues as many messages as fit into `bytes`, but at least one unless the queue is empty. */
   take(bytes: number): Buffer[] {
     const taken: Buffer[] = [];
     let size = 0;
@@ -63,7 +63,7 @@ export class Outbox {
     this.#bytes -= this.#messages[this.#first]?.length ?? 0;
     this.#messages[this.#first] = nothing;
     this.#first += 1;
-    // Moving the rest to the front once in a while costs less than an Array.shift() per message.
+    // Compacting occasionally is cheaper than calling Array.shift for every message.
     if (this.#first >= 1024 || this.#first === this.#messages.length) {
       this.#messages = this.#messages.slice(this.#first);
       this.#first = 0;

@@ -1,4 +1,4 @@
-/** Short HTTP requests to peers, outside the links. */
+/** Short HTTP requests to peers, for anything that must work without a link. */
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { MAX_PEER_RESPONSE_BYTES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
@@ -19,7 +19,7 @@ export interface PeerResponse {
 }
 
 export interface PeerRequest {
-  /** The body of a POST. Without it the request is a GET. */
+  /** The body of a POST. Without it, the request is a GET. */
   readonly json?: unknown;
   readonly hello?: string;
   readonly authorization?: string | undefined;
@@ -28,28 +28,28 @@ export interface PeerRequest {
 }
 
 /**
- * Never rejects. Null if no answer came in time, or one of more than MAX_PEER_RESPONSE_BYTES bytes. The status is also
- * FORBIDDEN if this node did not ask, because the other one cannot prove to be a node of the cluster.
+ * Never rejects. Resolves with null on a network error, a timeout, or a response over MAX_PEER_RESPONSE_BYTES. If the
+ * peer fails authentication, the request is not sent and the status is FORBIDDEN.
  */
 export type RequestPeer = (
   node: Address,
   path: string,
-  inquiry?: PeerRequest,
+  request?: PeerRequest,
 ) => Promise<PeerResponse | null>;
 
 export interface PeerClient {
   readonly requestPeer: RequestPeer;
-  /** Aborts open requests and waits until they have ended. */
+  /** Aborts the requests in flight, and waits for them to settle. */
   close(): Promise<void>;
 }
 
 export function createPeerClient(security: Security = OPEN): PeerClient {
   const agent = security.agent({ keepAlive: false });
   const closing = new AbortController();
-  const underWay = new Set<Promise<unknown>>();
+  const inFlight = new Set<Promise<unknown>>();
 
-  async function ask(node: Address, path: string, inquiry: PeerRequest): Promise<PeerResponse | null> {
-    const { json, hello, authorization, accept, timeoutMs = PEER_REQUEST_TIMEOUT_MS } = inquiry;
+  async function send(node: Address, path: string, request: PeerRequest): Promise<PeerResponse | null> {
+    const { json, hello, authorization, accept, timeoutMs = PEER_REQUEST_TIMEOUT_MS } = request;
     try {
       const { status, body, headers } = await httpRequest(peerUrl(node, path), {
         agent,
@@ -62,20 +62,20 @@ export function createPeerClient(security: Security = OPEN): PeerClient {
       return { status, body, hello: headers[HELLO_HEADER] };
     } catch (cause) {
       if (!(cause instanceof PeerAuthError)) return null;
-      const body = `${node} cannot prove to be a node of this cluster: ${cause.message}`;
+      const body = `${node} failed peer authentication: ${cause.message}`;
       return { status: FORBIDDEN, body, hello: undefined };
     }
   }
 
   return {
-    requestPeer(node, path, inquiry = {}) {
-      const asked = ask(node, path, inquiry).finally(() => underWay.delete(asked));
-      underWay.add(asked);
-      return asked;
+    requestPeer(node, path, request = {}) {
+      const response = send(node, path, request).finally(() => inFlight.delete(response));
+      inFlight.add(response);
+      return response;
     },
     async close() {
       closing.abort();
-      await Promise.all(underWay);
+      await Promise.all(inFlight);
     },
   };
 }

@@ -1,4 +1,4 @@
-/** HTTP routes for other nodes: to open a link, to say hello without one, to identify this node, to invite it. */
+/** The HTTP API between nodes, under /peer/: hellos, identification, invitations and membership queries. */
 import type { IncomingMessage } from 'node:http';
 import { addAbortSignal } from 'node:stream';
 import { text } from 'node:stream/consumers';
@@ -48,32 +48,32 @@ const invitationSchema = z.object({
 });
 
 const querySchema = z.discriminatedUnion('type', [
-  /** Can the receiver join a cluster? With `reservedBy`, it must stay able to: that node is about to propose it. */
+  /** Can the receiver join a cluster? `reservedBy` is about to propose it, so it must stay available for that node. */
   z.object({ type: z.literal('joinStatus'), reservedBy: addressSchema.nullable() }),
-  /** Does the receiver hear another process of the node `id`? With `isLinked`, it must hear no earlier one any more. */
+  /** Is the receiver linked to another process of node `id`? With `isLinked`, it must stop accepting earlier ones. */
   z.object({ type: z.literal('cloneCheck'), id: idSchema, instance: instanceSchema, isLinked: z.boolean() }),
 ]);
 export type PeerQuery = z.infer<typeof querySchema>;
 
 export const joinStatusSchema = z.object({
-  /** The address that the node goes by. Null if it takes no part in a cluster. */
+  /** The node's address in its cluster, or null if it is not in one. */
   address: addressSchema.nullable(),
-  /** Why the store cannot be a newcomer. It continues a sentence that begins with the node. */
+  /** Why the store cannot join, phrased as a predicate of the node: "runs on an old copy of its data". */
   obstacle: z.string().nullable(),
   isOldCopy: z.boolean(),
-  /** 0 if the node takes no part in a cluster. */
+  /** 0 if the node is not in a cluster. */
   epoch: z.int().min(0),
 });
 export type JoinStatus = z.infer<typeof joinStatusSchema>;
 
 export const cloneReportSchema = z.object({
   known: instanceSchema.extend({ since: z.int().min(0) }).nullable(),
-  /** Another process of that node: it has just answered, or it has a link that may be dead, or there is none. */
+  /** `running`: another process of that node just responded. `linked`: one has a link, which may be dead. */
   other: z.enum(['running', 'linked', 'none']),
 });
 export type CloneReport = z.infer<typeof cloneReportSchema>;
 
-/** Null if the node does not answer in time. */
+/** Resolves with null if the node doesn't respond in time with a valid result. */
 export async function queryPeer<T>(
   requestPeer: RequestPeer,
   node: Address,
@@ -135,7 +135,7 @@ export function addPeerRoutes(
   router.get(LINK_PATH, (ctx) => {
     ctx.set('Upgrade', LINK_PROTOCOL);
     ctx.status = 426;
-    ctx.body = `expected the header Upgrade: ${LINK_PROTOCOL}, on a connection without unanswered requests\n`;
+    ctx.body = `expected the header Upgrade: ${LINK_PROTOCOL}, on a connection with no requests in flight\n`;
   });
   router.post(INVITATION_PATH, async (ctx) => {
     const invitation = await bodyOf(ctx.req, invitationSchema, 'configuration');
@@ -156,7 +156,7 @@ async function bodyOf<T>(
   schema: z.ZodType<T>,
   what: string,
 ): Promise<T | Rejection> {
-  // Without this field, a body could be endless.
+  // Without a Content-Length, the body could be unbounded.
   const length = Number(request.headers['content-length'] ?? Infinity);
   if (!(length <= MAX_INVITATION_BODY)) {
     return { status: 413, reason: `expected a Content-Length of at most ${MAX_INVITATION_BODY}` };

@@ -119,19 +119,19 @@ export class Peer {
     const { peer, clusterState, requestPeer, log } = this.#options;
     const invitation: Invitation = { address: peer, ...clusterState() };
     const response = await requestPeer(peer, INVITATION_PATH, { json: invitation });
-    log('debug', 'config told', { peer, status: response?.status ?? null });
+    log('debug', 'configuration sent', { peer, status: response?.status ?? null });
   }
 
   #logFailure({ status, reason }: LinkFailure): void {
     const { peer } = this.#options;
     if (status === null) {
-      this.#throttledLog('debug', 'peer not reached', { peer, reason });
+      this.#throttledLog('debug', 'peer unreachable', { peer, reason });
       return;
     }
     // These are normal while a cluster bootstraps and right after a restart.
     const isExpected = status === UNCONFIGURED || status === TOO_EARLY;
     const advice = AUTH_FAILURES.includes(status) ? { advice: AUTH_ADVICE } : {};
-    this.#throttledLog(isExpected ? 'info' : 'warn', 'link refused', { peer, status, reason, ...advice });
+    this.#throttledLog(isExpected ? 'info' : 'warn', 'link rejected', { peer, status, reason, ...advice });
   }
 }
 

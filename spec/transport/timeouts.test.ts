@@ -23,7 +23,7 @@ import {
 } from './nodes.ts';
 import { call, helloOf, startProxy } from './raw.ts';
 
-/** Two nodes, the second of which is reached through a proxy only. */
+/** Two linked nodes. The second is reachable only through a proxy. */
 async function proxied() {
   const proxy = await startProxy('127.0.0.2');
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
@@ -33,12 +33,12 @@ async function proxied() {
   a.configure(nodes);
   b.configure(nodes, { self: proxy.node });
   await linked(a, known);
-  await converse(a, known);
+  await exchange(a, known);
   return { a, b: known, proxy };
 }
 
-/** Both hear each other now. */
-async function converse(a: TestNode, b: TestNode): Promise<void> {
+/** Sends a message in each direction, and waits for both to arrive. */
+async function exchange(a: TestNode, b: TestNode): Promise<void> {
   const heard = [received(a).length, received(b).length];
   a.links.send(b.node, [numbered(1)]);
   b.links.send(a.node, [numbered(1)]);
@@ -49,7 +49,7 @@ async function turns(times: number): Promise<void> {
   for (let time = 0; time < times; time += 1) await turn();
 }
 
-test('a cut cable is noticed on both sides by silence, and both sockets are destroyed', async (t) => {
+test('both sides detect a network partition by heartbeat timeout, and destroy their sockets', async (t) => {
   const { a, b, proxy } = await proxied();
   proxy.cut('both');
   const closed = [...proxy.sockets].map((socket) => once(socket, 'close'));
@@ -57,14 +57,14 @@ test('a cut cable is noticed on both sides by silence, and both sockets are dest
   tick(ticks(HEARTBEAT_TIMEOUT_MS) - 1, a, b);
   t.deepEqual([downs(a), downs(b)], [[], []]);
   tick(1, a, b);
-  t.deepEqual([downs(a), downs(b)], [['silent'], ['silent']]);
+  t.deepEqual([downs(a), downs(b)], [['heartbeat timeout'], ['heartbeat timeout']]);
   await Promise.all(closed);
   proxy.close();
   await Promise.all([a.kill(), b.kill()]);
 });
 
 for (const direction of ['to target', 'to caller'] as const) {
-  test(`a cable that is cut in one direction only, ${direction}`, async (t) => {
+  test(`a one-way partition (${direction}) takes the link down on both sides`, async (t) => {
     const { a, b, proxy } = await proxied();
     proxy.cut(direction);
     const [deaf, heard] = direction === 'to target' ? [b, a] : [a, b];
@@ -74,8 +74,8 @@ for (const direction of ['to target', 'to caller'] as const) {
     }
     t.deepEqual([downs(a), downs(b)], [[], []]);
     tick(1, a, b);
-    t.deepEqual([downs(deaf), downs(heard)], [['silent'], []]);
-    // The other one hears of the end, or nothing any more.
+    t.deepEqual([downs(deaf), downs(heard)], [['heartbeat timeout'], []]);
+    // The other side either sees the connection close or times out too.
     for (let time = 0; time < ticks(HEARTBEAT_TIMEOUT_MS) && downs(heard).length === 0; time += 1) {
       tick(1, heard);
       await turns(10);
@@ -86,7 +86,7 @@ for (const direction of ['to target', 'to caller'] as const) {
   });
 }
 
-test('beats keep a link of few words up, in both directions', async (t) => {
+test('heartbeats keep an idle link up in both directions', async (t) => {
   const { a, b, proxy } = await proxied();
   for (let time = 0; time < 3 * ticks(HEARTBEAT_TIMEOUT_MS); time += 1) {
     tick(1, a, b);
@@ -97,7 +97,7 @@ test('beats keep a link of few words up, in both directions', async (t) => {
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('one beat for every HEARTBEAT_INTERVAL_MS without a word, none in between', async (t) => {
+test('a heartbeat is sent only after HEARTBEAT_INTERVAL_MS without a message', async (t) => {
   const b = await startNode('127.0.0.2');
   const a = '127.0.0.1:9';
   b.configure([a, b.node]);
@@ -112,30 +112,30 @@ test('one beat for every HEARTBEAT_INTERVAL_MS without a word, none in between',
   t.deepEqual(
     caller.payloads.map(({ length }) => length > 0),
     [true, false, false, true],
-    'message, beat, beat, message',
+    'message, heartbeat, heartbeat, message',
   );
   await b.kill();
 });
 
-test('time that passes without ticks accuses nobody', async (t) => {
+test('time during which the process is suspended does not count toward the heartbeat timeout', async (t) => {
   const { a, b, proxy } = await proxied();
-  // As if the process had been stopped: the clock goes on, the timer does not.
+  // Block the process: the clock advances, but no tick fires.
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, HEARTBEAT_TIMEOUT_MS + 100);
   tick(1, a, b);
   await turns(10);
-  await converse(a, b);
+  await exchange(a, b);
   t.deepEqual([downs(a), downs(b)], [[], []]);
   proxy.close();
   await Promise.all([a.kill(), b.kill()]);
 });
 
-test('who accepts connections and never answers is dialed again, after HANDSHAKE_TIMEOUT_MS and a growing pause', async (t) => {
+test('a peer that accepts but never responds is redialed after HANDSHAKE_TIMEOUT_MS, with backoff', async (t) => {
   let calls = 0;
   let open = 0;
   const silent = createServer((socket) => {
     socket.on('error', () => {});
     socket.once('data', (head) => {
-      // The other connections are to tell it the config.
+      // Ignore gossip requests.
       if (!head.toString().startsWith('GET /peer/link')) return;
       calls += 1;
       open += 1;
@@ -149,7 +149,7 @@ test('who accepts connections and never answers is dialed again, after HANDSHAKE
   const a = await startNode('127.0.0.1');
   a.configure([a.node, normalizeNode({ host: '127.0.0.2', port: portOf(silent) })]);
   tick(1, a);
-  // Three quarters of what the pause has grown to, as the injected random is a half.
+  // Each delay is three quarters of the current backoff, because the injected RNG returns 0.5.
   for (const [tries, pause] of [2, 3, 6, 12, 15, 15].entries()) {
     await until(() => calls === tries + 1 && open === 1);
     tick(ticks(HANDSHAKE_TIMEOUT_MS) - 1, a);
@@ -163,13 +163,13 @@ test('who accepts connections and never answers is dialed again, after HANDSHAKE
     tick(1, a);
   }
   await until(() => calls === 7);
-  t.deepEqual(a.happened, []);
-  t.is(a.logged.filter(({ event }) => event === 'peer not reached').length, 1, 'logged once');
+  t.deepEqual(a.events, []);
+  t.is(a.logged.filter(({ event }) => event === 'peer unreachable').length, 1, 'logged once');
   await a.kill();
   silent.close();
 });
 
-test('a caller without its word that it admits is cut off', async (t) => {
+test('a peer that never confirms the link is disconnected after the handshake timeout', async (t) => {
   const b = await startNode('127.0.0.2');
   const a = '127.0.0.1:9';
   b.configure([a, b.node]);
@@ -183,11 +183,11 @@ test('a caller without its word that it admits is cut off', async (t) => {
   t.false(isCut);
   tick(1, b);
   await mute.closed;
-  t.deepEqual(b.happened, []);
+  t.deepEqual(b.events, []);
   await b.kill();
 });
 
-test('the times of a large cluster grow with it', (t) => {
+test('link timings scale with the size of large clusters', (t) => {
   t.deepEqual(
     { ...linkTimings(10), gossipIntervalAfterLink: 0 },
     { ...linkTimings(3), gossipIntervalAfterLink: 0 },
