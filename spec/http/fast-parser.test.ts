@@ -60,7 +60,7 @@ const CLIENTS: Readonly<Record<string, string>> = {
     'Referer: http://a/',
     'Cookie: a=b; c=d',
   ),
-  axios: post('c', '42', 'Accept: application/json, text/parse, */*', 'User-Agent: axios/1.7.7'),
+  axios: post('c', '42', 'Accept: application/json, text/plain, */*', 'User-Agent: axios/1.7.7'),
   Perl: post('c', '42', 'TE: deflate,gzip;q=0.3', 'Connection: TE, close', 'User-Agent: libwww-perl/6.72'),
   'nginx with default settings':
     'POST /counter/c HTTP/1.0\r\nHost: quorate\r\nConnection: close\r\nContent-Length: 2\r\n\r\n42',
