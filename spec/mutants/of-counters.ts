@@ -161,8 +161,8 @@ export const COUNTERS_MUTANTS: readonly Mutant[] = [
     file: 'counter/keys.ts',
     from: 'if (number > entry.number) return null;',
     to: 'if (number >= entry.number) return null;',
-    seed: 1,
-    caughtBy: 'chain',
+    seed: 6,
+    caughtBy: 'once',
   },
   {
     name: 'a rejection is returned before it is chosen',

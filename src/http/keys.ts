@@ -1,4 +1,4 @@
-/** The Idempotency-Key field (draft-ietf-httpapi-idempotency-key-header-08), and what a key is answered. */
+/** Parses the Idempotency-Key header (draft-ietf-httpapi-idempotency-key-header-08), and builds key errors. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { keyId } from '../api/keys.ts';
 import { quote } from '../api/quote.ts';
@@ -8,10 +8,10 @@ import { type Answer, type Headers, type Here, problem } from './answer.ts';
 import { HttpProblem } from './errors.ts';
 
 const EXAMPLE = '"0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d/1"';
-/** A string of a structured field has quotes, but many clients leave them out. */
+/** A structured field string is quoted, but many clients omit the quotes. */
 const KEY = /^("?)([0-9a-f-]{36})(?:\/([1-9][0-9]{0,14}))?\1$/i;
 
-/** Null if the request has none. */
+/** Null if the request has no key. */
 export function keyOf(headers: IncomingHttpHeaders, here: Here): Key | null {
   const text = headers['idempotency-key'] ?? headers['x-idempotency-key'];
   if (text === undefined) return null;
@@ -52,7 +52,7 @@ const problems: Readonly<Record<KeyError, readonly [ErrorCode, string, Headers?]
   ],
 };
 
-/** `now`: milliseconds since 1970. */
+/** `now` is Unix time in milliseconds. */
 export function keyProblem(error: KeyError, now: number): Answer {
   const [code, reason, headers] = problems[error];
   const time = new Date(now).toISOString();

@@ -1,4 +1,4 @@
-/** Changes of a counter within bounds: the parameters of a request, and its answer. */
+/** Parses the parameters of a counter operation, and turns its result into a response. */
 
 import type { AppliedReply } from '../api/execute.ts';
 import { ownString } from '../api/names.ts';
@@ -30,13 +30,13 @@ const DURATION = /^([1-9][0-9]{0,11})(ms|s|m|h|d)$/;
 const MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const PARAMETERS = ['min', 'max', 'saturate', 'window', 'limit'];
 
-/** Most clients send the same few queries. */
+/** Caches parsed queries, because most clients send the same few. */
 const cache = new Map<string, Bounds>();
 const MAX_CACHED = 256;
 
 type Bounds = Omit<Add, 'amount'>;
 
-/** The step that a POST to a counter asks for. `body`: a character for each byte. */
+/** The operation that a POST to a counter requests. `body` has one character per byte. */
 export function operationOf(query: string, body: string): Add {
   let bounds = cache.get(query);
   if (bounds === undefined) {
@@ -148,7 +148,7 @@ function bad(detail: string, code: ErrorCode = 'bad-request'): HttpProblem {
 
 const NO_HEADERS: Headers = {};
 
-/** The highest integer of a structured field (RFC 9651, section 3.3.1). */
+/** The largest integer that a structured field can hold (RFC 9651, section 3.3.1). */
 const MAX_UNITS = 999_999_999_999_999n;
 
 /** Durations count from when the operation was applied, so a retry with the same key gets the same headers. */
@@ -168,15 +168,15 @@ export function appliedAnswer(name: string, here: Here, operation: Operation, re
   }
 }
 
-function addAnswer(name: string, { self }: Here, step: Add, { result, slot, time: now }: Applied): Answer {
-  const limits = rateLimits(step, result, now);
+function addAnswer(name: string, { self }: Here, add: Add, { result, slot, time: now }: Applied): Answer {
+  const limits = rateLimits(add, result, now);
   if (result.type !== 'counted') {
-    const retryAt = fitsNoWindow(step, result.value) ? null : result.retryAt;
-    const refused = refusalOf(name, step, { ...result, retryAt }, now);
-    return { ...refused, headers: { ...refused.headers, ...limits } };
+    const retryAt = fitsNoWindow(add, result.value) ? null : result.retryAt;
+    const rejected = rejectionOf(name, add, { ...result, retryAt }, now);
+    return { ...rejected, headers: { ...rejected.headers, ...limits } };
   }
   const answer = countedAnswer(name, self, result.value.total, slot);
-  const applied = step.saturates ? { 'Counter-Applied': `${result.applied}` } : NO_HEADERS;
+  const applied = add.saturates ? { 'Counter-Applied': `${result.applied}` } : NO_HEADERS;
   if (applied === NO_HEADERS && limits === NO_HEADERS) return withTtl(answer, result.value, now);
   const headers = { ...answer.headers, ...applied, ...limits, ...ttlHeader(result.value, now) };
   return { ...answer, headers, json: { ...answer.json, applied: `${result.applied}` } };
@@ -188,7 +188,7 @@ function withTtl(answer: Answer, value: Value, now: number): Answer {
     : { ...answer, headers: { ...answer.headers, ...ttlHeader(value, now) } };
 }
 
-/** Whether a new window would refuse the amount, too. A client that waits for it would never be done. */
+/** Whether even a fresh window would reject the amount, in which case retrying is pointless. */
 function fitsNoWindow({ amount, max, saturates, limits }: Add, { total }: Value): boolean {
   if (saturates) return false;
   return (max !== null && amount > max && total + amount > max) || limits.some((limit) => amount > limit.max);
@@ -209,14 +209,14 @@ const CODES: Partial<Record<Rejection, ErrorCode>> = {
   'too many windows': 'too-many-windows',
 };
 
-function refusalOf(
+function rejectionOf(
   name: string,
-  step: Add,
+  add: Add,
   { type: reason, value, retryAt }: Exclude<OperationResult, { readonly type: 'counted' }>,
   now: number,
 ): Answer {
-  const { min, max } = step;
-  const detail = `${reasons[reason](step, value)}; nothing was changed`;
+  const { min, max } = add;
+  const detail = `${reasons[reason](add, value)}; nothing was changed`;
   const wait: Headers = retryAt === null ? {} : { 'Retry-After': String(secondsOf(retryAt - now)) };
   const code = CODES[reason] ?? (retryAt === null ? 'out-of-bounds' : 'quota-exceeded');
   const bounds = { ...(min === null ? {} : { min: `${min}` }), ...(max === null ? {} : { max: `${max}` }) };
@@ -224,8 +224,8 @@ function refusalOf(
   return problem(code, detail, { 'Counter-Outcome': 'refused', ...wait }, { name, ...known, ...bounds });
 }
 
-const reasons: Readonly<Record<Rejection, (step: Add, value: Value) => string>> = {
-  'out of bounds': boundInTheWay,
+const reasons: Readonly<Record<Rejection, (add: Add, value: Value) => string>> = {
+  'out of bounds': describeViolation,
   'not met': (_, { total }) => `the value is ${total}: the condition is not met`,
   'too many windows': (_, { spent }) =>
     `this counter has ${spent.length} active limits with other windows, and the maximum is ${MAX_WINDOWS}`,
@@ -233,26 +233,26 @@ const reasons: Readonly<Record<Rejection, (step: Add, value: Value) => string>> 
     `this counter has more than ${MAX_OPERATION_DIGITS} digits, so it does not support bounds or idempotency keys`,
 };
 
-function boundInTheWay({ amount, min, max, limits }: Add, { total, spent }: Value): string {
+function describeViolation({ amount, min, max, limits }: Add, { total, spent }: Value): string {
   const before = `the value is ${total}: adding ${amount} would`;
   if (max !== null && total + amount > max) return `${before} exceed max=${max}`;
   if (min !== null && total + amount < min) return `${before} go below min=${min}`;
-  const used = limits.map(({ max: most, window }) => {
+  const used = limits.map(({ max: quota, window }) => {
     const { amount: added = 0n } = spent.find(({ length }) => length === window) ?? {};
-    return { added, most, window };
+    return { added, quota, window };
   });
-  const full = used.filter(({ added, most }) => added + amount > most);
+  const full = used.filter(({ added, quota }) => added + amount > quota);
   // With `saturate`, a lower bound can make the applied amount larger than the requested one.
   if (full.length === 0) return `adding ${amount} would exceed a limit`;
   return full
     .map(
-      ({ added, most, window }) =>
-        `${added} of ${most} in ${spanOf(window)} are used, and this adds ${amount}`,
+      ({ added, quota, window }) =>
+        `${added} of ${quota} in ${spanOf(window)} are used, and this adds ${amount}`,
     )
     .join('; ');
 }
 
-/** Formats a duration as the parameter `limit` takes it: 60 seconds are `1m`. */
+/** Formats a duration in the syntax of the `limit` parameter. For example, 60 seconds is `1m`. */
 function spanOf(milliseconds: number): string {
   const units = Object.entries(MS).toReversed();
   const [unit, size] = units.find(([, one]) => milliseconds % one === 0) ?? ['ms', 1];
@@ -264,8 +264,8 @@ function secondsOf(milliseconds: number): number {
 }
 
 /**
- * The limits of the request, and the room left in each (draft-ietf-httpapi-ratelimit-headers-12, sections 3 and 4). A
- * policy is named after its window.
+ * The RateLimit headers: the request's limits and the remaining quota of each
+ * (draft-ietf-httpapi-ratelimit-headers-12, sections 3 and 4). Each policy is named after its window.
  */
 function rateLimits({ max, expiry, limits }: Add, { value }: OperationResult, now: number): Headers {
   const window = expiry?.type === 'window' ? expiry.time : null;
