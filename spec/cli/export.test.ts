@@ -19,8 +19,9 @@ test('an export retries a rejected page and names the unreachable nodes', async 
         rejected.add(after);
         done({ type: 'unavailable', reason: 'no majority' });
       } else if (after === null)
-        done({ type: 'page', values: [['a', plain(1n)]], next: 'a', size: 2, unheard: [] });
-      else done({ type: 'page', values: [['b', plain(2n)]], next: null, size: 2, unheard: ['10.0.0.3'] });
+        done({ type: 'page', values: [['a', plain(1n)]], next: 'a', size: 2, unresponsive: [] });
+      else
+        done({ type: 'page', values: [['b', plain(2n)]], next: null, size: 2, unresponsive: ['10.0.0.3'] });
     },
   });
   const { code, output, errors } = await quorate('export', '--node', `127.0.0.1:${port}`);
@@ -47,7 +48,7 @@ test('an export waits for the state transfer after a membership change', async (
     },
     page(_, done) {
       if (carriedOver < 1) done({ type: 'unavailable', reason: 'no majority' });
-      else done({ type: 'page', values: [['a', plain(1n)]], next: null, size: 1, unheard: [] });
+      else done({ type: 'page', values: [['a', plain(1n)]], next: null, size: 1, unresponsive: [] });
     },
   });
   const { output, errors } = await quorate('export', '--node', `127.0.0.1:${port}`);
@@ -59,7 +60,7 @@ test('an export that fails halfway leaves the previous backup in place', async (
   const { port } = await serve(t, {
     page({ after }, done) {
       if (after !== null) throw new Error('broken');
-      done({ type: 'page', values: [['a', plain(1n)]], next: 'a', size: 2, unheard: [] });
+      done({ type: 'page', values: [['a', plain(1n)]], next: 'a', size: 2, unresponsive: [] });
     },
   });
   const output = await fileWith(t, 'previous');

@@ -75,7 +75,7 @@ export class FakeCluster {
       type: 'read',
       vote: { ballot: { round: 1, node: 'a' }, slot: 1, state },
       time: this.now,
-      unheard: [],
+      unresponsive: [],
     };
   }
 

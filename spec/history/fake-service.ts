@@ -43,7 +43,7 @@ export class FakeService {
     this.#servers = Array.from({ length: size }, (_, index) =>
       createServer(async (request, response) => {
         const { status, body } = this.#serve(index, request, await text(request));
-        response.writeHead(status, this.#unheard()).end(body);
+        response.writeHead(status, this.#unresponsive()).end(body);
       }),
     );
   }
@@ -118,7 +118,7 @@ export class FakeService {
   }
 
   /** Reads omit increments that got a 202, so they report all nodes as unreachable. */
-  #unheard(): Record<string, string> {
+  #unresponsive(): Record<string, string> {
     const isSilent = this.#healed || this.#flaw === 'omits its own 202s from reads';
     return isSilent ? {} : { 'counter-unreachable': this.#nodes.join(', ') };
   }

@@ -6,7 +6,18 @@ export function observed(
   [start, end]: readonly [number, number],
   outcome: Operation['outcome'],
   value: bigint,
-  rest: Partial<Pick<Operation, 'node' | 'amount' | 'unheard'>> = {},
+  rest: Partial<Pick<Operation, 'node' | 'amount' | 'unresponsive'>> = {},
 ): Operation {
-  return { kind, node: 'a', counter: 'hits', amount: 0n, unheard: [], start, end, outcome, value, ...rest };
+  return {
+    kind,
+    node: 'a',
+    counter: 'hits',
+    amount: 0n,
+    unresponsive: [],
+    start,
+    end,
+    outcome,
+    value,
+    ...rest,
+  };
 }

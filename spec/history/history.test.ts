@@ -43,7 +43,7 @@ for (const [title, wrong, message] of [
 
 test('recorded: detects a read that misses a 202 from a node that it reached', (t) => {
   const promised = observed('increment', [0, 10], 'recorded', 0n, { amount: 0o1n });
-  const others = { node: 'c', unheard: ['a'] };
+  const others = { node: 'c', unresponsive: ['a'] };
   t.notThrows(() => recorded(historyOf(promised, observed('read', [20, 30], 'read', 0n, others))));
   t.notThrows(() => recorded(historyOf(promised, observed('read', [5, 30], 'read', 0n))), 'they overlap');
   t.throws(

@@ -118,7 +118,7 @@ export class Load {
     operation.end = performance.now();
     operation.outcome = outcomeOf(kind, reply.status);
     if (reply.status === 200) operation.value = BigInt(reply.body);
-    operation.unheard = reply.unreachable;
+    operation.unresponsive = reply.unreachable;
     if (reply.status === 200 || reply.status === 202) this.#succeeded();
     return operation.outcome;
   }

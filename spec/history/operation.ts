@@ -14,7 +14,7 @@ export interface Operation {
    */
   outcome: 'pending' | 'lost' | 'counted' | 'recorded' | 'unknown' | 'refused' | 'out of bounds' | 'read';
   value: bigint;
-  unheard: readonly NodeId[];
+  unresponsive: readonly NodeId[];
 }
 
 export type Outcome = Operation['outcome'];
@@ -44,7 +44,7 @@ export function begin({
     end: Infinity,
     outcome: 'pending',
     value: 0n,
-    unheard: [],
+    unresponsive: [],
   };
 }
 

@@ -14,7 +14,7 @@ export function recorded({ operations }: Operations): void {
 function check(read: Operation, promised: readonly Operation[]): void {
   for (const increment of promised) {
     if (increment.end >= read.start) return;
-    if (read.unheard.includes(increment.node) || isWithin(increment.amount, read.value)) continue;
+    if (read.unresponsive.includes(increment.node) || isWithin(increment.amount, read.value)) continue;
     throw new InvariantViolation(`${describe(read)} misses ${describe(increment)}`);
   }
 }

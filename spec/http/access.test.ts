@@ -239,7 +239,7 @@ test('a watch ends when its token loses read permission', async (t) => {
           type: 'read',
           vote: { ballot: { round: 1, node: 'a' }, slot, state: EMPTY },
           time: 0,
-          unheard: [],
+          unresponsive: [],
         });
       };
       change();

@@ -16,7 +16,7 @@ test('an export has one line per counter and a final line with the cursor', asyn
         ],
         next: 'ü',
         size: 5,
-        unheard: ['10.0.0.3'],
+        unresponsive: ['10.0.0.3'],
       }),
   });
   const { status, text, headers } = await ask(port, 'GET', '/export?after=a%2B%20b&limit=2');

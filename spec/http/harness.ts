@@ -25,13 +25,13 @@ import { assertValidName } from '../../src/store/store.ts';
 import { operationsText } from '../../src/trace/events.ts';
 
 /** A counter that does not exist is in slot 0. */
-export function readOutcome(value: bigint, slot: number, unheard: readonly string[] = []): Read {
+export function readOutcome(value: bigint, slot: number, unresponsive: readonly string[] = []): Read {
   const state = { ...zero, total: value };
   return {
     type: 'read',
     vote: slot === 0 ? null : { ballot: { round: 1, node: 'a' }, slot, state },
     time: 0,
-    unheard,
+    unresponsive,
   };
 }
 
@@ -85,7 +85,7 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOC
       type: 'read',
       vote: { ballot: { round: 1, node: 'a' }, slot, state },
       time: clock.now,
-      unheard: [],
+      unresponsive: [],
     };
   };
   const service: Handlers = {
@@ -136,7 +136,7 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOC
       const values = [...counters].map(
         ([name, { value, windows }]) => [name, { ...plain(value), ...windows }] as const,
       );
-      done({ type: 'page', values, next: null, size: counters.size, unheard: [] });
+      done({ type: 'page', values, next: null, size: counters.size, unresponsive: [] });
     },
     configure: async () => ({ type: 'configured', self: '10.0.0.1', changed: true }),
     configuration: () => ({ actors: ['10.0.0.1'], epoch: 1, nodes: [], leavers: [] }),

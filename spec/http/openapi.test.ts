@@ -147,7 +147,7 @@ const EVENTS: Sent = {
   service: {
     watch(_name, watcher) {
       setImmediate(watcher, UNAVAILABLE);
-      watcher({ type: 'read', vote: null, time: 0, unheard: [] });
+      watcher({ type: 'read', vote: null, time: 0, unresponsive: [] });
       return () => {};
     },
   },
@@ -199,7 +199,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'GET /counter/{name}/consistent_value': [
     { query: 'nodes=some' },
     answering(UNAVAILABLE),
-    answering({ type: 'read', vote: null, time: 0, unheard: ['10.0.0.2'] }),
+    answering({ type: 'read', vote: null, time: 0, unresponsive: ['10.0.0.2'] }),
   ],
   'POST /counters': [
     { body: 'x' },
@@ -226,7 +226,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
   'GET /export': [
     { query: 'limit=0' },
     { service: { page: (_, done) => done(UNAVAILABLE) } },
-    { service: { page: (_, done) => done({ ...PAGE, unheard: ['10.0.0.2'] }) } },
+    { service: { page: (_, done) => done({ ...PAGE, unresponsive: ['10.0.0.2'] }) } },
   ],
   'POST /import': [{ body: '{}' }, answering(UNAVAILABLE), answering({ type: 'unknown' })],
   'POST /config': [

@@ -77,10 +77,11 @@ export function messageWords<T extends TypeConfig>(message: Message<T>, words: W
 }
 
 export function readWords<T extends TypeConfig>(answer: ReadReply<T>, words: Words<T>): string {
-  const unheard = answer.unheard.length === 0 ? '' : `, no reply from: ${answer.unheard.join(' ')}`;
+  const unresponsive =
+    answer.unresponsive.length === 0 ? '' : `, no reply from: ${answer.unresponsive.join(' ')}`;
   return answer.type === 'read'
-    ? `read ${voteWords(answer.vote, words)}${unheard}`
-    : `${answer.type}${unheard}`;
+    ? `read ${voteWords(answer.vote, words)}${unresponsive}`
+    : `${answer.type}${unresponsive}`;
 }
 
 /** Omits observations, which affect only the timing of later steps. */

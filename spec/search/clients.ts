@@ -48,7 +48,7 @@ export function updateClients(
 /** Omits each operation's kind and node, which the configuration determines. */
 export function serializeClients(clients: ClientHistory): string {
   return clients
-    .map((one) => one && `${one.start} ${one.end} ${one.outcome} ${one.value} ${one.unheard}`)
+    .map((one) => one && `${one.start} ${one.end} ${one.outcome} ${one.value} ${one.unresponsive}`)
     .join();
 }
 
@@ -59,20 +59,20 @@ export function isOver(clients: ClientHistory, after: number | null): boolean {
   return other !== null && other.outcome !== 'pending';
 }
 
-function answerOf(reply: CounterReply): Pick<Operation, 'outcome' | 'value' | 'unheard'> {
+function answerOf(reply: CounterReply): Pick<Operation, 'outcome' | 'value' | 'unresponsive'> {
   switch (reply.type) {
     case 'counted':
-      return { outcome: 'counted', value: reply.value, unheard: [] };
+      return { outcome: 'counted', value: reply.value, unresponsive: [] };
     case 'read':
-      return { outcome: 'read', value: reply.vote?.state.total ?? 0n, unheard: reply.unheard };
+      return { outcome: 'read', value: reply.vote?.state.total ?? 0n, unresponsive: reply.unresponsive };
     case 'no majority':
-      return { outcome: 'refused', value: 0n, unheard: [] };
+      return { outcome: 'refused', value: 0n, unresponsive: [] };
     case 'applied':
     case 'operation unknown':
     case 'key error':
     case 'operation rejected':
       throw new TypeError('search clients only increment and read');
     default:
-      return { outcome: reply.type, value: 0n, unheard: [] };
+      return { outcome: reply.type, value: 0n, unresponsive: [] };
   }
 }

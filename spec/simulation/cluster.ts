@@ -153,7 +153,7 @@ export class Cluster {
   }
 
   /** The nodes that a read reported as not responding, plus all nodes outside the reader's configuration. */
-  #unheard(reader: NodeId, named: readonly string[]): NodeId[] {
+  #unresponsive(reader: NodeId, named: readonly string[]): NodeId[] {
     const { nodes, history } = this.#world;
     const configuration = history.configuration(this.host(reader).epoch);
     const listed =
@@ -371,7 +371,7 @@ export class Cluster {
         break;
       case 'read':
         operation.value = reply.vote?.state.total ?? 0n;
-        operation.unheard = this.#unheard(operation.node, reply.unheard);
+        operation.unresponsive = this.#unresponsive(operation.node, reply.unresponsive);
         this.#end(operation, 'read');
         break;
       case 'applied':
@@ -530,9 +530,9 @@ function operationOf(amount: bigint, bounds: NonNullable<ReturnType<typeof bound
 }
 
 /** The reply that a read of `counter` alone would have received. */
-function readOf({ values, unheard }: PageReply & { readonly type: 'page' }, counter: string): CoreReply {
+function readOf({ values, unresponsive }: PageReply & { readonly type: 'page' }, counter: string): CoreReply {
   const total = values.find(([name]) => name === counter)?.[1].total;
   const state = { total: total ?? 0n, origins: new Origins() };
   const vote = total === undefined ? null : { ballot: { round: 0, node: '' }, slot: 0, state };
-  return { type: 'read', vote, time: 0, isSynchronized: true, unheard, began: null };
+  return { type: 'read', vote, time: 0, isSynchronized: true, unresponsive, began: null };
 }

@@ -13,7 +13,7 @@ import type { Line } from './line.ts';
 const LINES = [
   { event: 'answered', status: 200, batch: '1.1+3', value: '3', slot: 1 },
   { event: 'answered', status: 202, batch: '1.2+4' },
-  { event: 'read finished', status: 200, round: '1.3', vote: '1.a/1#x', total: '3', unheard: [] },
+  { event: 'read finished', status: 200, round: '1.3', vote: '1.a/1#x', total: '3', unresponsive: [] },
   { event: 'shown', vote: '1.a/1#x', total: '3' },
 ].map(
   (event, i) =>

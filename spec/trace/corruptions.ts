@@ -237,7 +237,7 @@ export const corruptions: readonly Case[] = [
       if (begun === undefined || accept === undefined) return false;
       const { round, node, incarnation, number, clock, counter } = begun;
       const { vote, total } = accept;
-      const read = { event: 'read finished', status: 200, round, vote, total, unheard: [] };
+      const read = { event: 'read finished', status: 200, round, vote, total, unresponsive: [] };
       lines.splice(index + 1, 0, {
         node,
         incarnation,
@@ -263,7 +263,8 @@ export const corruptions: readonly Case[] = [
     'a read from a minority',
     (lines, node, all) => {
       const line = lines.find((one) => one.event === 'read finished' && one.status === 200);
-      if (line !== undefined) Object.assign(line, { unheard: [...all.keys()].filter((one) => one !== node) });
+      if (line !== undefined)
+        Object.assign(line, { unresponsive: [...all.keys()].filter((one) => one !== node) });
       return line !== undefined;
     },
     /a majority is required/,

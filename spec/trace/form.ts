@@ -178,6 +178,6 @@ function readFinished({ status, round }: Line & { readonly event: 'read finished
     ...values,
     status: hasNoRound ? oneOf(503) : oneOf(200, 503),
     round: orNull(number),
-    unheard: (value, nodes) => list(node)(value, nodes) && (!hasNoRound || String(value) === ''),
+    unresponsive: (value, nodes) => list(node)(value, nodes) && (!hasNoRound || String(value) === ''),
   };
 }

@@ -88,7 +88,7 @@ export interface Read {
   /** The time at which to evaluate the TTL in `vote`, in milliseconds since 1970. Never use a later one. */
   readonly time: number;
   /** The nodes that did not respond to a linearizable read. They may hold recorded sums that the value lacks. */
-  readonly unheard: readonly Address[];
+  readonly unresponsive: readonly Address[];
 }
 
 export interface Page {
@@ -99,7 +99,7 @@ export interface Page {
   readonly next: string | null;
   /** The approximate number of counters on this node. */
   readonly size: number;
-  readonly unheard: readonly Address[];
+  readonly unresponsive: readonly Address[];
 }
 
 /** The request takes effect once or not at all, possibly later. */

@@ -33,7 +33,7 @@ export function readExpiring(read: ExpiringRead, done: Done): void {
       if (isGone && ends !== Infinity) done({ ...reply, time: ends });
       else if (checked.type === 'no time') done(checked);
       else if (read.environment.now < read.deadline) readExpiring(read, done);
-      else done({ type: 'no majority', unheard: [], began: null });
+      else done({ type: 'no majority', unresponsive: [], began: null });
     });
   });
 }

@@ -48,7 +48,7 @@ export class Values {
       // Right after startup, the only time available is the local wall clock, which may be wrong.
       if (!isSet && hasTtl(vote?.state)) return this.#readConsistent(counter, done);
       tracing?.shown(counter, vote);
-      done({ type: 'read', vote, time, isSynchronized: isSet, unheard: [], began: null });
+      done({ type: 'read', vote, time, isSynchronized: isSet, unresponsive: [], began: null });
     };
     const isAdopting = cache.isAdopting(counter);
     const entry = isAdopting ? engine.attempt(() => engine.load(counter)) : cache.peek(counter);

@@ -146,13 +146,13 @@ export function ttlHeader({ period }: Value, now: number): Headers {
 export function readAnswer(
   name: string,
   self: Address | null,
-  { vote, time, unheard }: Read,
+  { vote, time, unresponsive }: Read,
   consistency: Consistency,
 ): Answer {
   const [value, slot] = vote === null ? [NOTHING, 0] : [valueAt(valueIn(vote.state), time), vote.slot];
   const headers: Record<string, string> = { 'Counter-Slot': `${slot}`, 'Counter-Consistency': consistency };
   if (self !== null) headers['Counter-Node'] = self;
-  if (unheard.length > 0) headers['Counter-Unreachable'] = unheard.join(', ');
+  if (unresponsive.length > 0) headers['Counter-Unreachable'] = unresponsive.join(', ');
   if (!value.exists) Object.assign(headers, MISSING);
   if (value.period !== null) Object.assign(headers, ttlHeader(value, time));
   return valueAnswer(name, value.total, slot, headers);

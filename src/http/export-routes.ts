@@ -38,13 +38,13 @@ function parsePage(query: string): PageRequest {
 /** One line per counter. The final line holds the next cursor, which also lets clients detect truncation. */
 function pageAnswer(result: Result<'page'>, isLocal: boolean): Answer {
   if (result.type === 'unavailable') return unavailableAnswer(result, {});
-  const { values, next, size, unheard } = result;
+  const { values, next, size, unresponsive } = result;
   const counters = values.map(([name, value]) => recordOf(name, value));
   return {
     status: 200,
     headers: {
       'Counter-Consistency': isLocal ? 'local' : 'linearizable',
-      ...(unheard.length > 0 ? { 'Counter-Unreachable': unheard.join(', ') } : {}),
+      ...(unresponsive.length > 0 ? { 'Counter-Unreachable': unresponsive.join(', ') } : {}),
     },
     text: [...counters, { next, size }].map(jsonLine).join(''),
     json: { counters, next, size },

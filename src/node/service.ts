@@ -151,7 +151,7 @@ export class Service implements NodeService {
     return scanned(() => {
       const { until, counters } = storedPage(this.#store, after, limit);
       const values = valuesAlone(counters, this.#node.id, this.#node.clock);
-      return { type: 'page', values, next: until, size: this.#store.size(), unheard: [] };
+      return { type: 'page', values, next: until, size: this.#store.size(), unresponsive: [] };
     });
   }
 

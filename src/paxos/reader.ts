@@ -24,7 +24,7 @@ type ClockReading = Pick<Environment, 'time' | 'isSynchronized'>;
 
 interface Participation {
   /** The nodes that did not reply. */
-  readonly unheard: readonly NodeId[];
+  readonly unresponsive: readonly NodeId[];
   /** The original ID of the read's round, or null if the read never joined one. */
   readonly began: RoundId | null;
 }
@@ -207,12 +207,14 @@ export class Reader<T extends TypeConfig> {
   #sendRequests(round: Round<T>): Effect<T, ReadReply<T>>[] {
     if (round.stage !== 'asking') return [];
     const { nodes, leavers, epoch } = this.#environment;
-    const unheard = [
+    const unresponsive = [
       ...nodes.filter((node) => !round.answers.has(node)),
       ...leavers.filter((node) => !round.floor.has(node)),
     ];
     const traceInfo = { type: 'read', began: round.began, reads: round.requests.length } as const;
-    return unheard.map((node) => send(node, { type: 'read', epoch, round: round.id }, undefined, traceInfo));
+    return unresponsive.map((node) =>
+      send(node, { type: 'read', epoch, round: round.id }, undefined, traceInfo),
+    );
   }
 
   #answered(from: NodeId, id: RoundId, answer: ReadAnswer<T>) {
@@ -230,7 +232,7 @@ export class Reader<T extends TypeConfig> {
     const { nodes, now, epoch } = this.#environment;
     const isAwaited = (node: NodeId) => round.all || (now < round.wakeAt && this.#environment.isLinked(node));
     const awaited = nodes.some((node) => !round.answers.has(node) && isAwaited(node));
-    if (awaited || round.answers.size < majority(nodes.length) || this.#unheard(round).some(isAwaited))
+    if (awaited || round.answers.size < majority(nodes.length) || this.#unresponsive(round).some(isAwaited))
       return [];
     const verdict = judge(round.answers.values(), nodes.length, epoch);
     round.stage = 'settling';
@@ -285,10 +287,10 @@ export class Reader<T extends TypeConfig> {
     }
     this.#rounds.delete(round.id.sequence);
     const { began, time, isSynchronized } = round;
-    const unheard = this.#unheard(round);
+    const unresponsive = this.#unresponsive(round);
     return [
       ...round.requests.map(({ request }) =>
-        reply(request, { type: 'read', vote, time, isSynchronized, unheard, began }),
+        reply(request, { type: 'read', vote, time, isSynchronized, unresponsive, began }),
       ),
       ...this.step({ type: 'turn' }),
     ];
@@ -309,23 +311,26 @@ export class Reader<T extends TypeConfig> {
   #expire(): Effect<T, ReadReply<T>>[] {
     const { now } = this.#environment;
     const effects: Effect<T, ReadReply<T>>[] = [];
-    const expire = (requests: Request[], { unheard, began }: Participation): Request[] =>
+    const expire = (requests: Request[], { unresponsive, began }: Participation): Request[] =>
       requests.filter(({ request, deadline }) => {
         if (deadline > now) return true;
-        effects.push(reply(request, { type: 'no majority', unheard, began }));
+        effects.push(reply(request, { type: 'no majority', unresponsive, began }));
         return false;
       });
     for (const [sequence, round] of this.#rounds) {
-      round.requests = expire(round.requests, { unheard: this.#unheard(round), began: round.began });
+      round.requests = expire(round.requests, {
+        unresponsive: this.#unresponsive(round),
+        began: round.began,
+      });
       if (round.requests.length === 0) this.#rounds.delete(sequence);
     }
-    const none = { unheard: [], began: null };
+    const none = { unresponsive: [], began: null };
     this.#nextMajority = expire(this.#nextMajority, none);
     this.#nextAll = expire(this.#nextAll, none);
     return [...effects, ...this.step({ type: 'turn' })];
   }
 
-  #unheard(round: Round<T>): NodeId[] {
+  #unresponsive(round: Round<T>): NodeId[] {
     const { nodes, leavers } = this.#environment;
     return [...nodes, ...leavers].filter((node) => !round.floor.has(node) && !round.drained.includes(node));
   }

@@ -17,7 +17,7 @@ export type PageReply =
       /** In byte order. Counters that don't exist are omitted. */
       readonly values: readonly (readonly [counter: string, value: Value])[];
       readonly until: string | null;
-      readonly unheard: readonly NodeId[];
+      readonly unresponsive: readonly NodeId[];
     }
   | Exclude<CoreReply, { readonly type: 'read' }>;
 
@@ -97,7 +97,7 @@ export class PageReader {
     for (const [sequence, round] of this.#rounds) {
       if (now >= round.deadline) {
         this.#rounds.delete(sequence);
-        round.done({ type: 'no majority', unheard: this.#unheard(round), began: null });
+        round.done({ type: 'no majority', unresponsive: this.#unresponsive(round), began: null });
       } else if (round.epoch !== epoch) {
         this.#rounds.delete(sequence);
         this.#begin(round);
@@ -142,7 +142,7 @@ export class PageReader {
     const { environment } = this.#engine;
     const { incarnation, self, epoch } = environment;
     const { after, limit } = round;
-    for (const node of this.#unheard(round)) {
+    for (const node of this.#unresponsive(round)) {
       if (node !== self)
         this.#engine.send(node, { type: 'readPage', epoch, round: { incarnation, sequence }, after, limit });
     }
@@ -171,7 +171,8 @@ export class PageReader {
     const { environment } = this.#engine;
     const { nodes, now, epoch } = environment;
     const { own, answers } = round;
-    const isAwaited = now < round.wakeAt && this.#unheard(round).some((node) => environment.isLinked(node));
+    const isAwaited =
+      now < round.wakeAt && this.#unresponsive(round).some((node) => environment.isLinked(node));
     const isEnough = nodes.filter((node) => answers.has(node)).length >= majority(nodes.length);
     if (own === null || isAwaited || !isEnough || round.epoch !== epoch) return;
     this.#rounds.delete(sequence);
@@ -179,7 +180,7 @@ export class PageReader {
   }
 
   /** The nodes that haven't responded: voters, and departing nodes that may have pending increments. */
-  #unheard({ answers, drained }: Round): NodeId[] {
+  #unresponsive({ answers, drained }: Round): NodeId[] {
     const { nodes, leavers } = this.#engine.environment;
     return [...nodes, ...leavers].filter((node) => !answers.has(node) && !drained.includes(node));
   }
@@ -208,11 +209,16 @@ export class PageReader {
       if (state === null) open.push(name);
     }
     // Compute this now, because the membership may change during the individual reads.
-    const unheard = this.#unheard(round);
+    const unresponsive = this.#unresponsive(round);
     this.#readEach(open, values, keepsExpired, (failure, more) => {
       const existing = [...values].filter(([, value]) => value.exists);
       done(
-        failure ?? { type: 'page', values: existing, until, unheard: [...new Set([...unheard, ...more])] },
+        failure ?? {
+          type: 'page',
+          values: existing,
+          until,
+          unresponsive: [...new Set([...unresponsive, ...more])],
+        },
       );
     });
   }
@@ -237,21 +243,21 @@ export class PageReader {
     names: readonly string[],
     values: Map<string, Value>,
     keepsExpired: boolean,
-    done: (failure: PageReply | null, unheard: readonly NodeId[]) => void,
+    done: (failure: PageReply | null, unresponsive: readonly NodeId[]) => void,
   ): void {
-    const unheard: NodeId[] = [];
+    const unresponsive: NodeId[] = [];
     let failure: PageReply | null = null;
     let waiting = names.length;
-    if (waiting === 0) done(null, unheard);
+    if (waiting === 0) done(null, unresponsive);
     const read = keepsExpired ? this.#options.readState : this.#options.read;
     for (const name of names) {
       read(name, (reply) => {
         if (reply.type === 'read') {
           values.set(name, exported(reply.vote?.state ?? null, keepsExpired ? null : reply.time));
-          unheard.push(...reply.unheard);
+          unresponsive.push(...reply.unresponsive);
         } else failure = reply;
         waiting -= 1;
-        if (waiting === 0) done(failure, unheard);
+        if (waiting === 0) done(failure, unresponsive);
       });
     }
   }

@@ -176,7 +176,7 @@ export type CounterEvent =
       readonly round: string | null;
       readonly vote: string | null;
       readonly total: string;
-      readonly unheard: readonly NodeId[];
+      readonly unresponsive: readonly NodeId[];
     }
   /** The answer to a request for `value`. */
   | { readonly event: 'shown'; readonly vote: string | null; readonly total: string };

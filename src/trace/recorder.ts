@@ -275,7 +275,7 @@ export class TraceRecorder {
           round: nullable(reply.began, numberText),
           vote: nullable(vote, voteText),
           total: amountText(vote?.state.total ?? 0n),
-          unheard: reply.unheard,
+          unresponsive: reply.unresponsive,
         });
       }
     }

@@ -50,7 +50,7 @@ export const readerAccounts: Accounts = {
     const { nodes, leavers, drained } = spec.epochs.viewOf(line.node);
     for (const node of [...nodes, ...leavers.filter((leaver) => !drained.includes(leaver))]) {
       agree(
-        line.unheard.includes(node) || reading.heard.has(node),
+        line.unresponsive.includes(node) || reading.heard.has(node),
         'every listed responder has replied',
         () => `${node} did not reply`,
       );

@@ -65,7 +65,7 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
       () => `${round.floor?.ballot.round}.${round.floor?.ballot.node}/${round.floor?.slot} was chosen`,
     );
     const { nodes, leavers } = spec.epochs.viewOf(line.node);
-    const hasReplied = (node: NodeId) => !line.unheard.includes(node);
+    const hasReplied = (node: NodeId) => !line.unresponsive.includes(node);
     const heard = nodes.filter(hasReplied);
     demand(
       heard.length >= majority(nodes.length),
