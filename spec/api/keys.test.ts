@@ -2,7 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { keyId } from '../../src/api/keys.ts';
 
-test('the id of a key is the bytes of its UUID, in either case', (t) => {
+test("a key's ID is the bytes of its UUID, whether that is in uppercase or lowercase", (t) => {
   fc.assert(
     fc.property(fc.uuid({ version: 7 }), (uuid) => {
       const id = Buffer.from(uuid.replaceAll('-', ''), 'hex').toString('latin1');

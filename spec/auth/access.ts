@@ -1,4 +1,4 @@
-/** Tokens for tests: the secret of each is its name. */
+/** Tokens for tests. Each token's secret is its name. */
 import { hashOf, type Token, Tokens } from '../../src/auth/tokens.ts';
 
 export function tokensOf(all: Readonly<Record<string, Partial<Token>>>): Tokens {
@@ -8,13 +8,13 @@ export function tokensOf(all: Readonly<Record<string, Partial<Token>>>): Tokens 
 }
 
 export function listOf(all: Readonly<Record<string, Partial<Token>>>): Token[] {
-  return Object.entries(all).map(([name, rights]) => ({
+  return Object.entries(all).map(([name, permissions]) => ({
     name,
     sha256: hashOf(name),
     read: [],
     add: [],
     admin: false,
-    ...rights,
+    ...permissions,
   }));
 }
 

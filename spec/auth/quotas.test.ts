@@ -25,7 +25,7 @@ function limited(found: Client | null, service: StubService) {
   };
 }
 
-/** A service whose increments wait, and what each client gets of it. */
+/** A service that holds increments until the test releases them, and two tokens that share it. */
 function shared() {
   const waiting: (() => void)[] = [];
   const service = stubService({
@@ -33,117 +33,120 @@ function shared() {
     watch: () => () => {},
   });
   const tokens = tokensOf({ greedy: ALL, other: ALL });
-  const as = (name: string) => limited(tokens.clientWith(name, null), service);
+  const as = (name: string) => limited(tokens.authenticate(name, null), service);
   return { service, tokens, waiting, as };
 }
 
-const isRefused = (outcome: Result | undefined) =>
-  outcome?.type === 'unavailable' && /^token "greedy" reached its limit of /.test(outcome.reason);
+const isRejected = (result: Result | undefined) =>
+  result?.type === 'unavailable' && /^token "greedy" reached its limit of /.test(result.reason);
 
-test('one token cannot take all requests that a node can have under way', (t) => {
+test('a token has a limit on concurrent requests, which does not affect other tokens', (t) => {
   const { as, waiting } = shared();
-  const told: Result[] = [];
-  const ask = (name: string) => as(name).increment('a', 1n, (outcome) => told.push(outcome));
-  for (let count = 0; count < MAX_WAITING_PER_TOKEN; count += 1) ask('greedy');
-  t.deepEqual(told, []);
-  ask('greedy');
-  t.true(isRefused(told.pop()));
+  const results: Result[] = [];
+  const increment = (name: string) => as(name).increment('a', 1n, (result) => results.push(result));
+  for (let count = 0; count < MAX_WAITING_PER_TOKEN; count += 1) increment('greedy');
+  t.deepEqual(results, []);
+  increment('greedy');
+  t.true(isRejected(results.pop()));
   t.is(waiting.length, MAX_WAITING_PER_TOKEN);
-  ask('other');
+  increment('other');
   t.is(waiting.length, MAX_WAITING_PER_TOKEN + 1);
   waiting[0]?.();
-  ask('greedy');
-  t.deepEqual(told, [{ type: 'recorded' }]);
+  increment('greedy');
+  t.deepEqual(results, [{ type: 'recorded' }]);
 });
 
-test('one token cannot take all streams', (t) => {
+test('a token has a limit on event streams, which does not affect other tokens', (t) => {
   const { as } = shared();
-  const told: Result[] = [];
-  const watch = (name: string) => as(name).watch('a', (outcome) => told.push(outcome));
+  const results: Result[] = [];
+  const watch = (name: string) => as(name).watch('a', (result) => results.push(result));
   const [end] = Array.from({ length: MAX_WATCHERS_PER_TOKEN }, () => watch('greedy'));
   watch('other');
-  t.deepEqual(told, []);
+  t.deepEqual(results, []);
   watch('greedy');
-  t.true(isRefused(told.pop()));
+  t.true(isRejected(results.pop()));
   end?.();
   watch('greedy');
-  t.deepEqual(told, []);
+  t.deepEqual(results, []);
 });
 
-test('a token begins as many new counters in a minute as its limit says, and goes on with others', (t) => {
+test('a token that has used up its quota of new counters can still write to existing ones', (t) => {
   const service = stubService();
   const tokens = tokensOf({ greedy: { ...ALL, newCounters: 2 } });
-  const own = limited(tokens.clientWith('greedy', null), service);
+  const client = limited(tokens.authenticate('greedy', null), service);
   const add = (name: string) => {
-    const told: Result[] = [];
-    own.increment(name, 1n, (outcome) => told.push(outcome));
-    return told[0];
+    const results: Result[] = [];
+    client.increment(name, 1n, (result) => results.push(result));
+    return results[0];
   };
   t.deepEqual(
     ['a', 'b', 'a'].map((name) => add(name)?.type),
     ['counted', 'counted', 'counted'],
   );
-  t.true(isRefused(add('c')));
+  t.true(isRejected(add('c')));
   t.is(add('b')?.type, 'counted');
   t.false(service.calls.includes('increment c 1'));
-  // It follows the file.
+  // Reloading the token file lifts the quota.
   tokens.replace(listOf({ greedy: ALL }));
   t.is(add('c')?.type, 'counted');
 });
 
-test('increments that wait together for one new counter begin it once', (t) => {
+test('concurrent increments of one new counter are charged to the quota once', (t) => {
   const { as, tokens, waiting } = shared();
   tokens.replace(listOf({ greedy: { ...ALL, newCounters: 2 } }));
   for (const name of 'aaabac') as('greedy').increment(name, 1n, () => {});
   t.is(waiting.length, 5);
 });
 
-test('the limits of a token are those of the node, not of each protocol', (t) => {
+test("a token's quotas are shared by HTTP and Redis", (t) => {
   const { as, tokens, service } = shared();
-  const told: Result[] = [];
-  const tell = (outcome: Result) => told.push(outcome);
-  const [http, redis] = [as('greedy'), limited(tokens.clientWith('greedy', null), { ...service })];
-  for (let count = 0; count < MAX_WATCHERS_PER_TOKEN; count += 1) http.watch('a', tell);
-  redis.watch('a', tell);
-  t.true(isRefused(told.pop()), 'streams');
+  const results: Result[] = [];
+  const collect = (result: Result) => results.push(result);
+  const [http, redis] = [as('greedy'), limited(tokens.authenticate('greedy', null), { ...service })];
+  for (let count = 0; count < MAX_WATCHERS_PER_TOKEN; count += 1) http.watch('a', collect);
+  redis.watch('a', collect);
+  t.true(isRejected(results.pop()), 'streams');
   tokens.replace(listOf({ greedy: { ...ALL, newCounters: 1 } }));
-  http.increment('a', 1n, tell);
-  redis.increment('b', 1n, tell);
-  t.true(isRefused(told.pop()), 'new counters');
-  for (let count = 1; count < MAX_WAITING_PER_TOKEN; count += 1) http.increment('a', 1n, tell);
-  redis.increment('a', 1n, tell);
-  t.true(isRefused(told.pop()), 'requests');
-  t.deepEqual(told, []);
+  http.increment('a', 1n, collect);
+  redis.increment('b', 1n, collect);
+  t.true(isRejected(results.pop()), 'new counters');
+  for (let count = 1; count < MAX_WAITING_PER_TOKEN; count += 1) http.increment('a', 1n, collect);
+  redis.increment('a', 1n, collect);
+  t.true(isRejected(results.pop()), 'requests');
+  t.deepEqual(results, []);
 });
 
-test("a transaction is admitted as a whole or not at all at a token's limit", (t) => {
+test("a transaction that would exceed a token's limit is rejected as a whole", (t) => {
   const { as, service } = shared();
   for (let count = 1; count < MAX_WAITING_PER_TOKEN; count += 1) as('greedy').increment('a', 1n, () => {});
-  const told: Result[] = [];
-  as('greedy').apply('b', [DELETE, DELETE], (result) => told.push(result));
-  t.deepEqual(told.map(isRefused), [true]);
+  const results: Result[] = [];
+  as('greedy').apply('b', [DELETE, DELETE], (result) => results.push(result));
+  t.deepEqual(results.map(isRejected), [true]);
   t.false(service.calls.some((call) => call.startsWith('transact')));
 });
 
 test('only requests that can store a record use the quota of new counters', (t) => {
-  const own = limited(
-    tokensOf({ greedy: { ...ALL, newCounters: 1 } }).clientWith('greedy', null),
+  const client = limited(
+    tokensOf({ greedy: { ...ALL, newCounters: 1 } }).authenticate('greedy', null),
     stubService(),
   );
-  const told: Result[] = [];
-  const tell = (outcome: Result) => told.push(outcome);
-  own.apply('a', [DELETE], tell);
-  own.increment('b', 1n, tell);
-  own.apply('c', [DELETE], (result) => told.push(result));
-  own.apply('d', [{ ...DELETE, key: { id: 'key', number: 1 } }], tell);
-  own.apply('e', [DELETE, int64Add(1n)], (result) => told.push(result));
-  t.deepEqual(told.map(isRefused), [false, false, false, true, true]);
+  const results: Result[] = [];
+  const collect = (result: Result) => results.push(result);
+  client.apply('a', [DELETE], collect);
+  client.increment('b', 1n, collect);
+  client.apply('c', [DELETE], (result) => results.push(result));
+  client.apply('d', [{ ...DELETE, key: { id: 'key', number: 1 } }], collect);
+  client.apply('e', [DELETE, int64Add(1n)], (result) => results.push(result));
+  t.deepEqual(results.map(isRejected), [false, false, false, true, true]);
 });
 
 test('a counter that the node cannot look up counts as new', (t) => {
   const service = stubService({ value: (_, done) => done({ type: 'unavailable', reason: 'no majority' }) });
-  const own = limited(tokensOf({ greedy: { ...ALL, newCounters: 1 } }).clientWith('greedy', null), service);
-  const told: Result[] = [];
-  for (const name of 'ab') own.increment(name, 1n, (outcome) => told.push(outcome));
-  t.deepEqual(told.map(isRefused), [false, true]);
+  const client = limited(
+    tokensOf({ greedy: { ...ALL, newCounters: 1 } }).authenticate('greedy', null),
+    service,
+  );
+  const results: Result[] = [];
+  for (const name of 'ab') client.increment(name, 1n, (result) => results.push(result));
+  t.deepEqual(results.map(isRejected), [false, true]);
 });

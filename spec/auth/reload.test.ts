@@ -13,15 +13,15 @@ async function directory(t: ExecutionContext): Promise<string> {
 const text = (...names: string[]) =>
   formatTokens(names.map((name) => ({ name, sha256: hashOf(name), read: ['*'], add: [], admin: false })));
 
-/** Follows the file, and has each event of the log. */
+/** Watches the token file and collects its log events. */
 async function follow(t: ExecutionContext, file: string) {
   const events: string[] = [];
-  let told = () => {};
+  let onEvent = () => {};
   const reloader = await TokenReloader.start(
     file,
     (level, event, fields) => {
       events.push(`${level} ${event} ${fields?.tokens ?? fields?.reason}`);
-      told();
+      onEvent();
     },
     1,
   );
@@ -32,13 +32,13 @@ async function follow(t: ExecutionContext, file: string) {
     reloader.close();
   });
   const next = async () => {
-    if (events.length === 0) await new Promise<void>((resolve) => (told = resolve));
+    if (events.length === 0) await new Promise<void>((resolve) => (onEvent = resolve));
     return events.shift() ?? '';
   };
-  return { next, events, knows: (name: string) => reloader.tokens.clientWith(name, null) !== null };
+  return { next, events, knows: (name: string) => reloader.tokens.authenticate(name, null) !== null };
 }
 
-test('a node without a file that it can use does not start', async (t) => {
+test('a node does not start if its token file is missing or invalid', async (t) => {
   const file = join(await directory(t), 'tokens.json');
   const start = () => TokenReloader.start(file, () => {});
   t.regex((await t.throwsAsync(start))?.message ?? '', /^cannot read the tokens in .*tokens\.json/);
@@ -47,7 +47,7 @@ test('a node without a file that it can use does not start', async (t) => {
   await t.throwsAsync(TokenReloader.start(join(file, '..'), () => {}));
 });
 
-test('the file is read again when it changes, and a broken one changes nothing', async (t) => {
+test('the token file is reloaded when it changes, and an invalid one is ignored', async (t) => {
   const file = join(await directory(t), 'tokens.json');
   await writeFile(file, text('a'));
   const { next, events, knows } = await follow(t, file);
@@ -64,7 +64,7 @@ test('the file is read again when it changes, and a broken one changes nothing',
   t.true(knows('b'));
 
   await rm(file);
-  // The same fault is told once, another one again.
+  // The same error is logged once, but a different one is logged again.
   t.regex(await next(), /^error tokens not read cannot read the tokens in .*: ENOENT/);
   t.deepEqual(events, []);
   t.true(knows('b'));
@@ -72,23 +72,23 @@ test('the file is read again when it changes, and a broken one changes nothing',
   await writeFile(`${file}.new`, text('b', 'c'));
   await rename(`${file}.new`, file);
   t.is(await next(), 'info tokens read 2');
-  // It is told once.
+  // A successful reload is logged only once.
   await writeFile(`${file}.new`, text('d'));
   await rename(`${file}.new`, file);
   t.is(await next(), 'info tokens read 1');
 });
 
-test('Kubernetes exchanges a link of a directory, each time', async (t) => {
-  const place = await directory(t);
+test('the token file is reloaded each time Kubernetes swaps its directory symlink', async (t) => {
+  const volume = await directory(t);
   const exchange = async (version: string, content: string) => {
-    await mkdir(join(place, version));
-    await writeFile(join(place, version, 'tokens.json'), content);
-    await symlink(version, join(place, '..data_tmp'));
-    await rename(join(place, '..data_tmp'), join(place, '..data'));
+    await mkdir(join(volume, version));
+    await writeFile(join(volume, version, 'tokens.json'), content);
+    await symlink(version, join(volume, '..data_tmp'));
+    await rename(join(volume, '..data_tmp'), join(volume, '..data'));
   };
   await exchange('..1', text('a'));
-  await symlink('..data/tokens.json', join(place, 'tokens.json'));
-  const { next, knows } = await follow(t, join(place, 'tokens.json'));
+  await symlink('..data/tokens.json', join(volume, 'tokens.json'));
+  const { next, knows } = await follow(t, join(volume, 'tokens.json'));
   for (const [version, name] of [
     ['..2', 'b'],
     ['..3', 'c'],

@@ -101,7 +101,7 @@ test.serial(
     const none = await quorate('export', '--node', first.node);
     t.is(none.code, 1);
     t.is(none.output, '');
-    t.regex(none.errors, /^quorate: too few nodes answered in time; no answer from .*\n$/);
+    t.regex(none.errors, /^quorate: too few nodes responded in time; no response from .*\n$/);
     const errors = await Promise.all([
       first.request('GET', '/readyz'),
       first.request('POST', '/counter/a?max=1', '1'),

@@ -31,7 +31,7 @@ test('tokens can be created, listed and revoked', async (t) => {
   ]);
   const again = await tokens('add', 'shop');
   t.is(again.code, 1);
-  t.regex(again.errors, /^quorate: two tokens have the name "shop"\n/);
+  t.regex(again.errors, /^quorate: two tokens have the same name "shop"\n/);
   t.regex((await tokens('add', 'ops', '--admin', '--json')).output, /^\{"name":"ops","token":"quorate_/);
   const { output } = await tokens('list');
   t.regex(
@@ -52,7 +52,7 @@ test('a failed command leaves the token file unchanged', async (t) => {
   // An unset shell variable produces an empty prefix.
   const { errors, code } = await tokens('add', 'shop', '--add', '');
   t.is(code, 1);
-  t.regex(errors, /token 1 \("shop"\): add\[0\]: expected the beginning of names, like "shop\/"/);
+  t.regex(errors, /token 1 \("shop"\): add\[0\]: expected a name prefix like "shop\/"/);
   t.deepEqual(await readdir(directory), []);
   await writeFile(file, '[');
   t.regex((await tokens('add', 'shop')).errors, /cannot load the tokens from .*: expected JSON/);

@@ -67,7 +67,7 @@ test('a node exits with a clear error when its disk is full, and recovers withou
       await Promise.all(Array.from({ length: AT_ONCE }, (_, at) => increment(`c${round}-${at}`)));
     }
     t.is(await victim.exited(), 74);
-    for (const reason of reasons) t.regex(reason, /the store of this node has failed/);
+    for (const reason of reasons) t.regex(reason, /this node's store has failed/);
     const { message, reason = '', advice = '' } = lastLine(victim);
     t.is(message, 'exiting after a failure');
     t.true(reason.startsWith(`${disk}: a write failed`), reason);

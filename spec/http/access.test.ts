@@ -153,7 +153,7 @@ test('token quotas apply on every route', async (t) => {
   t.regex((await as(bearer('shop'), 'POST', '/counters', 'a 1\n')).text, /"outcome":"not-counted"/);
   t.false(service.calls.some((call) => /increment|step/.test(call)));
 
-  const client = tokens.clientWith('shop', null);
+  const client = tokens.authenticate('shop', null);
   if (client === null) throw new TypeError('no such token');
   let used = 0;
   const { limit, watch } = client;

@@ -74,7 +74,7 @@ test('an import rejects an invalid record by its path, and restores none of the 
     [record({ expiresAt: 2 ** 52 }), /^counters\.1\.expiresAt: /],
     [record({ expiresAt: 1.5 }), /^counters\.1\.expiresAt: /],
     [record({ ttl: 5 }), /^counters\.1: unknown field "ttl"/],
-    [record({ limits: [limit, limit] }), /^counters\.1\.limits: expected each window once/],
+    [record({ limits: [limit, limit] }), /^counters\.1\.limits: expected no duplicate windows/],
     [record({ limits: [1, 2, 3, 4, 5].map((window) => ({ ...limit, window })) }), /limits: .* up to 4/],
     [record({ limits: [{ ...limit, window: 0 }] }), /limits\.0\.window: /],
     [record({ limits: [{ ...limit, used: '-1' }] }), /limits\.0\.used: /],

@@ -81,7 +81,7 @@ test.serial(
 );
 
 test.serial("a removed node and a wiped node forward a change with the operator's token", async (t) => {
-  const clientWith = (secret: string) => (secret === 'right' ? NO_TOKENS.anybody : null);
+  const clientWith = (secret: string) => (secret === 'right' ? NO_TOKENS.anonymous : null);
   const access = { ...NO_TOKENS, anybody: null, clientWith };
   const [a, b, c, d] = await machines(t, 3, { access, headers: { authorization: 'Bearer right' } });
   await c.startOn();

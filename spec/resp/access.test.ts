@@ -8,7 +8,7 @@ async function guarded(t: ExecutionContext) {
   const tokens = tokensOf(ALL);
   const served = await serveResp(t, {}, UNLIMITED, OPEN, tokens);
   let seen = 0;
-  /** Sends each line when the one before has its reply. */
+  /** Sends each line after the reply to the previous one. */
   const expect = async (lines: readonly (readonly [sent: string, reply: string | RegExp])[]) => {
     for (const [sent, expected] of lines) {
       served.client.write(command(sent));
@@ -26,7 +26,7 @@ const NOAUTH = '-NOAUTH Authentication required.';
 const WRONGPASS = '-WRONGPASS invalid username-password pair or user is disabled.';
 const NOPERM = '-NOPERM No permissions to access a key';
 
-test('a client shows its token first, as in Redis', async (t) => {
+test('a client must authenticate before it sends other commands, as in Redis', async (t) => {
   const { expect, service } = await guarded(t);
   await expect([
     ['PING', NOAUTH],
@@ -46,7 +46,7 @@ test('a client shows its token first, as in Redis', async (t) => {
     ['INCR shop/a', NOAUTH],
     ['AUTH shop', '+OK'],
     ['INCR shop/a', ':2'],
-    // A wrong password leaves the client as it was.
+    // A wrong password doesn't log the client out.
     ['AUTH wrong', WRONGPASS],
     ['INCR shop/a', ':3'],
     ['AUTH prometheus prometheus', '+OK'],
@@ -55,7 +55,7 @@ test('a client shows its token first, as in Redis', async (t) => {
   t.deepEqual(service.calls, [incrCall('shop/a'), incrCall('shop/a'), incrCall('shop/a')]);
 });
 
-test('each command asks for the right to each of its keys', async (t) => {
+test('a command needs permission for each of its keys', async (t) => {
   const { expect, service } = await guarded(t);
   await expect([['AUTH reader', '+OK']]);
   const reads = [
@@ -98,7 +98,7 @@ test('each command asks for the right to each of its keys', async (t) => {
   ]);
 });
 
-test('SCAN shows what may be read', async (t) => {
+test('SCAN returns only keys that the token may read', async (t) => {
   const { expect } = await guarded(t);
   await expect([
     ['AUTH ops', '+OK'],
@@ -113,7 +113,7 @@ test('SCAN shows what may be read', async (t) => {
   ]);
 });
 
-test('a transaction needs all rights, when it is told and when it is carried out', async (t) => {
+test("a transaction's permissions are checked both when commands are queued and at EXEC", async (t) => {
   const { expect, tokens, service } = await guarded(t);
   await expect([
     ['AUTH shop', '+OK'],
@@ -135,7 +135,7 @@ test('a transaction needs all rights, when it is told and when it is carried out
   await expect([['EXEC', '*1 $-1']]);
 });
 
-test('a token that is taken back ends the rights of connections that have shown it', async (t) => {
+test('revoking a token also affects connections that are already authenticated', async (t) => {
   const { expect, tokens } = await guarded(t);
   await expect([
     ['AUTH shop', '+OK'],
@@ -148,7 +148,7 @@ test('a token that is taken back ends the rights of connections that have shown 
   ]);
 });
 
-test('each command is within the limits of its token', async (t) => {
+test('token quotas apply to Redis commands', async (t) => {
   const { expect, tokens } = await guarded(t);
   tokens.replace(listOf({ shop: { add: ['*'], newCounters: 1 } }));
   await expect([

@@ -1,13 +1,16 @@
 /**
- * `node spec/resp/beside-redis.ts PORT` compares the replies of a node with those of Redis 8.8 or newer at that port, for the
- * same random commands. It deletes the keys `a`, `b` and `c` there.
+ * `node spec/resp/beside-redis.ts PORT` sends the same random commands to a node and to Redis 8.8 or newer on that
+ * port, and compares the replies. It deletes the keys `a`, `b` and `c` in that Redis.
  */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import fc from 'fast-check';
 import { RedisCluster } from './nodes.ts';
 
-/** `$key` and `$number` are filled in. Words in brackets may be missing, and one of those between bars is taken. */
+/**
+ * Command templates. `$key` and `$number` are placeholders, brackets mark optional words, and bars separate
+ * alternatives.
+ */
 const COMMANDS = [
   ...['INCR $key', 'INCR $key', 'DECR $key', 'INCRBY $key $number', 'DECRBY $key $number'],
   'INCREX $key [BYINT $number] [LBOUND -3|UBOUND 5|LBOUND -3 UBOUND 5] [SATURATE] [EX 100|PX 500000 ENX|PERSIST]',
@@ -26,7 +29,7 @@ const CLEAN = `DISCARD\r\nDEL a b c\r\n${END}`;
 
 const part = /\[([^\]]*)\]|(\S+)/g;
 
-/** One of the commands that `pattern` stands for. `choose(n)` is below n. */
+/** Generates a command from `pattern`. `choose(n)` returns an integer below n. */
 function filled(pattern: string, choose: (count: number) => number): string {
   const one = (choices: readonly string[]) => choices[choose(choices.length)] ?? '';
   return pattern
@@ -40,15 +43,15 @@ function filled(pattern: string, choose: (count: number) => number): string {
 const command = fc
   .tuple(fc.constantFrom(...COMMANDS), fc.infiniteStream(fc.nat(1_000)))
   .map(([pattern, numbers]) => filled(pattern, (count) => numbers.next().value % count));
-/** The same command may follow again and again, which the node counts as one. */
+/** A command may be repeated, which exercises the merging of increments. */
 const repeated = fc.tuple(command, fc.constantFrom(1, 1, 3)).map(([line, count]) => Array(count).fill(line));
 const commands = fc.array(repeated, { maxLength: 15 }).map((lines) => lines.flat());
-/** Some in a transaction, and more after it. */
+/** A transaction followed by more commands. */
 const pipeline = fc
   .tuple(commands, commands, commands)
   .map(([before, within, after]) => [...before, 'MULTI', ...within, 'EXEC', ...after]);
 
-/** Sends the commands at once. Errors are the same if their first word is. */
+/** Pipelines the commands. Errors are compared by their code only. */
 async function client(port: number): Promise<(text: string) => Promise<string>> {
   const socket = connect(port, '127.0.0.1').setEncoding('latin1');
   await once(socket, 'connect');

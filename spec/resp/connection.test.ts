@@ -6,7 +6,7 @@ import type { Outcome } from '../http/harness.ts';
 import { heldIncrements, readOutcome, stubService } from '../http/harness.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
-test('commands that come together are answered in order, and equal increments are one', async (t) => {
+test('pipelined commands get their replies in order, and identical increments are merged', async (t) => {
   const { client, service } = await serveResp(t);
   const lines = ['INCRBY a 2', 'INCRBY a 2', 'INCRBY a 2', 'INCR b', 'GET a', 'PING', 'INCR a'];
   client.write(lines.map(command).join(''));
@@ -15,7 +15,7 @@ test('commands that come together are answered in order, and equal increments ar
 });
 
 for (const value of [2n ** 53n + 3n, -(2n ** 53n) - 3n]) {
-  test(`equal increments up to ${value} are told exact totals`, async (t) => {
+  test(`merged increments up to ${value} get exact totals`, async (t) => {
     const { client } = await serveResp(t, {
       increment: (_name, _amount, done) => done({ type: 'counted', value, slot: 1 }),
     });
@@ -24,7 +24,7 @@ for (const value of [2n ** 53n + 3n, -(2n ** 53n) - 3n]) {
   });
 }
 
-test('a read waits for the increments before it, and later commands for the read', async (t) => {
+test('a read waits for earlier increments, and later commands wait for the read', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { client, service } = await serveResp(t, { increment });
   client.write(['INCR a', 'INCR b', 'GET a', 'INCR c'].map(command).join(''));
@@ -38,7 +38,7 @@ test('a read waits for the increments before it, and later commands for the read
   t.is(replies(await client.received(':5\r\n')), ':1 :1 $-1 :5');
 });
 
-test('replies keep their order if a later increment is counted first', async (t) => {
+test('replies stay in order even if a later increment commits first', async (t) => {
   const waiting: ((outcome: Outcome) => void)[] = [];
   const { client } = await serveResp(t, {
     increment: (name, _amount, done) => {
@@ -53,7 +53,7 @@ test('replies keep their order if a later increment is counted first', async (t)
   t.is(replies(await client.received(':2\r\n')), ':1 :2');
 });
 
-test('what was certainly not changed is told apart from what may have been', async (t) => {
+test('errors distinguish a write that was rejected from one whose outcome is unknown', async (t) => {
   const reason = 'no majority of the nodes can be reached';
   const { client } = await serveResp(t, {
     increment: (name, _amount, done) =>
@@ -62,22 +62,22 @@ test('what was certainly not changed is told apart from what may have been', asy
       done(name === 'a' ? { type: 'unavailable', reason } : readOutcome(1n, 1)),
   });
   client.write(['INCR a', 'INCR a', 'INCR b', 'MGET b a', 'MGET a'].map(command).join(''));
-  const refused = `-NOREPLICAS ${reason}`;
+  const rejected = `-NOREPLICAS ${reason}`;
   t.is(
     replies(await client.received((text) => text.split('\r\n').length === 6)),
-    `${refused} ${refused} -ERR no majority answered in time (${SEE_RECOVERY}); the change may be made once or not at all ` +
-      `-ERR only 1 of 2 counters have answered: NOREPLICAS ${reason} ${refused}`,
+    `${rejected} ${rejected} -ERR no majority responded in time (${SEE_RECOVERY}); the write may be applied once or not at all ` +
+      `-ERR only 1 of 2 keys succeeded: NOREPLICAS ${reason} ${rejected}`,
   );
 });
 
-test('after READONLY reads answer what the node knows', async (t) => {
+test("after READONLY, reads return the node's local value", async (t) => {
   const { client, service } = await serveResp(t);
   client.write(['READONLY', 'GET a', 'READWRITE', 'GET a'].map(command).join(''));
   await client.received((text) => text.split('$-1').length === 3);
   t.deepEqual(service.calls, ['value a', 'consistentValue a']);
 });
 
-test('a transaction is steps, in the order of its commands', async (t) => {
+test('a transaction becomes a list of operations in command order', async (t) => {
   const { client, service } = await serveResp(t);
   client.write(['MULTI', 'INCR a', 'GET a', 'EXPIRE a 60', 'EXEC'].map(command).join(''));
   t.true(replies(await client.received('*3\r\n:1\r\n$1\r\n1\r\n:1\r\n')).startsWith('+OK +QUEUED'));
@@ -85,7 +85,7 @@ test('a transaction is steps, in the order of its commands', async (t) => {
   t.true(service.calls[0]?.startsWith('transact a '));
 });
 
-test('nonsense is refused behind the replies to what came before it, and ends the connection', async (t) => {
+test('a protocol error is reported after the earlier replies, and closes the connection', async (t) => {
   const { client, service } = await serveResp(t);
   client.write(`${command('INCR a')}*1\r\n$x\r\n${command('INCR a')}`);
   await client.closed();
@@ -93,7 +93,7 @@ test('nonsense is refused behind the replies to what came before it, and ends th
   t.deepEqual(service.calls, [incrCall('a')]);
 });
 
-test('more commands than may be under way wait, and all are answered', async (t) => {
+test('commands beyond the pipeline limit wait their turn, and all get replies', async (t) => {
   const { client } = await serveResp(t, {
     increment: (name, _amount, done) => {
       setImmediate(() => done({ type: 'counted', value: BigInt(name), slot: 1 }));
@@ -106,7 +106,7 @@ test('more commands than may be under way wait, and all are answered', async (t)
   t.is(text, names.map((name) => `:${name}\r\n`).join(''));
 });
 
-test('QUIT, and a client that has sent all, get all their replies', async (t) => {
+test('a client gets all its replies after QUIT or after half-closing the connection', async (t) => {
   const { client, connect } = await serveResp(t);
   client.write(command('INCR a') + command('QUIT') + command('INCR a'));
   await client.closed();
@@ -118,7 +118,7 @@ test('QUIT, and a client that has sent all, get all their replies', async (t) =>
   t.is(replies(await other.received('')), ':2 :1');
 });
 
-test('a server that stops lets the commands under way finish, and cuts those that do not', async (t) => {
+test('shutdown waits for commands in flight, and closes the remaining connections at the deadline', async (t) => {
   const { increment, arrived, release } = heldIncrements();
   const { client, server, connect } = await serveResp(t, { increment });
   const idle = await connect();
@@ -134,7 +134,7 @@ test('a server that stops lets the commands under way finish, and cuts those tha
   t.is(await stopped, 0);
 });
 
-test('a client for which there is no room is told so', async (t) => {
+test('a client over the connection limit gets an error', async (t) => {
   const { increment, arrived } = heldIncrements();
   const { client, connect } = await serveResp(t, { increment }, { limit: 1, full: () => {} });
   client.write(command('INCR a'));
@@ -144,7 +144,7 @@ test('a client for which there is no room is told so', async (t) => {
   t.is(await other.received(''), '-ERR max number of clients reached\r\n');
 });
 
-/** Answers changes in a later turn, as a cluster does. `rounds`: how many changes were under way together. */
+/** Completes writes in a later turn, as a cluster does. `rounds` records how many were in flight together. */
 async function serveInRounds(t: ExecutionContext) {
   const { increment: _, transact: __, ...counters } = stubService();
   const rounds: number[] = [];
@@ -153,12 +153,12 @@ async function serveInRounds(t: ExecutionContext) {
   const hold = (answer: () => void) => held.push(answer) === 1 && setImmediate(release);
   const { client } = await serveResp(t, {
     ...counters,
-    step: (...asked) => hold(() => counters.step(...asked)),
+    step: (...args) => hold(() => counters.step(...args)),
   });
   return { client, rounds };
 }
 
-test('a client that closes its half is also served the commands that had to wait', async (t) => {
+test('commands that were waiting still run after the client half-closes the connection', async (t) => {
   const { client } = await serveInRounds(t);
   client.write(`${'INCR a\r\nGET a\r\n'.repeat(50)}INCR cut`);
   client.endWriting();
@@ -166,7 +166,7 @@ test('a client that closes its half is also served the commands that had to wait
   t.regex(replies(await client.received('')), / :50 \$2 50$/);
 });
 
-test('SCAN and DBSIZE wait for the changes before them', async (t) => {
+test('SCAN and DBSIZE wait for earlier writes', async (t) => {
   const { client } = await serveInRounds(t);
   client.write(['INCR a', 'SCAN 0', 'INCR b', 'DBSIZE', 'PING'].map(command).join(''));
   t.is(replies(await client.received('+PONG')), ':1 *2 $1 0 *1 $1 a :1 :2 +PONG');
@@ -180,14 +180,14 @@ test('a command with IDMP shares a round with other writes, but waits for earlie
   t.deepEqual(rounds, [3, 2]);
 });
 
-test("a pipeline of INCRBY and EXPIRE in turn, as Envoy's rate limiter sends it, takes one round", async (t) => {
+test("a pipeline that alternates INCRBY and EXPIRE, like Envoy's rate limiter, takes one round", async (t) => {
   const { client, rounds } = await serveInRounds(t);
   client.write((command('INCRBY a 2') + command('EXPIRE a 60')).repeat(3) + command('TTL a'));
   t.is(replies(await client.received(':60\r\n')), ':2 :1 :4 :1 :6 :1 :60');
   t.deepEqual(rounds, [6]);
 });
 
-test('an argument that is longer than it says is not cut and counted', async (t) => {
+test('an argument longer than its declared length is rejected, not truncated', async (t) => {
   const { client } = await serveResp(t);
   client.write('*3\r\n$6\r\nINCRBY\r\n$1\r\na\r\n$1\r\n500\r\n');
   t.is(await client.received('\r\n'), '-ERR Protocol error: invalid CRLF in request\r\n');

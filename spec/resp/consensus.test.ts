@@ -1,4 +1,4 @@
-/** Redis commands against the real loops of an in-process cluster: atomicity, no-op commands and overflow. */
+/** Redis commands against a real in-process cluster: atomicity, no-op commands and overflow. */
 import test, { type ExecutionContext } from 'ava';
 import type { CounterRequest, CounterResult } from '../../src/api/execute.ts';
 import { HIGHEST, int64Add, LOWEST } from '../../src/counter/ops/add.ts';
@@ -22,7 +22,7 @@ function connected(): TestCluster {
 /** Returns a function that pipelines commands to `node` and resolves with their replies. */
 async function clientOf(t: ExecutionContext, cluster: TestCluster, node: string) {
   const { core } = cluster.testNode(node);
-  const reasons = { addressOf: String, doubts: () => '', refusal: () => null };
+  const reasons = { addressOf: String, doubts: () => '', rejection: () => null };
   const execute = (request: CounterRequest, done: (result: CounterResult) => void) => {
     setImmediate(() => cluster.quiet());
     submit(core, request, reasons, done);
@@ -76,7 +76,7 @@ test('more operations on one key than fit in a batch are rejected, and change no
   t.is(await send('GET k'), '$-1');
 });
 
-test('commands that leave a missing key missing write nothing at any node', async (t) => {
+test('commands that leave a missing key missing write nothing on any node', async (t) => {
   const cluster = connected();
   const send = await clientOf(t, cluster, 'b');
   const noOps = {
@@ -153,7 +153,7 @@ test('a no-op whose read gets no majority is rejected, and later operations proc
   t.deepEqual(types, ['operation rejected', 'applied']);
 });
 
-test('INCR and DECR stop at 64 bits at a node that has not learned the value, also within a pipeline', async (t) => {
+test('INCR and DECR do not overflow 64 bits on a node that has not learned the value, even in a pipeline', async (t) => {
   const cluster = connected();
   const [a, c] = [await clientOf(t, cluster, 'a'), await clientOf(t, cluster, 'c')];
   cluster.isLost = (_from, to) => to === 'c';

@@ -19,11 +19,11 @@ const COMMANDS = [
   ...['BYINT', 'LBOUND', 'UBOUND'].map((option) => `INCREX a SATURATE ${option}`),
 ];
 
-test('peers and the store can decode each step that a command makes, and the state after it', async (t) => {
-  const steps: Operation[] = [];
+test('peers and the store can decode the operations and states that extreme arguments produce', async (t) => {
+  const operations: Operation[] = [];
   const { client } = await serveResp(t, {
     step(_name, step, _key, done) {
-      steps.push(step);
+      operations.push(step);
       done({ type: 'unknown' });
     },
   });
@@ -33,7 +33,7 @@ test('peers and the store can decode each step that a command makes, and the sta
   const now = 1_798_000_000_000;
   const nodes = numbered(['a']);
   const existing = apply(zero, sumBatch('a', 1, 1n), now);
-  for (const step of steps) {
+  for (const step of operations) {
     const batch = opsBatch('a', 1, { ...step, key: { id: keyBorn(now, 1), number: 1 } }, step);
     const state = apply(existing, batch, now);
     t.notThrows(() => {

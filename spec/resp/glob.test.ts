@@ -30,6 +30,6 @@ for (const [pattern, text, isMatch] of CASES) {
   });
 }
 
-test('a pattern of many stars takes no longer than the text and the pattern are long', (t) => {
+test('a pattern with many stars does not take exponential time', (t) => {
   t.false(matches(`${'*a'.repeat(200)}b`, 'a'.repeat(500)));
 });

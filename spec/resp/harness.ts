@@ -1,4 +1,4 @@
-/** A server of the Redis protocol on a free port of the loopback, and a service in memory behind it. */
+/** A Redis protocol server on a free loopback port, backed by an in-memory service. */
 import type { ExecutionContext } from 'ava';
 import { type Access, NO_TOKENS } from '../../src/auth/access.ts';
 import { applyOperation } from '../../src/counter/operation.ts';
@@ -53,7 +53,7 @@ export async function serveResp(
   return { server, port, service, errors, evictions, connect, client: await connect() };
 }
 
-/** INCR is a bounded step. For brevity, a test can override `increment` to see and answer just those steps. */
+/** INCR is a bounded operation. For brevity, a test can override `increment` to handle just those. */
 function interceptIncr({ increment, step: other }: Partial<Handlers>): Partial<Handlers> {
   if (increment === undefined) return {};
   const fallback = other ?? stubService().step;
@@ -82,7 +82,7 @@ export function command(line: string): string {
   return `*${args.length}\r\n${args.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`;
 }
 
-/** Replies of which each `\r\n` is a space. */
+/** Replaces each CRLF with a space, to keep expected replies readable. */
 export function replies(text: string): string {
   return text.replaceAll('\r\n', ' ').trimEnd();
 }

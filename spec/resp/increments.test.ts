@@ -6,7 +6,7 @@ import { type Caller, Increments } from '../../src/resp/increments.ts';
 import { apiOf, type StubService, stubService } from '../http/harness.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
 
-test('equal increments of a counter are merged across other counters, but not across other changes of it', async (t) => {
+test('identical increments are merged across commands for other counters, but not across other writes to the same one', async (t) => {
   const { client, service } = await serveResp(t);
   const lines = ['INCR a', 'INCR b', 'INCR a', 'INCRBY a 5', 'INCR a', 'INCR b', 'SET a 0', 'INCR a', 'PING'];
   client.write(lines.map(command).join(''));

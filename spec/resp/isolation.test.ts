@@ -1,4 +1,4 @@
-/** How a node without a majority sends Redis clients away. */
+/** How a node without a majority makes Redis clients fail over. */
 import test from 'ava';
 import { isolated } from '../../src/api/reasons.ts';
 import type { Outcome } from '../http/harness.ts';
@@ -29,7 +29,7 @@ test('commands get CLUSTERDOWN, except local reads and a transaction that may ha
   ];
   client.write(lines.map(command).join(''));
   const [down, other] = [`-CLUSTERDOWN ${reason} `, `-NOREPLICAS ${reason} `];
-  const unknown = '-ERR late; the change may be made once or not at all ';
+  const unknown = '-ERR late; the write may be applied once or not at all ';
   t.is(
     replies(await client.closed()),
     `${down.repeat(rejected.length)}${other.repeat(2)}+OK +QUEUED +QUEUED *2 ${other}${unknown}+OK $-1 +OK`,
@@ -58,7 +58,7 @@ test('a connection is closed after its outstanding replies, and later commands d
   t.is(service.calls.length, 1);
 });
 
-test('handshakes and health checks fail and end the connection, except on an unconfigured node', async (t) => {
+test('handshakes and health checks fail and close the connection, except on an unconfigured node', async (t) => {
   const { connect } = await serveResp(t, { isolation });
   for (const line of ['HELLO 3', 'PING', 'CLIENT SETINFO LIB-VER 1']) {
     const client = await connect();

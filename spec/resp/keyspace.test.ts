@@ -103,8 +103,7 @@ test('SCAN and DBSIZE in a transaction or pipeline see all earlier commands and 
 
 test('commands after a transaction wait for the AUTH inside it', async (t) => {
   const counters = stubService();
-  const transact: typeof counters.transact = (...asked) =>
-    void setImmediate(() => counters.transact(...asked));
+  const transact: typeof counters.transact = (...args) => void setImmediate(() => counters.transact(...args));
   const { client } = await serveResp(t, { transact }, UNLIMITED, OPEN, tokensOf(TOKENS));
   const text = await pipelines(client)('AUTH ops', 'MULTI', 'DEL a b', 'AUTH shop', 'EXEC', 'SET a 1');
   t.regex(text, /\*2 :0 \+OK -NOPERM/);

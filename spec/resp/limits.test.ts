@@ -1,4 +1,4 @@
-/** What one connection, and all of them together, can take from a node. */
+/** Limits on the CPU time and memory that Redis connections can use. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -99,11 +99,11 @@ test.serial(
 
 test.serial('a flood of AUTH yields to the event loop', async (t) => {
   const meter = turnMeter(t);
-  const clientWith = () => {
+  const authenticate = () => {
     meter.add(1);
     return null;
   };
-  const { client } = await serveResp(t, {}, UNLIMITED, OPEN, { anybody: null, clientWith });
+  const { client } = await serveResp(t, {}, UNLIMITED, OPEN, { anonymous: null, authenticate });
   client.write(`${'AUTH x\n'.repeat(900)}QUIT\n`);
   await client.closed();
   t.true(meter.peak > 0 && meter.peak <= WORK_PER_CONNECTION, `${meter.peak}`);
@@ -113,7 +113,7 @@ test('a pattern that is too long is rejected', async (t) => {
   const { client } = await serveResp(t);
   const pattern = '?'.repeat(MAX_PATTERN_BYTES + 1);
   client.write([`SCAN 0 MATCH ${pattern}`, `CONFIG GET ${pattern}`, 'PING'].map(command).join(''));
-  const rejection = `-ERR a pattern has at most ${MAX_PATTERN_BYTES} bytes`;
+  const rejection = `-ERR a pattern may have at most ${MAX_PATTERN_BYTES} bytes`;
   t.is(replies(await client.received('+PONG')), `${rejection} ${rejection} +PONG`);
 });
 
@@ -165,7 +165,7 @@ for (const [limit, line, count] of [
     const { client, service } = await serveResp(t);
     client.write(['MULTI', 'INCR a', ...Array(count).fill(line), 'EXEC', 'PING'].map(command).join(''));
     const text = replies(await client.received('+PONG'));
-    t.true(text.includes(`+QUEUED -ERR a transaction has at most ${limit} -EXECABORT`), text);
+    t.true(text.includes(`+QUEUED -ERR a transaction may have at most ${limit} -EXECABORT`), text);
     t.deepEqual(service.calls, []);
   });
 }
@@ -181,7 +181,7 @@ async function connectPaused(t: ExecutionContext, port: number) {
 
 const PAYLOAD = 'a'.repeat(60_000);
 
-test('a client that reads only after writing a long pipeline and closing its half gets every reply', async (t) => {
+test('a client that writes a long pipeline and half-closes before reading gets every reply', async (t) => {
   const { port, evictions } = await serveResp(t);
   const socket = await connectPaused(t, port);
   const count = 400;

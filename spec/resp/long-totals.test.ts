@@ -7,7 +7,7 @@ import { run, sumBatch } from '../counter/batches.ts';
 
 const LONG = 10n ** 40n + 7n;
 
-/** The reply as the origin works it out from the state, for a counter that HTTP has taken to LONG. */
+/** The reply to `name` for a counter that HTTP increments have raised to LONG. */
 function replyTo(command: string): string | null {
   const [operation] =
     COUNTER_COMMANDS[command]?.([command, 'a'], 2, { service: { now: 0 } } as CommandContext).actions.map(
@@ -18,7 +18,7 @@ function replyTo(command: string): string | null {
   return result !== undefined && 'value' in result ? operation.reply(result, 0) : null;
 }
 
-test('a total that is too long for steps is answered exactly, or not at all', (t) => {
+test('a total that is too large for operations can be read exactly, but not incremented', (t) => {
   for (const command of ['GET', 'GETEX', 'GETDEL']) t.is(replyTo(command), `$41\r\n${LONG}\r\n`, command);
   t.is(replyTo('INCREX'), '-ERR increment or decrement would overflow\r\n');
 });

@@ -1,4 +1,4 @@
-/** The sessions of docs/redis.md, typed as they are written there. */
+/** Runs the example sessions in docs/redis.md. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { ProcessCluster } from '../cluster/processes.ts';
@@ -8,7 +8,7 @@ import { command } from './harness.ts';
 const text = readFileSync(new URL('../../docs/redis.md', import.meta.url), 'utf8');
 const sessions = [...text.matchAll(/```redis\n(.*?)```/gs)].map(([, session = '']) => session);
 
-/** What redis-cli prints for the reply that begins at `at`, and where the next one begins. */
+/** Returns what redis-cli prints for the reply at offset `at`, and the offset of the next reply. */
 function printed(reply: string, at: number): readonly [string, number] {
   const end = reply.indexOf('\r\n', at) + 2;
   const value = reply.slice(at + 1, end - 2);
@@ -28,7 +28,7 @@ function printed(reply: string, at: number): readonly [string, number] {
   return [lines.join('\n'), next];
 }
 
-test('every command is answered with what stands below it', async (t) => {
+test('every example command in the Redis guide gets the reply shown there', async (t) => {
   t.true(sessions.length >= 3);
   const cluster = await ProcessCluster.start(1, (port) => ['--redis', `127.0.0.2:${port}`]);
   t.teardown(() => cluster.dispose());

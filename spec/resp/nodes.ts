@@ -9,7 +9,7 @@ interface RedisNode {
   readonly redisPort: number;
 }
 
-/** Three nodes with the Redis protocol. `port` leads to the first one that runs, as a load balancer does. */
+/** Three nodes that serve the Redis protocol. Like a load balancer, `port` forwards to the first running node. */
 export class RedisCluster {
   readonly nodes: readonly RedisNode[];
   readonly port: number;
@@ -33,7 +33,7 @@ export class RedisCluster {
     });
     const balancer = createServer((client) => {
       client.on('error', () => {}).pause();
-      lead(
+      forward(
         client,
         nodes.map(({ redisPort }) => redisPort),
       );
@@ -59,14 +59,14 @@ export class RedisCluster {
   }
 }
 
-/** Connects the client to the first port that answers. */
-function lead(client: Socket, [port, ...others]: readonly number[]): void {
+/** Forwards the client to the first port that accepts a connection. */
+function forward(client: Socket, [port, ...others]: readonly number[]): void {
   if (port === undefined) {
     client.destroy();
     return;
   }
   const node = connect(port, '127.0.0.1');
-  const next = () => lead(client, others);
+  const next = () => forward(client, others);
   node.once('error', next).once('connect', () => {
     node.off('error', next).on('error', () => {});
     client.pipe(node);

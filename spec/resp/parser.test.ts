@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { MAX_ARGUMENTS, MAX_COMMAND_BYTES } from '../../src/limits.ts';
 import { CommandReader } from '../../src/resp/parser.ts';
 
-/** The commands in `packets`. */
+/** Parses all commands in `packets`. */
 function parse(packets: readonly string[], isAuthenticated = true): string[][] {
   const reader = new CommandReader();
   const commands: string[][] = [];
@@ -90,7 +90,7 @@ const LINES: Readonly<Record<string, readonly string[]>> = {
 };
 
 for (const [line, args] of Object.entries(LINES)) {
-  test(`a person may type ${JSON.stringify(line)}`, (t) => {
+  test(`parses the inline command ${JSON.stringify(line)}`, (t) => {
     t.deepEqual(parse([line]), [args]);
     t.deepEqual(parse([line.slice(0, line.indexOf('\n'))]), []);
   });
@@ -110,16 +110,16 @@ const MALFORMED: Readonly<Record<string, string>> = {
   [`${'b '.repeat(MAX_ARGUMENTS + 1)}\n`]: 'too many arguments in inline request',
   'ECHO "a\r\n': 'unbalanced quotes in request',
   'ECHO "a"b\r\n': 'unbalanced quotes in request',
-  ['a'.repeat(MAX_COMMAND_BYTES + 1)]: `a command has at most ${MAX_COMMAND_BYTES} bytes`,
+  ['a'.repeat(MAX_COMMAND_BYTES + 1)]: `a command may have at most ${MAX_COMMAND_BYTES} bytes`,
 };
 
 for (const [text, reason] of Object.entries(MALFORMED)) {
-  test(`${JSON.stringify(text.slice(0, 40))} is refused: ${reason}`, (t) => {
+  test(`rejects ${JSON.stringify(text.slice(0, 40))}: ${reason}`, (t) => {
     t.throws(() => parse([text]), { message: `Protocol error: ${reason}` });
     t.throws(() => parse([...text]), { message: `Protocol error: ${reason}` });
   });
 }
 
-test('an array without elements is passed over, as Redis does', (t) => {
+test('an empty array is skipped, as in Redis', (t) => {
   t.deepEqual(parse(['*0\r\n*-10\r\nPING\r\n']), [[], [], ['PING']]);
 });

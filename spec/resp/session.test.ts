@@ -2,9 +2,9 @@ import test from 'ava';
 import { COMMANDS } from '../../src/resp/table.ts';
 import { command, replies, serveResp } from './harness.ts';
 
-/** What a client sends, and what it is answered, in one connection each. */
+/** Commands and their expected replies, by test title. Each session uses its own connection. */
 const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply: string | RegExp])[]>> = {
-  'counting up and down': [
+  'INCR, DECR and their variants change a counter': [
     ['INCR a', ':1'],
     ['incrby a 41', ':42'],
     ['DECR a', ':41'],
@@ -21,7 +21,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['DEL a b', ':1'],
     ['GET a', '$-1'],
   ],
-  'setting and expiring': [
+  'a counter can be set and given a TTL': [
     ['SET a 5', '+OK'],
     ['SET a 6 NX', '$-1'],
     ['SET b 6 XX', '$-1'],
@@ -41,7 +41,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['GETDEL a', '$1 9'],
     ['EXPIRE a 10', ':0'],
   ],
-  'counting within bounds': [
+  'INCREX enforces its bounds': [
     ['INCREX a', '*2 :1 :1'],
     ['INCREX a BYINT 4 UBOUND 5 EX 60 ENX', '*2 :5 :4'],
     ['INCREX a UBOUND 5 EX 90', '*2 :5 :0'],
@@ -51,7 +51,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['INCREX a BYINT 1 PERSIST', '*2 :8 :1'],
     ['TTL a', ':-1'],
   ],
-  'counting only if the counter is new, or exists': [
+  'INCREX with NX or XX depends on whether the counter exists': [
     ['INCREX a XX', '*2 :0 :0'],
     ['EXISTS a', ':0'],
     ['INCREX a NX BYINT 3', '*2 :3 :3'],
@@ -59,7 +59,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['INCREX a XX', '*2 :4 :1'],
     ['INCREX a NX XX', '-ERR syntax error'],
   ],
-  'other forms of SET and GET': [
+  'the variants of SET and GET reply as in Redis': [
     ['SETNX a 1', ':1'],
     ['SETNX a 2', ':0'],
     ['SETEX a 100 3', '+OK'],
@@ -71,7 +71,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['GETEX b EX 5', '$-1'],
     ['SET b 1 NX NX', '+OK'],
   ],
-  'an unknown subcommand discards its transaction, and names a help that exists': [
+  'an unknown subcommand aborts its transaction, and points to a HELP subcommand that works': [
     ['MULTI', '+OK'],
     ['INCR a', '+QUEUED'],
     ['CONFIG SET a b', "-ERR unknown subcommand 'SET'. Try CONFIG HELP."],
@@ -79,13 +79,13 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['CONFIG HELP', '*2 +CONFIG GET +CONFIG HELP'],
     ['CLIENT GETNAME', '$-1'],
   ],
-  'what is refused changes nothing': [
+  'a rejected command changes nothing': [
     ['INCR', "-ERR wrong number of arguments for 'incr' command"],
     ['FLY a b', "-ERR unknown command 'FLY', with args beginning with: 'a' 'b' "],
     ['INCRBY a 1.5', '-ERR value is not an integer or out of range'],
     ['INCRBY a 9223372036854775808', '-ERR value is not an integer or out of range'],
     ['DECRBY a -9223372036854775808', '-ERR decrement would overflow'],
-    ['SET a word', '-ERR value is not an integer or out of range: this database has only counters'],
+    ['SET a word', '-ERR value is not an integer or out of range: this database stores only counters'],
     ['SET a 1 NX XX', '-ERR syntax error'],
     ['SET a 1 EX 0', "-ERR invalid expire time in 'set' command"],
     ['SET a 1 EX 5 PX 5', '-ERR syntax error'],
@@ -103,7 +103,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['client setname', "-ERR wrong number of arguments for 'client|setname' command"],
     ['CLIENT SETNAME a b', "-ERR wrong number of arguments for 'client|setname' command"],
     ['CONFIG GET', "-ERR wrong number of arguments for 'config|get' command"],
-    ['CLIENT TRACKING ON', '-ERR client-side caching is not supported: it would serve old values'],
+    ['CLIENT TRACKING ON', '-ERR client-side caching is not supported: it would serve stale values'],
     ['EXISTS a', ':0'],
   ],
   'totals stay within 64 bits': [
@@ -118,7 +118,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['EXEC', '*2 +OK -ERR increment or decrement would overflow'],
     ['GET a', '$19 9223372036854775807'],
   ],
-  'a transaction': [
+  'a transaction queues its commands until EXEC': [
     ['MULTI', '+OK'],
     ['INCR a', '+QUEUED'],
     ['GET a', '+QUEUED'],
@@ -140,7 +140,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['EXISTS a', ':0'],
     ['WATCH a', "-ERR unknown command 'WATCH', with args beginning with: 'a' "],
   ],
-  RESP3: [
+  'HELLO 3 switches the replies to RESP3': [
     ['HELLO 4', '-NOPROTO unsupported protocol version'],
     ['HELLO x', '-ERR Protocol version is not an integer or out of range'],
     ['HELLO 3 foo', "-ERR Syntax error in HELLO option 'FOO'"],
@@ -151,7 +151,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['RESET', '+RESET'],
     ['GET a', '$-1'],
   ],
-  'finding counters': [
+  'SCAN and DBSIZE find existing counters': [
     ['SET user:1 1', '+OK'],
     ['SET user:2 1', '+OK'],
     ['SET other 1', '+OK'],
@@ -182,7 +182,7 @@ for (const [title, lines] of Object.entries(SESSIONS)) {
 }
 
 for (const [name, { arity }] of COMMANDS) {
-  test(`${name} is listed by COMMAND, and answered`, async (t) => {
+  test(`${name} is listed by COMMAND and gets a reply`, async (t) => {
     const { client, errors } = await serveResp(t);
     client.write(command([name, ...Array(Math.abs(arity) - 1).fill('1')].join(' ')));
     const text = await client.received((all) => all.endsWith('\r\n'));
@@ -191,7 +191,7 @@ for (const [name, { arity }] of COMMANDS) {
   });
 }
 
-test('CLUSTER tells that this node has all slots, and the others are its replicas', async (t) => {
+test('CLUSTER reports this node as the owner of all slots, and the others as its replicas', async (t) => {
   const nodes = [
     { address: '10.0.0.1', id: 'a', carriedOver: 1, reachableSince: '', redis: '10.0.0.1:6379' },
     { address: '10.0.0.2', id: 'b', carriedOver: 1, reachableSince: '', redis: '10.0.0.2:6380' },

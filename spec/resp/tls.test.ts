@@ -8,7 +8,7 @@ import { command, replies, serveResp } from './harness.ts';
 
 const own = await identity();
 
-test('clients of Redis are served by TLS, and told if they do not speak it', async (t) => {
+test('the Redis port serves TLS clients, and sends an error to plaintext clients', async (t) => {
   const { port, client } = await serveResp(t, {}, UNLIMITED, securityOf({ own }));
   client.write(command('INCR a'));
   t.is(await client.closed(), '-ERR this port requires TLS\r\n');

@@ -1,6 +1,6 @@
 /**
- * `node spec/resp/valkey-suite.ts FOLDER` runs Valkey's own tests of increments and of the protocol against three nodes.
- * FOLDER is a copy of https://github.com/valkey-io/valkey. It needs tclsh 8.5 or newer.
+ * `node spec/resp/valkey-suite.ts FOLDER` runs Valkey's increment and protocol tests against three nodes. FOLDER is a
+ * checkout of https://github.com/valkey-io/valkey. Requires tclsh 8.5 or newer.
  */
 import { spawnSync } from 'node:child_process';
 import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -22,13 +22,13 @@ const copy = await createDirectory();
 const cluster = await RedisCluster.start();
 try {
   await cp(join(folder, 'tests'), join(copy, 'tests'), { recursive: true });
-  // The runner looks for this program, though it starts none.
+  // The runner requires this file to exist, although it starts no server.
   await mkdir(join(copy, 'src'));
   await writeFile(join(copy, 'src/valkey-server'), '', { mode: 0o755 });
   const helper = join(copy, 'tests/support/server.tcl');
   const removal = 'foreach key [lindex [r scan 0 count 1000] 1] { r del $key }';
   const flushing = /^ *r flushall\n *r function flush$/m;
-  // A function, since the text has a $.
+  // A replacer function, because `$` is special in a replacement string.
   await writeFile(
     helper,
     (await readFile(helper, 'utf8')).replace(flushing, () => removal),

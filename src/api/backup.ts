@@ -15,8 +15,8 @@ import { quote } from './quote.ts';
 const isName = (name: string) =>
   name !== '' && Buffer.byteLength(name) <= MAX_NAME_BYTES && name.isWellFormed();
 
-const digits = (sign: string, most: number) =>
-  z.string().regex(new RegExp(`^${sign}\\d{1,${most}}$`), `expected up to ${most} decimal digits`);
+const digits = (sign: string, max: number) =>
+  z.string().regex(new RegExp(`^${sign}\\d{1,${max}}$`), `expected up to ${max} decimal digits`);
 
 /** Milliseconds since 1970. Peers and the store reject later times. */
 const Time = z.int().min(0).lt(MAX_TIME_MS);
@@ -40,20 +40,20 @@ export function arrayOfAtMost(length: number) {
 
 /** Strict, because ignoring a field from a later version would silently lose state. */
 export const CounterRecord = z.strictObject({
-  name: z.string().refine(isName, `expected the name of a counter, of 1 to ${MAX_NAME_BYTES} bytes`),
+  name: z.string().refine(isName, `expected a counter name of 1 to ${MAX_NAME_BYTES} bytes`),
   value: digits('-?', MAX_IMPORT_DIGITS),
   expiresAt: Time.optional(),
   limits: arrayOfAtMost(MAX_WINDOWS)
     .pipe(z.array(LimitWindow))
     .refine(
       (limits) => new Set(limits.map(({ window }) => window)).size === limits.length,
-      'expected each window once',
+      'expected no duplicate windows',
     )
     .optional(),
 });
 export type CounterRecord = z.infer<typeof CounterRecord>;
 
-/** The first problem that a schema found, on one line. */
+/** Describes the first validation issue on one line. */
 export function describeIssue({ issues: [issue] }: z.ZodError): string {
   const what =
     issue?.code === 'unrecognized_keys' ? `unknown field ${quote(issue.keys[0] ?? '')}` : `${issue?.message}`;
@@ -79,8 +79,8 @@ export function jsonLine(value: object): string {
 }
 
 /**
- * The operation that gives a counter the state in its record: only if the counter does not exist, unless `overwrite` is
- * set. `now`: milliseconds since 1970.
+ * The operation that restores a record. Without `overwrite`, it applies only if the counter does not exist. `now` is
+ * in milliseconds since 1970.
  */
 export function restoreOperation(record: CounterRecord, overwrite: boolean, now: number): Operation {
   const { value, expiresAt, limits = [] } = record;
@@ -94,7 +94,7 @@ export function restoreOperation(record: CounterRecord, overwrite: boolean, now:
   return { type: 'restore', value: { total: BigInt(value), exists: true, period, spent: open }, overwrite };
 }
 
-/** What `POST /import` did with one record. After `unavailable` and `unknown`, the record has to be sent again. */
+/** What `POST /import` did with one record. After `unavailable` or `unknown`, the client must retry the record. */
 export const RESTORE_OUTCOMES = [
   'created',
   'overwritten',

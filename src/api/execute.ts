@@ -112,6 +112,6 @@ export interface Unknown {
 export interface Unavailable {
   readonly type: 'unavailable';
   readonly reason: string;
-  /** The cause is that this node is not part of a majority, so the client should move to another node. */
+  /** Set if the cause is that this node is not part of a majority, so the client should fail over. */
   readonly isIsolated?: true;
 }

@@ -1,23 +1,23 @@
-/** Counts the requests of clients and their outcomes, since the node started. */
+/** Request counts and latencies since the node started. */
 import { Histogram } from '../observe/prometheus.ts';
 import type { AppliedReply, Execute, Request, Result } from './execute.ts';
 
-/** The requests of one protocol. A request that is malformed does not get here. */
+/** The requests of one protocol. Malformed requests are not counted. */
 export class ProtocolMetrics {
-  /** Increments and all other changes, by outcome. */
+  /** Increments and all other writes, by outcome. */
   readonly changes = { counted: 0, recorded: 0, refused: 0, 'not-counted': 0, unknown: 0 };
   readonly reads = { local: { answered: 0, failed: 0 }, linearizable: { answered: 0, failed: 0 } };
   readonly changeTimes = new Histogram();
-  /** The durations of linearizable reads. */
+  /** The latency of linearizable reads. */
   readonly readTimes = new Histogram();
-  /** Changes and linearizable reads that have no answer yet. */
+  /** Writes and linearizable reads in flight. */
   waiting = 0;
 }
 
 export class Metrics {
   readonly http = new ProtocolMetrics();
   readonly redis = new ProtocolMetrics();
-  /** Writes to the journal, each with its flush. */
+  /** The latency of journal writes, including the flush. */
   readonly flushTimes = new Histogram();
   journalBytes = 0;
 }

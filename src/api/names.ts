@@ -1,8 +1,8 @@
-/** Names of counters, as clients send them. */
+/** Validates and decodes the counter names that clients send. */
 import { MAX_NAME_BYTES } from '../limits.ts';
 import { quote } from './quote.ts';
 
-/** The message is for the client. */
+/** Its message is sent to the client. */
 export class InvalidName extends Error {
   readonly isTooLong: boolean;
 
@@ -14,23 +14,25 @@ export class InvalidName extends Error {
 }
 
 /** A cache of recent names, indexed by their hash. */
-const lately = new Array<string>(65_536).fill('');
-/** The cache holds names of up to this many characters. */
-const SHORT_NAME = 64;
+const cache = new Array<string>(65_536).fill('');
+/** Longer names are not cached. */
+const MAX_CACHED_LENGTH = 64;
 const ASCII = /^[\0-\x7f]*$/;
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * The name of a counter from its bytes: `text` has a character for each. A short ASCII name is mostly the same string
- * object as last time: V8 looks up each new string among all others, for every Map. Throws an InvalidName.
+ * Decodes a counter name from `text`, which has one character per byte. Throws an InvalidName.
+ *
+ * A short ASCII name usually comes back as the same string object as last time. That makes later Map lookups cheaper,
+ * because V8 has already hashed it and can compare it by identity.
  */
 export function nameFromBytes(text: string): string {
-  if (text.length > SHORT_NAME) return decoded(text);
-  const place = hash(text) % lately.length;
-  const known = lately[place];
-  if (known === text && text !== '') return known;
+  if (text.length > MAX_CACHED_LENGTH) return decoded(text);
+  const index = hash(text) % cache.length;
+  const cached = cache[index];
+  if (cached === text && text !== '') return cached;
   const name = decoded(text);
-  if (name === text) lately[place] = name;
+  if (name === text) cache[index] = name;
   return name;
 }
 
@@ -39,7 +41,7 @@ export function ownString(text: string): string {
   return Buffer.from(text, 'latin1').toString('latin1');
 }
 
-/** FNV-1a (Fowler, Noll and Vo), of characters. */
+/** FNV-1a over the character codes. */
 function hash(text: string): number {
   let value = 0x811c_9dc5;
   for (let index = 0; index < text.length; index += 1) {
@@ -51,8 +53,8 @@ function hash(text: string): number {
 function decoded(text: string): string {
   if (text === '') throw new InvalidName("a counter's name must have at least one character", false);
   if (text.length > MAX_NAME_BYTES) {
-    const most = `a counter's name may have at most ${MAX_NAME_BYTES} bytes`;
-    throw new InvalidName(`${most}; this one has ${text.length}`, true);
+    const limit = `a counter's name may have at most ${MAX_NAME_BYTES} bytes`;
+    throw new InvalidName(`${limit}; this one has ${text.length}`, true);
   }
   if (ASCII.test(text)) return ownString(text);
   try {

@@ -1,10 +1,10 @@
-const SHOWN = 48;
+const MAX_QUOTED_LENGTH = 48;
 
-/** Foreign text inside a one-line message: short, and every character that could mislead or break the line escaped. */
+/** Quotes untrusted text for a one-line message: truncates it, and escapes everything but printable ASCII. */
 export function quote(text: string): string {
-  const shown = JSON.stringify(text.slice(0, SHOWN)).replace(
+  const shown = JSON.stringify(text.slice(0, MAX_QUOTED_LENGTH)).replace(
     /[^ -~]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
-  return text.length > SHOWN ? `${shown}... (${text.length} characters)` : shown;
+  return text.length > MAX_QUOTED_LENGTH ? `${shown}... (${text.length} characters)` : shown;
 }

@@ -1,4 +1,4 @@
-/** The rights and limits of clients. Each protocol checks them before it calls the service. */
+/** Client permissions and quotas. Each protocol checks permissions before it calls `execute`. */
 
 import type { Execute, Unavailable, WriteRequest } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
@@ -11,21 +11,21 @@ import { MAX_WAITING_PER_TOKEN, MAX_WATCHERS_PER_TOKEN, NEW_COUNTERS_PERIOD_MS }
 export interface Permissions {
   /** Prefixes of the counters that the client may read. The empty prefix matches all names. */
   readonly read: readonly string[];
-  /** Prefixes of the counters that the client may change. The answer tells the value, even without a right to read. */
+  /** Prefixes of the counters that the client may write. The response reveals the value, even without `read`. */
   readonly add: readonly string[];
-  /** Allows everything, including imports and changes of the nodes. */
+  /** Allows everything, including imports and membership changes. */
   readonly admin: boolean;
-  /** How many new counters the client may begin at this node in a minute. Not given: any number. */
+  /** How many counters the client may create on this node per minute. Unlimited by default. */
   readonly newCounters?: number | undefined;
 }
 
-/** All callers that show the same token, or all callers if the node has no tokens. */
+/** All callers that use the same token, or all callers if the node has no tokens. */
 export class Client {
   /** The name of the token. */
   readonly name: string;
-  /** Null once the token is removed. The rights can change while connections and streams use this client. */
-  rights: Permissions | null;
-  /** Lists and sums under way. */
+  /** Null once the token is revoked. Permissions can change while connections and streams are using this client. */
+  permissions: Permissions | null;
+  /** List and sum requests in flight. */
   lists = 0;
   /** This token's usage on this node, across protocols. */
   #requests = 0;
@@ -34,23 +34,23 @@ export class Client {
   #created = new Set<string>();
   #periodStart = -Infinity;
 
-  constructor(name: string, rights: Permissions) {
+  constructor(name: string, permissions: Permissions) {
     this.name = name;
-    this.rights = rights;
+    this.permissions = permissions;
   }
 
-  /** `names`: the name of a counter, or the beginning of all names that are asked for. */
+  /** `names` is a counter name, or the common prefix of all requested names. */
   may(right: 'read' | 'add', names: string): boolean {
-    const { rights } = this;
-    if (rights === null) return false;
-    return rights.admin || rights[right].some((beginning) => names.startsWith(beginning));
+    const { permissions } = this;
+    if (permissions === null) return false;
+    return permissions.admin || permissions[right].some((prefix) => names.startsWith(prefix));
   }
 
   /** The prefixes of all names that the client may read, in byte order. None of them starts with another. */
   readablePrefixes(): string[] {
     if (this.may('read', '')) return [''];
     const prefixes: string[] = [];
-    for (const prefix of this.rights?.read.toSorted(compareNames) ?? []) {
+    for (const prefix of this.permissions?.read.toSorted(compareNames) ?? []) {
       const last = prefixes.at(-1);
       if (prefix.isWellFormed() && (last === undefined || !prefix.startsWith(last))) prefixes.push(prefix);
     }
@@ -59,7 +59,7 @@ export class Client {
 
   /** Wraps `execute` in this token's quotas, so that its clients cannot exhaust the node. */
   limit({ execute, service }: Api): Execute {
-    if (this === anybody) return execute;
+    if (this === anonymous) return execute;
     return (request, done) => {
       if (request.type === 'local read') return execute(request, done);
       const count = request.type === 'operations' ? request.operations.length : 1;
@@ -70,7 +70,7 @@ export class Client {
         this.#requests -= count;
         done(result);
       };
-      const quota = this.rights?.newCounters;
+      const quota = this.permissions?.newCounters;
       if (quota === undefined || (request.type !== 'sum' && request.type !== 'operations'))
         return execute(request, finish);
       // Writes that create nothing are looked up too: the lookup can wait for the disk, and they must not overtake others.
@@ -85,7 +85,7 @@ export class Client {
 
   /** `service.watch` within this token's quota. */
   watch(service: NodeService, counter: string, watcher: Watcher): () => void {
-    if (this !== anybody && this.#watches >= MAX_WATCHERS_PER_TOKEN) {
+    if (this !== anonymous && this.#watches >= MAX_WATCHERS_PER_TOKEN) {
       watcher(this.#exceeded(`${MAX_WATCHERS_PER_TOKEN} event streams`));
       return () => {};
     }
@@ -121,12 +121,12 @@ function mayCreate(request: WriteRequest, now: number): boolean {
 
 export interface Access {
   /** The client for requests without a token. Null if a token is required. */
-  readonly anybody: Client | null;
-  /** Null if there is no such token, or it has another name. `name`: null if the client tells none. */
-  clientWith(secret: string, name: string | null): Client | null;
+  readonly anonymous: Client | null;
+  /** Null if the secret is unknown, or belongs to a token with another name. A null `name` matches any token. */
+  authenticate(secret: string, name: string | null): Client | null;
 }
 
-const anybody = new Client('', { read: [], add: [], admin: true });
+const anonymous = new Client('', { read: [], add: [], admin: true });
 
-/** A node without tokens. */
-export const NO_TOKENS: Access = { anybody, clientWith: (_, name) => (name === null ? anybody : null) };
+/** Access control for a node without tokens: everything is allowed. */
+export const NO_TOKENS: Access = { anonymous, authenticate: (_, name) => (name === null ? anonymous : null) };

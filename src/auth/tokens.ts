@@ -1,4 +1,4 @@
-/** The file of tokens: its format, and the rights that each token gives. */
+/** The token file: its format, the permissions that it grants, and reloading it. */
 import { createHash, randomBytes } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import * as z from 'zod';
@@ -15,14 +15,17 @@ import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { type Access, Client } from './access.ts';
 
-/** In the file, the prefix that matches all names. An empty prefix is refused: it mostly comes from an unset variable. */
+/**
+ * The prefix that matches all names. The file may not use an empty prefix, which usually comes from an unset
+ * variable.
+ */
 const ALL = '*';
 
-const beginnings = z
+const prefixes = z
   .array(
     z
       .string()
-      .min(1, `expected the beginning of names, like "shop/", or "${ALL}" for all counters; got ""`)
+      .min(1, `expected a name prefix like "shop/", or "${ALL}" for all counters; got ""`)
       .refine((text) => Buffer.byteLength(text) <= MAX_NAME_BYTES, `longer than ${MAX_NAME_BYTES} bytes`),
   )
   .max(MAX_PREFIXES)
@@ -36,11 +39,11 @@ const Token = z.strictObject({
    */
   sha256: z
     .string()
-    .regex(/^[0-9a-f]{64}$/, 'expected 64 hexadecimal digits in lower case')
-    // Clients without a token would have this one.
-    .refine((hash) => hash !== hashOf(''), 'this is the hash of an empty text'),
-  read: beginnings,
-  add: beginnings,
+    .regex(/^[0-9a-f]{64}$/, 'expected 64 hexadecimal digits in lowercase')
+    // It would match clients that send no token.
+    .refine((hash) => hash !== hashOf(''), 'this is the hash of an empty string'),
+  read: prefixes,
+  add: prefixes,
   admin: z.boolean().default(false),
   newCounters: z.int().min(0).optional(),
 });
@@ -50,7 +53,7 @@ const File = z.array(Token).max(MAX_TOKENS);
 
 const SECRET_BYTES = 32;
 
-/** The prefix lets people and secret scanners recognise a leaked secret. */
+/** The prefix lets people and secret scanners recognize a leaked secret. */
 export function createSecret(): string {
   return `quorate_${randomBytes(SECRET_BYTES).toString('base64url')}`;
 }
@@ -59,22 +62,24 @@ export function hashOf(secret: string): string {
   return createHash('sha256').update(secret).digest('hex');
 }
 
-/** The error says which token and which field is wrong. */
+/** Throws an error that names the invalid token and field. */
 export function parseTokens(text: string): Token[] {
   const json = parseJson(text);
   const parsed = File.safeParse(json);
   if (!parsed.success) {
-    const [{ path: [place, ...field] = [], message } = {}] = parsed.error.issues;
+    const [{ path: [index, ...field] = [], message } = {}] = parsed.error.issues;
     const where = [
-      ...(place === undefined ? [] : [titleOf(json, Number(place))]),
+      ...(index === undefined ? [] : [titleOf(json, Number(index))]),
       ...(field.length === 0 ? [] : [z.core.toDotPath(field)]),
     ];
     throw new Error([...where, message].join(': '));
   }
   const tokens = parsed.data;
   for (const key of ['name', 'sha256'] as const) {
-    const twice = tokens.find((token, place) => tokens.findIndex((one) => one[key] === token[key]) < place);
-    if (twice !== undefined) throw new Error(`two tokens have the ${key} ${quote(twice[key])}`);
+    const duplicate = tokens.find(
+      (token, index) => tokens.findIndex((one) => one[key] === token[key]) < index,
+    );
+    if (duplicate !== undefined) throw new Error(`two tokens have the same ${key} ${quote(duplicate[key])}`);
   }
   return tokens;
 }
@@ -84,14 +89,14 @@ function parseJson(text: string): unknown {
     return JSON.parse(text);
   } catch (error) {
     // The message of `JSON.parse` quotes the text around the error, with its line breaks.
-    throw new Error(`expected JSON, a list of tokens: ${explain(error).replace(/\s+/g, ' ')}`);
+    throw new Error(`expected a JSON array of tokens: ${explain(error).replace(/\s+/g, ' ')}`);
   }
 }
 
-function titleOf(json: unknown, place: number): string {
+function titleOf(json: unknown, index: number): string {
   const named = z.array(z.object({ name: z.string() }).catch({ name: '' })).safeParse(json);
-  const name = named.data?.[place]?.name ?? '';
-  return `token ${place + 1}${name === '' ? '' : ` (${quote(name)})`}`;
+  const name = named.data?.[index]?.name ?? '';
+  return `token ${index + 1}${name === '' ? '' : ` (${quote(name)})`}`;
 }
 
 export function formatTokens(tokens: readonly Token[]): string {
@@ -99,36 +104,35 @@ export function formatTokens(tokens: readonly Token[]): string {
 }
 
 export class Tokens implements Access {
-  readonly anybody = null;
-  /** By the hashes of their secrets. The time of a lookup reveals no secret, since a client cannot choose a hash. */
+  readonly anonymous = null;
+  /** Keyed by the hash of the secret. Lookup timing reveals no secret, because a client cannot choose the hash. */
   #clients: ReadonlyMap<string, Client> = new Map();
 
-  clientWith(secret: string, name: string | null): Client | null {
+  authenticate(secret: string, name: string | null): Client | null {
     const client = this.#clients.get(hashOf(secret));
     return client === undefined || (name !== null && name !== client.name) ? null : client;
   }
 
-  /** Clients that are connected have their new rights from now on. */
+  /** The new permissions apply immediately, including to connected clients. */
   replace(tokens: readonly Token[]): void {
-    const former = this.#clients;
+    const previous = this.#clients;
     const clients = tokens.map(({ sha256, name, ...written }) => {
-      const rights = { ...written, read: written.read.map(beginningOf), add: written.add.map(beginningOf) };
-      const known = former.get(sha256);
-      if (known?.name !== name) return [sha256, new Client(name, rights)] as const;
-      known.rights = rights;
+      const permissions = { ...written, read: written.read.map(prefixOf), add: written.add.map(prefixOf) };
+      const known = previous.get(sha256);
+      if (known?.name !== name) return [sha256, new Client(name, permissions)] as const;
+      known.permissions = permissions;
       return [sha256, known] as const;
     });
     this.#clients = new Map(clients);
-    for (const [hash, client] of former) if (this.#clients.get(hash) !== client) client.rights = null;
+    for (const [hash, client] of previous) if (this.#clients.get(hash) !== client) client.permissions = null;
   }
 }
 
-function beginningOf(written: string): string {
+function prefixOf(written: string): string {
   return written === ALL ? '' : written;
 }
 
-const ADVICE =
-  'The tokens that this node knows stay valid. Correct the file: the node reads it within a second.';
+const ADVICE = 'The previous tokens remain valid. Fix the file, and the node reloads it within a second.';
 
 /** Keeps `tokens` in sync with the tokens file. An invalid file is logged once and changes nothing. */
 export class TokenReloader extends FileReloader<string> {
@@ -170,12 +174,13 @@ export class TokenReloader extends FileReloader<string> {
 async function textOf(file: string): Promise<string> {
   try {
     const found = await stat(file);
-    if (!found.isFile()) throw new Error('it is no file');
+    if (!found.isFile()) throw new Error('it is not a regular file');
     if (found.size > MAX_TOKENS_FILE_BYTES)
-      throw new Error(`it has more than ${MAX_TOKENS_FILE_BYTES} bytes`);
+      throw new Error(`it is larger than ${MAX_TOKENS_FILE_BYTES} bytes`);
     return await readFile(file, 'utf8');
   } catch (error) {
-    // Leave out the system call: at the next check, the same fault can come from another one.
+    // Omit the system call's name. The same problem can surface in a different call next time, and would be logged
+    // again.
     const [reason] = explain(error).split(', ');
     throw new Error(`cannot read the tokens in ${file}: ${reason}`);
   }

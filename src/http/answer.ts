@@ -190,7 +190,7 @@ export function configAnswer(nodes: readonly Address[], outcome: ConfigResult): 
         json: { reason: outcome.reason, nodes },
       };
     case 'conflict':
-      return outcome.isPassing
+      return outcome.isTransient
         ? problem('change-in-progress', outcome.reason, { 'Retry-After': RETRY_AFTER })
         : problem('config-conflict', outcome.reason);
     case 'unconfirmed':

@@ -27,13 +27,13 @@ export class Authenticator {
   }
 
   get requiresToken(): boolean {
-    return this.#access.anybody === null;
+    return this.#access.anonymous === null;
   }
 
   /** Throws an HttpProblem if authentication fails. `reads` is true for read-only requests. */
   clientOf(authorization: string | undefined, reads: boolean): Client {
-    const { anybody } = this.#access;
-    if (anybody !== null) return anybody;
+    const { anonymous } = this.#access;
+    if (anonymous !== null) return anonymous;
     const known = this.#known(authorization ?? '');
     if (known === null) throw unknown(!authorization);
     const { client, isBasic } = known;
@@ -49,17 +49,17 @@ export class Authenticator {
 
   /** The token's name, or null if the token is unknown or authentication is disabled. */
   tokenIn(authorization: string): string | null {
-    return this.#access.anybody === null ? (this.#known(authorization)?.client.name ?? null) : null;
+    return this.#access.anonymous === null ? (this.#known(authorization)?.client.name ?? null) : null;
   }
 
   #known(authorization: string): Known | null {
     const cache = this.#cache.get(authorization);
-    if (cache !== undefined && cache.client.rights !== null) return cache;
+    if (cache !== undefined && cache.client.permissions !== null) return cache;
     const [, secret] = BEARER.exec(authorization) ?? [];
     const [, encoded] = BASIC.exec(authorization) ?? [];
     const [, name = null, password = null] =
       /^([^:]*):(.*)$/s.exec(Buffer.from(encoded ?? '', 'base64').toString()) ?? [];
-    const client = this.#access.clientWith(secret ?? password ?? '', name === '' ? null : name);
+    const client = this.#access.authenticate(secret ?? password ?? '', name === '' ? null : name);
     if (client === null) return null;
     if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
     const known = { client, isBasic: secret === undefined };
@@ -85,7 +85,7 @@ const VERBS = { read: 'read', add: 'change' };
 export function demand(client: Client, right: 'read' | 'add', names: string): void {
   if (client.may(right, names)) return;
   const what = names === '' ? 'all counters' : quote(names);
-  const prefixes = client.rights?.[right].map(quote).join(' or ') ?? '';
+  const prefixes = client.permissions?.[right].map(quote).join(' or ') ?? '';
   const others = prefixes === '' ? '' : `, only names that start with ${prefixes}`;
   throw forbidden(`the token ${quote(client.name)} may not ${VERBS[right]} ${what}${others}`);
 }
@@ -101,7 +101,7 @@ export function admit(authenticator: Authenticator): Middleware {
     const { path } = targetOf(ctx.url);
     if (PUBLIC_PATHS.test(path)) return next();
     const client = authenticator.clientFrom(ctx.req);
-    if (!isRead(ctx.method) && !COUNTER_PATHS.test(path) && client.rights?.admin !== true)
+    if (!isRead(ctx.method) && !COUNTER_PATHS.test(path) && client.permissions?.admin !== true)
       throw forbidden(`this requires an admin token, which ${quote(client.name)} is not`);
     return next();
   };

@@ -112,7 +112,7 @@ export function lister(service: NodeService): Lister {
       const reason = `this node reached its limit of ${MAX_CONCURRENT_LISTS} concurrent list and sum requests; retry later`;
       return unavailableAnswer({ type: 'unavailable', reason }, {});
     }
-    if (client !== NO_TOKENS.anybody && client.lists >= MAX_CONCURRENT_LISTS / 2) {
+    if (client !== NO_TOKENS.anonymous && client.lists >= MAX_CONCURRENT_LISTS / 2) {
       const reason = `the token ${quote(client.name)} reached its limit of ${client.lists} concurrent list and sum requests; retry later`;
       return unavailableAnswer({ type: 'unavailable', reason }, {});
     }

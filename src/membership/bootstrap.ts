@@ -167,7 +167,7 @@ export class Bootstrap {
     if (foreign !== null) return { type: 'conflict', reason: foreign };
     if (this.#reserved !== null && performance.now() < this.#reserved.until) {
       const reason = `${this.#reserved.by} is adding this node to its cluster; nothing was changed`;
-      return { type: 'conflict', reason, isPassing: true };
+      return { type: 'conflict', reason, isTransient: true };
     }
     // Check again, because this node may have voted during the handshakes.
     return this.#canBootstrap(addresses) ? this.#install(membership) : this.#change(request);

@@ -86,7 +86,7 @@ export class Reconfiguration {
       const rejection = await this.#decide(core, epoch, found, { voters: found.members, drained });
       if (rejection !== null) return rejection;
     } else if ((await latestEpoch(this.#options, core, found)) > epoch)
-      return { type: 'conflict', reason: MISSED_CHANGE, isPassing: true };
+      return { type: 'conflict', reason: MISSED_CHANGE, isTransient: true };
     const isFirst = epoch === 1 && !changed && !found.hasMoved;
     if (isFirst || (await this.#awaitTransfer(core, found)))
       return { type: 'configured', self: membership.address, changed, note };
@@ -126,7 +126,7 @@ export class Reconfiguration {
     return {
       type: 'conflict',
       reason: `the state transfer for the previous change is still in progress (${progress.join(', ')}); nothing was changed`,
-      isPassing: true,
+      isTransient: true,
     };
   }
 
@@ -423,7 +423,7 @@ async function forward(requestPeer: RequestPeer, to: Address, request: ConfigReq
       return { type: 'unidentified', reason };
     case 'config-conflict':
     case 'change-in-progress':
-      return { type: 'conflict', reason, isPassing: code === 'change-in-progress' };
+      return { type: 'conflict', reason, isTransient: code === 'change-in-progress' };
     case 'epoch-required':
       return { type: 'unconfirmed', reason };
     case 'outcome-unknown':

@@ -73,7 +73,7 @@ export class Service implements NodeService {
     this.#reasons = {
       addressOf: (node) => this.#node.addressOf(node),
       doubts: () => this.#node.admissionWarnings,
-      refusal: () => this.#node.admission.rejection?.reason ?? null,
+      rejection: () => this.#node.admission.rejection?.reason ?? null,
     };
   }
 

@@ -1,4 +1,6 @@
-/** The operations of a command on one counter, and their replies. */
+/**
+ * Runs commands. A command consists of actions, each of which reads or writes one counter and formats its own reply.
+ */
 
 import type { AppliedReply, Result } from '../api/execute.ts';
 import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
@@ -15,11 +17,11 @@ import { error, type Work } from './reply.ts';
 
 export type Action = {
   readonly counter: string;
-  /** The reply once the counter has answered. `now`: milliseconds since 1970. */
+  /** Formats the reply. `now` is in milliseconds since 1970. */
   readonly reply: (result: OperationResult, now: number) => string;
 } & (
   | { readonly type: 'read' }
-  /** INCR and its relatives. The bounds are those of a signed 64-bit integer. */
+  /** INCR and its variants, bounded to a signed 64-bit integer. */
   | { readonly type: 'increment'; readonly amount: bigint }
   | { readonly type: 'operation'; readonly operation: BatchedOperation }
 );
@@ -27,18 +29,18 @@ export type Action = {
 /** Redis commands never send sums, because those are not checked for overflow. */
 type RedisResult = Result<'operations' | 'local read' | 'linearizable read'>;
 
-/** The reply, and whether the counter has answered. If not, nothing was changed, or that is unknown. */
+/** An action's reply. Unless it was `answered`, the reply is an error, and the outcome says whether it may have run. */
 export interface ActionResult {
   readonly reply: string;
   readonly outcome: 'answered' | 'unavailable' | 'unknown';
-  /** What a step did to its counter. */
+  /** What a write did to its counter. */
   readonly result?: OperationResult;
 }
 
-/** A command whose arguments are right. */
+/** A validated command. */
 export interface Prepared {
   readonly actions: readonly Action[];
-  /** One reply for the command. Missing if it has one operation, whose reply it is. */
+  /** Combines the results into the command's reply. Without it, the reply is that of the only action. */
   readonly join?: (results: readonly ActionResult[]) => string;
   /**
    * Replaces `join` if the reply takes several turns, or depends on the order of commands. Such a command runs alone: after
@@ -47,7 +49,7 @@ export interface Prepared {
   readonly work?: (results: readonly ActionResult[], rewind?: Keyspace['rewind']) => Work;
 }
 
-/** One reply of all, or the error if a counter has not answered. */
+/** Returns a `join` that combines all replies, or reports an error if any action failed. */
 export function together(
   join: (replies: readonly string[]) => string,
 ): (results: readonly ActionResult[]) => string {
@@ -57,7 +59,7 @@ export function together(
     if (results.every(({ outcome }) => outcome === 'unavailable')) return failed.reply;
     const answered = results.filter(({ outcome }) => outcome === 'answered').length;
     return error(
-      `ERR only ${answered} of ${results.length} counters have answered: ${failed.reply.slice(1).trimEnd()}`,
+      `ERR only ${answered} of ${results.length} keys succeeded: ${failed.reply.slice(1).trimEnd()}`,
     );
   };
 }
@@ -78,7 +80,7 @@ export function replyTo({ join }: Prepared, results: readonly ActionResult[]): s
 
 export const OVERFLOW = error('ERR increment or decrement would overflow');
 
-/** In a transaction, reads and plain increments are steps, too: those of one counter take effect together. */
+/** In a transaction, reads and increments become operations too, so that all those on one counter are atomic. */
 export function asOperation(action: Action): Action {
   if (action.type === 'operation') return action;
   return { ...action, type: 'operation', operation: operationOf(action) };
@@ -90,8 +92,8 @@ function operationOf(action: Action): BatchedOperation {
 }
 
 /**
- * Runs the operations of one command or transaction. `done` gets their results, in order. Those on one counter take
- * effect together or not at all. With `readsLocally`, reads return the value that this node knows.
+ * Runs the actions of a command or transaction, and passes their results to `done` in order. The writes to each
+ * counter are atomic. With `readsLocally`, reads return this node's local value.
  */
 export function runActions(
   api: Api,
@@ -133,7 +135,7 @@ function submit(
     execute({ type: 'operations', counter, operations: group.map(operationOf) }, done);
   } else if (readsLocally) execute({ type: 'local read', counter }, done);
   else {
-    // A node that is sending its clients away fails fast: waiting for a majority would only delay their failover.
+    // An isolated node fails fast, because waiting for a majority would only delay the client's failover.
     const isolation = service.isolation();
     if (isolation?.isLasting) done(isolated(isolation.reason));
     else execute({ type: 'linearizable read', counter, all: false }, done);
@@ -141,8 +143,8 @@ function submit(
 }
 
 /**
- * Splits the operations of a command into slices that can be submitted in different turns, and returns their positions.
- * All changes of one counter are in the same slice, in order, so that they stay atomic.
+ * Splits a command's actions into slices that can be submitted in different turns, and yields their indexes. All
+ * writes to one counter are in the same slice, in order, so that they stay atomic.
  */
 export function* slicesOf(actions: readonly Action[]): Generator<readonly number[], void> {
   let slice: number[] = [];
@@ -176,8 +178,11 @@ export function resultOf(action: Action, result: RedisResult, index: number): Ac
       return { reply: error(`${code} ${result.reason}`), outcome: 'unavailable' };
     }
     case 'unknown': {
-      const { reason = `no majority answered in time (${SEE_RECOVERY})` } = result;
-      return { reply: error(`ERR ${reason}; the change may be made once or not at all`), outcome: 'unknown' };
+      const { reason = `no majority responded in time (${SEE_RECOVERY})` } = result;
+      return {
+        reply: error(`ERR ${reason}; the write may be applied once or not at all`),
+        outcome: 'unknown',
+      };
     }
   }
 }
@@ -188,7 +193,7 @@ function appliedResultOf(action: Action, reply: AppliedReply): ActionResult {
   return { reply: error(`ERR ${KEY_ERRORS[reply.error]}`), outcome: 'unknown' };
 }
 
-/** A counter that is read, as if a step had left it as it was. */
+/** Presents a read as an operation that changed nothing, so that both can share reply formatters. */
 function read(state: CounterState | null, now: number): OperationResult {
   const value = state === null ? NOTHING : valueAt(valueIn(state), now);
   return { type: 'counted', before: value.exists ? value.total : null, value, applied: 0n };

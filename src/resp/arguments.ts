@@ -1,10 +1,10 @@
-/** The arguments of commands, with the errors that Redis gives for bad ones. */
+/** Parses command arguments, and rejects invalid ones with the same errors as Redis. */
 
 import { HIGHEST, LOWEST } from '../counter/ops/add.ts';
 import type { Expiry } from '../counter/value.ts';
 import { MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
 
-/** The command was not carried out. The message begins with a code in capitals, and is for the client. */
+/** Rejects a command before it runs. The message is sent to the client, and starts with an uppercase error code. */
 export class CommandError extends Error {
   constructor(message: string) {
     super(message);
@@ -16,7 +16,7 @@ export const SYNTAX = 'ERR syntax error';
 
 const INTEGER = /^(?:0|-?[1-9][0-9]{0,18})$/;
 
-/** An integer of 64 bits. Throws a CommandError. */
+/** Parses a signed 64-bit integer. Throws a CommandError. */
 export function integerIn(
   text: string | undefined,
   problem = 'value is not an integer or out of range',
@@ -26,7 +26,7 @@ export function integerIn(
   return value;
 }
 
-/** The options behind the first arguments of a command, taken in any order. */
+/** Reads the options that follow a command's positional arguments. */
 export class Options {
   readonly #words: readonly string[];
   #next: number;
@@ -40,7 +40,7 @@ export class Options {
     return this.#next < this.#words.length;
   }
 
-  /** In capitals, as options are compared. */
+  /** The next argument in uppercase, because option names are case-insensitive. */
   word(): string {
     return this.value().toUpperCase();
   }
@@ -62,14 +62,14 @@ const UNITS: Readonly<Record<string, readonly ['in' | 'at', number]>> = {
   PXAT: ['at', 1],
 };
 
-/** Milliseconds since 1970. Peers and the store decode no later time. */
+/** Milliseconds since 1970. Peers and the store reject later times. */
 const LATEST = MAX_TIME_MS - 1;
 
 export function isExpiry(word: string): boolean {
   return Object.hasOwn(UNITS, word);
 }
 
-/** `word`: EX, PX, EXAT or PXAT. `command`: for the error. */
+/** Parses an expiry. `word` is EX, PX, EXAT or PXAT, and `command` is used in the error message. */
 export function expiryOf(word: string, text: string, command: string, isPositive = true): Expiry {
   const [type, unit] = UNITS[word] ?? (['in', 1] as const);
   const time = Number(integerIn(text)) * unit;

@@ -1,6 +1,6 @@
 /**
- * CLUSTER, for clients that know several nodes and go on at another one when theirs fails. Each node tells that it has all
- * slots, and that the others are its replicas: any of them serves every counter.
+ * CLUSTER subcommands, which let cluster-aware clients discover other nodes and fail over to them. Every node can
+ * serve every counter, so each one reports itself as the owner of all slots, and the others as its replicas.
  */
 import { createHash } from 'node:crypto';
 import type { NodeService } from '../api/service.ts';
@@ -17,7 +17,7 @@ interface Node {
   readonly port: number;
 }
 
-/** The reachable nodes that serve clients of Redis, this one first. */
+/** The reachable nodes that serve the Redis protocol, starting with this one. */
 function nodesOf({ self, configuration }: NodeService): readonly Node[] {
   return configuration()
     .nodes.toSorted((a, b) => Number(b.address === self) - Number(a.address === self))
@@ -29,8 +29,8 @@ function nodesOf({ self, configuration }: NodeService): readonly Node[] {
 }
 
 /**
- * The nodes to give a client as the topology. Throws a CommandError on a node without a majority: a client replaces its
- * list with the reply, so it would forget the nodes that still work. After an error it asks the next node.
+ * The topology to report. Throws a CommandError on a node without a majority: a client replaces its node list with
+ * the reply, so it would forget the nodes that still work. After an error, it tries the next node.
  */
 function topologyOf(service: NodeService): readonly Node[] {
   const isolation = service.isolation();
@@ -38,13 +38,15 @@ function topologyOf(service: NodeService): readonly Node[] {
   return nodesOf(service);
 }
 
-/** By the second word. */
+/** Keyed by subcommand. */
 export const CLUSTER_COMMANDS: Readonly<Record<string, (service: NodeService, version: Version) => string>> =
   {
     SLOTS(service) {
       const nodes = topologyOf(service);
-      const told = nodes.map(({ id, host, port }) => array([bulk(host), integer(port), bulk(id), array([])]));
-      return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...told])]);
+      const owners = nodes.map(({ id, host, port }) =>
+        array([bulk(host), integer(port), bulk(id), array([])]),
+      );
+      return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...owners])]);
     },
     SHARDS(service, version) {
       const nodes = topologyOf(service).map(({ id, host, port }, index) =>
@@ -82,7 +84,7 @@ export const CLUSTER_COMMANDS: Readonly<Record<string, (service: NodeService, ve
     },
     INFO(service) {
       const nodes = nodesOf(service);
-      const told = {
+      const fields = {
         cluster_state: service.readiness().ready ? 'ok' : 'fail',
         cluster_slots_assigned: LAST_SLOT + 1,
         cluster_slots_ok: LAST_SLOT + 1,
@@ -91,7 +93,7 @@ export const CLUSTER_COMMANDS: Readonly<Record<string, (service: NodeService, ve
         cluster_current_epoch: service.configuration().epoch,
       };
       return bulk(
-        Object.entries(told)
+        Object.entries(fields)
           .map(([name, value]) => `${name}:${value}\r\n`)
           .join(''),
       );

@@ -1,4 +1,4 @@
-/** Finds a command, checks it, and turns it into operations on counters. */
+/** Looks up and validates a command, and turns it into actions on counters. */
 import { InvalidName, ownString } from '../api/names.ts';
 import {
   MAX_TRANSACTION,
@@ -23,7 +23,7 @@ import { type CommandContext, isAuthenticated, SERVER_COMMANDS, SLOW_COMMANDS } 
 import type { Session, Transaction } from './session.ts';
 import { COMMANDS, SUBCOMMANDS } from './table.ts';
 
-/** `args`: the name of the command, then its arguments. If one is bad, the reply says so, and nothing is done. */
+/** `args` is the command name followed by its arguments. An invalid command becomes an error reply with no actions. */
 export function prepare(args: readonly string[], session: Session, context: CommandContext): Prepared {
   try {
     return plan(args, session, context);
@@ -34,7 +34,7 @@ export function prepare(args: readonly string[], session: Session, context: Comm
   }
 }
 
-/** These are served before a client has shown its token. */
+/** Allowed before authentication. */
 const PUBLIC_COMMANDS = ['AUTH', 'HELLO', 'QUIT', 'RESET'];
 
 function plan(args: readonly string[], session: Session, context: CommandContext): Prepared {
@@ -45,7 +45,7 @@ function plan(args: readonly string[], session: Session, context: CommandContext
   const { transaction } = session;
   if (TRANSACTIONS[name] !== undefined) return TRANSACTIONS[name](session);
   const isQueued = transaction !== null && name !== 'QUIT' && name !== 'RESET';
-  // A queued command would otherwise keep the whole packet alive that it came in.
+  // Otherwise a queued command would keep its whole packet alive.
   const command = lookUp(name, isQueued ? args.map(ownString) : args, session, context);
   authorize(session, command);
   checkBatchSize(command.actions);
@@ -54,7 +54,7 @@ function plan(args: readonly string[], session: Session, context: CommandContext
   return immediate(QUEUED);
 }
 
-/** The least that the protocol adds to an argument: `$0`, and CRLF twice. */
+/** The minimum framing of an argument: `$0` and two CRLFs. */
 const FRAMING_BYTES = 6;
 
 function enqueue(transaction: Transaction, command: Prepared, args: readonly string[]): void {
@@ -62,13 +62,13 @@ function enqueue(transaction: Transaction, command: Prepared, args: readonly str
   if (actions.some((action) => action.type === 'operation' && action.operation.key !== undefined))
     throw new CommandError('ERR IDMP is not allowed in transactions');
   if (transaction.commands.length >= MAX_TRANSACTION)
-    throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION} commands`);
+    throw new CommandError(`ERR a transaction may have at most ${MAX_TRANSACTION} commands`);
   if (transaction.keys + actions.length > MAX_TRANSACTION_KEYS)
-    throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION_KEYS} keys`);
+    throw new CommandError(`ERR a transaction may have at most ${MAX_TRANSACTION_KEYS} keys`);
   // Count the framing too, or empty arguments would be free.
   const size = args.reduce((sum, { length }) => sum + length + FRAMING_BYTES, 0);
   if (transaction.size + size > MAX_TRANSACTION_BYTES)
-    throw new CommandError(`ERR a transaction has at most ${MAX_TRANSACTION_BYTES} bytes`);
+    throw new CommandError(`ERR a transaction may have at most ${MAX_TRANSACTION_BYTES} bytes`);
   transaction.commands.push(command);
   transaction.keys += actions.length;
   transaction.size += size;
@@ -82,8 +82,8 @@ function isHandshake(name: string, args: readonly string[]): boolean {
 }
 
 /**
- * Ends the connection on a member that has lost its majority, because node-redis and valkey-glide reload the topology
- * only while reconnecting fails. A node that has no cluster yet replies, for scripts that wait for it to start.
+ * Closes the connection on a member that has lost its majority, because node-redis and valkey-glide reload the
+ * topology only when reconnecting fails. An unconfigured node still replies, for scripts that wait for it to start.
  */
 function checkConnectable(session: Session, { service }: CommandContext): void {
   const isolation = service.isolation();
@@ -99,7 +99,7 @@ function authorize({ client }: Session, { actions }: Prepared): void {
   }
 }
 
-/** The changes that a command or a transaction makes to one counter are atomic, so they have to fit in one batch. */
+/** The writes of a command or transaction to one counter are atomic, so they must fit in one batch. */
 function checkBatchSize(actions: readonly Action[], code = 'ERR'): void {
   if (actions.length <= OPERATIONS_PER_BATCH) return;
   const changes = actions.filter(({ type }) => type !== 'read');
@@ -126,7 +126,7 @@ function nameOf(args: readonly string[]): string {
   return info.name;
 }
 
-/** `arity`: how many words there are; negative: at least so many. */
+/** `arity` is the number of arguments including the command name. A negative one is a minimum. */
 function checkCount(name: string, arity: number, count: number): void {
   if (arity < 0 ? count >= -arity : count === arity) return;
   throw new CommandError(`ERR wrong number of arguments for '${name.toLowerCase()}' command`);
@@ -182,14 +182,14 @@ function errorReply(thrown: unknown): string {
   throw thrown;
 }
 
-/** A reply that needs no counter. */
+/** A reply that involves no counter. */
 function immediate(reply: string): Prepared {
   return { actions: [], join: () => reply };
 }
 
 const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
   MULTI(session) {
-    // The transaction goes on, as in Redis.
+    // This error doesn't abort the transaction, as in Redis.
     if (session.transaction !== null) return immediate(error('ERR MULTI calls can not be nested'));
     session.transaction = { commands: [], keys: 0, size: 0, bytes: 0, isBroken: false };
     return immediate(OK);
@@ -206,11 +206,11 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
     if (transaction.isBroken)
       throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
     const { commands } = transaction;
-    // The token can have lost rights meanwhile.
+    // The token may have lost permissions since the commands were queued.
     for (const command of commands) authorize(session, command);
     const actions = commands.flatMap((command) => command.actions).map(asOperation);
     checkBatchSize(actions, 'EXECABORT');
-    // Commands like SCAN and AUTH run when the operations have finished, and later commands must wait for them.
+    // Commands like SCAN and AUTH run after the actions have finished, and later commands must wait for them.
     if (commands.some((command) => command.actions.length === 0))
       return { actions, work: (results) => replyInOrder(commands, actions, safeToReport(results)) };
     return {
@@ -229,7 +229,7 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session) => Prepared>> = {
   },
 };
 
-/** The reply to EXEC. `told` has the results of `operations`, which are those of all `commands`. */
+/** Produces the reply to EXEC. `actions` are those of all `commands`, and `results` has one entry for each. */
 function* replyInOrder(
   commands: readonly Prepared[],
   actions: readonly Action[],
@@ -248,7 +248,7 @@ function* replyInOrder(
   }
 }
 
-/** The counters that `operations` created or deleted, with whether each existed before them. */
+/** The counters that `actions` created or deleted, and whether each one existed before. */
 function existenceBefore(actions: readonly Action[], results: readonly ActionResult[]): Map<string, boolean> {
   const existed = new Map<string, boolean>();
   const exists = new Map<string, boolean>();

@@ -24,12 +24,15 @@ import { createSession, type Session } from './session.ts';
 
 /** Parsing, hashing or formatting this many bytes costs about one unit of work. */
 const BYTES_PER_UNIT = 128;
-/** Milliseconds that a reply waits for those behind it. Each write costs as much as counting. */
-const HELD_MS = 1;
+/** How long a reply waits to be written together with later ones. A write costs about as much as an increment. */
+const MAX_REPLY_DELAY_MS = 1;
 /** Estimated bytes of one reply to a repeated increment, before the replies are joined. */
 const INTEGER_REPLY_BYTES = 64;
 
-/** Why the node closed a connection. `output`: it left too many replies unread. `total`: all together hold too much. */
+/**
+ * Why the node closed a connection: its unread replies exceeded the `output` limit, or all connections exceeded the
+ * `total` one.
+ */
 export interface Eviction {
   readonly limit: 'output' | 'total';
   readonly address: string;
@@ -42,14 +45,14 @@ interface ConnectionOptions extends CommandContext {
   readonly increments: Increments;
   readonly scheduler: Scheduler;
   readonly memory: MemoryBudget;
-  /** Called when the connection begins to wait for a counter, and when it waits for none any more. */
+  /** Called when the connection gets its first command in flight, and when it has none left. */
   readonly busy: (socket: Socket) => void;
   readonly idle: (socket: Socket) => void;
   readonly onEviction: (eviction: Eviction) => void;
   readonly onError: (error: unknown) => void;
 }
 
-/** One command's reply; null until it is known. */
+/** A command in flight. `reply` is null until it is known. */
 interface Waiting extends Caller {
   /** The idempotency key of the command, with its counter. */
   readonly key: string | null;
@@ -57,15 +60,15 @@ interface Waiting extends Caller {
   bytes: number;
 }
 
-/** A command in progress. It yields what `Work` does, or null to wait until no operation is in flight. */
+/** A command in progress. It yields the same as `Work`, or null to wait until no action is in flight. */
 type Job = Generator<Progress | null, void, void>;
 
 /**
- * One client. Replies leave in the order of the commands. Increments are under way together, and so are reads. A
- * command of another kind waits for all commands before it, so that it sees their changes.
+ * One client connection. Replies are sent in command order. Consecutive writes are in flight together, and so are
+ * consecutive reads. A read after a write, or the reverse, waits for all earlier commands.
  *
- * Unread replies don't stop the connection, because some clients write a whole pipeline before they read. They are
- * buffered up to MAX_OUTPUT_BYTES. Everything else that a connection holds is bounded by not reading from the socket.
+ * Unread replies don't pause the connection, because some clients write a whole pipeline before they read. They are
+ * buffered up to MAX_OUTPUT_BYTES. All other memory is bounded by pausing the socket.
  */
 export class Connection implements Consumer {
   reportedBytes = 0;
@@ -77,15 +80,15 @@ export class Connection implements Consumer {
   readonly #quota: Quota;
   /** A command that starts once all earlier ones have finished. */
   #blocked: readonly string[] | null = null;
-  /** No later command starts until this one has submitted its operations and done its work. */
+  /** No later command starts until this one has submitted its actions and finished its work. */
   #job: Job | null = null;
   #isJobWaiting = false;
   /** The memory that the job's work last reported. */
   #workBytes = 0;
   #waiting: Waiting[] = [];
-  /** How many of `#waiting` have left. */
-  #left = 0;
-  #operationsInFlight = 0;
+  /** How many entries of `#waiting` have been moved to `#replies`. */
+  #collected = 0;
+  #actionsInFlight = 0;
   /** Estimated memory of `#waiting`. It includes all input since the oldest command, which arguments keep alive. */
   #inFlightBytes = 0;
   /** The reader's position after the last command that was started. */
@@ -93,18 +96,18 @@ export class Connection implements Consumer {
   /** Whether the commands in flight are reads or writes. */
   #isReading = true;
   #replies = '';
-  /** Whether `#replies` leave at the end of this turn. */
-  #isLeaving = false;
+  /** Whether `#replies` will be written at the end of this turn. */
+  #isWriteScheduled = false;
   #timer: NodeJS.Timeout | null = null;
-  /** The client has closed its half. The commands that it has sent are still served. */
-  #hasSentAll = false;
-  /** Nothing more is served. */
+  /** The client has half-closed the connection. The commands that it already sent still run. */
+  #isHalfClosed = false;
+  /** No more commands will start. */
   #hasEnded = false;
 
   constructor(socket: Socket, options: ConnectionOptions) {
     this.#socket = socket;
     this.#options = options;
-    this.#session = createSession(options.access.anybody);
+    this.#session = createSession(options.access.anonymous);
     this.#output = new Output(socket, () => this.#checkMemory());
     this.#quota = new Quota(options.scheduler, () => this.#serve());
     options.memory.add(this);
@@ -115,16 +118,16 @@ export class Connection implements Consumer {
       this.#serve();
     });
     socket.on('end', () => {
-      this.#hasSentAll = true;
+      this.#isHalfClosed = true;
       this.#serve();
     });
     socket.on('close', () => {
       this.#output.discard();
-      // A DEL or EXEC that has started still submits the rest of its operations.
+      // A DEL or EXEC that has started still submits its remaining actions.
       if (this.#isReading) this.#dropJob();
       this.end();
     });
-    // Errors need no handling: a cut connection also emits `close`.
+    // Errors need no handling, because `close` always follows.
     socket.on('error', () => {});
   }
 
@@ -142,7 +145,7 @@ export class Connection implements Consumer {
     return this.#waiting.length > 0;
   }
 
-  /** Serves no further command. Closes once all replies have left. */
+  /** Starts no more commands, and closes the connection once all replies are written. */
   readonly end = (): void => {
     this.#stopReading();
     this.#serve();
@@ -172,7 +175,7 @@ export class Connection implements Consumer {
     this.#quota.cancel();
   }
 
-  /** Does as much as the limits allow. It is called whenever one of them may have lifted. */
+  /** Does as much work as the limits allow. Called whenever one of them may have been lifted. */
   #serve(): void {
     try {
       while (this.#hasWork() && this.#quota.isAvailable()) {
@@ -187,7 +190,7 @@ export class Connection implements Consumer {
     else if (this.#socket.isPaused()) this.#socket.resume();
     this.#reply();
     this.#checkMemory();
-    if (this.isBusy || this.#quota.isQueued || !(this.#hasEnded || this.#hasSentAll)) return;
+    if (this.isBusy || this.#quota.isQueued || !(this.#hasEnded || this.#isHalfClosed)) return;
     this.#stopReading();
     if (!this.#socket.destroyed) this.#output.end();
   }
@@ -261,18 +264,19 @@ export class Connection implements Consumer {
     // EXEC takes over the memory of its transaction.
     const queued = this.#session.transaction === null ? transaction?.bytes : undefined;
     this.#hold(waiting, queued ?? OVERHEAD_BYTES * prepared.actions.length + STRING_BYTES * args.length);
-    if (first === undefined && prepared.work === undefined) this.#replyAtOnce(waiting, replyTo(prepared, []));
+    if (first === undefined && prepared.work === undefined)
+      this.#replyImmediately(waiting, replyTo(prepared, []));
     else this.#job = this.#execute(prepared, waiting);
     if (this.#session.isOver) this.#stopReading();
   }
 
-  #replyAtOnce(waiting: Waiting, reply: string): void {
+  #replyImmediately(waiting: Waiting, reply: string): void {
     waiting.reply = reply;
     this.#hold(waiting, reply.length);
     this.#quota.spend(1 + Math.floor(reply.length / BYTES_PER_UNIT));
   }
 
-  /** Sums up a run of identical increments, and counts them as one. */
+  /** Submits an increment together with any identical ones that directly follow it. */
   #add(action: Action & { readonly type: 'increment' }): void {
     const count = 1 + this.#reader.skipRepeats();
     const waiting = this.#expect(null, count);
@@ -288,12 +292,9 @@ export class Connection implements Consumer {
     const all = new Array<ActionResult>(actions.length);
     let missing = actions.length;
     for (const indexes of actions.length === 1 ? [[0]] : slicesOf(actions)) {
-      if (
-        this.#operationsInFlight + indexes.length > MAX_OPERATIONS_IN_FLIGHT &&
-        this.#operationsInFlight > 0
-      )
+      if (this.#actionsInFlight + indexes.length > MAX_OPERATIONS_IN_FLIGHT && this.#actionsInFlight > 0)
         yield null;
-      this.#operationsInFlight += indexes.length;
+      this.#actionsInFlight += indexes.length;
       const slice = indexes.map((index) => actions[index] as Action);
       runActions(this.#api(), slice, this.#session.readsLocally, (results) => {
         for (const [at, result] of results.entries()) {
@@ -302,7 +303,7 @@ export class Connection implements Consumer {
         }
         missing -= indexes.length;
         if (missing === 0 && work === undefined) waiting.reply = replyTo(prepared, all);
-        this.#onOperationsDone(indexes.length);
+        this.#onActionsDone(indexes.length);
       });
       if (actions.length > 1) yield indexes.length;
     }
@@ -330,9 +331,9 @@ export class Connection implements Consumer {
     }
   }
 
-  #onOperationsDone(count: number): void {
-    this.#operationsInFlight -= count;
-    if (this.#isJobWaiting && this.#operationsInFlight === 0) {
+  #onActionsDone(count: number): void {
+    this.#actionsInFlight -= count;
+    if (this.#isJobWaiting && this.#actionsInFlight === 0) {
       this.#isJobWaiting = false;
       queueMicrotask(() => this.#serve());
     }
@@ -353,30 +354,33 @@ export class Connection implements Consumer {
     this.#inFlightBytes += bytes;
   }
 
-  /** Takes the replies that are known, up to the first one that is not. They leave together, unless a later one takes long. */
+  /**
+   * Collects finished replies in order. They are written when all commands have finished, or after
+   * MAX_REPLY_DELAY_MS.
+   */
   readonly #reply = (): void => {
-    let next = this.#waiting[this.#left];
+    let next = this.#waiting[this.#collected];
     while (next !== undefined && next.reply !== null) {
       this.#replies += next.reply;
-      this.#left += 1;
-      next = this.#waiting[this.#left];
+      this.#collected += 1;
+      next = this.#waiting[this.#collected];
     }
-    if ((this.#replies === '' && this.#left === 0) || this.#isLeaving) return;
+    if ((this.#replies === '' && this.#collected === 0) || this.#isWriteScheduled) return;
     if (next === undefined) {
-      this.#isLeaving = true;
+      this.#isWriteScheduled = true;
       queueMicrotask(this.#write);
-    } else if (this.#timer === null) this.#timer = setTimeout(this.#write, HELD_MS);
+    } else if (this.#timer === null) this.#timer = setTimeout(this.#write, MAX_REPLY_DELAY_MS);
   };
 
   readonly #write = (): void => {
     const socket = this.#socket;
-    this.#isLeaving = false;
+    this.#isWriteScheduled = false;
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
     if (this.#replies !== '' && !socket.destroyed) this.#output.write(this.#replies);
     this.#replies = '';
-    for (const { bytes } of this.#waiting.splice(0, this.#left)) this.#inFlightBytes -= bytes;
-    this.#left = 0;
+    for (const { bytes } of this.#waiting.splice(0, this.#collected)) this.#inFlightBytes -= bytes;
+    this.#collected = 0;
     if (!this.isBusy) this.#options.idle(socket);
     this.#serve();
   };

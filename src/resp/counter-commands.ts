@@ -1,4 +1,4 @@
-/** The commands that ask one counter, or several. */
+/** The commands that read or write counters. */
 
 import { keyId } from '../api/keys.ts';
 import { nameFromBytes } from '../api/names.ts';
@@ -11,7 +11,7 @@ import { GET } from '../counter/ops/get.ts';
 import type { Condition, Expiry } from '../counter/value.ts';
 import { type Action, OVERFLOW, type Prepared, together } from './actions.ts';
 import { CommandError, expiryOf, integerIn, isExpiry, NEVER, Options, SYNTAX } from './arguments.ts';
-import { array, bulk, integer, nothing, OK, simple, type Version } from './reply.ts';
+import { array, bulk, integer, nil, OK, simple, type Version } from './reply.ts';
 import type { CommandContext } from './server-commands.ts';
 
 type Prepare = (args: readonly string[], version: Version, context: CommandContext) => Prepared;
@@ -31,7 +31,7 @@ function add(key: string, amount: bigint): Prepared {
 }
 
 function valueIn(version: Version): (result: OperationResult) => string {
-  return ({ before }) => (before === null ? nothing(version) : bulk(before));
+  return ({ before }) => (before === null ? nil(version) : bulk(before));
 }
 
 const list = together(array);
@@ -40,7 +40,7 @@ const sum = together((replies) => integer(replies.filter((reply) => reply === in
 const existed = ({ before }: OperationResult) => integer(before === null ? 0 : 1);
 const isDone = ({ type }: OperationResult) => integer(type === 'counted' ? 1 : 0);
 
-/** `ends`: milliseconds since 1970; Infinity if the counter does not end. */
+/** The TTL family of commands. `ends` is the expiry time in milliseconds since 1970. */
 function end(reply: (ends: number, now: number) => number): Prepare {
   return ([, key = '']) => ({
     actions: [
@@ -59,10 +59,10 @@ const set: Prepare = (args, version) => {
   const options = new Options(args, 3);
   let expiry: Expiry | null = NEVER;
   let only: readonly Condition[] = [];
-  let getsFormer = false;
+  let returnsOldValue = false;
   while (options.areLeft) {
     const word = options.word();
-    if (word === 'GET') getsFormer = true;
+    if (word === 'GET') returnsOldValue = true;
     else if ((word === 'NX' || word === 'XX') && only.every((one) => one === CONDITIONS[word]))
       only = [CONDITIONS[word]];
     else if (expiry !== NEVER) throw new CommandError(SYNTAX);
@@ -71,8 +71,8 @@ const set: Prepare = (args, version) => {
     else throw new CommandError(SYNTAX);
   }
   const operation: Operation = { type: 'set', total: counterValue(value), expiry, only };
-  if (getsFormer) return write(key, operation, valueIn(version));
-  return write(key, operation, ({ type }) => (type === 'counted' ? OK : nothing(version)));
+  if (returnsOldValue) return write(key, operation, valueIn(version));
+  return write(key, operation, ({ type }) => (type === 'counted' ? OK : nil(version)));
 };
 
 function setExpiring(command: string, unit: string): Prepare {
@@ -83,10 +83,11 @@ function setExpiring(command: string, unit: string): Prepare {
 }
 
 function counterValue(text: string | undefined): bigint {
-  return integerIn(text, 'value is not an integer or out of range: this database has only counters');
+  return integerIn(text, 'value is not an integer or out of range: this database stores only counters');
 }
 
-const KEY = 'IDMP needs a UUIDv7 and a number from 1 on, like IDMP 0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d 1';
+const KEY =
+  'IDMP requires a UUIDv7 and a positive sequence number, like IDMP 0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d 1';
 
 function keyIn(uuid: string, text: string, now: number): Key {
   const found = keyId(uuid, now);
@@ -94,13 +95,13 @@ function keyIn(uuid: string, text: string, now: number): Key {
   if ('id' in found && number >= 1 && number <= Number.MAX_SAFE_INTEGER) return { id: found.id, number };
   const isAhead = 'problem' in found && found.problem === 'ahead';
   throw new CommandError(
-    isAhead ? "ERR the UUIDv7 of IDMP was made ahead of this node's clock" : `ERR ${KEY}`,
+    isAhead ? "ERR the timestamp of the IDMP UUIDv7 is ahead of this node's clock" : `ERR ${KEY}`,
   );
 }
 
 /**
- * https://redis.io/docs/latest/commands/increx/, with NX and XX of Valkey 9.2. IDMP is as Redis 8.6 has it for XADD: a
- * producer and a number. The command counts once, however often the client sends it.
+ * https://redis.io/docs/latest/commands/increx/, plus NX and XX from Valkey 9.2. IDMP takes a producer ID and a
+ * sequence number, like XADD in Redis 8.6, and makes the command safe to retry.
  */
 const increx: Prepare = (args, _, { service: { now } }) => {
   const options = new Options(args, 2);
@@ -165,9 +166,9 @@ function expire(command: string, unit: string): Prepare {
       throw new CommandError(`ERR ${which} options at the same time are not compatible`);
     }
     const expiry = expiryOf(unit, time, command, false);
-    // A time that is over deletes the key.
-    const isOver = expiry.type !== 'never' && expiry.time <= 0;
-    const expires: Expiry = isOver ? { type: 'at', time: 0, keepsFirst: false } : expiry;
+    // A time in the past deletes the key.
+    const isPast = expiry.type !== 'never' && expiry.time <= 0;
+    const expires: Expiry = isPast ? { type: 'at', time: 0, keepsFirst: false } : expiry;
     return write(key, { type: 'expire', expiry: expires, only }, isDone);
   };
 }
@@ -192,7 +193,7 @@ const remove: Prepare = ([, ...keys]) => ({
   join: sum,
 });
 
-/** By the name of the command. */
+/** Keyed by command name. */
 export const COUNTER_COMMANDS: Readonly<Record<string, Prepare>> = {
   INCR: ([, key = '']) => add(key, 1n),
   INCRBY: ([, key = '', amount]) => add(key, integerIn(amount)),

@@ -1,7 +1,7 @@
 import { MAX_PATTERN_BYTES } from '../limits.ts';
 import { CommandError } from './arguments.ts';
 
-/** Comparisons of a character that cost about one unit of work. */
+/** This many character comparisons cost about one unit of work. */
 const COMPARISONS_PER_UNIT = 256;
 
 /** A Redis glob-style pattern: `*`, `?`, `[a-z]`, `[^a]`, and `\` to escape a character. */
@@ -12,12 +12,12 @@ export class Glob {
   /** `pattern` is UTF-8, with one character per byte. Throws a CommandError if it is too long. */
   constructor(pattern: string) {
     if (pattern.length > MAX_PATTERN_BYTES)
-      throw new CommandError(`ERR a pattern has at most ${MAX_PATTERN_BYTES} bytes`);
+      throw new CommandError(`ERR a pattern may have at most ${MAX_PATTERN_BYTES} bytes`);
     this.#parts = partsOf(Buffer.from(pattern, 'latin1').toString());
     this.#length = pattern.length;
   }
 
-  /** Units of work that the constructor did. */
+  /** The cost of compiling the pattern, in units of work. */
   get compileCost(): number {
     return 1 + (this.#length >> 2);
   }
@@ -27,7 +27,7 @@ export class Glob {
     return 128 * this.#length;
   }
 
-  /** Units of work that `matches` does at most. */
+  /** An upper bound on the cost of `matches`, in units of work. */
   matchCost(text: string): number {
     return Math.floor((this.#length * text.length) / COMPARISONS_PER_UNIT);
   }
@@ -41,18 +41,18 @@ export class Glob {
 function matches(parts: readonly Part[], text: string): boolean {
   let [part, at] = [0, 0];
   /** The position of the last `*`, and how far it has matched the text. */
-  let [star, taken] = [-1, 0];
+  let [star, starEnd] = [-1, 0];
   while (at < text.length) {
     const wanted = parts[part];
     if (wanted === '*') {
-      [star, taken] = [part, at];
+      [star, starEnd] = [part, at];
       part += 1;
     } else if (wanted?.(text.charAt(at)) === true) {
       part += 1;
       at += 1;
     } else if (star >= 0) {
-      taken += 1;
-      [part, at] = [star + 1, taken];
+      starEnd += 1;
+      [part, at] = [star + 1, starEnd];
     } else return false;
   }
   return parts.slice(part).every((rest) => rest === '*');

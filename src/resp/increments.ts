@@ -1,6 +1,7 @@
 /**
- * Merges the equal increments that arrive for a counter in one turn of the event loop, on any connections, into one
- * operation. INCR checks for overflow in consensus, where each operation is encoded, sent and applied separately.
+ * Merges identical increments of a counter that arrive in the same turn of the event loop, from any connection, into
+ * one operation. INCR must check for overflow, so it can't be a sum, and each operation is encoded, sent and applied
+ * separately.
  */
 import type { Result } from '../api/execute.ts';
 import type { Api } from '../api/service.ts';

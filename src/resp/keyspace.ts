@@ -1,4 +1,4 @@
-/** SCAN and DBSIZE. They read only the ranges of names that the client may read, one page at a time. */
+/** SCAN and DBSIZE. They page through only the name ranges that the client may read. */
 
 import { hash, randomBytes } from 'node:crypto';
 import type { Listing, NodeService } from '../api/service.ts';
@@ -16,8 +16,8 @@ export interface Keyspace {
   readonly cursors: Cursors;
   readonly client: Client | null;
   /**
-   * The counters that later commands of the same transaction created (false) or deleted (true), with whether they existed
-   * before those commands. A transaction's changes to a counter are atomic, so they are all applied before a scan runs.
+   * The counters that later commands in the same transaction created or deleted, and whether each one existed before.
+   * A scan needs this because all of a transaction's writes are applied before it runs.
    */
   readonly rewind: () => ReadonlyMap<string, boolean>;
 }
@@ -36,7 +36,7 @@ function* pagesOf(
     if (after !== null && !after.startsWith(prefix) && compareNames(after, prefix) > 0) continue;
     let last = after;
     do {
-      // The token can lose rights between two pages.
+      // The token can lose permissions between pages.
       if (left === 0 || !client?.may('read', prefix)) break;
       const page = service.list(last, Math.min(left, LISTED_PER_TURN), prefix);
       if (page.type !== 'page') throw new CommandError(`NOREPLICAS ${page.reason}`);
@@ -93,7 +93,7 @@ function scanOptions(args: readonly string[]) {
 
 const CURSOR = /^[1-9][0-9]{0,15}$/;
 
-/** The name that the scan continues after, or null to start. Throws a CommandError. */
+/** The name after which the scan continues, or null for the start. Throws a CommandError. */
 function* positionOf(cursor: string, keyspace: Keyspace): Generator<number, string | null, void> {
   if (cursor === '0') return null;
   const { cursors, client } = keyspace;
@@ -109,7 +109,7 @@ function* positionOf(cursor: string, keyspace: Keyspace): Generator<number, stri
 
 /** https://redis.io/docs/latest/commands/dbsize/ */
 export function* dbsize(_: readonly string[], keyspace: Keyspace): Work {
-  // Throws if this node may have missed counters, which the store's estimate would hide.
+  // Throws if this node may be missing counters, which the store's estimate would hide.
   pagesOf(keyspace, null, 1).next();
   yield integer(yield* countKeys(keyspace));
 }

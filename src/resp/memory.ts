@@ -1,7 +1,7 @@
 /** Limits the memory of all Redis connections together, like `maxmemory-clients` in Redis. */
 import type { Client } from '../auth/access.ts';
 
-/** Estimated bytes of a queued or in-flight command, and of each of its operations, not counting its arguments. */
+/** Estimated bytes of a queued or in-flight command, and of each of its actions, excluding arguments. */
 export const OVERHEAD_BYTES = 256;
 /** Estimated bytes that V8 needs for a string in an array, not counting its characters. */
 export const STRING_BYTES = 32;
@@ -15,7 +15,7 @@ export interface Consumer {
   evict(): void;
 }
 
-/** Eviction frees a tenth of the budget, so that it does not sort all connections for every packet. */
+/** Eviction frees a tenth of the budget, so that the connections aren't sorted again for every packet. */
 const LOW_WATERMARK = 0.9;
 
 export class MemoryBudget {

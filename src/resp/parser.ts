@@ -1,4 +1,4 @@
-/** Commands of the Redis serialization protocol, from text that has a character for each byte. */
+/** Parses RESP commands from strings with one character per byte. */
 import {
   MAX_ARGUMENTS,
   MAX_COMMAND_BYTES,
@@ -8,7 +8,7 @@ import {
 import { ByteQueue } from './byte-queue.ts';
 import { STRING_BYTES } from './memory.ts';
 
-/** After this, the end of a command cannot be told: the connection has to be closed. */
+/** The input can't be split into commands after this error, so the connection must be closed. */
 export class ProtocolError extends Error {
   constructor(message: string) {
     super(`Protocol error: ${message}`);
@@ -194,7 +194,7 @@ export class CommandReader {
       return null;
     }
     const line = text.slice(this.#at, text[end - 1] === '\r' ? end - 1 : end);
-    // Any page in a browser can send a request to this port, with commands in its body.
+    // Any web page can make a browser send an HTTP request to this port, with commands in its body.
     if (HTTP.test(line)) throw new ProtocolError('this port does not serve HTTP');
     this.#at = end + 1;
     return wordsOf(line, isAuthenticated ? MAX_ARGUMENTS : MAX_UNAUTHENTICATED_ARGUMENTS);
@@ -204,7 +204,8 @@ export class CommandReader {
 function checkSize(bytes: number, isAuthenticated: boolean, kind: 'bulk' | 'inline'): void {
   if (bytes <= MAX_UNAUTHENTICATED_BYTES) return;
   if (!isAuthenticated) throw new ProtocolError(`unauthenticated ${kind} length`);
-  if (bytes > MAX_COMMAND_BYTES) throw new ProtocolError(`a command has at most ${MAX_COMMAND_BYTES} bytes`);
+  if (bytes > MAX_COMMAND_BYTES)
+    throw new ProtocolError(`a command may have at most ${MAX_COMMAND_BYTES} bytes`);
 }
 
 const HTTP = /^(?:[A-Z]+ .* HTTP\/1\.[01]|Host:.*)$/i;

@@ -1,6 +1,6 @@
-/** Replies of the Redis serialization protocol, as text that has a character for each byte. */
+/** Formats RESP replies as strings with one character per byte. */
 
-/** The version of the protocol. A client asks for 3 with HELLO. */
+/** The protocol version. Clients switch to 3 with HELLO. */
 export type Version = 2 | 3;
 
 /** A reply that takes several turns of the event loop to compute. */
@@ -19,7 +19,7 @@ export function simple(text: string): string {
   return `+${text}\r\n`;
 }
 
-/** `text`: a code in capitals, then the reason. */
+/** `text` is an uppercase error code followed by a message. */
 export function error(text: string): string {
   return `-${bytesOf(text).replace(/[\r\n]+/g, ' ')}\r\n`;
 }
@@ -33,7 +33,7 @@ export function bulk(text: string | bigint): string {
   return `$${bytes.length}\r\n${bytes}\r\n`;
 }
 
-export function nothing(version: Version): string {
+export function nil(version: Version): string {
   return version === 3 ? '_\r\n' : '$-1\r\n';
 }
 
@@ -41,7 +41,7 @@ export function array(replies: readonly string[]): string {
   return `*${replies.length}\r\n${replies.join('')}`;
 }
 
-/** RESP2 has no maps: there it is an array of keys and values in turn. */
+/** RESP2 has no maps, so it gets an array of alternating keys and values. */
 export function map(replies: readonly (readonly [string, string])[], version: Version): string {
   const pairs = replies.map(([key, value]) => bulk(key) + value).join('');
   return version === 3 ? `%${replies.length}\r\n${pairs}` : `*${2 * replies.length}\r\n${pairs}`;

@@ -1,4 +1,4 @@
-/** The commands that ask the node or change the connection. */
+/** The commands that query the node or change the connection's state. */
 
 import { ownString } from '../api/names.ts';
 import type { Api } from '../api/service.ts';
@@ -10,7 +10,7 @@ import { Glob } from './glob.ts';
 import type { Cursors } from './keyspace.ts';
 import { countKeys, dbsize, type Keyspace, scan } from './keyspace.ts';
 import type { Work } from './reply.ts';
-import { array, bulk, integer, map, nothing, OK, simple, type Version } from './reply.ts';
+import { array, bulk, integer, map, nil, OK, simple, type Version } from './reply.ts';
 import type { Session } from './session.ts';
 import { COMMANDS, type CommandInfo } from './table.ts';
 
@@ -22,8 +22,8 @@ export interface CommandContext extends Api {
 }
 
 /**
- * The version of Redis that clients are told: they choose commands by it. 7.4 is the last one without data types and modules
- * that clients would try.
+ * The Redis version that we report, which clients use to choose commands. Later versions have data types and modules
+ * that clients would try to use.
  */
 const REDIS_VERSION = '7.4.0';
 
@@ -34,9 +34,9 @@ function hello(args: readonly string[], session: Session, { access }: CommandCon
   let version = session.version;
   let { name } = session;
   if (options.areLeft) {
-    const asked = integerIn(options.value(), 'Protocol version is not an integer or out of range');
-    if (asked !== 2n && asked !== 3n) throw new CommandError('NOPROTO unsupported protocol version');
-    version = asked === 2n ? 2 : 3;
+    const requested = integerIn(options.value(), 'Protocol version is not an integer or out of range');
+    if (requested !== 2n && requested !== 3n) throw new CommandError('NOPROTO unsupported protocol version');
+    version = requested === 2n ? 2 : 3;
   }
   while (options.areLeft) {
     const word = options.word();
@@ -60,18 +60,18 @@ function hello(args: readonly string[], session: Session, { access }: CommandCon
   );
 }
 
-/** The words of Redis. */
+/** Redis's own error text. */
 const HELLO_FIRST =
   'HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be ' +
   'used to authenticate the client and select the RESP protocol version at the same time';
 
 export function isAuthenticated({ client }: Session): boolean {
-  return client !== null && client.rights !== null;
+  return client !== null && client.permissions !== null;
 }
 
-/** The password is a token. Clients that know no user names send `default`. */
+/** The password is a token's secret. Clients without a username send `default`. */
 function authenticate(session: Session, access: Access, user: string, password: string): void {
-  const client = access.clientWith(password, user === 'default' ? null : user);
+  const client = access.authenticate(password, user === 'default' ? null : user);
   if (client === null)
     throw new CommandError('WRONGPASS invalid username-password pair or user is disabled.');
   session.client = client;
@@ -89,14 +89,14 @@ function client(args: readonly string[], session: Session): string {
       session.name = clientName(value);
       return OK;
     case 'GETNAME':
-      return session.name === '' ? nothing(session.version) : bulk(session.name);
+      return session.name === '' ? nil(session.version) : bulk(session.name);
     case 'ID':
       return integer(session.id);
     case 'TRACKING':
       if (value.toUpperCase() === 'OFF') return OK;
-      throw new CommandError('ERR client-side caching is not supported: it would serve old values');
+      throw new CommandError('ERR client-side caching is not supported: it would serve stale values');
     default:
-      // SETINFO, NO-EVICT and NO-TOUCH change nothing here.
+      // SETINFO, NO-EVICT and NO-TOUCH are accepted and ignored.
       return OK;
   }
 }
@@ -114,11 +114,11 @@ function command([, what = '', ...names]: readonly string[], { version }: Sessio
       return array(
         listed.map((name) => {
           const info = COMMANDS.get(name.toUpperCase());
-          return info === undefined ? nothing(version) : infoOf([name, info]);
+          return info === undefined ? nil(version) : infoOf([name, info]);
         }),
       );
     default:
-      // COMMAND DOCS: there are none.
+      // COMMAND DOCS. There are no docs to return.
       return map([], version);
   }
 }
@@ -134,7 +134,7 @@ function infoOf([name, { arity, flags, keys }]: readonly [string, CommandInfo]):
   ]);
 }
 
-/** The settings that clients and benchmarks ask for. */
+/** The settings that clients and benchmarks query. */
 const SETTINGS = {
   appendonly: 'yes',
   appendfsync: 'always',
@@ -213,7 +213,7 @@ function reading(readsLocally: boolean): Run {
   };
 }
 
-/** By the name of the command. */
+/** Keyed by command name. */
 export const SERVER_COMMANDS: Readonly<Record<string, Run>> = {
   PING: pong,
   ECHO: ([, text = '']) => bulkOfBytes(text),
@@ -232,8 +232,14 @@ export const SERVER_COMMANDS: Readonly<Record<string, Run>> = {
     session.isOver = true;
     return OK;
   },
-  RESET(_, session, { access: { anybody } }) {
-    Object.assign(session, { client: anybody, version: 2, name: '', readsLocally: false, transaction: null });
+  RESET(_, session, { access: { anonymous } }) {
+    Object.assign(session, {
+      client: anonymous,
+      version: 2,
+      name: '',
+      readsLocally: false,
+      transaction: null,
+    });
     return simple('RESET');
   },
   CLIENT: client,
@@ -245,7 +251,7 @@ export const SERVER_COMMANDS: Readonly<Record<string, Run>> = {
   TIME: time,
 };
 
-/** The commands that can take several turns of the event loop, by name. */
+/** The commands that can take several turns of the event loop, keyed by name. */
 export const SLOW_COMMANDS: Readonly<
   Record<
     string,

@@ -1,4 +1,4 @@
-/** Listens for clients of the Redis protocol (https://redis.io/docs/latest/develop/reference/protocol-spec/). */
+/** The Redis protocol server (https://redis.io/docs/latest/develop/reference/protocol-spec/). */
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import type { Api } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
@@ -15,16 +15,18 @@ import { MemoryBudget } from './memory.ts';
 import { error } from './reply.ts';
 
 export interface RespServer {
-  /** Port 0 leaves the choice to the operating system. Rejects if the address cannot be listened on. */
+  /** With port 0, the operating system picks a port. Rejects if the address can't be bound. */
   listen(port: number, host?: string): Promise<AddressInfo>;
   /**
-   * Call this every ISOLATION_DISCONNECT_INTERVAL_MS. On a node that has no majority, it closes the connections that were already open at the
-   * previous call, so that their clients move on. Each gets its outstanding replies first, so none has to resend a command
-   * that ran. New connections are still served, to report the error.
+   * Call this every ISOLATION_DISCONNECT_INTERVAL_MS. On a node without a majority, it closes the connections that
+   * were already open at the previous call, so that their clients fail over. Each gets its outstanding replies first,
+   * so no client has to resend a command that ran. New connections are still served, to report the error.
    */
   dismiss(): void;
-  /** Accepts nothing more, and lets the commands under way finish for at most `boundMs`. Returns how many connections it had to cut. */
-  stop(boundMs: number): Promise<number>;
+  /**
+   * Stops accepting, and gives commands in flight `timeoutMs` to finish. Returns how many connections it had to drop.
+   */
+  stop(timeoutMs: number): Promise<number>;
 }
 
 export interface RespServerOptions extends Api {
@@ -39,7 +41,7 @@ export interface RespServerOptions extends Api {
 }
 
 const FULL = error('ERR max number of clients reached');
-const NO_TLS = error('ERR this port speaks TLS only');
+const NO_TLS = error('ERR this port requires TLS');
 
 export function createRespServer({
   execute,
@@ -71,18 +73,18 @@ export function createRespServer({
     busy: (socket: Socket) => clients.busy(socket),
     idle: (socket: Socket) => clients.idle(socket),
   };
-  /** AUTH fails if the token has all connections that it may have. */
+  /** AUTH fails if the token has reached its connection limit. */
   const accessOf = (socket: Socket): Access => ({
-    anybody: access.anybody,
-    clientWith(secret, name) {
-      const client = access.clientWith(secret, name);
-      if (client === null || client === access.anybody || clients.claim(socket, client.name)) return client;
+    anonymous: access.anonymous,
+    authenticate(secret, name) {
+      const client = access.authenticate(secret, name);
+      if (client === null || client === access.anonymous || clients.claim(socket, client.name)) return client;
       throw new CommandError('ERR max number of clients reached for this token');
     },
   });
   const serve = (socket: Socket) => {
-    const hasRoom = clients.enter(socket);
-    if (hasRoom) connections.set(socket, new Connection(socket, { ...options, access: accessOf(socket) }));
+    const isAdmitted = clients.enter(socket);
+    if (isAdmitted) connections.set(socket, new Connection(socket, { ...options, access: accessOf(socket) }));
     else socket.on('error', () => {}).end(FULL);
     socket.once('close', () => {
       connections.delete(socket);
@@ -117,18 +119,18 @@ export function createRespServer({
         else dismissible.add(connection);
       }
     },
-    async stop(boundMs) {
+    async stop(timeoutMs) {
       const closed = new Promise((resolve) => server.close(resolve));
       door.close();
       for (const connection of connections.values()) connection.end();
-      let cut = 0;
+      let dropped = 0;
       const timer = setTimeout(() => {
-        cut = connections.size;
+        dropped = connections.size;
         for (const socket of connections.keys()) socket.destroy();
-      }, boundMs);
+      }, timeoutMs);
       await closed;
       clearTimeout(timer);
-      return cut;
+      return dropped;
     },
   };
 }

@@ -5,26 +5,26 @@ import type { Version } from './reply.ts';
 /** The state of one client's connection. */
 export interface Session {
   readonly id: number;
-  /** Null: it has to show a token first. */
+  /** Null until the client authenticates. */
   client: Client | null;
   version: Version;
   name: string;
-  /** After READONLY, reads answer the value that this node knows. */
+  /** After READONLY, reads return this node's local value. */
   readsLocally: boolean;
   transaction: Transaction | null;
-  /** The connection closes with the next reply. */
+  /** The connection closes after the next reply. */
   isOver: boolean;
 }
 
 /** The commands between MULTI and EXEC. */
 export interface Transaction {
   readonly commands: Prepared[];
-  /** The keys that they name, and their size in bytes as sent. */
+  /** The number of keys in the commands, and their size on the wire in bytes. */
   keys: number;
   size: number;
   /** Their estimated memory, in bytes. */
   bytes: number;
-  /** A command was refused: EXEC does nothing. */
+  /** A command was rejected, so EXEC will abort. */
   isBroken: boolean;
 }
 

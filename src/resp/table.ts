@@ -1,12 +1,12 @@
-/** All commands, as COMMAND tells of them. */
+/** The command table, as reported by COMMAND. */
 
 export interface CommandInfo {
-  /** In capitals. Unlike a name from the network, V8 has interned it, which makes lookups by name much faster. */
+  /** In uppercase. V8 has interned this string, so it is a much faster lookup key than a name from the network. */
   readonly name: string;
-  /** Elements of the command with its name; negative: at least so many. */
+  /** The number of arguments, including the command name. A negative arity is a minimum. */
   readonly arity: number;
   readonly flags: readonly string[];
-  /** The places of the first and the last key, and the step from one to the next. The last may be counted from the end. */
+  /** The positions of the first and last key, and the step between keys. A negative position counts from the end. */
   readonly keys: readonly [first: number, last: number, step: number];
 }
 
@@ -40,7 +40,7 @@ export const COMMANDS: ReadonlyMap<string, CommandInfo> = new Map(
   ),
 );
 
-/** The arities of commands with a second word that names what they do. */
+/** The arities of subcommands. */
 export const SUBCOMMANDS: Readonly<Record<string, number>> = {
   'CLIENT|SETNAME': 3,
   'CLIENT|GETNAME': 2,

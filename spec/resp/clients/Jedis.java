@@ -43,7 +43,7 @@ class Jedis {
               distinct.add(value);
               if (value == INCREMENTS / 2) ProcessHandle.of(victim).ifPresent(ProcessHandle::destroyForcibly);
             } catch (JedisException error) {
-              // Counts once or not at all.
+              // The increment is applied once or not at all.
             }
           });
     }

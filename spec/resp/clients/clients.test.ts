@@ -15,7 +15,7 @@ import { RedisCluster } from '../nodes.ts';
 const run = promisify(execFile);
 const here = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 
-/** Clients that learn from one node where the others are. */
+/** Clients in cluster mode, which discover the other nodes from the first one. */
 const LEARNING: Readonly<Record<string, (port: number, ports: readonly number[]) => Promise<Learning>>> = {
   async ioredis(port) {
     const client = new Cluster([{ host: '127.0.0.1', port }]);
@@ -25,7 +25,7 @@ const LEARNING: Readonly<Record<string, (port: number, ports: readonly number[])
   async 'node-redis'(_, ports) {
     const client = createCluster({
       rootNodes: ports.map((port) => ({ url: `redis://127.0.0.1:${port}` })),
-      // Otherwise it waits for the lost node for five seconds.
+      // By default it waits five seconds for the failed node.
       topologyRefreshOnReconnectionAttemptStrategy: 1,
     });
     client.on('error', () => {});
@@ -44,12 +44,12 @@ interface Learning {
   close(): void;
 }
 
-/** What `set-up.sh` has brought. */
+/** The directory that `set-up.sh` installed the clients in. */
 const others = process.env.REDIS_CLIENTS;
-const brought = (path: string) => join(others ?? '', path);
+const installed = (path: string) => join(others ?? '', path);
 
 interface Client {
-  /** Missing if it comes from npm. */
+  /** Omitted for npm clients. */
   readonly needs?: string;
   readonly command: readonly string[];
 }
@@ -58,9 +58,12 @@ const CLIENTS: Readonly<Record<string, Client>> = {
   'node-redis': { command: [process.execPath, here('node-redis.ts')] },
   ioredis: { command: [process.execPath, here('ioredis.ts')] },
   'valkey-glide': { command: [process.execPath, here('valkey-glide.ts')] },
-  'redis-py': { needs: 'python/bin/python', command: [brought('python/bin/python'), here('redis_py.py')] },
-  'go-redis': { needs: 'go/go.sum', command: ['go', 'run', '-C', brought('go'), here('go-redis.go')] },
-  jedis: { needs: 'jedis/jedis-8.0.2.jar', command: ['java', '-cp', brought('jedis/*'), here('Jedis.java')] },
+  'redis-py': { needs: 'python/bin/python', command: [installed('python/bin/python'), here('redis_py.py')] },
+  'go-redis': { needs: 'go/go.sum', command: ['go', 'run', '-C', installed('go'), here('go-redis.go')] },
+  jedis: {
+    needs: 'jedis/jedis-8.0.2.jar',
+    command: ['java', '-cp', installed('jedis/*'), here('Jedis.java')],
+  },
 };
 
 const ATTEMPTS = 10_000;
@@ -73,51 +76,48 @@ test.before(async () => {
 test.after.always(() => cluster?.dispose());
 
 for (const [name, { needs, command }] of Object.entries(CLIENTS)) {
-  const isHere = needs === undefined || (others !== undefined && existsSync(brought(needs)));
-  const [declare, why] = isHere ? [test.serial, ''] : [test.serial.skip, ' (see spec/resp/README.md)'];
-  declare(`${name} counts while its node is killed, and nothing twice${why}`, async (t) => {
+  const isInstalled = needs === undefined || (others !== undefined && existsSync(installed(needs)));
+  const [declare, why] = isInstalled ? [test.serial, ''] : [test.serial.skip, ' (see spec/resp/README.md)'];
+  declare(`${name} keeps counting when its node is killed, and counts nothing twice${why}`, async (t) => {
     const [first, second] = cluster.nodes;
     if (first === undefined || second === undefined) throw new Error('no nodes');
     await killed?.start();
     await killed?.ready();
     const [program = '', ...args] = command;
     const { stdout } = await run(program, [...args, String(cluster.port), String(first.process.pid)]);
-    const told = JSON.parse(stdout);
-    t.deepEqual(told.first, [1, [2, 3], [4, 5], [9, 4]]);
-    t.is(told.distinct, told.answered);
+    const report = JSON.parse(stdout);
+    t.deepEqual(report.first, [1, [2, 3], [4, 5], [9, 4]]);
+    t.is(report.distinct, report.answered);
     await first.process.exited();
     killed = first.process;
     const { body } = await second.process.request('GET', `/counter/${name}:many/consistent_value`);
-    const [answered, counted] = [told.answered, Number(body)];
+    const [answered, counted] = [report.answered, Number(body)];
     t.true(answered <= counted && counted <= ATTEMPTS, `answered: ${answered}, counted: ${counted}`);
     t.log(`answered: ${answered}, counted: ${counted}`);
   });
 }
 
-test.serial(
-  'ioredis repeats commands by itself when its node is killed, and with IDMP each counts once',
-  async (t) => {
-    await killed?.start();
-    await killed?.ready();
-    killed = cluster.nodes[0]?.process ?? null;
-    const [workers, each] = [50, 6];
-    const client = new Redis(cluster.port, '127.0.0.1').on('error', () => {});
-    t.teardown(() => client.disconnect());
-    const values: number[] = [];
-    const work = async (key: string) => {
-      for (let number = 1; number <= each; number += 1) {
-        const send = () => client.call('INCREX', 'exact', 'IDMP', key, number).catch(() => null);
-        const [value] = (await eventually('an answer', send)) as [number];
-        if (values.push(value) === 2.5 * workers) await killed?.stop('SIGKILL');
-      }
-    };
-    await Promise.all(Array.from({ length: workers }, (_, worker) => work(uuidBorn(Date.now(), worker))));
-    t.is(new Set(values).size, workers * each);
-    t.is(await client.get('exact'), `${workers * each}`);
-  },
-);
+test.serial('ioredis retries commands when its node is killed, and IDMP makes each count once', async (t) => {
+  await killed?.start();
+  await killed?.ready();
+  killed = cluster.nodes[0]?.process ?? null;
+  const [workers, each] = [50, 6];
+  const client = new Redis(cluster.port, '127.0.0.1').on('error', () => {});
+  t.teardown(() => client.disconnect());
+  const values: number[] = [];
+  const work = async (key: string) => {
+    for (let number = 1; number <= each; number += 1) {
+      const send = () => client.call('INCREX', 'exact', 'IDMP', key, number).catch(() => null);
+      const [value] = (await eventually('an answer', send)) as [number];
+      if (values.push(value) === 2.5 * workers) await killed?.stop('SIGKILL');
+    }
+  };
+  await Promise.all(Array.from({ length: workers }, (_, worker) => work(uuidBorn(Date.now(), worker))));
+  t.is(new Set(values).size, workers * each);
+  t.is(await client.get('exact'), `${workers * each}`);
+});
 
-test.serial('clients in cluster mode go on at another node when theirs is killed', async (t) => {
+test.serial('clients in cluster mode fail over when their node is killed', async (t) => {
   await killed?.start();
   await killed?.ready();
   killed = null;

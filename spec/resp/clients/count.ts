@@ -1,11 +1,11 @@
-/** The test program of each client. Programs in other languages do the same, and print the same line. */
+/** The test program shared by the JavaScript clients. Those in other languages do the same and print the same line. */
 export interface Client {
   readonly name: string;
   increment(key: string): Promise<number>;
   /** Two increments in one write. */
   pipeline(key: string): Promise<unknown>;
   transaction(key: string): Promise<unknown>;
-  /** By 10, but at most to 9. Missing if the client does not have the command. */
+  /** Increments by 10 with an upper bound of 9. Omitted if the client lacks the command. */
   bounded?(key: string): Promise<unknown>;
   close(): unknown;
 }
@@ -13,7 +13,7 @@ export interface Client {
 const INCREMENTS = 10_000;
 const AT_ONCE = 250;
 
-/** The arguments of the program: the port, and the process that the increment in the middle kills. */
+/** The program's arguments: the port, and the ID of the process to kill halfway through. */
 export const port = Number(process.argv[2]);
 const victim = Number(process.argv[3]);
 
@@ -31,7 +31,7 @@ export async function count(client: Client): Promise<void> {
   const increment = async () => {
     while (left > 0) {
       left -= 1;
-      // A client that waits for a new connection answers late; one that does not, fails at once.
+      // A client that queues commands while it reconnects replies late. Any other fails immediately.
       await client.increment(key).then(
         (value) => {
           answers.push(value);

@@ -20,7 +20,7 @@ const (
 func main() {
 	victim, _ := strconv.Atoi(os.Args[2])
 	ctx := context.Background()
-	// Otherwise it sends an increment again when the connection breaks.
+	// By default the client resends increments after a connection failure.
 	client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:" + os.Args[1], MaxRetries: -1})
 
 	two := func(run func(context.Context, func(redis.Pipeliner) error) ([]redis.Cmder, error)) []int64 {

@@ -1,7 +1,7 @@
 import { Redis } from 'ioredis';
 import { count, port } from './count.ts';
 
-// Otherwise it sends an increment again when the connection breaks.
+// By default the client resends increments after a connection failure.
 const client = new Redis(port, '127.0.0.1', { autoResendUnfulfilledCommands: false });
 client.on('error', () => {});
 const values = (replies: [error: Error | null, value: unknown][] | null) =>

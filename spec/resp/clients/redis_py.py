@@ -11,7 +11,7 @@ from redis.retry import Retry
 
 INCREMENTS = 10_000
 port, victim = map(int, sys.argv[1:])
-# Otherwise it sends an increment again when the connection breaks.
+# By default the client resends increments after a connection failure.
 client = Redis(port=port, retry=Retry(NoBackoff(), 0))
 
 

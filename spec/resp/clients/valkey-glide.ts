@@ -1,7 +1,7 @@
 import { Batch, GlideClient, Logger } from '@valkey/valkey-glide';
 import { count, port } from './count.ts';
 
-// It writes to stdout.
+// Its logger would write to stdout, which the test parses.
 Logger.setLoggerConfig('off');
 const client = await GlideClient.createClient({ addresses: [{ host: '127.0.0.1', port }] });
 const two = (key: string, isAtomic: boolean) => client.exec(new Batch(isAtomic).incr(key).incr(key), true);

@@ -137,7 +137,7 @@ const WRITE_ERRORS = {
     'unavailable',
     'The node cannot serve the request right now, and nothing was changed. With an Idempotency-Key the ' +
       'outcome is `unknown`, because an earlier attempt may have been applied.',
-    'no majority of the nodes can be reached, and this change needs one',
+    'no majority of the nodes can be reached, and this operation requires one',
     { headers: ['Counter-Outcome', 'Counter-Node?', 'Retry-After'] },
   ),
   520: errorResponse(
@@ -307,7 +307,7 @@ const consistentRead = {
     503: errorResponse(
       'unavailable',
       'Too few nodes replied in time.',
-      'too few nodes answered in time; no answer from 10.0.0.2, 10.0.0.3',
+      'too few nodes responded in time; no response from 10.0.0.2, 10.0.0.3',
       { headers: ['Counter-Node?', 'Retry-After'] },
     ),
   },

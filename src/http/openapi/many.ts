@@ -210,7 +210,7 @@ const exportPage = {
     503: errorResponse(
       'unavailable',
       'Too few nodes replied in time.',
-      'too few nodes answered in time; no answer from 10.0.0.2, 10.0.0.3',
+      'too few nodes responded in time; no response from 10.0.0.2, 10.0.0.3',
       { headers: ['Retry-After'] },
     ),
   },

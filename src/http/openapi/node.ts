@@ -92,13 +92,13 @@ const configure = {
     503: errorResponse(
       'unavailable',
       'A listed node or a majority is unreachable. Nothing was changed.',
-      'no answer from 10.0.0.3',
+      'no response from 10.0.0.3',
       { headers: ['Retry-After'] },
     ),
     520: errorResponse(
       'outcome-unknown',
       'Too few nodes replied in time. The change may still take effect; check `GET /config`.',
-      'too few nodes answered in time',
+      'too few nodes responded in time',
     ),
   },
 };
