@@ -174,8 +174,8 @@ const TWO = await backupOf([
 test.serial('after a partial failure, only the counters without an outcome are sent again', async (t) => {
   const stored = stubService();
   const { port, service } = await serve(t, {
-    step: (name, step, key, done) =>
-      service.calls.length === 2 ? done({ type: 'unknown' }) : stored.step(name, step, key, done),
+    apply: (name, step, key, done) =>
+      service.calls.length === 2 ? done({ type: 'unknown' }) : stored.apply(name, step, key, done),
   });
   t.deepEqual(await restore(await fileWith(t, TWO), `127.0.0.1:${port}`), {
     ...NONE,

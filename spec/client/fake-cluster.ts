@@ -46,7 +46,7 @@ export class FakeCluster {
       const { port } = await serve(t, {
         authenticator,
         clock: cluster,
-        step: async (name, step, key, done) => {
+        apply: async (name, step, key, done) => {
           if (key === null) throw new TypeError('the client sent no key');
           const received = { node, name, step, key };
           cluster.received.push(received);

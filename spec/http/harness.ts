@@ -47,8 +47,8 @@ type Done = (outcome: Outcome) => void;
 /** The stub's `execute` dispatches to these, so that a test can replace the handling of one type of request. */
 export interface Handlers extends NodeService {
   increment(counter: string, amount: bigint, done: Done): void;
-  step(counter: string, operation: Operation, key: Key | null, done: Done): void;
-  /** By default, it calls `step` for each operation. */
+  apply(counter: string, operation: Operation, key: Key | null, done: Done): void;
+  /** By default, it calls `apply` for each operation. */
   transact(request: Request & { readonly type: 'operations' }, done: (result: Result) => void): void;
   value(counter: string, done: Done): void;
   consistentValue(counter: string, options: { readonly all: boolean }, done: Done): void;
@@ -99,9 +99,9 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOC
       counters.set(name, next);
       done({ type: 'counted', ...next });
     },
-    step(name, step, _key, done) {
+    apply(name, operation, _key, done) {
       const { value, slot, windows = { exists: slot > 0, period: null, spent: [] } } = look(name);
-      const result = applyOperation({ total: value, ...windows }, step, clock.now);
+      const result = applyOperation({ total: value, ...windows }, operation, clock.now);
       counters.set(name, { value: result.value.total, slot: slot + 1, windows: result.value });
       const number = { incarnation: 1, sequence: slot };
       done({ type: 'applied', result, slot: slot + 1, time: clock.now, number, place: 0 });
@@ -113,7 +113,7 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOC
         const isApplied = outcome.type === 'applied' || outcome.type === 'key error';
         done(isApplied ? { type: 'applied', replies: outcomes as AppliedReply[] } : outcome);
       };
-      for (const { key = null, ...operation } of operations) service.step(counter, operation, key, collect);
+      for (const { key = null, ...operation } of operations) service.apply(counter, operation, key, collect);
     },
     value: (name, done) => done(read(name)),
     consistentValue: (name, _, done) => done(read(name)),

@@ -59,7 +59,7 @@ for (const [verdict, status, outcome, type] of [
 ] as const) {
   test(`a key with the verdict "${verdict}" returns ${status} and the cluster time`, async (t) => {
     const { port } = await serve(t, {
-      step: (_name, _operation, _key, done) =>
+      apply: (_name, _operation, _key, done) =>
         done({ type: 'key error', error: verdict, number: { incarnation: 1, sequence: 1 }, place: 0 }),
     });
     const headers = { 'Idempotency-Key': now(), Accept: 'application/json' };
@@ -87,7 +87,7 @@ test('a key from the future returns 400 and the cluster time', async (t) => {
 
 test('a keyed request that was not attempted has outcome unknown, since an earlier attempt may have applied', async (t) => {
   const { port } = await serve(t, {
-    step: (_name, _step, _key, done) => done({ type: 'unavailable', reason: 'no majority' }),
+    apply: (_name, _step, _key, done) => done({ type: 'unavailable', reason: 'no majority' }),
   });
   const headers = { 'Idempotency-Key': now() };
   for (const method of ['POST', 'PUT', 'DELETE']) {

@@ -123,7 +123,7 @@ interface Sent extends Ask {
 function answering(outcome: Outcome): Sent {
   const service: Partial<Handlers> = {
     increment: (_name, _amount, done) => done(outcome),
-    step: (_name, _step, _key, done) => done(outcome),
+    apply: (_name, _step, _key, done) => done(outcome),
     value: (_name, done) => done(outcome),
     consistentValue: (_name, _options, done) => done(outcome),
   };

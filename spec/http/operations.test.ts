@@ -92,7 +92,7 @@ test('DELETE resets a counter to 0 and returns its previous value', async (t) =>
 
 test('an operation returns 503 without a majority, and 520 if its outcome is unknown', async (t) => {
   const { port } = await serve(t, {
-    step: (name, _step, _key, done) =>
+    apply: (name, _step, _key, done) =>
       done(name === 'a' ? { type: 'unavailable', reason: 'no majority' } : { type: 'unknown' }),
   });
   const rejected = await ask(port, 'POST', '/counter/a?max=1', { body: '1' });

@@ -57,8 +57,8 @@ function slowService([increments, steps, keyed, reads]: readonly number[]): Part
   const later = (count = 0, run: () => void) => void turns(count).then(run);
   return {
     increment: (name, amount, done) => later(increments, () => real.increment(name, amount, done)),
-    step: (name, step, key, done) =>
-      later(key === null ? steps : key.number === 1 ? keyed : 0, () => real.step(name, step, key, done)),
+    apply: (name, step, key, done) =>
+      later(key === null ? steps : key.number === 1 ? keyed : 0, () => real.apply(name, step, key, done)),
     consistentValue: (name, options, done) => later(reads, () => real.consistentValue(name, options, done)),
     value: real.value,
     list: real.list,

@@ -38,7 +38,7 @@ for (const [method, path, body] of [
       };
     const service = stubService({
       increment: counted(stub.increment),
-      step: counted(stub.step),
+      apply: counted(stub.apply),
       page: counted(stub.page),
     });
     const handler = createHandler({ ...apiOf(service), onError: (error) => t.fail(`${error}`) });

@@ -153,7 +153,7 @@ async function serveInRounds(t: ExecutionContext) {
   const hold = (answer: () => void) => held.push(answer) === 1 && setImmediate(release);
   const { client } = await serveResp(t, {
     ...counters,
-    step: (...args) => hold(() => counters.step(...args)),
+    apply: (...args) => hold(() => counters.apply(...args)),
   });
   return { client, rounds };
 }

@@ -22,8 +22,8 @@ const COMMANDS = [
 test('peers and the store can decode the operations and states that extreme arguments produce', async (t) => {
   const operations: Operation[] = [];
   const { client } = await serveResp(t, {
-    step(_name, step, _key, done) {
-      operations.push(step);
+    apply(_name, operation, _key, done) {
+      operations.push(operation);
       done({ type: 'unknown' });
     },
   });
@@ -33,8 +33,8 @@ test('peers and the store can decode the operations and states that extreme argu
   const now = 1_798_000_000_000;
   const nodes = numbered(['a']);
   const existing = apply(zero, sumBatch('a', 1, 1n), now);
-  for (const step of operations) {
-    const batch = opsBatch('a', 1, { ...step, key: { id: keyBorn(now, 1), number: 1 } }, step);
+  for (const operation of operations) {
+    const batch = opsBatch('a', 1, { ...operation, key: { id: keyBorn(now, 1), number: 1 } }, operation);
     const state = apply(existing, batch, now);
     t.notThrows(() => {
       decodeCommand(new ByteReader(written((to) => encodeCommand(to, batch, nodes))), nodes);

@@ -54,18 +54,18 @@ export async function serveResp(
 }
 
 /** INCR is a bounded operation. For brevity, a test can override `increment` to handle just those. */
-function interceptIncr({ increment, step: other }: Partial<Handlers>): Partial<Handlers> {
+function interceptIncr({ increment, apply: other }: Partial<Handlers>): Partial<Handlers> {
   if (increment === undefined) return {};
-  const fallback = other ?? stubService().step;
+  const fallback = other ?? stubService().apply;
   return {
-    step(name, step, key, done) {
-      if (step.type !== 'add' || step.max !== HIGHEST || step.expiry !== null || key !== null)
-        return fallback(name, step, key, done);
-      const amount = step.amount * BigInt(step.times ?? 1);
+    apply(name, operation, key, done) {
+      if (operation.type !== 'add' || operation.max !== HIGHEST || operation.expiry !== null || key !== null)
+        return fallback(name, operation, key, done);
+      const amount = operation.amount * BigInt(operation.times ?? 1);
       increment(name, amount, (outcome) => {
         if (outcome.type !== 'counted') return done(outcome);
-        const result = applyOperation({ ...NOTHING, total: outcome.value - amount }, step, 0);
-        done({ type: 'applied', result, slot: outcome.slot, time: 0, number: null, operation: step });
+        const result = applyOperation({ ...NOTHING, total: outcome.value - amount }, operation, 0);
+        done({ type: 'applied', result, slot: outcome.slot, time: 0, number: null, operation });
       });
     },
   };

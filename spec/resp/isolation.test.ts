@@ -10,7 +10,7 @@ const isolation = () => ({ reason, isLasting: true });
 test('commands get CLUSTERDOWN, except local reads and a transaction that may have partly run', async (t) => {
   const { client } = await serveResp(t, {
     isolation,
-    step: (name, _operation, _key, done) =>
+    apply: (name, _operation, _key, done) =>
       done(name === 'a' ? isolated(reason) : { type: 'unknown', reason: 'late' }),
     list: () => isolated(reason),
   });
