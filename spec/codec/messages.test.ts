@@ -5,9 +5,9 @@ import { MalformedError } from '../../src/bytes.ts';
 import type { ClockMessage } from '../../src/cluster/clocks.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
 import { FrameDecoder, HEADER_BYTES } from '../../src/codec/frame.ts';
+import { byName } from '../../src/codec/identifiers.ts';
 import * as codec from '../../src/codec/messages.ts';
 import { ReceivedNames, SentNames } from '../../src/codec/name-table.ts';
-import { byName } from '../../src/codec/node-names.ts';
 import { Origins } from '../../src/counter/state.ts';
 import { COUNTER_TABLE_SIZE, MAX_FRAME_BYTES, MAX_NAME_BYTES } from '../../src/limits.ts';
 import { isFull } from '../extent.ts';
@@ -217,10 +217,10 @@ test('JSON that is no message about the nodes is malformed, and the error says w
   ] as const) {
     t.throws(() => read(message(other)), {
       instanceOf: MalformedError,
-      message: new RegExp(`^message about the nodes: expected a valid one \\(configuration\\.${where}: `),
+      message: new RegExp(`^membership message: expected a valid one \\(configuration\\.${where}: `),
     });
   }
-  t.throws(() => decodeMessages(fields(35, '{')), { message: /^message about the nodes: expected JSON/ });
+  t.throws(() => decodeMessages(fields(35, '{')), { message: /^membership message: expected JSON/ });
   fc.assert(
     fc.property(
       fc.jsonValue(),

@@ -1,5 +1,5 @@
 import { MalformedError } from '../../src/bytes.ts';
-import { byName, type NodeCodec } from '../../src/codec/node-names.ts';
+import { byName, type NodeCodec } from '../../src/codec/identifiers.ts';
 import { MAX_NAME_BYTES } from '../../src/limits.ts';
 
 /** A fixed name table: each of `nodes` takes one small number, as on a link that has seen them. Others go by name. */

@@ -1,8 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { ByteReader, type ByteWriter, MalformedError } from '../../src/bytes.ts';
-import { byName } from '../../src/codec/node-names.ts';
-import { decodeNumber, encodeNumber } from '../../src/codec/number.ts';
+import { byName, decodeNumber, encodeNumber } from '../../src/codec/identifiers.ts';
 import * as codec from '../../src/codec/protocol.ts';
 import { digest } from '../../src/trace/events.ts';
 import * as arbitrary from './arbitraries.ts';

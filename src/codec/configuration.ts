@@ -33,6 +33,61 @@ export const factsSchema = z.object({
   drained: z.array(idSchema),
 });
 
+const natural = z.int().min(0);
+const epoch = natural.max(MAX_EPOCH);
+/** The first ballot of an epoch belongs to no node: its name is empty. */
+const ballot = z.object({ round: natural, node: z.string().max(MAX_INTERNED_NAME_LENGTH) });
+const voteId = z.object({ ballot, slot: natural });
+const vote = voteId.extend({ state: configurationSchema.nullable() });
+const round = z.object({ incarnation: natural, sequence: natural });
+const command = z.object({ origin: idSchema, configuration: configurationSchema });
+
+function about<T extends string, F extends z.ZodRawShape>(type: T, fields: F) {
+  return z.object({ type: z.literal(type), ...fields });
+}
+
+/** Messages of the register in which the next configuration is decided. */
+const nextConfiguration = z.discriminatedUnion('type', [
+  about('prepare', { ballot }),
+  about('promise', { ballot, vote: vote.nullable(), chosen: vote.nullable() }),
+  about('accept', { vote }),
+  about('accepted', voteId.shape),
+  about('nack', { ballot, promised: ballot }),
+  about('chosen', voteId.shape),
+  about('fetch', voteId.shape),
+  about('learn', { chosen: vote }),
+  about('submit', { leader: ballot.nullable(), command }),
+  about('counted', { slot: natural, outcome: configurationSchema }),
+  about('piggybackedRead', { leader: ballot.nullable(), reader: idSchema, round, highest: voteId }),
+  about('piggybackedReply', { round, vote }),
+  about('read', { epoch, round }),
+  about('readReply', {
+    round,
+    promised: ballot.nullable(),
+    vote: vote.nullable(),
+    chosen: voteId.nullable(),
+    watermark: z.null(),
+  }),
+  about('flushPending', { watermark: z.null() }),
+  about('transfer', { epoch }),
+  about('transferReply', {
+    epoch,
+    vote: vote.nullable(),
+    chosen: vote.nullable(),
+    isTransferred: z.boolean(),
+  }),
+]);
+
+/** The membership messages that are sent as JSON. */
+export const memberMessageSchema = z.discriminatedUnion('type', [
+  about('configuration', {
+    configuration: configurationSchema,
+    ...factsSchema.shape,
+  }),
+  about('status', { epoch, carriedOver: z.number().min(0).max(1) }),
+  about('nextConfiguration', { epoch, message: nextConfiguration }),
+]);
+
 /** Parses `text` as JSON of that schema. Throws a MalformedError that begins with `what`. */
 export function parseJson<T>(schema: z.ZodType<T>, what: string, text: string): T {
   let value: unknown;

@@ -1,135 +1,368 @@
-/**
- * Encodes the messages between two nodes. A frame's payload is a sequence of messages, each behind its code.
- */
-
-import { ByteReader, ByteWriter } from '../bytes.ts';
+/** The wire format of all messages between nodes. A frame's payload is a sequence of messages, each preceded by its code. */
+import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
 import type { ClockMessage } from '../cluster/clocks.ts';
-import type { PeerMessage } from '../cluster/messages.ts';
+import type { CounterAnswer, CounterMessage, PeerMessage, TransferredCounter } from '../cluster/messages.ts';
+import type { CounterState } from '../counter/state.ts';
 import { MAX_NAME_BYTES, MAX_TIME_MS } from '../limits.ts';
-import { codecOf, decoderOf } from './counter-messages.ts';
+import { type Ballot, compareVotes, type Vote } from '../paxos/ballot.ts';
+import { memberMessageSchema, parseJson } from './configuration.ts';
 import { fillHeader, HEADER_BYTES } from './frame.ts';
-import { decodeMember, encodeMember } from './member-messages.ts';
+import { byName, decodeNumber, encodeNumber, type NodeCodec } from './identifiers.ts';
 import type { ReceivedNames, SentNames } from './name-table.ts';
-import { byName, type NodeCodec } from './node-names.ts';
-import { decodePage, encodePage, READ_PAGE, READ_PAGE_REPLY } from './page-messages.ts';
-import { decodeCounter, decodeVoteId, encodeVoteId } from './protocol.ts';
+import {
+  decodeBallot,
+  decodeCommand,
+  decodeCounter,
+  decodeOutcome,
+  decodeState,
+  decodeVote,
+  decodeVoteId,
+  encodeBallot,
+  encodeCommand,
+  encodeOutcome,
+  encodeState,
+  encodeVote,
+  encodeVoteId,
+} from './protocol.ts';
 
-/** Codes of messages. counter-codec.ts has those below CHANGES, member-codec.ts and page-codec.ts those from 35 to 39. */
-const CLOCK = 0;
-const CHANGES = 32;
-const CHANGED = 33;
-/** Flags of `changed`. */
-const [HAS_MORE, IS_BEHIND] = [1, 2];
-/** Assigns a number to a counter for the rest of the connection. */
-const NUMBER = 34;
-const CLOCK_PROBE = 40;
-const CLOCK_READING = 41;
+type NodeMessage = Exclude<PeerMessage, { readonly type: 'counter' }>;
 
-/** Written where a counter's number plus one would be; the counter's name follows. */
-const BY_NAME = 0;
+/** The messages that a link consumes itself. */
+type LinkMessageType = 'traceClock' | 'counterNumber' | 'clockProbe' | 'clockReading';
 
-const writer = new ByteWriter();
+/** Every message code. Changing the meaning of one needs a new protocol version. */
+const CODES = {
+  /** The sender's Lamport clock. Only valid at the start of a frame. */
+  traceClock: 0,
 
-/** Without `given`, counters go by name. */
-function encodeMessage(to: ByteWriter, message: PeerMessage, nodes: NodeCodec, given?: SentNames): void {
-  switch (message.type) {
-    case 'counter': {
-      const number = given === undefined ? null : numberOf(to, message.counter, given);
-      const codec = codecOf(message.message);
-      to.natural(codec.code);
-      to.natural(number === null ? BY_NAME : number + 1);
-      if (number === null) to.text(message.counter);
-      codec.encode(to, message.message, nodes);
-      return;
-    }
-    case 'changes':
-      to.natural(CHANGES);
-      to.text(message.identity);
-      to.natural(message.since);
-      return;
-    case 'changed':
-      to.natural(CHANGED);
-      to.text(message.identity);
-      to.natural(message.since);
-      to.natural(message.until);
-      to.natural((message.more ? HAS_MORE : 0) + (message.isBehind ? IS_BEHIND : 0));
-      to.list(message.changes, ({ counter, chosen }) => {
-        to.text(counter);
-        encodeVoteId(to, chosen, nodes);
-      });
-      return;
-    case 'readPage':
-    case 'readPageReply':
-      encodePage(to, message, nodes);
-      return;
-    default:
-      encodeMember(to, message, nodes);
-  }
+  // About one counter. The counter's number or name follows the code.
+  prepare: 1,
+  promise: 2,
+  accept: 3,
+  accepted: 4,
+  nack: 5,
+  chosen: 6,
+  fetch: 7,
+  learn: 8,
+  submit: 9,
+  counted: 10,
+  piggybackedRead: 11,
+  piggybackedReply: 12,
+  read: 13,
+  readReply: 14,
+  flushPending: 15,
+  transfer: 16,
+  transferReply: 17,
+
+  changes: 32,
+  changed: 33,
+  /** Assigns a number to a counter's name for the rest of the connection. */
+  counterNumber: 34,
+  // These three share a JSON encoding, which includes the type.
+  configuration: 35,
+  status: 35,
+  nextConfiguration: 35,
+  transferRequest: 36,
+  transferPage: 37,
+  readPage: 38,
+  readPageReply: 39,
+  clockProbe: 40,
+  clockReading: 41,
+} as const satisfies Record<CounterMessage['type'] | NodeMessage['type'] | LinkMessageType, number>;
+
+interface Codec<M> {
+  encode(to: ByteWriter, message: M, nodes: NodeCodec): void;
+  decode(from: ByteReader, nodes: NodeCodec): M;
 }
 
-/** The counter's number. Writes the assignment first if it is new. Null if the counter must go by name. */
-function numberOf(to: ByteWriter, counter: string, given: SentNames): number | null {
-  const known = given.of(counter);
-  if (known !== undefined) return known;
-  const number = given.give(counter);
-  if (number === null) return null;
-  to.natural(NUMBER);
-  to.natural(number);
-  to.text(counter);
-  return number;
-}
+/** One codec per message type, so that the compiler reports a missing one. */
+type Codecs<M extends { readonly type: string }> = {
+  readonly [T in M['type']]: Codec<Extract<M, { readonly type: T }>>;
+};
 
-/** Null if the message was for the link itself. */
-function decodeMessage(
-  from: ByteReader,
-  nodes: NodeCodec,
-  known: ReceivedNames,
-  hear: Hear,
-): PeerMessage | null {
-  const code = from.natural('code of a message');
-  if (code === CLOCK_PROBE || code === CLOCK_READING) {
-    hear.time(decodeClockMessage(code, from));
-    return null;
-  }
-  if (code === NUMBER) {
-    const number = from.natural('number of a counter');
-    known.learn(number, decodeCounter(from));
-    return null;
-  }
-  if (code === CHANGES) {
-    return { type: 'changes', identity: decodeIdentity(from), since: from.natural('number of a change') };
-  }
-  if (code === CHANGED) return decodeChanged(from, nodes);
-  if (code === READ_PAGE || code === READ_PAGE_REPLY) return decodePage(code, from, nodes);
-  if (code > NUMBER) return decodeMember(code, from, nodes);
-  const decode = decoderOf(code);
-  const number = from.natural('number of a counter');
-  const counter = number === BY_NAME ? decodeCounter(from) : known.name(number - 1);
-  return { type: 'counter', counter, message: decode(from, nodes) };
-}
+const counterCodecs: Codecs<CounterMessage> = {
+  prepare: {
+    encode: (to, { ballot }, nodes) => encodeBallot(to, ballot, nodes),
+    decode: (from, nodes) => ({ type: 'prepare', ballot: decodeBallot(from, nodes) }),
+  },
+  promise: {
+    encode(to, { ballot, vote, chosen }, nodes) {
+      encodeBallot(to, ballot, nodes);
+      to.optional(vote, (one) => encodeVote(to, one, nodes));
+      encodeChosen(to, chosen, vote, nodes);
+    },
+    decode(from, nodes) {
+      const ballot = decodeBallot(from, nodes);
+      const vote = from.optional('vote of a promise', () => decodeVote(from, nodes));
+      return { type: 'promise', ballot, vote, chosen: decodeChosen(from, vote, nodes) };
+    },
+  },
+  accept: {
+    encode: (to, { vote }, nodes) => encodeVote(to, vote, nodes),
+    decode: (from, nodes) => ({ type: 'accept', vote: decodeVote(from, nodes) }),
+  },
+  accepted: {
+    encode: encodeVoteId,
+    decode(from, nodes) {
+      const { ballot, slot } = decodeVoteId(from, nodes);
+      return { type: 'accepted', ballot, slot };
+    },
+  },
+  nack: {
+    encode(to, { ballot, promised }, nodes) {
+      encodeBallot(to, ballot, nodes);
+      encodeBallot(to, promised, nodes);
+    },
+    decode: (from, nodes) => ({
+      type: 'nack',
+      ballot: decodeBallot(from, nodes),
+      promised: decodeBallot(from, nodes),
+    }),
+  },
+  chosen: {
+    encode: encodeVoteId,
+    decode(from, nodes) {
+      const { ballot, slot } = decodeVoteId(from, nodes);
+      return { type: 'chosen', ballot, slot };
+    },
+  },
+  fetch: {
+    encode: encodeVoteId,
+    decode: (from, nodes) => ({ type: 'fetch', ...decodeVoteId(from, nodes) }),
+  },
+  learn: {
+    encode: (to, { chosen }, nodes) => encodeVote(to, chosen, nodes),
+    decode: (from, nodes) => ({ type: 'learn', chosen: decodeVote(from, nodes) }),
+  },
+  submit: {
+    encode(to, { leader, command }, nodes) {
+      encodeLeader(to, leader, nodes);
+      encodeCommand(to, command, nodes);
+    },
+    decode: (from, nodes) => ({
+      type: 'submit',
+      leader: decodeLeader(from, nodes),
+      command: decodeCommand(from, nodes),
+    }),
+  },
+  counted: {
+    encode(to, { slot, outcome }) {
+      to.natural(slot);
+      encodeOutcome(to, outcome);
+    },
+    decode: (from) => ({
+      type: 'counted',
+      slot: from.natural('slot of a vote'),
+      outcome: decodeOutcome(from),
+    }),
+  },
+  piggybackedRead: {
+    encode(to, { leader, round, reader, highest }, nodes) {
+      encodeLeader(to, leader, nodes);
+      encodeNumber(to, round);
+      nodes.encode(to, reader);
+      encodeVoteId(to, highest, nodes);
+    },
+    decode: (from, nodes) => ({
+      type: 'piggybackedRead',
+      leader: decodeLeader(from, nodes),
+      round: decodeNumber(from),
+      reader: nodes.decode(from, 'reader'),
+      highest: decodeVoteId(from, nodes),
+    }),
+  },
+  piggybackedReply: {
+    encode(to, { round, vote }, nodes) {
+      encodeNumber(to, round);
+      encodeVote(to, vote, nodes);
+    },
+    decode: (from, nodes) => ({
+      type: 'piggybackedReply',
+      round: decodeNumber(from),
+      vote: decodeVote(from, nodes),
+    }),
+  },
+  read: {
+    encode(to, { epoch, round }) {
+      to.natural(epoch);
+      encodeNumber(to, round);
+    },
+    decode: (from) => ({ type: 'read', epoch: from.natural('epoch'), round: decodeNumber(from) }),
+  },
+  readReply: {
+    encode(to, { round, promised, vote, chosen, watermark }, nodes) {
+      encodeNumber(to, round);
+      to.optional(promised, (ballot) => encodeBallot(to, ballot, nodes));
+      to.optional(vote, (one) => encodeVote(to, one, nodes));
+      to.optional(chosen, (id) => encodeVoteId(to, id, nodes));
+      to.optional(watermark, (number) => encodeNumber(to, number));
+    },
+    decode: (from, nodes) => ({
+      type: 'readReply',
+      round: decodeNumber(from),
+      promised: from.optional('promise of an answer', () => decodeBallot(from, nodes)),
+      vote: from.optional('vote of an answer', () => decodeVote(from, nodes)),
+      chosen: from.optional('chosen of an answer', () => decodeVoteId(from, nodes)),
+      watermark: from.optional('watermark of an answer', () => decodeNumber(from)),
+    }),
+  },
+  flushPending: {
+    encode: (to, { watermark }) => encodeNumber(to, watermark),
+    decode: (from) => ({ type: 'flushPending', watermark: decodeNumber(from) }),
+  },
+  transfer: {
+    encode: (to, { epoch }) => to.natural(epoch),
+    decode: (from) => ({ type: 'transfer', epoch: from.natural('epoch') }),
+  },
+  transferReply: {
+    encode(to, { epoch, vote, chosen, isTransferred }, nodes) {
+      to.natural(epoch);
+      to.optional(vote, (one) => encodeVote(to, one, nodes));
+      encodeChosen(to, chosen, vote, nodes);
+      to.natural(isTransferred ? 1 : 0);
+    },
+    decode(from, nodes) {
+      const epoch = from.natural('epoch');
+      const vote = from.optional('vote of a register', () => decodeVote(from, nodes));
+      const chosen = decodeChosen(from, vote, nodes);
+      const isTransferred = from.choice(2, 'whether a register is carried over') === 1;
+      return { type: 'transferReply', epoch, vote, chosen, isTransferred };
+    },
+  },
+};
 
-function decodeChanged(from: ByteReader, nodes: NodeCodec): PeerMessage {
-  const identity = decodeIdentity(from);
-  const since = from.natural('number of a change');
-  const until = from.natural('number of a change');
-  const flags = from.choice(4, 'flags of a page of changes');
+/** For rare messages with many fields. */
+function json<M extends NodeMessage>(): Codec<M> {
   return {
-    type: 'changed',
-    identity,
-    since,
-    until,
-    more: (flags & HAS_MORE) !== 0,
-    ...((flags & IS_BEHIND) !== 0 && { isBehind: true }),
-    changes: from.list('changes', () => ({
-      counter: decodeCounter(from),
-      chosen: decodeVoteId(from, nodes),
-    })),
+    encode: (to, message) => to.text(JSON.stringify(message)),
+    decode: (from) =>
+      parseJson(memberMessageSchema, 'membership message', from.text('membership message')) as M,
   };
 }
 
-function decodeIdentity(from: ByteReader): string {
-  return from.text('store identity', MAX_NAME_BYTES);
+/** Flags of `changed`. */
+const [HAS_MORE, IS_BEHIND] = [1, 2];
+
+/** Pages spell out the names of their counters. Numbering them would evict the busy counters from the name table. */
+const nodeCodecs: Codecs<NodeMessage> = {
+  changes: {
+    encode(to, { identity, since }) {
+      to.text(identity);
+      to.natural(since);
+    },
+    decode: (from) => ({
+      type: 'changes',
+      identity: from.text('store identity', MAX_NAME_BYTES),
+      since: from.natural('change number'),
+    }),
+  },
+  changed: {
+    encode(to, { identity, since, until, more, isBehind, changes }, nodes) {
+      to.text(identity);
+      to.natural(since);
+      to.natural(until);
+      to.natural((more ? HAS_MORE : 0) + (isBehind ? IS_BEHIND : 0));
+      to.list(changes, ({ counter, chosen }) => {
+        to.text(counter);
+        encodeVoteId(to, chosen, nodes);
+      });
+    },
+    decode(from, nodes) {
+      const identity = from.text('store identity', MAX_NAME_BYTES);
+      const since = from.natural('change number');
+      const until = from.natural('change number');
+      const flags = from.choice(4, 'flags of a page of changes');
+      const changes = from.list('changes', () => ({
+        counter: decodeCounter(from),
+        chosen: decodeVoteId(from, nodes),
+      }));
+      const more = (flags & HAS_MORE) !== 0;
+      return {
+        type: 'changed',
+        identity,
+        since,
+        until,
+        more,
+        ...((flags & IS_BEHIND) !== 0 && { isBehind: true }),
+        changes,
+      };
+    },
+  },
+  configuration: json(),
+  status: json(),
+  nextConfiguration: json(),
+  transferRequest: {
+    encode(to, { epoch, after, withStates }) {
+      to.natural(epoch);
+      to.text(after);
+      to.natural(withStates ? 1 : 0);
+    },
+    decode: (from) => ({
+      type: 'transferRequest',
+      epoch: from.natural('epoch'),
+      after: from.text('page start', MAX_NAME_BYTES),
+      withStates: from.choice(2, 'withStates') === 1,
+    }),
+  },
+  transferPage: {
+    encode(to, { epoch, after, until, isTransferred, size, counters }, nodes) {
+      to.natural(epoch);
+      to.text(after);
+      to.optional(until, (name) => to.text(name));
+      to.natural(isTransferred ? 1 : 0);
+      to.natural(size);
+      to.list(counters, (counter) => encodeTransferred(to, counter, nodes));
+    },
+    decode: (from, nodes) => ({
+      type: 'transferPage',
+      epoch: from.natural('epoch'),
+      after: from.text('page start', MAX_NAME_BYTES),
+      until: from.optional('page end', () => decodeCounter(from)),
+      isTransferred: from.choice(2, 'isTransferred') === 1,
+      size: from.natural('store size'),
+      counters: from.list('counters', () => decodeTransferred(from, nodes)),
+    }),
+  },
+  readPage: {
+    encode(to, { epoch, round, after, limit }) {
+      to.natural(epoch);
+      encodeNumber(to, round);
+      to.text(after);
+      to.natural(limit);
+    },
+    decode: (from) => ({
+      type: 'readPage',
+      epoch: from.natural('epoch'),
+      round: decodeNumber(from),
+      after: from.text('page start', MAX_NAME_BYTES),
+      limit: from.natural('page limit'),
+    }),
+  },
+  readPageReply: {
+    encode(to, { round, until, counters }, nodes) {
+      encodeNumber(to, round);
+      to.optional(until, (name) => to.text(name));
+      to.list(counters, (answer) => encodeAnswer(to, answer, nodes));
+    },
+    decode: (from, nodes) => ({
+      type: 'readPageReply',
+      round: decodeNumber(from),
+      until: from.optional('page end', () => decodeCounter(from)),
+      counters: from.list('counters', () => decodeAnswer(from, nodes)),
+    }),
+  },
+};
+
+function byCode<M>(codecs: Readonly<Record<string, Codec<M>>>): (Codec<M> | undefined)[] {
+  const table: Codec<M>[] = [];
+  for (const [type, codec] of Object.entries(codecs)) table[CODES[type as keyof typeof CODES]] = codec;
+  return table;
 }
+
+const counterCodecsByCode = byCode<CounterMessage>(counterCodecs);
+const nodeCodecsByCode = byCode<NodeMessage>(nodeCodecs);
+
+const writer = new ByteWriter();
 
 /**
  * Encodes messages as one frame. It must be the next frame sent, because it may assign numbers to names. A
@@ -169,13 +402,13 @@ export function joinFrame(encoded: readonly Buffer[], clock?: number): Buffer {
 
 function encodeClock(to: ByteWriter, clock: number | undefined): void {
   if (clock === undefined) return;
-  to.natural(CLOCK);
+  to.natural(CODES.traceClock);
   to.natural(clock);
 }
 
 export function clockFrame(message: ClockMessage): Buffer {
   const to = writer.begin(HEADER_BYTES);
-  to.natural(message.type === 'probe' ? CLOCK_PROBE : CLOCK_READING);
+  to.natural(message.type === 'probe' ? CODES.clockProbe : CODES.clockReading);
   to.natural(message.round);
   if (message.type === 'reading') {
     // A wall clock can be set to any date, and must not break the link.
@@ -189,7 +422,7 @@ export function clockFrame(message: ClockMessage): Buffer {
 
 function decodeClockMessage(code: number, from: ByteReader): ClockMessage {
   const round = from.natural('round of a clock probe');
-  if (code === CLOCK_PROBE) return { type: 'probe', round };
+  if (code === CODES.clockProbe) return { type: 'probe', round };
   const decodeTime = () => from.choice(MAX_TIME_MS, 'clock reading');
   return {
     type: 'reading',
@@ -216,7 +449,7 @@ export function decodeFrame(
 ): PeerMessage[] {
   const from = new ByteReader(payload);
   const messages: PeerMessage[] = [];
-  if (payload[0] === CLOCK) {
+  if (payload[0] === CODES.traceClock) {
     from.natural('code of a message');
     hear.clock(from.natural('clock'));
   }
@@ -225,4 +458,140 @@ export function decodeFrame(
     if (message !== null) messages.push(message);
   }
   return messages;
+}
+
+/** A counter is written as its number plus one, or as BY_NAME followed by its name. */
+const BY_NAME = 0;
+
+/** Without `given`, counter names are spelled out. */
+function encodeMessage(to: ByteWriter, message: PeerMessage, nodes: NodeCodec, given?: SentNames): void {
+  if (message.type !== 'counter') {
+    to.natural(CODES[message.type]);
+    (nodeCodecs[message.type] as Codec<NodeMessage>).encode(to, message, nodes);
+    return;
+  }
+  const number = given === undefined ? null : numberOf(to, message.counter, given);
+  const code = CODES[message.message.type];
+  to.natural(code);
+  to.natural(number === null ? BY_NAME : number + 1);
+  if (number === null) to.text(message.counter);
+  (counterCodecsByCode[code] as Codec<CounterMessage>).encode(to, message.message, nodes);
+}
+
+/** The counter's number. Writes the assignment first if it is new. Null if the counter must go by name. */
+function numberOf(to: ByteWriter, counter: string, given: SentNames): number | null {
+  const known = given.of(counter);
+  if (known !== undefined) return known;
+  const number = given.give(counter);
+  if (number === null) return null;
+  to.natural(CODES.counterNumber);
+  to.natural(number);
+  to.text(counter);
+  return number;
+}
+
+/** Null if the link consumes the message itself. */
+function decodeMessage(
+  from: ByteReader,
+  nodes: NodeCodec,
+  known: ReceivedNames,
+  hear: Hear,
+): PeerMessage | null {
+  const code = from.natural('code of a message');
+  const counterCodec = counterCodecsByCode[code];
+  if (counterCodec !== undefined) {
+    const number = from.natural('number of a counter');
+    const counter = number === BY_NAME ? decodeCounter(from) : known.name(number - 1);
+    return { type: 'counter', counter, message: counterCodec.decode(from, nodes) };
+  }
+  const nodeCodec = nodeCodecsByCode[code];
+  if (nodeCodec !== undefined) return nodeCodec.decode(from, nodes);
+  if (code === CODES.counterNumber) known.learn(from.natural('number of a counter'), decodeCounter(from));
+  else if (code === CODES.clockProbe || code === CODES.clockReading)
+    hear.time(decodeClockMessage(code, from));
+  else throw new MalformedError('code of a message', 'a known one', code);
+  return null;
+}
+
+function encodeLeader(to: ByteWriter, leader: Ballot | null, nodes: NodeCodec): void {
+  to.optional(leader, (ballot) => encodeBallot(to, ballot, nodes));
+}
+
+function decodeLeader(from: ByteReader, nodes: NodeCodec): Ballot | null {
+  return from.optional('leader', () => decodeBallot(from, nodes));
+}
+
+type Chosen = Vote<CounterState> | null;
+
+/** Precedes the chosen vote of a promise. SAME: it is the promise's own vote, and is not sent twice. */
+const [NO_CHOSEN, SAME, OTHER] = [0, 1, 2];
+
+function encodeChosen(to: ByteWriter, chosen: Chosen, vote: Chosen, nodes: NodeCodec): void {
+  if (chosen === null) to.natural(NO_CHOSEN);
+  else if (compareVotes(chosen, vote) === 0) to.natural(SAME);
+  else {
+    to.natural(OTHER);
+    encodeVote(to, chosen, nodes);
+  }
+}
+
+function decodeChosen(from: ByteReader, vote: Chosen, nodes: NodeCodec): Chosen {
+  const what = from.choice(3, 'chosen of a promise');
+  if (what === NO_CHOSEN) return null;
+  if (what === OTHER) return decodeVote(from, nodes);
+  if (vote === null) throw new MalformedError('chosen of a promise', 'a vote to refer to', vote);
+  return vote;
+}
+
+/** Flags of a transferred counter. */
+const [HAS_STATE, IS_CHOSEN] = [1, 2];
+
+function encodeTransferred(
+  to: ByteWriter,
+  { counter, vote, state, isChosen }: TransferredCounter,
+  nodes: NodeCodec,
+): void {
+  to.text(counter);
+  encodeVoteId(to, vote, nodes);
+  to.natural((state === null ? 0 : HAS_STATE) + (isChosen ? IS_CHOSEN : 0));
+  if (state !== null) encodeState(to, state, nodes);
+}
+
+function decodeTransferred(from: ByteReader, nodes: NodeCodec): TransferredCounter {
+  const counter = decodeCounter(from);
+  const vote = decodeVoteId(from, nodes);
+  const flags = from.choice(4, 'flags of a counter');
+  const state = (flags & HAS_STATE) === 0 ? null : decodeState(from, nodes);
+  return { counter, vote, state, isChosen: (flags & IS_CHOSEN) !== 0 };
+}
+
+/** Flags of a counter. IS_SAME: the vote is known to be chosen. */
+const [HAS_VOTE, HAS_CHOSEN, IS_SAME, HAS_WATERMARK] = [1, 2, 4, 8];
+
+function encodeAnswer(
+  to: ByteWriter,
+  { counter, vote, chosen, watermark }: CounterAnswer,
+  nodes: NodeCodec,
+): void {
+  const isSame = vote !== null && compareVotes(vote, chosen) === 0;
+  const hasChosen = chosen !== null && !isSame;
+  to.text(counter);
+  to.natural(
+    (vote === null ? 0 : HAS_VOTE) +
+      (hasChosen ? HAS_CHOSEN : 0) +
+      (isSame ? IS_SAME : 0) +
+      (watermark === null ? 0 : HAS_WATERMARK),
+  );
+  if (vote !== null) encodeVoteId(to, vote, nodes);
+  if (hasChosen) encodeVoteId(to, chosen, nodes);
+  if (watermark !== null) encodeNumber(to, watermark);
+}
+
+function decodeAnswer(from: ByteReader, nodes: NodeCodec): CounterAnswer {
+  const counter = decodeCounter(from);
+  const flags = from.choice(16, 'flags of a counter');
+  const has = (flag: number) => (flags & flag) !== 0;
+  const vote = has(HAS_VOTE) ? decodeVoteId(from, nodes) : null;
+  const chosen = has(HAS_CHOSEN) ? decodeVoteId(from, nodes) : has(IS_SAME) ? vote : null;
+  return { counter, vote, chosen, watermark: has(HAS_WATERMARK) ? decodeNumber(from) : null };
 }

@@ -7,7 +7,7 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { COUNTER_TABLE_SIZE, MAX_INTERNED_NAME_LENGTH, MAX_NAME_BYTES, NODE_TABLE_SIZE } from '../limits.ts';
 import { interned, type NodeId } from '../paxos/ballot.ts';
-import type { NodeCodec } from './node-names.ts';
+import type { NodeCodec } from './identifiers.ts';
 
 /** The numbers that this end has assigned. */
 export class SentNames {

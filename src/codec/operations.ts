@@ -13,8 +13,8 @@ import { decodeOperation, encodeOperation } from '../counter/operation.ts';
 import type { OperationOutcome, OperationRecords } from '../counter/state.ts';
 import { decodeValue, encodeMetadata } from '../counter/value.ts';
 import { KEYS_PER_BATCH, OPERATIONS_PER_BATCH } from '../limits.ts';
-import type { NodeCodec } from './node-names.ts';
-import { decodeNumber, encodeNumber } from './number.ts';
+import type { NodeCodec } from './identifiers.ts';
+import { decodeNumber, encodeNumber } from './identifiers.ts';
 
 export function encodeOperations(to: ByteWriter, operations: readonly BatchedOperation[]): void {
   to.natural(operations.length);

@@ -4,8 +4,8 @@ import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { type Command, type Counted, type CounterState, Origins, type Outcome } from '../counter/state.ts';
 import { MAX_NAME_BYTES, MAX_NODES } from '../limits.ts';
 import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';
-import type { NodeCodec } from './node-names.ts';
-import { decodeNumber, encodeNumber } from './number.ts';
+import type { NodeCodec } from './identifiers.ts';
+import { decodeNumber, encodeNumber } from './identifiers.ts';
 import {
   decodeOperationOutcome,
   decodeOperationRecords,

@@ -1,5 +1,5 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import type { NodeCodec } from '../codec/node-names.ts';
+import type { NodeCodec } from '../codec/identifiers.ts';
 import { interned, type NodeId } from '../paxos/ballot.ts';
 
 /**

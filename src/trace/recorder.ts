@@ -1,4 +1,5 @@
 import type { Transport } from '../cluster/messages.ts';
+import type { OperationReply } from '../counter/operation-batcher.ts';
 import type { Command, CounterState } from '../counter/state.ts';
 import type { Entry } from '../engine/entry.ts';
 import type { OutputEffect } from '../engine/group-commit.ts';
@@ -22,7 +23,6 @@ import {
   type Tracer,
   voteText,
 } from './events.ts';
-import { operationAnswered } from './operations.ts';
 
 type Sent = Extract<OutputEffect, { type: 'send' }>;
 type Replied = Extract<OutputEffect, { type: 'reply' }>;
@@ -289,5 +289,31 @@ export class TraceRecorder {
     }
     for (const [counter, fields] of written) this.#tracer.note(counter, { event: 'writing', ...fields });
     return written.keys();
+  }
+}
+
+function operationAnswered(reply: OperationReply): CounterEvent {
+  const event = 'operations answered';
+  switch (reply.type) {
+    case 'applied': {
+      const { result, slot, time } = reply;
+      const status = result.type === 'counted' ? 200 : 409;
+      const value = amountText(result.value.total);
+      if (reply.number !== null)
+        return { event, status, batch: numberText(reply.number), place: reply.place, value, slot };
+      return {
+        event: 'operation read',
+        status,
+        operation: operationsText([reply.operation]),
+        at: time,
+        value,
+      };
+    }
+    case 'key error':
+      return { event, status: 422, batch: numberText(reply.number), place: reply.place };
+    case 'operation unknown':
+      return { event, status: 520, batch: numberText(reply.number), place: reply.place };
+    case 'operation rejected':
+      return { event, status: 503, batch: null };
   }
 }

@@ -1,4 +1,5 @@
 import type { ByteReader, ByteWriter } from '../bytes.ts';
+import type { BatchNumber } from '../counter/state.ts';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 
@@ -22,3 +23,13 @@ export const byName: NodeCodec = {
     return from.text(what, MAX_NAME_BYTES);
   },
 };
+
+/** The number of a batch or of a read round. */
+export function encodeNumber(to: ByteWriter, { incarnation, sequence }: BatchNumber): void {
+  to.natural(incarnation);
+  to.natural(sequence);
+}
+
+export function decodeNumber(from: ByteReader): BatchNumber {
+  return { incarnation: from.natural('incarnation'), sequence: from.natural('sequence') };
+}
