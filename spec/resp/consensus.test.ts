@@ -165,3 +165,11 @@ test('INCR and DECR do not overflow 64 bits on a node that has not learned the v
   );
   t.is(await c(...Array<string>(3).fill('DECR low')), `:${LOWEST + 1n} :${LOWEST} ${OVERFLOW}`);
 });
+
+test('a retried SET with IDMP gets its original reply at another node, and does not overwrite a later write', async (t) => {
+  const cluster = connected();
+  const [a, b] = [await clientOf(t, cluster, 'a'), await clientOf(t, cluster, 'b')];
+  const set = `SET k 5 GET IDMP ${uuidBorn(1, 1)} 1`;
+  t.is(await a('SET k 1', set, 'INCR k'), '+OK $1 1 :6');
+  t.is(await b(set, 'GET k'), '$1 1 $1 6');
+});

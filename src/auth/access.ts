@@ -40,10 +40,13 @@ export class Client {
   }
 
   /** `names` is a counter name, or the common prefix of all requested names. */
-  may(right: 'read' | 'add', names: string): boolean {
+  may(right: 'read' | 'add' | 'admin', names: string): boolean {
     const { permissions } = this;
     if (permissions === null) return false;
-    return permissions.admin || permissions[right].some((prefix) => names.startsWith(prefix));
+    return (
+      permissions.admin ||
+      (right !== 'admin' && permissions[right].some((prefix) => names.startsWith(prefix)))
+    );
   }
 
   /** The prefixes of all names that the client may read, in byte order. None of them starts with another. */

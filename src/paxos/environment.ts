@@ -6,7 +6,7 @@ export interface Machine<T extends TypeConfig> {
   readonly zero: T['state'];
   /**
    * Applies `command` at `time` (Unix time in milliseconds). Returns `state` itself if it already includes
-   * the command or currently has no capacity for it.
+   * the command.
    */
   apply(state: T['state'], command: T['command'], time: number): T['state'];
   /** Whether applying `command` to `state` requires a synchronized clock. */
@@ -21,7 +21,7 @@ export interface Machine<T extends TypeConfig> {
   /** Whether `state` includes `command`. */
   counts(state: T['state'], command: T['command']): boolean;
   /**
-   * The result of a command that `state` includes or has no capacity for. Null if the result was discarded.
+   * The result of a command that `state` includes. Null if the result was discarded.
    */
   outcome(state: T['state'], command: T['command']): T['outcome'] | null;
   /** Returns `state` without its records for `nodes`, which will never send another command. */

@@ -229,12 +229,9 @@ export class Proposer<T extends TypeConfig> {
     const { ballot, latest } = phase;
     const { nodes, quorum, now, time, isSynchronized, hedge, isTraced, gone } = this.#environment;
     const base = this.#machine.without(latest?.state ?? this.#machine.zero, gone);
-    const { state, declined } = this.#waiting.applied(base, latest?.slot ?? 0, time, isSynchronized);
+    const state = this.#waiting.applied(base, time, isSynchronized);
     const nothingNew = state === base && phase.latestIsChosen && !this.#waiting.hasReads;
-    if (nothingNew)
-      return latest === null
-        ? declined
-        : joined(declined, this.#waiting.countedAgain(latest, this.#known.chosen));
+    if (nothingNew) return latest === null ? [] : this.#waiting.countedAgain(latest, this.#known.chosen);
     const vote: VoteOf<T> = { ballot, slot: (latest?.slot ?? 0) + 1, state };
     phase.latest = vote;
     phase.latestIsChosen = false;
@@ -248,8 +245,7 @@ export class Proposer<T extends TypeConfig> {
     const isNew = (command: T['command']) => !this.#machine.counts(base, command);
     const commands = isTraced ? this.#waiting.commands.filter(isNew) : [];
     const traceInfo = { type: 'accept', base: latest, commands, time, promised } as const;
-    const accepts = quorum.map((node) => send(node, { type: 'accept', vote }, undefined, traceInfo));
-    return joined<Effect<T>>(declined, accepts);
+    return quorum.map((node) => send(node, { type: 'accept', vote }, undefined, traceInfo));
   }
 
   #accepted(from: NodeId, ballot: Ballot, slot: number): Effect<T>[] {
@@ -401,25 +397,18 @@ class ProposalQueue<T extends TypeConfig> {
   }
 
   /**
-   * Applies all queued commands to `base`. A command that the state has no capacity for is removed and its
-   * origin is notified, since it would otherwise be retried forever. If the clock is not synchronized,
-   * commands that need it are dropped like lost messages. Their origins resend them, and take over if this
-   * node still doesn't reply.
+   * Applies all queued commands to `base`. If the clock is not synchronized, commands that need it are dropped
+   * like lost messages. Their origins resend them, and take over if this node still doesn't reply.
    */
-  applied(base: T['state'], slot: number, time: number, isSynchronized: boolean) {
-    const { apply, needsTime, counts, outcome, origin } = this.#machine;
-    const declined: Effect<T>[] = [];
+  applied(base: T['state'], time: number, isSynchronized: boolean): T['state'] {
+    const { apply, needsTime } = this.#machine;
     let state = base;
     this.keep((command) => {
       if (!isSynchronized && needsTime(state, command)) return false;
-      const before = state;
-      state = apply(before, command, time);
-      if (state !== before || counts(state, command)) return true;
-      const results = outcome(state, command);
-      if (results !== null) declined.push(send(origin(command), { type: 'counted', slot, outcome: results }));
-      return false;
+      state = apply(state, command, time);
+      return true;
     });
-    return { state, declined };
+    return state;
   }
 
   /** Removes the commands that `chosen` includes and returns the replies to their origins. */

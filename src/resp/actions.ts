@@ -7,6 +7,7 @@ import { isolated, SEE_RECOVERY } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
 import type { BatchedOperation, KeyError } from '../counter/keys.ts';
 import type { OperationResult } from '../counter/kind.ts';
+import { rightFor } from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
 import { GET } from '../counter/ops/get.ts';
 import { type CounterState, valueIn } from '../counter/state.ts';
@@ -84,6 +85,12 @@ export const OVERFLOW = error('ERR increment or decrement would overflow');
 export function asOperation(action: Action): Action {
   if (action.type === 'operation') return action;
   return { ...action, type: 'operation', operation: operationOf(action) };
+}
+
+/** The permission that a client needs for `action`. */
+export function rightOf(action: Action) {
+  if (action.type === 'operation') return rightFor(action.operation);
+  return action.type === 'read' ? 'read' : 'add';
 }
 
 function operationOf(action: Action): BatchedOperation {

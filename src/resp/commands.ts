@@ -12,6 +12,7 @@ import {
   asOperation,
   type Prepared,
   replyTo,
+  rightOf,
   safeToReport,
 } from './actions.ts';
 import { CommandError } from './arguments.ts';
@@ -93,8 +94,8 @@ function checkConnectable(session: Session, { service }: CommandContext): void {
 }
 
 function authorize({ client }: Session, { actions }: Prepared): void {
-  for (const { type, counter } of actions) {
-    if (!client?.may(type === 'read' ? 'read' : 'add', counter))
+  for (const action of actions) {
+    if (!client?.may(rightOf(action), action.counter))
       throw new CommandError('NOPERM No permissions to access a key');
   }
 }

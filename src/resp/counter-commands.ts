@@ -54,23 +54,27 @@ function end(reply: (ends: number, now: number) => number): Prepare {
 
 const CONDITIONS = { NX: 'new', XX: 'existing' } as const;
 
-const set: Prepare = (args, version) => {
+const set: Prepare = (args, version, { service }) => {
   const [, key = '', value] = args;
   const options = new Options(args, 3);
   let expiry: Expiry | null = NEVER;
   let only: readonly Condition[] = [];
   let returnsOldValue = false;
+  let idempotencyKey: Key | null = null;
   while (options.areLeft) {
     const word = options.word();
     if (word === 'GET') returnsOldValue = true;
     else if ((word === 'NX' || word === 'XX') && only.every((one) => one === CONDITIONS[word]))
       only = [CONDITIONS[word]];
+    else if (word === 'IDMP' && idempotencyKey === null)
+      idempotencyKey = keyIn(options.value(), options.value(), service.now);
     else if (expiry !== NEVER) throw new CommandError(SYNTAX);
     else if (word === 'KEEPTTL') expiry = null;
     else if (isExpiry(word)) expiry = expiryOf(word, options.value(), 'set');
     else throw new CommandError(SYNTAX);
   }
-  const operation: Operation = { type: 'set', total: counterValue(value), expiry, only };
+  const unkeyed: Operation = { type: 'set', total: counterValue(value), expiry, only };
+  const operation = idempotencyKey === null ? unkeyed : { ...unkeyed, key: idempotencyKey };
   if (returnsOldValue) return write(key, operation, valueIn(version));
   return write(key, operation, ({ type }) => (type === 'counted' ? OK : nil(version)));
 };
