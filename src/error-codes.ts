@@ -68,6 +68,12 @@ export const ERRORS = {
       'The result would have been above max or below min. Nothing was changed. Send a smaller amount, or use ' +
       '"saturate" to add as much as the bound allows.',
   },
+  'value-mismatch': {
+    status: 409,
+    description:
+      'The value of the counter did not equal ifeq. Nothing was changed. The response includes the current ' +
+      'value, so you can compute a new one and try again.',
+  },
   'quota-exceeded': {
     status: 409,
     description:

@@ -102,6 +102,13 @@ export const operations: {
   ),
   set: fc.record({ type: fc.constant('set'), total: signed, expiry, only }),
   expire: fc.record({ type: fc.constant('expire'), expiry, only }),
+  'compare-and-set': fc.record({
+    type: fc.constant('compare-and-set'),
+    expected: signed,
+    total: signed,
+    expiry,
+    only,
+  }),
   delete: fc.constant(DELETE),
   get: fc.constant(GET),
   restore: fc.record({ type: fc.constant('restore'), value, overwrite: fc.boolean() }),

@@ -62,6 +62,10 @@ export const anyOperation: fc.Arbitrary<Operation> = fc.oneof(
   { weight: 9, arbitrary: addition },
   { weight: 1, arbitrary: fc.record({ ...always, type: fc.constant('set'), total: small }) },
   { weight: 1, arbitrary: fc.record({ ...always, type: fc.constant('expire') }) },
+  {
+    weight: 1,
+    arbitrary: fc.record({ ...always, type: fc.constant('compare-and-set'), expected: small, total: small }),
+  },
   { weight: 2, arbitrary: fc.constantFrom(DELETE, GET) },
 );
 

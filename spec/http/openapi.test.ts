@@ -192,7 +192,7 @@ const REQUESTS: Readonly<Record<string, readonly Sent[]>> = {
     answering({ type: 'recorded' }),
     answering({ type: 'unknown' }),
   ],
-  'PUT /counter/{name}': [...CHANGES, { body: 'x' }, answering({ type: 'unknown' })],
+  'PUT /counter/{name}': [...CHANGES, { query: 'ifeq=-1' }, { body: 'x' }, answering({ type: 'unknown' })],
   'DELETE /counter/{name}': [...CHANGES, answering({ type: 'unknown' })],
   'GET /counter/{name}': READS,
   'GET /counter/{name}/value': [...READS, { path: '/counter/%zz/value' }],
@@ -331,9 +331,9 @@ for (const operation of operations) {
     const seen = new Set<string>();
     const example = exampleOf(operation, false);
     const send = async ({ service = {}, authenticator = new Authenticator(NO_TOKENS), ...sent }: Sent) => {
-      const { port } = await serve(t, { ...service, authenticator });
       const { path, query, body } = { ...example, ...sent };
       for (const Accept of ['text/plain', 'application/json']) {
+        const { port } = await serve(t, { ...service, authenticator });
         const headers = { Accept, ...sent.headers };
         const target = query === '' ? path : `${path}?${query}`;
         const reply = await ask(port, method, target, { headers, ...(body === undefined ? {} : { body }) });

@@ -182,6 +182,20 @@ test('PUT sets the value and the TTL in one operation', async (t) => {
   ]);
 });
 
+test('PUT with ifeq sets the value only if it matches, and a missing counter matches 0', async (t) => {
+  const { port } = await serve(t);
+  const put = (query: string, body: string) =>
+    ask(port, 'PUT', `/counter/c?${query}`, { body, headers: { Accept: 'application/json' } });
+  const created = await put('ifeq=0&ttl=1h', '5');
+  t.is(created.status, 200);
+  t.true(Number(created.headers['counter-ttl-ms']) > 0);
+  const mismatch = await put('ifeq=0', '6');
+  t.like(mismatch, { status: 409, headers: { 'counter-outcome': 'refused' } });
+  t.like(JSON.parse(mismatch.text), { type: '/problems/value-mismatch', name: 'c', value: '5' });
+  t.like(JSON.parse((await put('ifeq=5', '-1')).text), { value: '-1' });
+  for (const query of ['ifeq', 'ifeq=x', 'ifeq=-1&ifeq=-1']) t.is((await put(query, '9')).status, 400, query);
+});
+
 test('PUT without ttl removes the TTL and resets all limits', async (t) => {
   const { port } = await serve(t);
   await ask(port, 'POST', '/counter/c?window=1d&limit=1/1h', { body: '1' });

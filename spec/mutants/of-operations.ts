@@ -75,6 +75,15 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     caughtBy: 'redis',
   },
   {
+    name: 'a compare-and-set ignores the expected total',
+    breaks: 'Operations, 6',
+    file: 'counter/ops/compare-and-set.ts',
+    from: 'value.total === operation.expected ?',
+    to: 'true ?',
+    seed: 1,
+    caughtBy: 'bounds',
+  },
+  {
     name: 'a restore overwrites an existing counter',
     breaks: 'Restoring',
     file: 'counter/ops/restore.ts',

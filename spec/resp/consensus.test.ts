@@ -173,3 +173,14 @@ test('a retried SET with IDMP gets its original reply at another node, and does 
   t.is(await a('SET k 1', set, 'INCR k'), '+OK $1 1 :6');
   t.is(await b(set, 'GET k'), '$1 1 $1 6');
 });
+
+test('exactly one of several concurrent compare-and-sets wins, and its retry still reports success', async (t) => {
+  const cluster = connected();
+  const clients = await Promise.all(['a', 'b', 'c'].map((node) => clientOf(t, cluster, node)));
+  const set = (at: number) => `SET k ${10 + at} IFEQ 1 IDMP ${uuidBorn(1, at)} 1`;
+  await clients[0]?.('SET k 1');
+  const first = await Promise.all(clients.map((send, at) => send(set(at))));
+  t.deepEqual(first.toSorted(), ['$-1', '$-1', '+OK']);
+  t.deepEqual(await Promise.all(clients.toReversed().map((send, at) => send(set(at)))), first);
+  t.is(await clients[1]?.('GET k'), `$2 ${10 + first.indexOf('+OK')}`);
+});

@@ -68,6 +68,10 @@ export class Cluster {
   /** For each request with an idempotency key, the retry that its client sends on failure. */
   readonly #keyedRetries = new Map<Operation, () => void>();
   readonly #retriedWithKey = new Set<Operation>();
+  /** The latest total that a client has seen for each counter. A compare-and-set expects it. */
+  readonly #lastSeen = new Map<string, bigint>();
+  /** The total that each compare-and-set expects. */
+  readonly #expected = new Map<Operation, bigint>();
   readonly #retries = new Map<Operation, () => void>();
   isHealed = false;
 
@@ -281,12 +285,15 @@ export class Cluster {
     const amount = this.#world.history.nextAmount(counter);
     const bounds = this.isHealed || !this.#world.areBounded ? null : boundsOf(amount);
     const key = again === null || bounds === null ? null : keyOf(amount, this.#world.agenda.now);
+    const expected = bounds !== null && isCompareAndSet(amount) ? (this.#lastSeen.get(counter) ?? 0n) : null;
     const ask = ({ core }: Process, answer: (reply: CoreReply) => void) => {
       if (bounds === null) core.increment(counter, amount, answer);
       else if (key !== null || exponentOf(amount) % 3 !== 0)
-        core.apply(counter, { ...operationOf(amount, bounds), ...(key && { key }) }, answer);
+        core.apply(counter, { ...operationOf(amount, bounds, expected), ...(key && { key }) }, answer);
       else
-        core.transact(counter, [GET, operationOf(amount, bounds), GET], (replies) => answer(atomic(replies)));
+        core.transact(counter, [GET, operationOf(amount, bounds, expected), GET], (replies) =>
+          answer(atomic(replies)),
+        );
     };
     this.#operate(
       'increment',
@@ -295,6 +302,7 @@ export class Cluster {
       amount,
       again === null || key !== null ? null : () => this.increment(again, counter, null),
       (proc, operation) => {
+        if (expected !== null) this.#expected.set(operation, expected);
         if (key !== null)
           this.#keyedRetries.set(operation, () => this.#retryWithKey(operation, again ?? node, ask));
         ask(proc, this.#replyHandler(operation, node));
@@ -414,11 +422,13 @@ export class Cluster {
     // Nothing is ever deleted, and every amount is positive.
     const exists = last > 0n;
     const isMet = only.every((condition) => (condition === 'existing') === exists);
-    const isWithin = isMet && (max === null || last + amount <= max);
+    const expected = this.#expected.get(operation);
+    const isWithin =
+      isMet && (expected === undefined ? max === null || last + amount <= max : last === expected);
     if (isWithin !== (type === 'counted') || exists !== (before !== null))
       throw new Violation(
         'bounds',
-        `${describe(operation)}: ${type} after ${before}, though the bound is ${max}, only ${only}`,
+        `${describe(operation)}: ${type} after ${before}, with max ${max}, conditions [${only}] and expected total ${expected}`,
       );
     operation.value = total;
     this.#end(operation, type === 'counted' ? type : 'out of bounds');
@@ -440,6 +450,7 @@ export class Cluster {
       throw new Violation('answered once', `${describe(operation)}, and again ${outcome}`);
     operation.outcome = outcome === 'recorded' && history.isForgotten(operation.node) ? 'unknown' : outcome;
     operation.end = agenda.now;
+    if (operation.value !== null) this.#lastSeen.set(operation.counter, operation.value);
     if (outcome === 'recorded') history.recorded.push(operation);
     journal?.note(describe(operation));
     const again = this.#retries.get(operation);
@@ -522,8 +533,19 @@ function boundsOf(amount: bigint): (Pick<Add, 'only' | 'expiry'> & { readonly ma
   return exponent % 2 === 1 ? { max, expiry: null, only: ['existing'] } : null;
 }
 
-/** An increment that requires a new counter is sent as a restore, which has the same effect on the total. */
-function operationOf(amount: bigint, bounds: NonNullable<ReturnType<typeof boundsOf>>): Step {
+/** These increments have the condition `existing`. Two of them can have an idempotency key. */
+function isCompareAndSet(amount: bigint): boolean {
+  return [5, 11, 23, 29].includes(exponentOf(amount));
+}
+
+/** Some increments are sent as a compare-and-set or as a restore, in a way that has the same effect on the total. */
+function operationOf(
+  amount: bigint,
+  bounds: NonNullable<ReturnType<typeof boundsOf>>,
+  expected: bigint | null,
+): Step {
+  if (expected !== null)
+    return { type: 'compare-and-set', expected, total: expected + amount, expiry: null, only: bounds.only };
   if (!bounds.only.includes('new')) return { ...ADD, amount, ...bounds };
   const limits = [{ window: MAX_WINDOW_MS, used: '1', resetsAt: MAX_WINDOW_MS }];
   return restoreOperation({ name: '', value: `${amount}`, limits }, false, 0);

@@ -5,6 +5,7 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import type { Kind, OperationResult } from './kind.ts';
 import { add } from './ops/add.ts';
+import { compareAndSet } from './ops/compare-and-set.ts';
 import { remove } from './ops/delete.ts';
 import { expire } from './ops/expire.ts';
 import { get } from './ops/get.ts';
@@ -12,7 +13,7 @@ import { restore } from './ops/restore.ts';
 import { set } from './ops/set.ts';
 import { NOTHING, type Value, valueAt } from './value.ts';
 
-const KINDS = { add, set, expire, delete: remove, get, restore };
+const KINDS = { add, set, expire, delete: remove, get, restore, 'compare-and-set': compareAndSet };
 
 export type Operation = ReturnType<(typeof KINDS)[keyof typeof KINDS]['decode']>;
 

@@ -6,6 +6,7 @@ import { quote } from '../api/quote.ts';
 import type { OperationResult, Rejection } from '../counter/kind.ts';
 import type { Operation } from '../counter/operation.ts';
 import type { Add } from '../counter/ops/add.ts';
+import type { CompareAndSet } from '../counter/ops/compare-and-set.ts';
 import type { SetValue } from '../counter/ops/set.ts';
 import type { Value } from '../counter/value.ts';
 import type { ErrorCode } from '../error-codes.ts';
@@ -52,11 +53,14 @@ export function operationOf(query: string, body: string): Add {
 }
 
 /** The operation of a PUT. Like Redis's SET, it replaces the TTL, so a request without `ttl` removes it. */
-export function setOperationOf(query: string, body: string): SetValue {
-  const ttl = only(parametersOf(query, ['ttl']), 'ttl');
+export function setOperationOf(query: string, body: string): SetValue | CompareAndSet {
+  const parameters = parametersOf(query, ['ttl', 'ifeq']);
+  const ttl = only(parameters, 'ttl');
   const expiry: SetValue['expiry'] =
     ttl === null ? { type: 'never' } : { type: 'in', time: duration('ttl', ttl), keepsFirst: false };
-  return { type: 'set', total: integer('the body', body), expiry, only: [] };
+  const fields = { total: integer('the body', body), expiry, only: [] };
+  const expected = bound(parameters, 'ifeq');
+  return expected === null ? { type: 'set', ...fields } : { type: 'compare-and-set', expected, ...fields };
 }
 
 function parametersOf(query: string, known: readonly string[]): URLSearchParams {
@@ -159,6 +163,10 @@ export function appliedAnswer(name: string, here: Here, operation: Operation, re
       return addAnswer(name, here, operation, reply);
     case 'set':
       return setAnswer(name, here, reply);
+    case 'compare-and-set':
+      return reply.result.type === 'counted'
+        ? setAnswer(name, here, reply)
+        : mismatchAnswer(name, operation, reply);
     case 'delete':
       return deleteAnswer(name, here, reply);
     case 'expire':
@@ -196,6 +204,16 @@ function fitsNoWindow({ amount, max, saturates, limits }: Add, { total }: Value)
 
 function setAnswer(name: string, { self }: Here, { result: { value }, slot, time }: Applied): Answer {
   return withTtl(countedAnswer(name, self, value.total, slot), value, time);
+}
+
+function mismatchAnswer(name: string, { expected }: CompareAndSet, { result: { value } }: Applied): Answer {
+  const detail = `the value is ${value.total}, not ${expected}; nothing was changed`;
+  return problem(
+    'value-mismatch',
+    detail,
+    { 'Counter-Outcome': 'refused' },
+    { name, value: `${value.total}` },
+  );
 }
 
 /** A DELETE returns the previous value. */

@@ -8,6 +8,7 @@ import type { Operation } from '../counter/operation.ts';
 import { type Add, int64Add, LOWEST } from '../counter/ops/add.ts';
 import { DELETE } from '../counter/ops/delete.ts';
 import { GET } from '../counter/ops/get.ts';
+import type { SetValue } from '../counter/ops/set.ts';
 import type { Condition, Expiry } from '../counter/value.ts';
 import { type Action, OVERFLOW, type Prepared, together } from './actions.ts';
 import { CommandError, expiryOf, integerIn, isExpiry, NEVER, Options, SYNTAX } from './arguments.ts';
@@ -60,11 +61,17 @@ const set: Prepare = (args, version, { service }) => {
   let expiry: Expiry | null = NEVER;
   let only: readonly Condition[] = [];
   let returnsOldValue = false;
+  let expected: string | null = null;
   let idempotencyKey: Key | null = null;
   while (options.areLeft) {
     const word = options.word();
     if (word === 'GET') returnsOldValue = true;
-    else if ((word === 'NX' || word === 'XX') && only.every((one) => one === CONDITIONS[word]))
+    else if (word === 'IFEQ' && only.length === 0) expected = options.value();
+    else if (
+      (word === 'NX' || word === 'XX') &&
+      expected === null &&
+      only.every((one) => one === CONDITIONS[word])
+    )
       only = [CONDITIONS[word]];
     else if (word === 'IDMP' && idempotencyKey === null)
       idempotencyKey = keyIn(options.value(), options.value(), service.now);
@@ -73,11 +80,18 @@ const set: Prepare = (args, version, { service }) => {
     else if (isExpiry(word)) expiry = expiryOf(word, options.value(), 'set');
     else throw new CommandError(SYNTAX);
   }
-  const unkeyed: Operation = { type: 'set', total: counterValue(value), expiry, only };
+  const unconditional: SetValue = { type: 'set', total: counterValue(value), expiry, only };
+  const unkeyed = expected === null ? unconditional : ifEqual(unconditional, expected);
   const operation = idempotencyKey === null ? unkeyed : { ...unkeyed, key: idempotencyKey };
   if (returnsOldValue) return write(key, operation, valueIn(version));
   return write(key, operation, ({ type }) => (type === 'counted' ? OK : nil(version)));
 };
+
+/** Redis compares strings, so text that is not a canonical integer, like `007`, matches no value. Nor does a missing key. */
+function ifEqual(operation: SetValue, text: string): Operation {
+  if (!/^(?:0|-?[1-9][0-9]*)$/.test(text)) return { ...operation, only: ['new', 'existing'] };
+  return { ...operation, type: 'compare-and-set', expected: counterValue(text), only: ['existing'] };
+}
 
 function setExpiring(command: string, unit: string): Prepare {
   return ([, key = '', time = '', value]) => {

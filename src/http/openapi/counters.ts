@@ -222,6 +222,14 @@ does not exist. The value may be negative and has up to ${MAX_OPERATION_DIGITS} 
       schema: { type: 'string', pattern: `^${DURATION}$` },
       example: '60s',
     },
+    {
+      name: 'ifeq',
+      in: 'query',
+      description:
+        'Compare-and-set: set the counter only if its value equals this integer. A counter that does not exist has the value 0.',
+      schema: { type: 'string', pattern: `^[+-]?[0-9]{1,${MAX_OPERATION_DIGITS}}$` },
+      example: '0',
+    },
     idempotencyKey,
   ],
   requestBody: add.requestBody,
@@ -232,7 +240,13 @@ does not exist. The value may be negative and has up to ${MAX_OPERATION_DIGITS} 
       ...VALUE,
       headers: [...COUNTED, 'Counter-TTL-Ms?'],
     }),
-    409: KEY_CONFLICT,
+    409: errorResponse(
+      'value-mismatch',
+      'The value did not equal `ifeq`, and nothing was changed. This status is also returned, with outcome ' +
+        `\`unknown\`, if ${LOST_KEY}.`,
+      'the value is 7, not 5; nothing was changed',
+      { headers: ['Counter-Outcome'], fields: { name: 'apples', value: '7' } },
+    ),
   },
 };
 
