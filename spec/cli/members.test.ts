@@ -59,7 +59,7 @@ test.serial(
     await lost.stop('SIGKILL');
     await cluster.lose(lost);
     await lost.start();
-    await eventually('it is refused', async () => lost.log.includes('"rejected"') || null);
+    await eventually('the node is rejected', async () => lost.log.includes('"rejected"') || null);
     const replaced = await quorate('members', 'replace', lost.node, lost.node, '--node', lost.node);
     t.is(replaced.code, 0, replaced.errors);
     const [, command = ''] = /quorate (members forget .+)/.exec(replaced.output) ?? [];

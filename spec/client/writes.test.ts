@@ -131,7 +131,7 @@ test('windows and rate limits report the time remaining', async (t) => {
   await quorate.add('bob', 5, { limits });
   await t.throwsAsync(quorate.add('bob', 1, { limits }), {
     instanceOf: OutOfBounds,
-    message: /adding 1 would exceed a limit/,
+    code: 'quota-exceeded',
   });
 });
 

@@ -60,7 +60,7 @@ test('TLS can be enabled and certificates rotated while clients keep writing', a
 
   t.is((await fetch(first.url.replace('https', 'http'))).status, 400);
   const shown = await quorate('members', '--node', first.node, '--tls-ca', ca);
-  t.is([...shown.output.matchAll(/ yes +100 %$/gm)].length, 3, shown.errors);
+  t.is([...shown.output.matchAll(/ yes +100%$/gm)].length, 3, shown.errors);
   const counted = await quorate('add', 'b', '5', '--node', first.node, '--tls-ca', ca);
   t.is(counted.output, '5\n', counted.errors);
   const { others } = JSON.parse((await second.request('GET', '/dashboard/nodes')).body);

@@ -397,7 +397,11 @@ export async function relay(
 }
 
 /** Posts the request to `to`, and converts its response back into an outcome. */
-async function forward(requestPeer: RequestPeer, to: Address, request: ConfigRequest): Promise<ConfigResult> {
+export async function forward(
+  requestPeer: RequestPeer,
+  to: Address,
+  request: ConfigRequest,
+): Promise<ConfigResult> {
   const { addresses: actors, forget, epoch, authorization } = request;
   const json = { actors, forget, epoch };
   const response = await requestPeer(to, '/config', {
