@@ -143,7 +143,7 @@ test('a link request without an Upgrade header gets a 426', async (t) => {
   const { host, port } = nodeEndpoint(b.node);
   const response = await fetch(`http://${host}:${port}/peer/link`);
   t.deepEqual([response.status, response.headers.get('upgrade')], [426, LINK_PROTOCOL]);
-  t.is(answered.headers.get('quorate-error'), 'peer-rejected');
+  t.is(response.headers.get('quorate-error'), 'peer-rejected');
   await b.kill();
 });
 

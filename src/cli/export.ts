@@ -106,19 +106,19 @@ async function* pagesOf({ node, local }: ExportOptions): AsyncGenerator<Page> {
   const path = (after: string) =>
     `/export?${new URLSearchParams({ after, ...(local ? { consistency: 'local' } : {}) })}`;
   // Nodes can't serve pages while a state transfer is in progress.
-  const pageAfter = (after: string, ask: typeof requestOk) =>
-    ask(node, path(after)).catch(async (error: unknown) => {
+  const pageAfter = (after: string, request: typeof requestOk) =>
+    request(node, path(after)).catch(async (error: unknown) => {
       if (error instanceof UnavailableError && (await waitForTransfer(node)))
         return requestWithRetries(node, path(after));
       throw error;
     });
-  let answer = await pageAfter('', requestOk);
+  let response = await pageAfter('', requestOk);
   for (;;) {
-    const { page, next } = parsePage(answer);
+    const { page, next } = parsePage(response);
     yield page;
     if (next === null) return;
     // Once the export has started, it rides out failovers, restarts and membership changes.
-    answer = await pageAfter(next, requestWithRetries);
+    response = await pageAfter(next, requestWithRetries);
   }
 }
 

@@ -148,12 +148,12 @@ async function follow(node: Address, before: Report, wanted: Change): Promise<Re
   const meetUntil = before.epoch === 0 ? performance.now() + CONNECT_WAIT_MS : 0;
   let latest = before;
   let status: number | null = null;
-  const answered = post(node, wanted).then((answer) => {
-    status = answer;
+  const posted = post(node, wanted).then((result) => {
+    status = result;
   });
   try {
     for (;;) {
-      await Promise.race([answered, pause(POLL_MS)]);
+      await Promise.race([posted, pause(POLL_MS)]);
       const hasAnswered = status !== null;
       latest = await latestOf([node, ...latest.actors, ...wanted.actors], latest);
       const isDone =

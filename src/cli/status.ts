@@ -24,8 +24,8 @@ export async function showStatus({ node, json, watch }: StatusOptions): Promise<
   const model = new Model();
   const poll = async () => {
     const { body } = await requestOk(node, '/dashboard/nodes');
-    const told: ClusterStatus = JSON.parse(body);
-    return model.update(told, performance.now());
+    const status: ClusterStatus = JSON.parse(body);
+    return model.update(status, performance.now());
   };
   for (let polls = 1; ; polls += 1) {
     const view = await poll().catch((error: unknown) => {
