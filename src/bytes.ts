@@ -1,25 +1,26 @@
 /**
- * The binary encoding of stored records and sent messages. Fields follow each other without tags, so the
- * reader must know their order. Each value has exactly one encoding.
+ * The binary encoding of records and messages. Fields are untagged, so the reader must know their order. Each value has
+ * exactly one valid encoding.
  *
- * natural: LEB128 (DWARF 5, section 7.6): seven bits a byte, lowest first; the eighth bit says that more
- * bytes follow.
- * integer: a natural n. If n is even, the value is n/2. If it is odd, (n-1)/2 bytes follow, most significant
- * first. A zero byte in front of them means that the value is negative.
- * bytes: their number, then the bytes. text: the same, in UTF-8.
- * optional: 0, or 1 and the value. list: the number of values, then the values.
+ *   natural    Unsigned LEB128 (DWARF 5, section 7.6): seven bits per byte, least significant first. The high bit is
+ *              set if more bytes follow.
+ *   integer    A natural n. If n is even, the value is n/2. If it is odd, (n-1)/2 big-endian bytes follow, and a
+ *              leading zero byte marks a negative value.
+ *   bytes      The length, then the bytes. Text is the same, in UTF-8.
+ *   optional   0, or 1 followed by the value.
+ *   list       The length, then the values.
  */
 import { isUtf8 } from 'node:buffer';
 
-/** Bytes that 2^53 - 1 takes. */
+/** The encoded size of 2^53 - 1. */
 const MAX_NATURAL_BYTES = 8;
-/** Twice such an integer is still an exact JavaScript number. */
+/** Below this, twice an integer is still a safe JavaScript number. */
 const SMALL_INTEGERS = 2n ** 52n;
-/** Initial bytes of a writer. After a longer output it shrinks back to this. */
-const ROOM = 65_536;
-/** UTF-16 units up to which copying one by one is faster than Buffer.write. */
+/** A writer's initial capacity. It shrinks back to this after a larger output. */
+const INITIAL_CAPACITY = 65_536;
+/** Up to this length, copying a string in a loop is faster than Buffer.write. */
 const SHORT_TEXT = 64;
-/** Characters up to which the same holds for a string with one character for each byte. */
+/** The same threshold for Latin-1 strings. */
 const FEW_CHARACTERS = 16;
 
 const conversion = new DataView(new ArrayBuffer(8));
@@ -30,21 +31,21 @@ function toNumber(value: bigint): number {
   return conversion.getUint32(0) * 2 ** 32 + conversion.getUint32(4);
 }
 
-/** For whole numbers below 2^53. Faster than `BigInt`, for the same reason. */
+/** For integers below 2^53. Faster than `BigInt`, for the same reason. */
 function toBigInt(value: number): bigint {
   conversion.setUint32(0, value / 2 ** 32);
   conversion.setUint32(4, value);
   return conversion.getBigUint64(0);
 }
 
-/** Encodes values one after the other into a buffer that it uses again. Call `begin` before each use. */
+/** Encodes a sequence of values into a reusable buffer. Call `begin` before each use. */
 export class ByteWriter {
-  #bytes = Buffer.allocUnsafeSlow(ROOM);
+  #bytes = Buffer.allocUnsafeSlow(INITIAL_CAPACITY);
   #length = 0;
 
   /** Discards the output so far and reserves `headerBytes` at the start. */
   begin(headerBytes = 0): this {
-    if (this.#bytes.length > ROOM) this.#bytes = Buffer.allocUnsafeSlow(ROOM);
+    if (this.#bytes.length > INITIAL_CAPACITY) this.#bytes = Buffer.allocUnsafeSlow(INITIAL_CAPACITY);
     this.#length = headerBytes;
     return this;
   }
@@ -54,21 +55,21 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** A copy of the output, valid for good. */
+  /** A copy of the output. */
   copied(): Buffer {
     const copy = Buffer.allocUnsafe(this.#length);
     this.#bytes.copy(copy, 0, 0, this.#length);
     return copy;
   }
 
-  /** A copy of the output, with a character for each byte. A string is cheaper to make and to keep than a Buffer. */
+  /** A copy of the output as a Latin-1 string, which is cheaper to create and to keep than a Buffer. */
   toString(): string {
     return this.#bytes.toString('latin1', 0, this.#length);
   }
 
-  /** Writes a whole number from 0 to 2^53 - 1. */
+  /** Writes an integer from 0 to 2^53 - 1. */
   natural(value: number): void {
-    // Short, so that V8 inlines it and keeps to 32-bit arithmetic.
+    // Keep this method short, so that V8 inlines it and uses 32-bit arithmetic.
     if (value >>> 0 !== value || this.#length + MAX_NATURAL_BYTES > this.#bytes.length) {
       this.#anyNatural(value);
       return;
@@ -84,9 +85,10 @@ export class ByteWriter {
   #anyNatural(value: number): void {
     if (!(value >= 0 && Number.isSafeInteger(value)))
       throw new RangeError(`expected a natural, got ${value}`);
-    this.#makeRoom(MAX_NATURAL_BYTES);
+    this.#reserve(MAX_NATURAL_BYTES);
     let rest = value;
-    // `>>>` would drop all but the lowest 32 bits. `&` is faster than `%`, and each round after epoch 1 gets here.
+    // `>>>` would truncate to 32 bits. `&` is faster than `%`, which matters because all ballots after epoch 1 get
+    // here.
     for (; rest > 0x7f; rest = Math.floor(rest / 0x80)) this.#bytes[this.#length++] = (rest & 0x7f) | 0x80;
     this.#bytes[this.#length++] = rest;
   }
@@ -105,24 +107,24 @@ export class ByteWriter {
     this.#copy(bytes);
   }
 
-  /** `bytes` has a character for each byte. */
+  /** `bytes` is a Latin-1 string. */
   bytes(bytes: string): void {
     this.natural(bytes.length);
     this.characters(bytes);
   }
 
   text(text: string): void {
-    if (text.length <= SHORT_TEXT && this.#isWrittenAsAscii(text)) return;
+    if (text.length <= SHORT_TEXT && this.#tryWriteAscii(text)) return;
     const length = Buffer.byteLength(text);
     this.natural(length);
-    this.#makeRoom(length);
+    this.#reserve(length);
     this.#bytes.write(text, this.#length);
     this.#length += length;
   }
 
-  /** A byte for each character, all of them below 256. The reader has to know how many there are. */
+  /** Writes a Latin-1 string without its length, which the reader must know. */
   characters(text: string): void {
-    this.#makeRoom(text.length);
+    this.#reserve(text.length);
     const bytes = this.#bytes;
     const begin = this.#length;
     if (text.length > FEW_CHARACTERS) bytes.write(text, begin, 'latin1');
@@ -141,8 +143,8 @@ export class ByteWriter {
   }
 
   /** Writes `text` if it is ASCII, otherwise writes nothing and returns false. */
-  #isWrittenAsAscii(text: string): boolean {
-    this.#makeRoom(1 + SHORT_TEXT);
+  #tryWriteAscii(text: string): boolean {
+    this.#reserve(1 + SHORT_TEXT);
     const bytes = this.#bytes;
     const at = this.#length;
     bytes[at] = text.length;
@@ -156,17 +158,17 @@ export class ByteWriter {
   }
 
   #copy(bytes: Uint8Array): void {
-    this.#makeRoom(bytes.length);
+    this.#reserve(bytes.length);
     this.#bytes.set(bytes, this.#length);
     this.#length += bytes.length;
   }
 
-  #makeRoom(length: number): void {
+  #reserve(length: number): void {
     const needed = this.#length + length;
     if (needed <= this.#bytes.length) return;
-    const former = this.written;
+    const previous = this.written;
     this.#bytes = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.#bytes.length));
-    this.#bytes.set(former);
+    this.#bytes.set(previous);
   }
 }
 
@@ -183,7 +185,7 @@ export class ByteReader {
     return this.#at === this.#bytes.length;
   }
 
-  /** The last `count` bytes that were read, a character for each. */
+  /** The last `count` bytes read, as a Latin-1 string. */
   last(count: number): string {
     return this.#bytes.toString('latin1', this.#at - count, this.#at);
   }
@@ -224,11 +226,11 @@ export class ByteReader {
     const isNegative = bytes[0] === 0;
     const value = bytes.length === 0 ? 0n : BigInt(`0x${bytes.toString('hex')}`);
     if (isNegative ? !(bytes[1] ?? 0) : value < SMALL_INTEGERS)
-      throw new MalformedError(what, 'no more bytes than an integer needs', value);
+      throw new MalformedError(what, 'a minimal integer encoding', value);
     return isNegative ? -value : value;
   }
 
-  /** A character for each byte. */
+  /** Returns a Latin-1 string. */
   bytes(what: string): string {
     return this.characters(this.natural(what), what);
   }
@@ -238,7 +240,7 @@ export class ByteReader {
     if (length > maxBytes) throw new MalformedError(what, `at most ${maxBytes} bytes`, length);
     const start = this.skip(length, what);
     const text = this.#bytes.toString('utf8', start, this.#at);
-    // Bytes that are no UTF-8 become this character.
+    // Invalid UTF-8 decodes to the replacement character, so only text that contains it needs validation.
     if (!text.includes('\ufffd') || isUtf8(this.#bytes.subarray(start, this.#at))) return text;
     throw new MalformedError(what, 'UTF-8', this.#bytes.toString('hex', start, this.#at));
   }
@@ -257,7 +259,7 @@ export class ByteReader {
     return values;
   }
 
-  /** The length of a list whose elements take at least a byte each. */
+  /** Reads a list length, and checks it against the remaining input, assuming at least one byte per element. */
   length(what: string): number {
     const length = this.natural(what);
     if (length > this.#bytes.length - this.#at) throw this.#ended(what);
@@ -276,7 +278,7 @@ export class ByteReader {
       scale *= 0x80;
     } while (byte >= 0x80 && value <= Number.MAX_SAFE_INTEGER);
     if (byte === 0 || value > Number.MAX_SAFE_INTEGER) {
-      throw new MalformedError(what, 'a whole number from 0 to 2^53 - 1, in as few bytes as it needs', value);
+      throw new MalformedError(what, 'a whole number from 0 to 2^53 - 1, minimally encoded', value);
     }
     return value;
   }
@@ -285,7 +287,7 @@ export class ByteReader {
     return this.#bytes.subarray(this.skip(length, what), this.#at);
   }
 
-  /** Returns where the skipped bytes begin. */
+  /** Returns the offset of the first skipped byte. */
   skip(length: number, what: string): number {
     if (this.#at + length > this.#bytes.length) throw this.#ended(what);
     this.#at += length;

@@ -1,4 +1,4 @@
-/** Generators for all values of the protocol's types, and some beyond. */
+/** Generators for the protocol's types, including values that never occur in practice. */
 
 import fc from 'fast-check';
 import {
@@ -33,14 +33,14 @@ export const natural = fc.oneof(fc.nat(), fc.maxSafeNat());
 const digits = 10n ** 3_000n;
 const edges = [2n ** 52n, 2n ** 53n, 2n ** 56n];
 
-/** Integers around the size at which their encoding changes, and up to thousands of digits. */
+/** Integers around the boundaries of their encoding, and up to thousands of digits. */
 export const integer = fc.oneof(
   fc.bigInt({ min: 0n, max: 1_000n }),
   ...edges.map((edge) => fc.bigInt({ min: edge - 3n, max: edge + 3n })),
   fc.bigInt({ min: 0n, max: digits }),
 );
 
-/** The same below 0, too. */
+/** The same, including negative values. */
 export const signed = fc
   .tuple(integer, fc.boolean())
   .map(([size, isNegative]) => (isNegative ? -size : size));

@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter } from '../../src/bytes.ts';
 import { decodeBallot, encodeBallot } from '../../src/codec/protocol.ts';
 import { NodeDictionary } from '../../src/store/node-dictionary.ts';
 
-test('a ballot that differs from the one before only in its node, or only in its round, is decoded as itself', (t) => {
+test('consecutive ballots that differ only in their node or round are decoded correctly', (t) => {
   const nodes = new NodeDictionary();
   const ballots = [
     { round: 1, node: 'a' },

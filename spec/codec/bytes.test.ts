@@ -44,7 +44,7 @@ function read(from: ByteReader, type: Field['type']): Field['value'] {
   return from[type]('field');
 }
 
-test('fields are read as they were written, one after the other, by a writer that is used again', (t) => {
+test('any sequence of fields survives a round trip through a reused writer', (t) => {
   const to = new ByteWriter();
   fc.assert(
     fc.property(fc.array(field, { maxLength: 30 }), fc.nat(20), (sent, header) => {
@@ -57,7 +57,7 @@ test('fields are read as they were written, one after the other, by a writer tha
   );
 });
 
-test('texts of one byte or more a character are read as they were written', (t) => {
+test('ASCII and multibyte text survive a round trip', (t) => {
   for (const sent of [
     '\x7f',
     '\x80',
@@ -73,16 +73,16 @@ test('texts of one byte or more a character are read as they were written', (t) 
   }
 });
 
-const ROOM = 65_536;
+const INITIAL_CAPACITY = 65_536;
 
-test('wherever the memory of a writer ends, nothing is lost', (t) => {
+test('a field that crosses the end of the buffer is written in full', (t) => {
   for (const one of [
     { type: 'natural', value: Number.MAX_SAFE_INTEGER },
     { type: 'text', value: 'a'.repeat(64) },
     { type: 'text', value: 'ä'.repeat(60) },
     { type: 'bytes', value: '\x07'.repeat(60) },
   ] as const) {
-    for (let header = ROOM - 130; header <= ROOM; header += 1) {
+    for (let header = INITIAL_CAPACITY - 130; header <= INITIAL_CAPACITY; header += 1) {
       const to = new ByteWriter().begin(header);
       write(to, one);
       t.deepEqual(read(new ByteReader(to.written.subarray(header)), one.type), one.value);
@@ -90,14 +90,14 @@ test('wherever the memory of a writer ends, nothing is lost', (t) => {
   }
 });
 
-test('a writer does not keep the memory of what was large', (t) => {
+test('a writer shrinks back after a large output', (t) => {
   const to = new ByteWriter().begin();
   to.bytes('\0'.repeat(1_000_000));
   to.begin().natural(1);
-  t.is(to.written.buffer.byteLength, ROOM);
+  t.is(to.written.buffer.byteLength, INITIAL_CAPACITY);
 });
 
-test('a field that is cut off anywhere is malformed', (t) => {
+test('any truncated field is malformed', (t) => {
   fc.assert(
     fc.property(field, fc.nat(), (one, cut) => {
       const bytes = written((to) => write(to, one));
@@ -107,7 +107,7 @@ test('a field that is cut off anywhere is malformed', (t) => {
   );
 });
 
-test('whatever bytes are read, what they say is written as the same bytes', (t) => {
+test('every input that decodes is encoded back to the same bytes', (t) => {
   const types = fc.constantFrom<Field['type'][]>('natural', 'integer', 'text', 'optional', 'list');
   const some = fc.oneof(fc.uint8Array({ maxLength: 12 }), fc.array(fc.constantFrom(0, 1, 2, 127, 128, 255)));
   fc.assert(
@@ -161,38 +161,38 @@ for (const [value, length] of [
 }
 
 for (const value of [-1, 0.5, 2 ** 53, Number.NaN, Number.POSITIVE_INFINITY]) {
-  test(`${value} is no natural, and nothing is written`, (t) => {
+  test(`writing ${value} as a natural throws`, (t) => {
     t.throws(() => written((to) => to.natural(value)), { instanceOf: RangeError, message: /natural, got/ });
   });
 }
 
 for (const [what, bytes, message] of [
-  ['nothing', [], /^n: expected more bytes, found "the end after 0"$/],
-  ['half a natural', [0x80], /^n: expected more bytes, found "the end after 1"$/],
-  ['a natural of a byte more than it needs', [0x81, 0x00], /in as few bytes as it needs, found 1$/],
+  ['empty input', [], /^n: expected more bytes, found "the end after 0"$/],
+  ['a truncated natural', [0x80], /^n: expected more bytes, found "the end after 1"$/],
+  ['an overlong natural', [0x81, 0x00], /minimally encoded, found 1$/],
   ['2^53', [...Array(7).fill(0x80), 0x10], /from 0 to 2\^53 - 1, .* found 9007199254740992$/],
-  ['a natural without an end', Array(20).fill(0xff), /from 0 to 2\^53 - 1/],
+  ['an unterminated natural', Array(20).fill(0xff), /from 0 to 2\^53 - 1/],
 ] as const) {
-  test(`${what} is malformed, and the error says where`, (t) => {
+  test(`${what} is malformed, and the error names the field`, (t) => {
     t.throws(() => new ByteReader(Buffer.from(bytes)).natural('n'), { instanceOf: MalformedError, message });
   });
 }
 
 for (const [what, bytes] of [
-  ['of no bytes', [1]],
-  ['of a byte, which is a natural', [3, 7]],
-  ['below 0 of no bytes', [3, 0]],
-  ['below 0 of a byte more than it needs', [7, 0, 0, 1]],
+  ['with zero bytes', [1]],
+  ['in long form that fits the short form', [3, 7]],
+  ['with a sign but no digits', [3, 0]],
+  ['with a sign and a leading zero', [7, 0, 0, 1]],
 ] as const) {
   test(`an integer ${what} is malformed`, (t) => {
     t.throws(() => new ByteReader(Buffer.from(bytes)).integer('i'), {
       instanceOf: MalformedError,
-      message: /no more bytes/,
+      message: /minimal integer encoding/,
     });
   });
 }
 
-test('a text that is no UTF-8, or longer than it may be, is malformed', (t) => {
+test('text that is too long or not valid UTF-8 is malformed', (t) => {
   const reader = (...bytes: number[]) => new ByteReader(Buffer.from(bytes));
   t.throws(() => reader(2, 0xc3, 0x28).text('name'), { message: /^name: expected UTF-8, found "c328"$/ });
   t.is(reader(2, 0x61, 0x62).text('name', 2), 'ab');
@@ -201,7 +201,7 @@ test('a text that is no UTF-8, or longer than it may be, is malformed', (t) => {
   });
 });
 
-test('a choice is below its bound', (t) => {
+test('choice rejects a value at or above its bound', (t) => {
   t.is(new ByteReader(Buffer.from([2])).choice(3, 'kind'), 2);
   t.throws(() => new ByteReader(Buffer.from([3])).choice(3, 'kind'), {
     instanceOf: MalformedError,

@@ -15,7 +15,7 @@ function cut(bytes: Buffer, lengths: readonly number[]): Buffer[] {
   return [...chunks, bytes.subarray(at)];
 }
 
-test('payloads are found however the bytes are split, each read over the one before', (t) => {
+test('payloads are decoded however the stream is split, even if each read reuses the same buffer', (t) => {
   const payloads = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 12 });
   fc.assert(
     fc.property(payloads, fc.array(fc.nat(40), { maxLength: 60 }), (sent, lengths) => {
@@ -35,7 +35,7 @@ test('payloads are found however the bytes are split, each read over the one bef
   );
 });
 
-test('byte by byte, a payload is there with its last byte and not before', (t) => {
+test('a payload is returned only once its last byte arrives', (t) => {
   const decoder = new FrameDecoder();
   const bytes = frame(Buffer.from('quorum'));
   for (let at = 0; at < bytes.length - 1; at += 1) {
@@ -51,7 +51,7 @@ test('a heartbeat is an empty frame', (t) => {
   ]);
 });
 
-test('a frame at the limit passes; one byte more is refused as soon as its length is known', (t) => {
+test('a frame at the limit is accepted, and a longer one is rejected as soon as its header arrives', (t) => {
   const decoder = new FrameDecoder();
   t.is(decoder.push(frame(Buffer.alloc(LIMIT)), LIMIT).length, 1);
   const longer = frame(Buffer.alloc(LIMIT + 1)).subarray(0, 4);
@@ -59,6 +59,6 @@ test('a frame at the limit passes; one byte more is refused as soon as its lengt
   t.throws(() => decoder.push(longer.subarray(3), LIMIT), { instanceOf: FrameError, message: /1001 bytes/ });
 });
 
-test('room left for the header is filled with the length of the rest', (t) => {
+test('fillHeader writes the length of the payload into the reserved bytes', (t) => {
   t.deepEqual(fillHeader(Buffer.from([9, 9, 9, 9, 1, 2, 3])), Buffer.from([0, 0, 0, 3, 1, 2, 3]));
 });

@@ -7,7 +7,7 @@ import { interned } from '../../src/paxos/ballot.ts';
 import * as arbitrary from './arbitraries.ts';
 import { fields, written } from './written.ts';
 
-test('a node name survives encoding', (t) => {
+test('a node ID survives an encode and decode round trip', (t) => {
   fc.assert(
     fc.property(arbitrary.node, (node) => {
       const bytes = written((to) => byName.encode(to, node));
@@ -17,7 +17,7 @@ test('a node name survives encoding', (t) => {
   );
 });
 
-test('an interned name is the same name, whatever it looks like', (t) => {
+test('interning preserves any ID, including numeric ones and __proto__', (t) => {
   for (const node of ['', '7', '__proto__', 'constructor', '10.0.0.1']) t.is(interned(node), node);
 });
 

@@ -23,14 +23,14 @@ function read(frame: Buffer): PeerMessage[] {
 }
 
 for (const [type, message] of Object.entries(counterMessages)) {
-  test(`${type} is read as it was written`, (t) => {
+  test(`${type} survives an encode and decode round trip`, (t) => {
     fc.assert(
       fc.property(aboutCounter(message), (sent) => void t.deepEqual(read(encodeFrame([sent])), [sent])),
     );
   });
 }
 
-test('messages of one frame are read as they were written, in order', (t) => {
+test('the messages in a frame are decoded in order', (t) => {
   fc.assert(
     fc.property(
       fc.array(peerMessage, { maxLength: 10 }),
@@ -39,7 +39,7 @@ test('messages of one frame are read as they were written, in order', (t) => {
   );
 });
 
-test('messages that were encoded one by one are read as those that were encoded together', (t) => {
+test('messages that were encoded separately and then joined decode the same way', (t) => {
   fc.assert(
     fc.property(fc.array(peerMessage, { maxLength: 10 }), (sent) => {
       t.deepEqual(read(joinFrame(sent.map(encodeOne))), sent);
@@ -47,7 +47,7 @@ test('messages that were encoded one by one are read as those that were encoded 
   );
 });
 
-test('a chosen vote that is the vote travels once', (t) => {
+test('a chosen vote that equals the latest vote is sent only once', (t) => {
   const vote = {
     ballot: { round: 3, node: '10.0.0.1' },
     slot: 9,
@@ -65,7 +65,7 @@ test('a chosen vote that is the vote travels once', (t) => {
   t.deepEqual(read(encodeFrame([promise(other)])), [promise(other)]);
 });
 
-test('a message that is cut off anywhere, or has a byte more, is malformed whatever it is', (t) => {
+test('any message is malformed if it is truncated or has a trailing byte', (t) => {
   fc.assert(
     fc.property(peerMessage, (message) => {
       const whole = encodeOne(message);
@@ -78,110 +78,102 @@ test('a message that is cut off anywhere, or has a byte more, is malformed whate
   );
 });
 
-test('many messages in one frame', (t) => {
+test('a frame can hold 70,000 messages', (t) => {
   const sent = Array.from(
     { length: 70_000 },
     (_, since): PeerMessage => ({ type: 'changes', identity: 'x', since }),
   );
-  // AVA takes seconds to compare so many.
+  // t.deepEqual would take seconds on this many.
   t.true(isDeepStrictEqual(read(encodeFrame(sent)), sent));
   t.true(isDeepStrictEqual(read(joinFrame(sent.map(encodeOne))), sent));
 });
 
-/** By name. */
+/** A counter, written by name. */
 const c = fields(0, 'c');
-/** A ballot, and a slot, of the list's first node. */
+/** A ballot of the first node in the table, and a vote ID with that ballot. */
 const ballot = fields(1, 1);
 const id = fields(ballot, 2);
 const long = 'x'.repeat(MAX_NAME_BYTES + 1);
 const malformed: readonly [string, Buffer, RegExp][] = [
-  ['an unknown code', fields(99, c, ballot), /^code of a message: expected a known one, found 99/],
-  [
-    'a clock that is not the first',
-    fields(1, c, ballot, 0, 7, 1, c, ballot),
-    /^code of a message: .* found 0/,
-  ],
-  ['a second clock', fields(0, 7, 0, 7, 1, c, ballot), /^code of a message: .* found 0/],
+  ['an unknown code', fields(99, c, ballot), /^message code: expected a known code, found 99/],
+  ['a clock in the middle of a frame', fields(1, c, ballot, 0, 7, 1, c, ballot), /^message code: .* found 0/],
+  ['a second clock', fields(0, 7, 0, 7, 1, c, ballot), /^message code: .* found 0/],
   ['a counter with an empty name', fields(1, 0, '', ballot), /^counter: expected at least 1 byte/],
-  ['a name too long', fields(1, 0, long, ballot), /^counter: expected at most 512 bytes/],
+  ['an oversized name', fields(1, 0, long, ballot), /^counter: expected at most 512 bytes/],
   [
-    'a name too long in bytes',
+    'a name with too many UTF-8 bytes',
     fields(1, 0, 'ä'.repeat(MAX_NAME_BYTES / 2 + 1), ballot),
     /^counter: .* at most/,
   ],
-  ['a name that is no UTF-8', fields(1, 0, Buffer.from([2, 0xc3, 0x28]), ballot), /^counter: expected UTF-8/],
   [
-    'a round beyond 2^53',
-    fields(1, c, Buffer.from([...Array(7).fill(0x80), 0x10]), 1),
-    /^round of a ballot: /,
+    'a name with invalid UTF-8',
+    fields(1, 0, Buffer.from([2, 0xc3, 0x28]), ballot),
+    /^counter: expected UTF-8/,
   ],
-  ['a round of more bytes than it needs', fields(1, c, Buffer.from([0x81, 0]), 1), /^round of a ballot: /],
-  ['a node beyond the list', fields(1, c, 1, 3), /^node of a ballot: .* found 3/],
-  ['a node whose name is too long', fields(1, c, 1, 0, long), /^node of a ballot: expected at most/],
+  ['a round beyond 2^53', fields(1, c, Buffer.from([...Array(7).fill(0x80), 0x10]), 1), /^ballot round: /],
+  ['a round with an overlong encoding', fields(1, c, Buffer.from([0x81, 0]), 1), /^ballot round: /],
+  ['an unknown node', fields(1, c, 1, 3), /^ballot node: .* found 3/],
+  ['a node whose name is too long', fields(1, c, 1, 0, long), /^ballot node: expected at most/],
+  ['an unknown node as an origin', fields(3, c, id, 2, 1, 3, 1, 1, 2), /^state origin: .* found 3/],
   [
-    'a node beyond the list as an origin',
-    fields(3, c, id, 2, 1, 3, 1, 1, 2),
-    /^origin of a state: .* found 3/,
-  ],
-  [
-    'an origin by place and by name',
+    'the same origin by number and by name',
     fields(3, c, id, 4, 2, 1, 1, 1, 2, 0, '10.0.0.1', 1, 2, 4),
-    /^origins of a state: expected each origin once/,
+    /^state origins: expected each origin once/,
   ],
-  ['more origins than there are', fields(3, c, id, 4, 100), /expected more bytes/],
-  ['a node beyond the list as the origin of a batch', fields(9, c, 0, 0, 3, 1, 1, 2), /^origin of a batch: /],
-  ['a leader that is none of two', fields(9, c, 2, ballot, 1, 1, 1, 2), /^leader: .* below 2, found 2/],
+  ['an origin count that exceeds the input', fields(3, c, id, 4, 100), /expected more bytes/],
+  ['an unknown node as the origin of a batch', fields(9, c, 0, 0, 3, 1, 1, 2), /^batch origin: /],
+  ['an invalid leader tag', fields(9, c, 2, ballot, 1, 1, 1, 2), /^leader: .* below 2, found 2/],
   [
-    'a chosen vote that is the same as no vote',
+    'a chosen vote that refers to a missing vote',
     fields(2, c, ballot, 0, 1),
-    /^chosen of a promise: expected a vote/,
+    /^chosen vote: expected a vote/,
   ],
+  ['an invalid chosen vote tag', fields(2, c, ballot, 0, 3), /^chosen vote: .* below 3, found 3/],
+  ['a vote without a state', fields(3, c, id), /^state total: expected more bytes/],
+  ['a zero-length total', fields(3, c, id, 1, 0), /^state total: expected a minimal integer encoding/],
   [
-    'a chosen vote that is none of three',
-    fields(2, c, ballot, 0, 3),
-    /^chosen of a promise: .* below 3, found 3/,
-  ],
-  ['a vote without a state', fields(3, c, id), /^total of a state: expected more bytes/],
-  ['a total of no bytes', fields(3, c, id, 1, 0), /^total of a state: expected no more bytes/],
-  [
-    'a total of more bytes than a frame has',
+    'a total that is longer than the frame',
     fields(3, c, id, 2_000_001, 0),
-    /^total of a state: expected more bytes/,
+    /^state total: expected more bytes/,
   ],
-  ['a reader beyond the list', fields(11, c, 0, 1, 1, 3, id), /^reader: .* found 3/],
+  ['an unknown reader', fields(11, c, 0, 1, 1, 3, id), /^reader: .* found 3/],
   ['a reader that is too long', fields(11, c, 0, 1, 1, 0, long, id), /^reader: expected at most 512 bytes/],
   [
-    'a number that was not told',
+    'an unannounced counter number',
     fields(1, 1, ballot),
-    /^number of a counter: expected an assigned one, found 0/,
+    /^counter number: expected an assigned number, found 0/,
   ],
   [
-    'a number told too late',
+    'a counter number that is announced after its use',
     fields(1, 1, ballot, 34, 0, 'c'),
-    /^number of a counter: expected an assigned one/,
+    /^counter number: expected an assigned number/,
   ],
-  ['a number too high', fields(34, COUNTER_TABLE_SIZE, 'c'), /^number of a counter: expected a number below/],
-  ['a number for no name', fields(34, 0, ''), /^counter: expected at least 1 byte/],
-  ['a number for a name too long', fields(34, 0, long), /^counter: expected at most 512 bytes/],
-  ['a number for nothing', fields(34, 0), /^counter: expected more bytes/],
-  ['an identity that is too long', fields(32, long, 0), /^store identity: expected at most/],
-  ['an unknown flag of changes', fields(33, 'x', 0, 1, 4, 0), /^flags of a page of changes: .* below 4/],
-  ['more changes than there are', fields(33, 'x', 0, 1, 0, 2 ** 40), /^changes: expected more bytes/],
-  ['a change with a name too long', fields(33, 'x', 0, 1, 0, 1, long, id), /^counter: expected at most/],
   [
-    'a change in the ballot of a node beyond the list',
-    fields(33, 'x', 0, 1, 0, 1, 'c', 1, 3, 2),
-    /^node of a ballot/,
+    'a counter number beyond the table size',
+    fields(34, COUNTER_TABLE_SIZE, 'c'),
+    /^counter number: expected a number below/,
   ],
+  ['a counter number for an empty name', fields(34, 0, ''), /^counter: expected at least 1 byte/],
+  ['a counter number for an oversized name', fields(34, 0, long), /^counter: expected at most 512 bytes/],
+  ['a counter number without a name', fields(34, 0), /^counter: expected more bytes/],
+  ['an identity that is too long', fields(32, long, 0), /^store identity: expected at most/],
+  ['an unknown flag in a page of changes', fields(33, 'x', 0, 1, 4, 0), /^change page flags: .* below 4/],
+  [
+    'a change count that exceeds the input',
+    fields(33, 'x', 0, 1, 0, 2 ** 40),
+    /^changes: expected more bytes/,
+  ],
+  ['a change with an oversized name', fields(33, 'x', 0, 1, 0, 1, long, id), /^counter: expected at most/],
+  ['a change whose ballot has an unknown node', fields(33, 'x', 0, 1, 0, 1, 'c', 1, 3, 2), /^ballot node/],
 ];
 
 for (const [what, payload, message] of malformed) {
-  test(`rejected: ${what}`, (t) => {
+  test(`a frame with ${what} is rejected`, (t) => {
     t.throws(() => decodeMessages(payload), { instanceOf: MalformedError, message });
   });
 }
 
-test('bytes that are no messages are rejected, whatever they are', (t) => {
+test('decoding random bytes throws nothing but MalformedError', (t) => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 200 }), (bytes) => {
       try {
@@ -195,7 +187,7 @@ test('bytes that are no messages are rejected, whatever they are', (t) => {
   );
 });
 
-test('JSON that is no message about the nodes is malformed, and the error says where', (t) => {
+test('an invalid membership message is malformed, and the error names the field', (t) => {
   const read = (value: unknown) => decodeMessages(fields(35, JSON.stringify(value)));
   const member = { address: '10.0.0.1', id: null };
   const configuration = { epoch: 1, voters: [member], leavers: [], gone: [], before: [] };
@@ -217,7 +209,7 @@ test('JSON that is no message about the nodes is malformed, and the error says w
   ] as const) {
     t.throws(() => read(message(other)), {
       instanceOf: MalformedError,
-      message: new RegExp(`^membership message: expected a valid one \\(configuration\\.${where}: `),
+      message: new RegExp(`^membership message: expected a valid value \\(configuration\\.${where}: `),
     });
   }
   t.throws(() => decodeMessages(fields(35, '{')), { message: /^membership message: expected JSON/ });
@@ -241,7 +233,7 @@ test('JSON that is no message about the nodes is malformed, and the error says w
   );
 });
 
-test('a message that waits keeps nothing alive but itself', (t) => {
+test('a queued message does not retain a larger buffer', (t) => {
   fc.assert(
     fc.property(peerMessage, (message) => {
       const encoded = encodeOne(message);
@@ -261,9 +253,14 @@ test('clock probes and readings survive the codec, and a wall clock before 1970 
   const sent = [{ type: 'probe', round: 7 }, reading, { ...reading, time: 5, isSuspect: true }] as const;
   const received: ClockMessage[] = [];
   for (const message of [...sent, { ...reading, wall: -1 }]) {
-    const hear = { clock: () => {}, time: (one: ClockMessage) => received.push(one) };
+    const clocks = { clock: () => {}, time: (one: ClockMessage) => received.push(one) };
     t.deepEqual(
-      codec.decodeFrame(codec.clockFrame(message).subarray(HEADER_BYTES), byName, new ReceivedNames(), hear),
+      codec.decodeFrame(
+        codec.clockFrame(message).subarray(HEADER_BYTES),
+        byName,
+        new ReceivedNames(),
+        clocks,
+      ),
       [],
     );
   }

@@ -19,16 +19,16 @@ function about(counter: string): PeerMessage {
 
 /** Both ends of a link. */
 function ends() {
-  const given = new SentNames();
+  const sent = new SentNames();
   const read = reader();
   const frame = (...counters: string[]) =>
-    encodeFrame(counters.map(about), nodes, given).subarray(HEADER_BYTES);
-  const heard = (payload: Buffer) =>
+    encodeFrame(counters.map(about), nodes, sent).subarray(HEADER_BYTES);
+  const decode = (payload: Buffer) =>
     read(payload).map((message) => (message.type === 'counter' ? message.counter : message.type));
-  return { given, frame, heard };
+  return { sent, frame, decode };
 }
 
-/** The code of each message of a frame, and how it names its counter. */
+/** The code of each message in a frame, with the number or name of its counter. */
 function named(payload: Buffer): unknown[] {
   const from = new ByteReader(payload);
   const found: unknown[] = [];
@@ -44,8 +44,8 @@ function named(payload: Buffer): unknown[] {
   return found;
 }
 
-test('a counter is named once, and goes by its number from then on', (t) => {
-  const { frame, heard } = ends();
+test("a counter's name is sent once, and its number afterward", (t) => {
+  const { frame, decode } = ends();
   const first = frame('visits', 'stock', 'visits');
   t.deepEqual(named(first), [
     [34, 0, 'visits'],
@@ -56,12 +56,12 @@ test('a counter is named once, and goes by its number from then on', (t) => {
   ]);
   const second = frame('stock');
   t.deepEqual(named(second), [[6, 1]]);
-  t.deepEqual(heard(first), ['visits', 'stock', 'visits']);
-  t.deepEqual(heard(second), ['stock']);
+  t.deepEqual(decode(first), ['visits', 'stock', 'visits']);
+  t.deepEqual(decode(second), ['stock']);
 });
 
-test('a long name has no number', (t) => {
-  const { frame, heard } = ends();
+test('a long name is always spelled out', (t) => {
+  const { frame, decode } = ends();
   const [longest, long] = ['x'.repeat(MAX_INTERNED_NAME_LENGTH), 'x'.repeat(MAX_INTERNED_NAME_LENGTH + 1)];
   const first = frame(longest, long, long);
   t.deepEqual(named(first), [
@@ -70,13 +70,13 @@ test('a long name has no number', (t) => {
     [6, long],
     [6, long],
   ]);
-  t.deepEqual(heard(first), [longest, long, long]);
+  t.deepEqual(decode(first), [longest, long, long]);
 });
 
-test('when all numbers are given, the one that was given first goes to the next counter', (t) => {
-  const { frame, heard } = ends();
+test('when the table is full, the oldest number is reused', (t) => {
+  const { frame, decode } = ends();
   const counters = Array.from({ length: COUNTER_TABLE_SIZE }, (_, at) => `c${at}`);
-  heard(frame(...counters));
+  decode(frame(...counters));
   const more = frame('c0', 'more', 'c0', 'c1', 'c2');
   const expected = [
     [6, 0],
@@ -88,64 +88,64 @@ test('when all numbers are given, the one that was given first goes to the next 
     [6, 2],
   ];
   t.deepEqual(named(more), [...expected, [34, 3, 'c2'], [6, 3]]);
-  t.deepEqual(heard(more), ['c0', 'more', 'c0', 'c1', 'c2']);
+  t.deepEqual(decode(more), ['c0', 'more', 'c0', 'c1', 'c2']);
 });
 
-test('whatever is sent, it is read as it was sent; also after a frame that did not leave', (t) => {
+test('counter names always decode correctly, even after a frame that was not sent', (t) => {
   const counters = fc.array(fc.stringMatching(/^[a-e]{1,2}$/), { maxLength: 8 });
   fc.assert(
-    fc.property(fc.array(fc.record({ counters, leaves: fc.boolean() })), (frames) => {
-      const { given, frame, heard } = ends();
+    fc.property(fc.array(fc.record({ counters, isSent: fc.boolean() })), (frames) => {
+      const { sent, frame, decode } = ends();
       for (const one of frames) {
         const payload = frame(...one.counters);
-        if (one.leaves) t.deepEqual(heard(payload), one.counters);
-        else given.forget();
+        if (one.isSent) t.deepEqual(decode(payload), one.counters);
+        else sent.forget();
       }
     }),
   );
 });
 
-/** A ballot of each node: the places of the message are that of its counter, a round and a node. */
+/** A prepare from `node`. It is encoded as the code, the counter, the round and the node. */
 const prepare = (node: string): PeerMessage => ({
   type: 'counter',
   counter: 'c',
   message: { type: 'prepare', ballot: { round: 1, node } },
 });
 
-test('a node is named once, and takes one byte from then on', (t) => {
+test("a node's ID is sent once, and takes one byte afterward", (t) => {
   const [one, other] = [new NodeTable(), new NodeTable()];
   const read = reader(other);
-  const given = new SentNames();
+  const sent = new SentNames();
   const node = '0b1f7a52-6a5c-4f0e-9d0f-2f5a4a8f2f11';
   const [first, second] = [0, 1].map(() => {
-    const payload = encodeFrame([prepare(node), prepare('')], one, given).subarray(HEADER_BYTES);
+    const payload = encodeFrame([prepare(node), prepare('')], one, sent).subarray(HEADER_BYTES);
     t.deepEqual(read(payload), [prepare(node), prepare('')]);
     return payload;
   });
   t.deepEqual(first, fields(34, 0, 'c', 1, 1, 1, 1, 0, node, 1, 1, 1, 1, 1, ''));
   t.deepEqual(second, fields(1, 1, 1, 2, 1, 1, 1, 3));
-  // The other direction has numbers of its own.
+  // Each direction has its own numbers.
   const back = encodeFrame([prepare('')], other, new SentNames()).subarray(HEADER_BYTES);
   t.deepEqual(back, fields(34, 0, 'c', 1, 1, 1, 1, 0, ''));
 });
 
-test('whichever nodes are named, each is read as it was meant; also after a frame that did not leave', (t) => {
+test('node IDs always decode correctly, even after a frame that was not sent', (t) => {
   const name = fc.oneof(
     fc.nat(2 * NODE_TABLE_SIZE).map(String),
     fc.constant('x'.repeat(MAX_INTERNED_NAME_LENGTH + 1)),
   );
-  const frames = fc.array(fc.record({ names: fc.array(name, { maxLength: 8 }), leaves: fc.boolean() }));
+  const frames = fc.array(fc.record({ names: fc.array(name, { maxLength: 8 }), isSent: fc.boolean() }));
   const all = Array.from({ length: NODE_TABLE_SIZE - 2 }, (_, at) => prepare(String(at)));
   fc.assert(
     fc.property(frames, (some) => {
       const sender = new NodeTable();
       const read = reader(new NodeTable());
-      const given = new SentNames();
-      read(encodeFrame(all, sender, given).subarray(HEADER_BYTES));
-      for (const { names, leaves } of some) {
+      const sent = new SentNames();
+      read(encodeFrame(all, sender, sent).subarray(HEADER_BYTES));
+      for (const { names, isSent } of some) {
         const messages = names.map(prepare);
-        const payload = encodeFrame(messages, sender, given).subarray(HEADER_BYTES);
-        if (leaves) t.deepEqual(read(payload), messages);
+        const payload = encodeFrame(messages, sender, sent).subarray(HEADER_BYTES);
+        if (isSent) t.deepEqual(read(payload), messages);
         else sender.forget();
       }
     }),

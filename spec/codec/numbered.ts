@@ -2,7 +2,7 @@ import { MalformedError } from '../../src/bytes.ts';
 import { byName, type NodeCodec } from '../../src/codec/identifiers.ts';
 import { MAX_NAME_BYTES } from '../../src/limits.ts';
 
-/** A fixed name table: each of `nodes` takes one small number, as on a link that has seen them. Others go by name. */
+/** A fixed table in which each of `nodes` has a small number, as on a warmed-up link. Other nodes are sent by name. */
 export function numbered(nodes: readonly string[]): NodeCodec {
   return {
     encode: (to, node) =>

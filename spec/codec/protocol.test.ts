@@ -11,7 +11,7 @@ type Encode<T> = (to: ByteWriter, value: T, nodes: typeof byName) => void;
 type Decode<T> = (from: ByteReader, nodes: typeof byName) => T;
 
 function roundTrip<T>(title: string, values: fc.Arbitrary<T>, encode: Encode<T>, decode: Decode<T>): void {
-  test(`${title}: what is decoded is what was encoded, and nothing else is read`, (t) => {
+  test(`${title}: survives a round trip, and decoding consumes exactly its bytes`, (t) => {
     fc.assert(
       fc.property(values, (value) => {
         const from = new ByteReader(written((to) => encode(to, value, byName)));
@@ -21,7 +21,7 @@ function roundTrip<T>(title: string, values: fc.Arbitrary<T>, encode: Encode<T>,
     );
   });
 
-  test(`${title}: what is not one is malformed, never misread`, (t) => {
+  test(`${title}: random bytes are either malformed or encoded back unchanged`, (t) => {
     fc.assert(
       fc.property(fc.uint8Array(), (given) => {
         const bytes = Buffer.from(given);
@@ -41,52 +41,52 @@ roundTrip('ballot', arbitrary.ballot, codec.encodeBallot, codec.decodeBallot);
 roundTrip('ballot and slot', arbitrary.voteId, codec.encodeVoteId, codec.decodeVoteId);
 roundTrip('vote', arbitrary.vote, codec.encodeVote, codec.decodeVote);
 roundTrip('state', arbitrary.state, codec.encodeState, codec.decodeState);
-roundTrip('number of a batch', arbitrary.batchNumber, encodeNumber, decodeNumber);
+roundTrip('batch number', arbitrary.batchNumber, encodeNumber, decodeNumber);
 roundTrip('command', arbitrary.command, codec.encodeCommand, codec.decodeCommand);
 roundTrip('outcome', arbitrary.outcome, codec.encodeOutcome, codec.decodeOutcome);
 
 for (const [what, decode, encoded, message] of [
-  ['a node that is in no list', codec.decodeBallot, fields(1, 10), /^node of a ballot: .* found 10$/],
-  ['half a ballot', codec.decodeBallot, fields(1), /^node of a ballot: expected more bytes/],
-  ['half an origin', codec.decodeState, fields(2, 1, 0, 'a', 1), /^sequence: expected more bytes/],
+  ['an unknown node', codec.decodeBallot, fields(1, 10), /^ballot node: .* found 10$/],
+  ['a truncated ballot', codec.decodeBallot, fields(1), /^ballot node: expected more bytes/],
+  ['a truncated origin', codec.decodeState, fields(2, 1, 0, 'a', 1), /^sequence: expected more bytes/],
   [
-    'an origin less than said',
+    'a state with a missing origin',
     codec.decodeState,
     fields(2, 2, 0, 'a', 1, 1, 2),
-    /^origin of a state: expected more/,
+    /^state origin: expected more/,
   ],
   [
-    'an origin twice',
+    'a state with a duplicate origin',
     codec.decodeState,
     fields(4, 2, 0, 'a', 1, 1, 2, 0, 'a', 1, 2, 4),
-    /^origins of a state: expected each origin once, found "a"$/,
+    /^state origins: expected each origin once, found "a"$/,
   ],
   [
-    'more origins than a cluster has nodes',
+    'a state with more than MAX_NODES origins',
     codec.decodeState,
     fields(4, 129, ...Array.from({ length: 129 }, (_, at) => [0, `node ${at}`, 1, 1, 2]).flat()),
-    /^origins of a state: expected at most 128, found 129$/,
+    /^state origins: expected at most 128, found 129$/,
   ],
   [
     'a batch without an amount',
     codec.decodeCommand,
     fields(0, 0, 'a', 1, 1),
-    /^amount of a batch: expected more bytes/,
+    /^batch amount: expected more bytes/,
   ],
   [
-    'a condition of a later version',
+    'an unknown condition',
     codec.decodeCommand,
     fields(1, 0, 'a', 1, 1, 1, 2, 0, 1, 6),
     /^condition: expected a whole number below 6, found 6$/,
   ],
   [
-    'an expiry after the last time',
+    'an expiry beyond MAX_TIME_MS',
     codec.decodeCommand,
     fields(1, 0, 'a', 1, 1, 1, 2, 3, 2 ** 52),
     /^expiry time: expected a whole number below 4503599627370496, found 4503599627370496$/,
   ],
   [
-    'a window after the last time',
+    'a window beyond MAX_TIME_MS',
     codec.decodeOutcome,
     fields(1, 1, 1, 0, 3, 5, 2 ** 52),
     /^length of a window: expected a whole number below 4503599627370496/,
@@ -97,9 +97,9 @@ for (const [what, decode, encoded, message] of [
     fields(1, 0, 'a', 1, 1, 1, 99),
     /^operation code: .* found 99$/,
   ],
-  ['nothing', codec.decodeVote, fields(), /^round of a ballot: expected more bytes/],
+  ['empty input', codec.decodeVote, fields(), /^ballot round: expected more bytes/],
 ] as const) {
-  test(`${what} is malformed, and the error says where`, (t) => {
+  test(`${what} is malformed, and the error names the field`, (t) => {
     t.throws(() => decode(new ByteReader(encoded), byName), { instanceOf: MalformedError, message });
   });
 }

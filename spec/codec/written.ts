@@ -6,7 +6,7 @@ export function written(write: (to: ByteWriter) => void): Buffer {
   return to.written;
 }
 
-/** Naturals, texts, and bytes as they are. */
+/** Encodes numbers as naturals and strings as text, and copies Buffers unchanged. */
 export function fields(...values: readonly (number | string | Buffer)[]): Buffer {
   return Buffer.concat(
     values.map((value) => {

@@ -31,12 +31,10 @@ test('an unassigned or missing index is rejected', (t) => {
     [fields('a'), '1'],
     [fields(), '"the end after 0"'],
   ] as const) {
-    const error = t.throws(() => dictionary.decode(new ByteReader(bytes), 'node of a ballot'), {
+    const error = t.throws(() => dictionary.decode(new ByteReader(bytes), 'ballot node'), {
       instanceOf: MalformedError,
     });
-    t.true(
-      error.message.startsWith('node of a ballot: expected ') && error.message.endsWith(`found ${found}`),
-    );
+    t.true(error.message.startsWith('ballot node: expected ') && error.message.endsWith(`found ${found}`));
   }
 });
 

@@ -29,16 +29,12 @@ function uint32(value: number): Buffer {
 }
 
 const garbage: readonly [string, Buffer, RegExp][] = [
-  [
-    'a truncated message',
-    frame(fields(1, 0, 'c', 1)),
-    /^protocol error: node of a ballot: expected more bytes/,
-  ],
-  ['an unknown message', frame(fields(99, 0, 'c')), /^protocol error: code of a message/],
+  ['a truncated message', frame(fields(1, 0, 'c', 1)), /^protocol error: ballot node: expected more bytes/],
+  ['an unknown message', frame(fields(99, 0, 'c')), /^protocol error: message code/],
   [
     'an unassigned node number',
     frame(fields(1, 0, 'c', 1, 3)),
-    /^protocol error: number of a node: expected an assigned one, found 1/,
+    /^protocol error: node number: expected an assigned number, found 1/,
   ],
   ['an oversized frame', uint32(MAX_FRAME_BYTES + 1), /^protocol error: a frame has 16777217 bytes/],
   ['text', Buffer.from('GET / HTTP/1.1\r\n\r\n'), /^protocol error: a frame has 1195725856 bytes/],

@@ -138,10 +138,10 @@ test('a malformed invitation is rejected with the reason', async (t) => {
     cluster: [b.node],
   };
   t.regex(await invite('{'), /^400 configuration: expected JSON, found "\{"\n$/);
-  t.regex(await invite(JSON.stringify(state)), /^400 configuration: expected a valid one \(address: /);
+  t.regex(await invite(JSON.stringify(state)), /^400 configuration: expected a valid value \(address: /);
   t.regex(
     await invite(JSON.stringify({ address: b.node, ...state, cluster: ['010.0.0.1'] })),
-    /^400 configuration: expected a valid one \(cluster\.0: expected the normalised address/,
+    /^400 configuration: expected a valid value \(cluster\.0: expected a normalized node address/,
   );
   t.regex(await invite(' '.repeat(MAX_INVITATION_BODY + 1)), /^413 /);
   t.deepEqual([b.invitations, b.failures], [[], []]);

@@ -1,8 +1,8 @@
-/** A frame is a length of four bytes, most significant first, and that many bytes of payload. */
+/** A frame is a big-endian 32-bit length followed by that many bytes of payload. */
 
 export const HEADER_BYTES = 4;
 
-/** The peer does not send frames. */
+/** The peer sent something that is not a valid frame. */
 export class FrameError extends Error {
   override readonly name = 'FrameError';
 }
@@ -16,40 +16,40 @@ export function fillHeader(bytes: Buffer): Buffer {
   return bytes;
 }
 
-/** Cuts a stream of chunks into frames and returns their payloads. */
+/** Splits a stream of chunks into frames. */
 export class FrameDecoder {
   /** The incomplete frame so far. */
   #parts: Buffer[] = [];
-  #held = 0;
-  /** Bytes that complete the header or the frame that is under way. */
-  #wanted = HEADER_BYTES;
+  #buffered = 0;
+  /** How many bytes must be held before the current header or frame is complete. */
+  #needed = HEADER_BYTES;
 
   /** Returns the payloads that `chunk` completes. Throws a FrameError if one is longer than `limit`. */
   push(chunk: Buffer, limit: number): Buffer[] {
     let bytes = chunk;
-    if (this.#held > 0) {
+    if (this.#buffered > 0) {
       this.#parts.push(Buffer.from(chunk));
-      this.#held += chunk.length;
-      if (this.#held < this.#wanted) return [];
-      bytes = Buffer.concat(this.#parts, this.#held);
+      this.#buffered += chunk.length;
+      if (this.#buffered < this.#needed) return [];
+      bytes = Buffer.concat(this.#parts, this.#buffered);
     }
     const payloads: Buffer[] = [];
     let at = 0;
-    let wanted = HEADER_BYTES;
+    let needed = HEADER_BYTES;
     while (bytes.length - at >= HEADER_BYTES) {
       const length = bytes.readUInt32BE(at);
       if (length > limit) throw new FrameError(`a frame has ${length} bytes, the limit is ${limit}`);
       const end = at + HEADER_BYTES + length;
       if (end > bytes.length) {
-        wanted += length;
+        needed += length;
         break;
       }
       payloads.push(bytes.subarray(at + HEADER_BYTES, end));
       at = end;
     }
-    this.#held = bytes.length - at;
-    this.#parts = this.#held > 0 ? [Buffer.from(bytes.subarray(at))] : [];
-    this.#wanted = wanted;
+    this.#buffered = bytes.length - at;
+    this.#parts = this.#buffered > 0 ? [Buffer.from(bytes.subarray(at))] : [];
+    this.#needed = needed;
     return payloads;
   }
 }

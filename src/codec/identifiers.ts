@@ -3,16 +3,16 @@ import type { BatchNumber } from '../counter/state.ts';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 
-/** Encodes the names of nodes. */
+/** How node IDs are encoded. Links and the store each replace them with small numbers. */
 export interface NodeCodec {
   encode(to: ByteWriter, node: NodeId): void;
   decode(from: ByteReader, what: string): NodeId;
 }
 
-/** Written in place of a node's number when its name follows. */
+/** Written instead of a node's number when its ID follows. */
 const BY_NAME = 0;
 
-/** Spells out every name, for messages that are encoded before their position on a link is known. */
+/** Spells out every ID, for messages that are encoded before their position on a link is known. */
 export const byName: NodeCodec = {
   encode(to, node) {
     to.natural(BY_NAME);

@@ -93,7 +93,7 @@ const counterCodecs: Codecs<CounterMessage> = {
     },
     decode(from, nodes) {
       const ballot = decodeBallot(from, nodes);
-      const vote = from.optional('vote of a promise', () => decodeVote(from, nodes));
+      const vote = from.optional('vote', () => decodeVote(from, nodes));
       return { type: 'promise', ballot, vote, chosen: decodeChosen(from, vote, nodes) };
     },
   },
@@ -152,7 +152,7 @@ const counterCodecs: Codecs<CounterMessage> = {
     },
     decode: (from) => ({
       type: 'counted',
-      slot: from.natural('slot of a vote'),
+      slot: from.natural('vote slot'),
       outcome: decodeOutcome(from),
     }),
   },
@@ -200,10 +200,10 @@ const counterCodecs: Codecs<CounterMessage> = {
     decode: (from, nodes) => ({
       type: 'readReply',
       round: decodeNumber(from),
-      promised: from.optional('promise of an answer', () => decodeBallot(from, nodes)),
-      vote: from.optional('vote of an answer', () => decodeVote(from, nodes)),
-      chosen: from.optional('chosen of an answer', () => decodeVoteId(from, nodes)),
-      watermark: from.optional('watermark of an answer', () => decodeNumber(from)),
+      promised: from.optional('promise', () => decodeBallot(from, nodes)),
+      vote: from.optional('vote', () => decodeVote(from, nodes)),
+      chosen: from.optional('chosen vote', () => decodeVoteId(from, nodes)),
+      watermark: from.optional('watermark', () => decodeNumber(from)),
     }),
   },
   flushPending: {
@@ -223,9 +223,9 @@ const counterCodecs: Codecs<CounterMessage> = {
     },
     decode(from, nodes) {
       const epoch = from.natural('epoch');
-      const vote = from.optional('vote of a register', () => decodeVote(from, nodes));
+      const vote = from.optional('vote', () => decodeVote(from, nodes));
       const chosen = decodeChosen(from, vote, nodes);
-      const isTransferred = from.choice(2, 'whether a register is carried over') === 1;
+      const isTransferred = from.choice(2, 'isTransferred') === 1;
       return { type: 'transferReply', epoch, vote, chosen, isTransferred };
     },
   },
@@ -271,7 +271,7 @@ const nodeCodecs: Codecs<NodeMessage> = {
       const identity = from.text('store identity', MAX_NAME_BYTES);
       const since = from.natural('change number');
       const until = from.natural('change number');
-      const flags = from.choice(4, 'flags of a page of changes');
+      const flags = from.choice(4, 'change page flags');
       const changes = from.list('changes', () => ({
         counter: decodeCounter(from),
         chosen: decodeVoteId(from, nodes),
@@ -365,25 +365,26 @@ const nodeCodecsByCode = byCode<NodeMessage>(nodeCodecs);
 const writer = new ByteWriter();
 
 /**
- * Encodes messages as one frame. It must be the next frame sent, because it may assign numbers to names. A
- * node that writes a trace sends its logical clock first.
+ * Encodes messages as one frame, which must be the next one sent, because it may assign numbers to names.
+ *
+ * @param clock The Lamport clock of a node that writes a trace.
  */
 export function encodeFrame(
   messages: readonly PeerMessage[],
   nodes: NodeCodec,
-  given: SentNames,
+  sent: SentNames,
   clock?: number,
 ): Buffer {
   const to = writer.begin(HEADER_BYTES);
   encodeClock(to, clock);
-  for (const message of messages) encodeMessage(to, message, nodes, given);
+  for (const message of messages) encodeMessage(to, message, nodes, sent);
   return fillHeader(to.copied());
 }
 
 /**
- * Encodes one message for joinFrame. It names its counter and all nodes in full, because the outbox may drop
- * messages that would have announced numbers. The message gets a buffer of its own: a
- * slice of Node's shared pool would keep the whole pool in memory while it waits.
+ * Encodes one message for joinFrame. All names are spelled out, because the outbox may drop the message that announces
+ * a number. The message gets its own buffer, since a slice of Node's shared pool would keep the whole pool in memory
+ * while the message is queued.
  */
 export function encodeOne(message: PeerMessage): Buffer {
   const to = writer.begin();
@@ -421,7 +422,7 @@ export function clockFrame(message: ClockMessage): Buffer {
 }
 
 function decodeClockMessage(code: number, from: ByteReader): ClockMessage {
-  const round = from.natural('round of a clock probe');
+  const round = from.natural('probe round');
   if (code === CODES.clockProbe) return { type: 'probe', round };
   const decodeTime = () => from.choice(MAX_TIME_MS, 'clock reading');
   return {
@@ -429,13 +430,13 @@ function decodeClockMessage(code: number, from: ByteReader): ClockMessage {
     round,
     wall: decodeTime(),
     time: from.optional('cluster time', decodeTime),
-    isSuspect: from.choice(2, 'whether a time is suspect') === 1,
+    isSuspect: from.choice(2, 'isSuspect') === 1,
   };
 }
 
-/** Receives the clocks of the sender. */
-export interface Hear {
-  /** The logical clock of a trace. */
+/** Receives the clock information in a frame. */
+export interface ClockListener {
+  /** The sender's Lamport clock. */
   readonly clock: (clock: number) => void;
   readonly time: (message: ClockMessage) => void;
 }
@@ -444,17 +445,17 @@ export interface Hear {
 export function decodeFrame(
   payload: Buffer,
   nodes: NodeCodec,
-  known: ReceivedNames,
-  hear: Hear,
+  received: ReceivedNames,
+  clocks: ClockListener,
 ): PeerMessage[] {
   const from = new ByteReader(payload);
   const messages: PeerMessage[] = [];
   if (payload[0] === CODES.traceClock) {
-    from.natural('code of a message');
-    hear.clock(from.natural('clock'));
+    from.natural('message code');
+    clocks.clock(from.natural('clock'));
   }
   while (!from.isAtEnd) {
-    const message = decodeMessage(from, nodes, known, hear);
+    const message = decodeMessage(from, nodes, received, clocks);
     if (message !== null) messages.push(message);
   }
   return messages;
@@ -463,14 +464,14 @@ export function decodeFrame(
 /** A counter is written as its number plus one, or as BY_NAME followed by its name. */
 const BY_NAME = 0;
 
-/** Without `given`, counter names are spelled out. */
-function encodeMessage(to: ByteWriter, message: PeerMessage, nodes: NodeCodec, given?: SentNames): void {
+/** Without `sent`, counter names are spelled out. */
+function encodeMessage(to: ByteWriter, message: PeerMessage, nodes: NodeCodec, sent?: SentNames): void {
   if (message.type !== 'counter') {
     to.natural(CODES[message.type]);
     (nodeCodecs[message.type] as Codec<NodeMessage>).encode(to, message, nodes);
     return;
   }
-  const number = given === undefined ? null : numberOf(to, message.counter, given);
+  const number = sent === undefined ? null : numberOf(to, message.counter, sent);
   const code = CODES[message.message.type];
   to.natural(code);
   to.natural(number === null ? BY_NAME : number + 1);
@@ -478,11 +479,11 @@ function encodeMessage(to: ByteWriter, message: PeerMessage, nodes: NodeCodec, g
   (counterCodecsByCode[code] as Codec<CounterMessage>).encode(to, message.message, nodes);
 }
 
-/** The counter's number. Writes the assignment first if it is new. Null if the counter must go by name. */
-function numberOf(to: ByteWriter, counter: string, given: SentNames): number | null {
-  const known = given.of(counter);
+/** Returns the counter's number, and first writes the assignment if it is new. Null if the name must be spelled out. */
+function numberOf(to: ByteWriter, counter: string, sent: SentNames): number | null {
+  const known = sent.of(counter);
   if (known !== undefined) return known;
-  const number = given.give(counter);
+  const number = sent.assign(counter);
   if (number === null) return null;
   to.natural(CODES.counterNumber);
   to.natural(number);
@@ -494,22 +495,22 @@ function numberOf(to: ByteWriter, counter: string, given: SentNames): number | n
 function decodeMessage(
   from: ByteReader,
   nodes: NodeCodec,
-  known: ReceivedNames,
-  hear: Hear,
+  received: ReceivedNames,
+  clocks: ClockListener,
 ): PeerMessage | null {
-  const code = from.natural('code of a message');
+  const code = from.natural('message code');
   const counterCodec = counterCodecsByCode[code];
   if (counterCodec !== undefined) {
-    const number = from.natural('number of a counter');
-    const counter = number === BY_NAME ? decodeCounter(from) : known.name(number - 1);
+    const number = from.natural('counter number');
+    const counter = number === BY_NAME ? decodeCounter(from) : received.name(number - 1);
     return { type: 'counter', counter, message: counterCodec.decode(from, nodes) };
   }
   const nodeCodec = nodeCodecsByCode[code];
   if (nodeCodec !== undefined) return nodeCodec.decode(from, nodes);
-  if (code === CODES.counterNumber) known.learn(from.natural('number of a counter'), decodeCounter(from));
+  if (code === CODES.counterNumber) received.learn(from.natural('counter number'), decodeCounter(from));
   else if (code === CODES.clockProbe || code === CODES.clockReading)
-    hear.time(decodeClockMessage(code, from));
-  else throw new MalformedError('code of a message', 'a known one', code);
+    clocks.time(decodeClockMessage(code, from));
+  else throw new MalformedError('message code', 'a known code', code);
   return null;
 }
 
@@ -523,7 +524,7 @@ function decodeLeader(from: ByteReader, nodes: NodeCodec): Ballot | null {
 
 type Chosen = Vote<CounterState> | null;
 
-/** Precedes the chosen vote of a promise. SAME: it is the promise's own vote, and is not sent twice. */
+/** Tags a chosen vote. SAME means that it equals the message's vote, which is then not sent twice. */
 const [NO_CHOSEN, SAME, OTHER] = [0, 1, 2];
 
 function encodeChosen(to: ByteWriter, chosen: Chosen, vote: Chosen, nodes: NodeCodec): void {
@@ -536,10 +537,10 @@ function encodeChosen(to: ByteWriter, chosen: Chosen, vote: Chosen, nodes: NodeC
 }
 
 function decodeChosen(from: ByteReader, vote: Chosen, nodes: NodeCodec): Chosen {
-  const what = from.choice(3, 'chosen of a promise');
+  const what = from.choice(3, 'chosen vote');
   if (what === NO_CHOSEN) return null;
   if (what === OTHER) return decodeVote(from, nodes);
-  if (vote === null) throw new MalformedError('chosen of a promise', 'a vote to refer to', vote);
+  if (vote === null) throw new MalformedError('chosen vote', 'a vote to refer to', vote);
   return vote;
 }
 
@@ -560,12 +561,12 @@ function encodeTransferred(
 function decodeTransferred(from: ByteReader, nodes: NodeCodec): TransferredCounter {
   const counter = decodeCounter(from);
   const vote = decodeVoteId(from, nodes);
-  const flags = from.choice(4, 'flags of a counter');
+  const flags = from.choice(4, 'counter flags');
   const state = (flags & HAS_STATE) === 0 ? null : decodeState(from, nodes);
   return { counter, vote, state, isChosen: (flags & IS_CHOSEN) !== 0 };
 }
 
-/** Flags of a counter. IS_SAME: the vote is known to be chosen. */
+/** Flags of a counter in a read page. IS_SAME means that the vote is the chosen one. */
 const [HAS_VOTE, HAS_CHOSEN, IS_SAME, HAS_WATERMARK] = [1, 2, 4, 8];
 
 function encodeAnswer(
@@ -589,7 +590,7 @@ function encodeAnswer(
 
 function decodeAnswer(from: ByteReader, nodes: NodeCodec): CounterAnswer {
   const counter = decodeCounter(from);
-  const flags = from.choice(16, 'flags of a counter');
+  const flags = from.choice(16, 'counter flags');
   const has = (flag: number) => (flags & flag) !== 0;
   const vote = has(HAS_VOTE) ? decodeVoteId(from, nodes) : null;
   const chosen = has(HAS_CHOSEN) ? decodeVoteId(from, nodes) : has(IS_SAME) ? vote : null;

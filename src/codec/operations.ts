@@ -60,7 +60,7 @@ export function decodeOperationRecords(from: ByteReader, nodes: NodeCodec): Oper
   const { exists, period, spent } = decodeValue(from, 0n);
   const keys = decodeKeys(from);
   const batches = from.list('applied batches', () => ({
-    origin: nodes.decode(from, 'origin of a batch'),
+    origin: nodes.decode(from, 'batch origin'),
     number: decodeNumber(from),
     before: decodeValue(from, from.integer('total before a batch')),
     time: from.natural('time of a batch'),

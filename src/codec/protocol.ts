@@ -1,4 +1,4 @@
-/** Encodes ballots, votes and batches, for records and messages. Decoders throw a MalformedError. */
+/** Encodes ballots, votes and batches, for both records and messages. Decoders throw a MalformedError. */
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { type Command, type Counted, type CounterState, Origins, type Outcome } from '../counter/state.ts';
@@ -15,7 +15,7 @@ import {
   encodeOperations,
 } from './operations.ts';
 
-/** The name of a counter. The store cannot keep one with an empty name. */
+/** Decodes a counter name. It must not be empty, because the store has no empty keys. */
 export function decodeCounter(from: ByteReader): string {
   const name = from.text('counter', MAX_NAME_BYTES);
   if (name === '') throw new MalformedError('counter', 'at least 1 byte', name);
@@ -29,10 +29,10 @@ export function encodeBallot(to: ByteWriter, { round, node }: Ballot, nodes: Nod
 
 let lastBallot: Ballot = { round: 0, node: '' };
 
-/** Most counters have the same ballot. One object for them saves memory, and is compared by its address. */
+/** Most counters have the same ballot. Sharing one object saves memory and allows comparison by identity. */
 export function decodeBallot(from: ByteReader, nodes: NodeCodec): Ballot {
-  const round = from.natural('round of a ballot');
-  const node = nodes.decode(from, 'node of a ballot');
+  const round = from.natural('ballot round');
+  const node = nodes.decode(from, 'ballot node');
   if (round !== lastBallot.round || node !== lastBallot.node) lastBallot = { round, node };
   return lastBallot;
 }
@@ -43,7 +43,7 @@ export function encodeVoteId(to: ByteWriter, { ballot, slot }: VoteId, nodes: No
 }
 
 export function decodeVoteId(from: ByteReader, nodes: NodeCodec): VoteId {
-  return { ballot: decodeBallot(from, nodes), slot: from.natural('slot of a vote') };
+  return { ballot: decodeBallot(from, nodes), slot: from.natural('vote slot') };
 }
 
 export function encodeVote(to: ByteWriter, vote: Vote<CounterState>, nodes: NodeCodec): void {
@@ -54,7 +54,7 @@ export function encodeVote(to: ByteWriter, vote: Vote<CounterState>, nodes: Node
 export function decodeVote(from: ByteReader, nodes: NodeCodec): Vote<CounterState> {
   return {
     ballot: decodeBallot(from, nodes),
-    slot: from.natural('slot of a vote'),
+    slot: from.natural('vote slot'),
     state: decodeState(from, nodes),
   };
 }
@@ -62,7 +62,7 @@ export function decodeVote(from: ByteReader, nodes: NodeCodec): Vote<CounterStat
 /** Added to the number of origins if the operation records follow them. */
 const WITH_OPERATIONS = 256;
 
-/** Writes the total, then the last counted batch of each origin, then the operation records. */
+/** Writes the total, then each origin's last applied batch, then the operation records. */
 export function encodeState(to: ByteWriter, { total, origins, ops }: CounterState, nodes: NodeCodec): void {
   to.integer(total);
   to.natural(origins.size + (ops === undefined ? 0 : WITH_OPERATIONS));
@@ -75,16 +75,16 @@ export function encodeState(to: ByteWriter, { total, origins, ops }: CounterStat
 }
 
 export function decodeState(from: ByteReader, nodes: NodeCodec): CounterState {
-  const total = from.integer('total of a state');
-  const size = from.natural('origins of a state');
+  const total = from.integer('state total');
+  const size = from.natural('state origins');
   const length = size % WITH_OPERATIONS;
   if (length > MAX_NODES || size >= 2 * WITH_OPERATIONS)
-    throw new MalformedError('origins of a state', `at most ${MAX_NODES}`, size);
+    throw new MalformedError('state origins', `at most ${MAX_NODES}`, size);
   const origins = new Array<NodeId>(length);
   const counted = new Array<Counted>(length);
   for (let at = 0; at < length; at += 1) {
-    const origin = nodes.decode(from, 'origin of a state');
-    if (origins.includes(origin)) throw new MalformedError('origins of a state', 'each origin once', origin);
+    const origin = nodes.decode(from, 'state origin');
+    if (origins.includes(origin)) throw new MalformedError('state origins', 'each origin once', origin);
     origins[at] = origin;
     counted[at] = decodeCounted(from);
   }
@@ -114,11 +114,11 @@ export function encodeCommand(to: ByteWriter, command: Command, nodes: NodeCodec
 }
 
 export function decodeCommand(from: ByteReader, nodes: NodeCodec): Command {
-  const type = from.oneOf(LANES, 'type of a batch');
-  const origin = nodes.decode(from, 'origin of a batch');
+  const type = from.oneOf(LANES, 'batch type');
+  const origin = nodes.decode(from, 'batch origin');
   const number = decodeNumber(from);
   return type === 'sum'
-    ? { type, origin, number, amount: from.integer('amount of a batch') }
+    ? { type, origin, number, amount: from.integer('batch amount') }
     : { type, origin, number, operations: decodeOperations(from) };
 }
 
@@ -129,7 +129,7 @@ export function encodeOutcome(to: ByteWriter, outcome: Outcome): void {
 }
 
 export function decodeOutcome(from: ByteReader): Outcome {
-  if (from.oneOf(LANES, 'type of a batch') === 'ops') return decodeOperationOutcome(from);
+  if (from.oneOf(LANES, 'batch type') === 'ops') return decodeOperationOutcome(from);
   const { number, total } = decodeCounted(from);
   return { type: 'sum', number, total };
 }

@@ -1,11 +1,16 @@
 /**
- * The events of a trace, in the words of protocol.md. A node writes an event before any other node or client
- * can see its effect, and after the flush that it depends on. So the trace has everything that other nodes can have seen.
+ * The events of a trace, using the terms of docs/protocol.md. A node records an event after the fsync that it depends
+ * on, and before any peer or client can see its effect. The trace therefore covers everything that others may have
+ * seen.
  *
- * Identifiers are text: a ballot `3.10.0.0.1`, or `2:3.10.0.0.1` in the second epoch, a vote `3.10.0.0.1/5#DIGEST`
- * (slot, digest of the state), a batch `1.7+100` (incarnation, sequence, amount), a round `1.8`. Large numbers are
- * decimal, or hexadecimal with `0x`. Batches of steps have a number only, and a step with a key has `KEY/1#DIGEST`. The steps are
- * JSON, with numbers like `5n`.
+ * Identifiers are written as text:
+ *
+ *   ballot   3.NODE, or 2:3.NODE in the second epoch
+ *   vote     3.NODE/5#DIGEST (ballot, slot, digest of the state)
+ *   batch    1.7+100 (incarnation, sequence, amount), or just 1.7 for a batch of operations
+ *   round    1.8
+ *
+ * Amounts are decimal, or hexadecimal with `0x` if they are large. Operations are JSON, with big integers like `5n`.
  */
 import type { Address } from '../cluster/configuration.ts';
 import type { BatchedOperation } from '../counter/keys.ts';
@@ -13,15 +18,15 @@ import type { BatchNumber, CounterState, SumBatch } from '../counter/state.ts';
 import { type Ballot, epochOf, type NodeId, roundInEpoch, type Vote, type VoteId } from '../paxos/ballot.ts';
 import type { CounterRegister, Pending } from '../store/store.ts';
 
-/** Takes the events. It adds the node, its incarnation, a running number and the logical clock. */
+/** Records events, adding the node, its incarnation, a sequence number and the Lamport clock. */
 export interface Tracer {
   /** `counter` is null if the event is about the node. */
   note(counter: string | null, event: TraceEvent): void;
-  /** Returns when every event so far would survive the end of this process. */
+  /** Returns once all events so far would survive a crash of this process. */
   flush(): void;
 }
 
-/** A process begins with `started` and ends with `ended`, unless it crashes. */
+/** A process's trace starts with `started` and, unless it crashes, ends with `ended`. */
 export type TraceEvent =
   | {
       readonly event: 'started';
@@ -29,18 +34,18 @@ export type TraceEvent =
       readonly address: Address;
       readonly nodes: readonly NodeId[];
       readonly store: string;
-      /** The last event before the restart, as `incarnation.number`; null if this trace has none. */
+      /** The last event before the restart, as `incarnation.number`, or null if this trace has none. */
       readonly after: string | null;
     }
   | { readonly event: 'ended' }
   | { readonly event: 'failed'; readonly reason: string }
   /** A node suspects a peer while their link is down. */
   | { readonly event: 'link up' | 'link down'; readonly peer: NodeId }
-  /** The node has entered that epoch, or has met more of its nodes. Omitted if it adds nothing to `started`. */
+  /** The node entered this epoch, or learned more of its node IDs. Omitted if it adds nothing to `started`. */
   | ({ readonly event: 'entered' } & EpochText)
   | CounterEvent;
 
-/** The nodes of an epoch, as far as the node has met them. The address stands for one that it has not met. */
+/** The nodes of an epoch. A node whose ID is not known yet is represented by its address. */
 export interface EpochText {
   readonly epoch: number;
   readonly nodes: readonly NodeId[];
@@ -53,7 +58,7 @@ export interface EpochText {
 export type CounterEvent =
   /** The counter as it was read from disk. */
   | ({ readonly event: 'loaded' } & RegisterText & RecordsText)
-  /** The store got the register, the pending increments, or both. */
+  /** The register, the pending increments or both were handed to the store. */
   | ({ readonly event: 'writing' } & Partial<RegisterText> & Partial<RecordsText>)
   /** The last `writing` is durable. */
   | { readonly event: 'flushed' }
@@ -66,7 +71,7 @@ export type CounterEvent =
       readonly chosen: string | null;
     }
   | { readonly event: 'nack'; readonly to: NodeId; readonly ballot: string; readonly promised: string }
-  /** Comes with the first accept of a ballot: the majority that promised it, and its base. */
+  /** Precedes a ballot's first accept, and lists the majority that promised it and the vote that it builds on. */
   | {
       readonly event: 'elected';
       readonly ballot: string;
@@ -74,8 +79,8 @@ export type CounterEvent =
       readonly base: string | null;
     }
   /**
-   * The state is `base` with these batches applied in order. Each is `origin 1.7+100`, or `origin 1.8` if it has steps.
-   * `at`: the proposer's clock, if a state with steps depends on it.
+   * The state is `base` with these batches applied in order. Each is `origin 1.7+100`, or `origin 1.8` for operations.
+   * `at` is the proposer's clock, included if the state can depend on it.
    */
   | {
       readonly event: 'accept';
@@ -85,22 +90,22 @@ export type CounterEvent =
       readonly total: string;
       readonly at?: number;
     }
-  /** The vote has no digest if a higher one has replaced it already. */
+  /** The vote has no digest if a higher one has already replaced it. */
   | { readonly event: 'accepted'; readonly to: NodeId; readonly vote: string }
   | { readonly event: 'chosen'; readonly vote: string; readonly accepted: readonly NodeId[] }
   | { readonly event: 'learned'; readonly vote: string }
-  /** A chosen vote with its state, for a node that asked for it or did not get the accept. */
+  /** A chosen vote with its state, sent to a node that requested it or didn't receive the accept. */
   | { readonly event: 'learn'; readonly to: NodeId; readonly vote: string }
-  /** A chosen vote that answers a read. */
+  /** A chosen vote, sent in reply to a read. */
   | {
       readonly event: 'piggybackedReply';
       readonly to: NodeId;
       readonly round: string;
       readonly vote: string;
     }
-  /** The origin sends a sealed batch, for the first time or again. */
+  /** The origin sends or resends a sealed batch. */
   | { readonly event: 'sealed'; readonly batch: string }
-  /** A batch goes to another node: forwarded, or sent by its origin to a preferred leader. */
+  /** A batch is sent to another node: either forwarded, or sent by its origin to a preferred leader. */
   | { readonly event: 'submit'; readonly to: NodeId; readonly origin: NodeId; readonly batch: string }
   | {
       readonly event: 'counted';
@@ -110,7 +115,7 @@ export type CounterEvent =
       readonly total: string;
       readonly slot: number;
     }
-  /** The same events of a batch of steps. */
+  /** The same three events for a batch of operations. */
   | { readonly event: 'operations sealed'; readonly batch: string; readonly operations: string }
   | {
       readonly event: 'operations submitted';
@@ -124,7 +129,10 @@ export type CounterEvent =
       readonly batch: string;
       readonly slot: number;
     }
-  /** A 409 was refused by a bound. A 422 reused a key for another step. `place`: the step's place in its batch. */
+  /**
+   * The response to an operation, which is at index `place` in its batch. 409 means that a condition or bound rejected
+   * it, and 422 that its idempotency key could not be used.
+   */
   | {
       readonly event: 'operations answered';
       readonly status: 200 | 409 | 422 | 503 | 520;
@@ -133,7 +141,7 @@ export type CounterEvent =
       readonly value?: string;
       readonly slot?: number;
     }
-  /** A step that changes nothing, answered from the result of the `read finished` before it, as of the time `at`. */
+  /** An operation that changes nothing, evaluated at time `at` against the preceding `read finished`. */
   | {
       readonly event: 'operation read';
       readonly status: 200 | 409;
@@ -141,16 +149,16 @@ export type CounterEvent =
       readonly at: number;
       readonly value: string;
     }
-  /** The node's votes, sent to a voter that carries the counter over into its epoch. */
+  /** The node's votes, sent to a voter that is transferring the counter to its epoch. */
   | {
       readonly event: 'told';
       readonly to: NodeId;
       readonly vote: string | null;
       readonly chosen: string | null;
-      /** The node is a voter of this epoch and has carried the counter over itself. */
+      /** The sender is a voter in this epoch, and has already transferred the counter itself. */
       readonly isTransferred: boolean;
     }
-  /** The answer to an increment. A 200 has `value` and `slot`. A 503 has no batch. */
+  /** The response to an increment. A 200 has `value` and `slot`, and a 503 has no batch. */
   | {
       readonly event: 'answered';
       readonly status: 200 | 202 | 503 | 520;
@@ -158,7 +166,7 @@ export type CounterEvent =
       readonly value?: string;
       readonly slot?: number;
     }
-  /** A read round starts, or is repeated under the new identifier `asked`. */
+  /** A read round starts, or is retried under the new ID `asked`. */
   | { readonly event: 'read begun'; readonly round: string; readonly asked: string; readonly reads: number }
   | {
       readonly event: 'read answered';
@@ -169,7 +177,7 @@ export type CounterEvent =
       readonly chosen: string | null;
       readonly watermark: string | null;
     }
-  /** The answer to a consistent read. `round` is the first identifier of its round. */
+  /** The response to a linearizable read. `round` is the original ID of its round. */
   | {
       readonly event: 'read finished';
       readonly status: 200 | 503;
@@ -178,7 +186,7 @@ export type CounterEvent =
       readonly total: string;
       readonly unresponsive: readonly NodeId[];
     }
-  /** The answer to a request for `value`. */
+  /** The response to a local read. */
   | { readonly event: 'shown'; readonly vote: string | null; readonly total: string };
 
 export interface RegisterText {
@@ -237,14 +245,14 @@ export function operationsText(operations: readonly BatchedOperation[]): string 
   return JSON.stringify(operations, withBigInts);
 }
 
-/** For JSON.stringify: the same text for equal values, whatever the order of their properties. */
+/** A JSON.stringify replacer that gives equal values the same text, regardless of property order. */
 function withBigInts(_: string, value: unknown): unknown {
   if (typeof value === 'bigint') return `${value}n`;
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
   return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** Decimal up to 2^53, since longer numbers take long to convert. */
+/** Decimal below 2^53. Larger amounts are hexadecimal, which is much faster to convert. */
 export function amountText(amount: bigint): string {
   const [sign, size] = amount < 0n ? ['-', -amount] : ['', amount];
   return size < 0x20_0000_0000_0000n ? amount.toString() : `${sign}0x${size.toString(16)}`;
@@ -265,12 +273,12 @@ export function digest(state: CounterState): string {
   return text;
 }
 
-/** Takes linear time and is short, however long the amount is. */
+/** Reduces an amount of any length to 61 bits, in linear time. */
 function remainder(amount: bigint): bigint {
   return amount % 0x1fff_ffff_ffff_ffffn;
 }
 
-/** A 64-bit hash in the manner of MurmurHash. It finds mistakes, not attacks. */
+/** A 64-bit hash in the style of MurmurHash. It is not cryptographic. */
 function hash(text: string): string {
   let [a, b] = [0x9e3779b9, 0x85ebca6b];
   for (let i = 0; i < text.length; i += 1) {

@@ -1,10 +1,10 @@
-/** Writes the trace of one node to a file: one JSON line per event, in the format of trace/events.ts. */
+/** Writes a node's trace to a file, as one line of JSON per event. events.ts defines the events. */
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
 
 /** Bytes buffered before a write. */
-const BUFFER = 65_536;
-/** Bytes at the end of the file that are searched for the last complete line. */
-const TAIL = 1_048_576;
+const BUFFER_BYTES = 65_536;
+/** How far from the end of the file to search for the last complete line. */
+const TAIL_BYTES = 1_048_576;
 
 type Fields = object;
 
@@ -17,7 +17,7 @@ interface Last {
 export interface TraceFileOptions {
   readonly file: string;
   readonly incarnation: number;
-  /** Traces one of so many counters. A traced counter is traced completely, so that it can be checked. */
+  /** Traces one in this many counters. All events of a traced counter are recorded, so that it can be checked. */
   readonly sample: number;
   /** Called once if writing fails. The trace ends there. */
   readonly failed: (error: unknown) => void;
@@ -25,15 +25,15 @@ export interface TraceFileOptions {
   readonly time?: () => number;
 }
 
-/** Milliseconds of a clock that never goes back and that all processes of the machine share. */
+/** A monotonic clock in milliseconds that is shared by all processes on the machine. */
 export function monotonicMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
 /**
- * Appends events to the file. Each event gets a Lamport clock above those of all events that it can depend
- * on. Lines are written in batches, before any message that depends on them leaves, so a kill -9 loses none
- * that matter.
+ * Appends events to the file. Each event gets a Lamport timestamp above those of all events that it may depend on.
+ * Lines are buffered, but are written before any message that depends on them is sent, so kill -9 loses none that
+ * matter.
  */
 export class TraceFile {
   readonly #descriptor: number;
@@ -58,12 +58,12 @@ export class TraceFile {
     return this.#clock;
   }
 
-  /** Moves the clock past `clock`, because later events may depend on the sender's events. */
+  /** Advances the clock to a sender's, because later events may depend on the sender's events. */
   observe(clock: number): void {
     if (clock > this.#clock) this.#clock = clock;
   }
 
-  /** Starts a trace, for a new process or a new config. */
+  /** Starts a trace for a new process or a new configuration. */
   begin(node: string, address: string, nodes: readonly string[], store: string) {
     const head = `{"node":${JSON.stringify(node)},"incarnation":${this.#options.incarnation},"number":`;
     const tracer = {
@@ -87,16 +87,16 @@ export class TraceFile {
     this.#isOpen = false;
   }
 
-  /** Built by hand, which takes half the time of one JSON.stringify. */
+  /** Builds the line by hand, which takes half the time of one JSON.stringify. */
   #note(head: string, counter: string | null, event: Fields): void {
     if (counter !== null && !isSampled(counter, this.#options.sample)) return;
     this.#clock += 1;
     this.#number += 1;
     const about = counter === null ? '' : `"counter":${JSON.stringify(counter)},`;
-    // For people and measurements. The checker ignores the time.
+    // The time is for humans and measurements. The checker ignores it.
     const when = `"clock":${this.#clock},"time":${this.#time().toFixed(3)}`;
     this.#lines += `${head}${this.#number},${when},${about}${JSON.stringify(event).slice(1)}\n`;
-    if (this.#lines.length > BUFFER) this.#flush();
+    if (this.#lines.length > BUFFER_BYTES) this.#flush();
   }
 
   #flush(): void {
@@ -113,7 +113,7 @@ export class TraceFile {
   }
 }
 
-/** A hash of the name, so that all nodes trace the same counters. */
+/** Samples by a hash of the name, so that all nodes trace the same counters. */
 function isSampled(counter: string, sample: number): boolean {
   if (sample <= 1) return true;
   let hash = 0;
@@ -121,10 +121,10 @@ function isSampled(counter: string, sample: number): boolean {
   return hash % sample === 0;
 }
 
-/** Removes an incomplete last line. No message that depends on its event has left. */
+/** Removes an incomplete last line. No message that depends on its event was ever sent. */
 function cutTornLine(file: string, descriptor: number): Last {
   const { size } = fstatSync(descriptor);
-  const tail = Buffer.alloc(Math.min(size, TAIL));
+  const tail = Buffer.alloc(Math.min(size, TAIL_BYTES));
   readSync(descriptor, tail, 0, tail.length, size - tail.length);
   const end = tail.lastIndexOf('\n') + 1;
   if (end < tail.length) ftruncateSync(descriptor, size - tail.length + end);

@@ -28,20 +28,20 @@ type Sent = Extract<OutputEffect, { type: 'send' }>;
 type Replied = Extract<OutputEffect, { type: 'reply' }>;
 
 /**
- * Notes the effects that a loop carries out as events of a trace. The roles do not know of it. A frame, a
- * write or an answer leaves only after the events before it have been flushed.
+ * Records the effects that the engine carries out as trace events. The Paxos roles are unaware of it. The trace is
+ * flushed before every frame, write and response that depends on it.
  */
 export class TraceRecorder {
   readonly #tracer: Tracer;
   readonly #self: NodeId;
-  /** An answer leaves at the end of this turn. */
-  #hasAnswered = false;
-  /** The nodes that were noted last. */
+  /** A response will be sent at the end of this turn. */
+  #hasResponses = false;
+  /** The most recently recorded membership, as JSON. */
   #view: string | null = null;
   #isVoter = true;
-  /** The last read round of a node that is no voter, and so does not ask itself. */
-  #asked = '';
-  /** The last noted chosen vote of each counter in memory. */
+  /** The latest read round of a non-voter, which sends no read to itself. */
+  #lastRound = '';
+  /** The most recently recorded chosen vote of each cached counter. */
   readonly #chosen = new WeakMap<Entry, Vote<CounterState> | null>();
 
   constructor(tracer: Tracer, self: NodeId) {
@@ -49,7 +49,7 @@ export class TraceRecorder {
     this.#self = self;
   }
 
-  /** Wraps `store`: notes what it reads and writes. */
+  /** Wraps `store` to record its loads and writes. */
   store(store: Store): Store {
     return wrapStore(store, {
       load: (counter) => {
@@ -73,7 +73,7 @@ export class TraceRecorder {
     });
   }
 
-  /** Wraps `transport`: flushes the trace before each frame. */
+  /** Wraps `transport` to flush the trace before each frame. */
   transport(transport: Transport): Transport {
     return {
       send: (to, messages) => {
@@ -83,14 +83,14 @@ export class TraceRecorder {
     };
   }
 
-  /** Notes a change of the nodes. It omits the first view of the first epoch, which `started` has named already. */
+  /** Records a membership change. The initial membership of epoch 1 is skipped, because `started` already lists it. */
   entered({ epoch, nodes, leavers, drained, before, gone }: EpochText): void {
     const view = { epoch, nodes, leavers, drained, before, gone };
     const text = JSON.stringify(view);
-    const isNews = this.#view === null ? epoch > 1 : text !== this.#view;
+    const hasChanged = this.#view === null ? epoch > 1 : text !== this.#view;
     this.#view = text;
     this.#isVoter = nodes.includes(this.#self);
-    if (isNews) this.#tracer.note(null, { event: 'entered', ...view });
+    if (hasChanged) this.#tracer.note(null, { event: 'entered', ...view });
   }
 
   link(event: 'link up' | 'link down', peer: NodeId): void {
@@ -102,13 +102,13 @@ export class TraceRecorder {
     this.#tracer.flush();
   }
 
-  /** A counter has taken a step. None of its effects has left yet. */
+  /** Called after a counter's step, before any of its effects are carried out. */
   stepped(entry: Entry): void {
     const { chosen } = entry.counter;
     const known = this.#chosen.get(entry) ?? null;
     if (chosen === known) return;
     this.#chosen.set(entry, chosen);
-    // A counter that was just loaded has its chosen vote from the store. That is not news.
+    // A counter that was just loaded got its chosen vote from the store, so it has learned nothing.
     if (chosen !== null && (known !== null || chosen !== entry.durable.register.chosen)) {
       this.#tracer.note(entry.name, { event: 'learned', vote: voteText(chosen) });
     }
@@ -125,10 +125,10 @@ export class TraceRecorder {
     this.#tracer.flush();
   }
 
-  /** The turn ends, and its answers leave. Frames and writes flush the trace themselves. */
+  /** Called at the end of a turn, before its responses are sent. Frames and writes flush the trace themselves. */
   turn(): void {
-    if (this.#hasAnswered) this.#tracer.flush();
-    this.#hasAnswered = false;
+    if (this.#hasResponses) this.#tracer.flush();
+    this.#hasResponses = false;
   }
 
   #sent(entry: Entry, effect: Sent): void {
@@ -194,7 +194,7 @@ export class TraceRecorder {
       default:
         if (message.type === 'submit') {
           this.#submitted(to, message.command, traceInfo?.type === 'submit', note);
-        } else if (to === this.#self || (message.type === 'read' && this.#isNews(message.round)))
+        } else if (to === this.#self || (message.type === 'read' && this.#isNewRound(message.round)))
           this.#sentToSelf(effect, note);
         else if (message.type === 'learn') note({ event: 'learn', to, vote: voteText(message.chosen) });
     }
@@ -214,14 +214,14 @@ export class TraceRecorder {
     }
   }
 
-  #isNews(round: RoundId): boolean {
+  #isNewRound(round: RoundId): boolean {
     const asked = numberText(round);
-    if (this.#isVoter || asked === this.#asked) return false;
-    this.#asked = asked;
+    if (this.#isVoter || asked === this.#lastRound) return false;
+    this.#lastRound = asked;
     return true;
   }
 
-  /** A role sends to its own node, too. That message stands for all, and has the traceInfo. */
+  /** A broadcast includes the sender itself. That copy carries the traceInfo, and is recorded on behalf of all. */
   #sentToSelf({ message, traceInfo }: Sent, note: (event: CounterEvent) => void): void {
     if (message.type === 'prepare') {
       note({ event: 'prepare', ballot: ballotText(message.ballot) });
@@ -245,7 +245,7 @@ export class TraceRecorder {
   }
 
   #replied(counter: string, { reply }: Replied): void {
-    this.#hasAnswered = true;
+    this.#hasResponses = true;
     const note = (event: CounterEvent) => this.#tracer.note(counter, event);
     switch (reply.type) {
       case 'counted': {

@@ -10,7 +10,7 @@ import type { ClusterState } from '../cluster/membership.ts';
 import {
   addressSchema,
   configurationSchema,
-  factsSchema,
+  gossipSchema,
   idSchema,
   parseJson,
 } from '../codec/configuration.ts';
@@ -43,7 +43,7 @@ export interface Invitation extends ClusterState {
 const invitationSchema = z.object({
   address: addressSchema,
   configuration: configurationSchema,
-  ...factsSchema.shape,
+  ...gossipSchema.shape,
   cluster: z.array(addressSchema).min(1).max(MAX_NODES),
 });
 
