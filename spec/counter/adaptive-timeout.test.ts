@@ -3,11 +3,11 @@ import { AdaptiveTimeout } from '../../src/cluster/environment.ts';
 import { MIN_ADAPTIVE_TIMEOUT_TICKS } from '../../src/limits.ts';
 import { Originating } from './originating.ts';
 
-test('the time that a batch waited for a majority is not what batches usually take', (t) => {
+test('time spent waiting for a majority does not count toward the adaptive timeout', (t) => {
   const originating = new Originating();
   originating.world.alive = new Set(['a']);
   originating.increments(5);
-  // A partition of ten minutes.
+  // A ten-minute partition.
   originating.world.now = 60_000;
   originating.liveness('a', 'b', 'c');
   originating.world.now = 60_004;

@@ -7,7 +7,7 @@ import { Witness } from './witness.ts';
 const NODES = ['a', 'b', 'c'];
 
 const node = fc.constantFrom(...NODES);
-/** Taken modulo what there is to pick from. */
+/** A random index, which is reduced modulo the number of available choices. */
 const pick = fc.nat(1_000);
 const ticks = fc.constantFrom(1, 20, 110);
 
@@ -27,7 +27,7 @@ const command = fc.oneof(
 
 type Command = typeof command extends fc.Arbitrary<infer C> ? C : never;
 
-/** Does nothing where it cannot be done: at a node that is down, to a message that is not there. */
+/** Does nothing if the action is impossible, for example because the node is down or the message doesn't exist. */
 function perform(bench: Bench, witness: Witness, command: Command): void {
   const isRunning = 'node' in command && bench.isRunning(command.node);
   const one = (index: number): InFlight[] => {
@@ -68,7 +68,7 @@ function perform(bench: Bench, witness: Witness, command: Command): void {
   }
 }
 
-test('P2: whatever happens, chosen states form one chain, which every higher vote carries on', (t) => {
+test('P2: under any faults, chosen states form a single chain that every higher vote extends', (t) => {
   const most = { chosen: 0, ballots: 0, counted: 0, read: 0, recorded: 0 };
   const commands = fc.array(command, { minLength: 100, maxLength: 500, size: 'max' });
   holds(
@@ -85,6 +85,6 @@ test('P2: whatever happens, chosen states form one chain, which every higher vot
     1_500,
   );
   t.log(most);
-  t.true(most.chosen >= 10 && most.ballots >= 4, 'a run that chose nothing shows nothing');
+  t.true(most.chosen >= 10 && most.ballots >= 4, 'the runs must choose enough votes to be meaningful');
   t.true(most.counted > 1_000 && most.read > 500 && most.recorded > 500);
 });

@@ -28,7 +28,7 @@ function count(on: Counter, request: number): string[] {
   return lines([...effects, ...on.step({ type: 'turn' })]);
 }
 
-test('a batch is settled by the chosen notice of a vote that counts it, though its origin was not told', (t) => {
+test("a chosen notice for a vote that includes a batch settles it, even if the proposer's reply is lost", (t) => {
   const { counter: own } = counter();
   own.step({ type: 'message', from: 'b', message: { type: 'accept', vote: { ...vote, state: zero } } });
   t.deepEqual(count(own, 1), ['to a: submit a#1.1 +5, leader none']);
@@ -42,7 +42,7 @@ test('a batch is settled by the chosen notice of a vote that counts it, though i
   t.false(own.isBusy);
 });
 
-test('told by the proposer, the origin answers before it knows the chosen vote', (t) => {
+test('the origin responds as soon as the proposer replies, before it learns the chosen vote', (t) => {
   const { counter: own } = counter();
   count(own, 1);
   const told = own.step({
@@ -53,7 +53,7 @@ test('told by the proposer, the origin answers before it knows the chosen vote',
   t.deepEqual(lines(told), ['reply 1: counted 12, slot 7']);
 });
 
-test('a push has what is on record sent at once', (t) => {
+test('a flush request sends the recorded batch immediately', (t) => {
   const { counter: own } = counter(NOTHING, { sealed: recorded('1.1 +5'), open: null }, 2);
   const pushed = own.step({
     type: 'message',
@@ -63,7 +63,7 @@ test('a push has what is on record sent at once', (t) => {
   t.deepEqual(lines(pushed), ['to a, after flush: submit a#1.1 +5, leader none']);
 });
 
-test('asked by a reader, it tells of what it has answered 202', (t) => {
+test('a read reply reports the increments that were acknowledged with 202', (t) => {
   const ask = { type: 'read', epoch: 1, round: { incarnation: 1, sequence: 4 } } as const;
   const { counter: own } = counter(NOTHING, { sealed: recorded('1.1 +5'), open: recorded('1.2 +6') }, 2);
   t.deepEqual(lines(own.step({ type: 'message', from: 'b', message: ask })), [
@@ -71,7 +71,7 @@ test('asked by a reader, it tells of what it has answered 202', (t) => {
   ]);
 });
 
-test('register and pending are what they were when it was made of them', (t) => {
+test('a counter exposes the register and the pending increments that it was loaded with', (t) => {
   const register = { promise: ballot('2.c'), vote, chosen: vote };
   const pending = { sealed: recorded('1.1 +5'), open: recorded('1.2 +6') };
   const { counter: own } = counter(register, pending, 2);
@@ -81,7 +81,7 @@ test('register and pending are what they were when it was made of them', (t) => 
   t.is(own.chosen, vote);
 });
 
-test('a chosen vote of a life before settles what was on record, at the first that is learned', (t) => {
+test('a chosen vote from before a restart settles the recorded batches as soon as it is learned', (t) => {
   const { counter: own } = counter(
     { ...NOTHING, chosen: vote },
     { sealed: recorded('1.1 +5'), open: null },
@@ -91,7 +91,7 @@ test('a chosen vote of a life before settles what was on record, at the first th
   t.is(own.pending, null);
 });
 
-test('it stays in memory as long as something is under way that nobody else will begin again', (t) => {
+test('a counter is pinned in memory while it has work that no other node would restart', (t) => {
   const idle = counter();
   t.false(idle.counter.isBusy || idle.counter.isPinned);
 
@@ -100,17 +100,17 @@ test('it stays in memory as long as something is under way that nobody else will
   t.true(waiting.counter.isPinned);
 
   const onRecord = counter(NOTHING, { sealed: recorded('1.1 +5'), open: null });
-  t.true(onRecord.counter.isPinned, 'with a majority alive it is on its way');
+  t.true(onRecord.counter.isPinned, 'with a majority, the batch is in flight');
   onRecord.world.alive = new Set(['a']);
   t.true(onRecord.counter.isBusy);
-  t.false(onRecord.counter.isPinned, 'without one the records are enough to go on from');
+  t.false(onRecord.counter.isPinned, 'without a majority, the stored records are enough to resume');
   count(onRecord.counter, 1);
-  t.false(onRecord.counter.isPinned, 'what came meanwhile is on record too');
+  t.false(onRecord.counter.isPinned, 'later increments are recorded too');
   onRecord.counter.step({ type: 'read', request: 2, all: false, deadline: 50 });
-  t.true(onRecord.counter.isPinned, 'a client waits');
+  t.true(onRecord.counter.isPinned, 'a client is waiting');
 });
 
-test('the earliest of its alarms wakes it', (t) => {
+test('the alarm is the earliest deadline of any role', (t) => {
   const { counter: own, world } = counter();
   t.is(own.alarm, null);
   world.alive = new Set(['a']);
@@ -118,7 +118,7 @@ test('the earliest of its alarms wakes it', (t) => {
   t.is(own.alarm, 50);
   world.alive = new Set(['a', 'b', 'c']);
   count(own, 2);
-  t.is(own.alarm, 20, 'the batch is sent again');
+  t.is(own.alarm, 20, 'the batch is due to be resent');
   const { counter: only } = counter();
   count(only, 1);
   t.is(only.alarm, 20);

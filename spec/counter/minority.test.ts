@@ -2,7 +2,7 @@ import test from 'ava';
 import { number, Originating, recorded } from './originating.ts';
 
 const ACCEPT = 'the cluster accepts increments without a majority';
-const REFUSE = 'the cluster refuses increments without a majority';
+const REJECT = 'the cluster refuses increments without a majority';
 
 function alone(minority: 'accept' | 'reject' = 'accept'): Originating {
   const originating = new Originating({ minority });
@@ -10,7 +10,7 @@ function alone(minority: 'accept' | 'reject' = 'accept'): Originating {
   return originating;
 }
 
-test(`${ACCEPT}: none is reachable: the amount is recorded, and durable before 202 leaves`, (t) => {
+test(`${ACCEPT}: without a majority, the amount is durably recorded before the 202 is sent`, (t) => {
   const originating = alone();
   t.deepEqual(originating.increments(5, 7), [
     'to a: submit a#1.1 +12, leader none',
@@ -22,7 +22,7 @@ test(`${ACCEPT}: none is reachable: the amount is recorded, and durable before 2
   t.is(originating.watermark, '1.1');
 });
 
-test(`${ACCEPT}: no majority within the time limit: 202 at the limit of each increment`, (t) => {
+test(`${ACCEPT}: each increment that is not committed in time gets a 202 at its own deadline`, (t) => {
   const originating = new Originating();
   originating.increments(5);
   originating.world.now = 30;
@@ -40,7 +40,7 @@ test(`${ACCEPT}: no majority within the time limit: 202 at the limit of each inc
   t.is(originating.watermark, '1.2');
 });
 
-test('a batch is below the watermark from when its record is durable', (t) => {
+test('the watermark covers a batch once its record is durable', (t) => {
   const { origin } = alone();
   origin.increment(1, 5n);
   origin.turn();
@@ -48,7 +48,7 @@ test('a batch is below the watermark from when its record is durable', (t) => {
   t.deepEqual(origin.watermark(origin.pending), number('1.1'));
 });
 
-test('the pending of a partition is one sealed and one open batch, however many increments', (t) => {
+test('any number of increments during a partition take only one sealed and one open batch', (t) => {
   const originating = alone();
   originating.increments(1);
   for (let i = 0; i < 1_000; i += 1) {
@@ -58,7 +58,7 @@ test('the pending of a partition is one sealed and one open batch, however many 
   t.true(originating.origin.isOnRecord);
 });
 
-test('a batch that was answered 202 is settled by a chosen only: until then it is below the watermark', (t) => {
+test('a batch that was acknowledged with 202 stays under the watermark until a chosen vote includes it', (t) => {
   const originating = alone();
   originating.increments(5);
   t.deepEqual(originating.counted('1.1', 5), []);
@@ -68,7 +68,7 @@ test('a batch that was answered 202 is settled by a chosen only: until then it i
   t.is(originating.records, 'none');
 });
 
-test('who still waits for a batch of which others were answered 202 is told its result', (t) => {
+test('a client that is still waiting gets its result, even if others in its batch got a 202', (t) => {
   const originating = new Originating();
   originating.increments(5);
   originating.world.now = 40;
@@ -86,7 +86,7 @@ test('who still waits for a batch of which others were answered 202 is told its 
   t.deepEqual(originating.counted('1.3', 13, 3), ['reply 3: counted 13, slot 3']);
 });
 
-test('a recorded batch leaves only after its record is durable, with the amount that leaves', (t) => {
+test('a recorded batch is sent only after its final amount is durable', (t) => {
   const originating = alone();
   originating.increments(5);
   originating.increments(7);
@@ -100,17 +100,17 @@ test('a recorded batch leaves only after its record is durable, with the amount 
   t.is(originating.records, 'sealed #1.2 +8, open none');
 });
 
-test('after a restart: the sealed batch is sent again first, under its own number', (t) => {
+test('after a restart, the sealed batch is resent first, with its original number', (t) => {
   const pending = { sealed: recorded('1.5 +5'), open: null };
   const originating = new Originating({ pending, incarnation: 2 });
   t.true(originating.origin.busy);
   t.is(originating.watermark, '1.5');
   t.deepEqual(originating.liveness('a', 'b'), ['to a, after flush: submit a#1.5 +5, leader none']);
-  t.deepEqual(originating.increments(7), [], 'new ones come after it');
+  t.deepEqual(originating.increments(7), [], 'new increments wait behind it');
   t.deepEqual(originating.learned('1.5', 5), ['persist records later', 'to a: submit a#2.1 +7, leader none']);
 });
 
-test('after a restart: the open batch keeps its number, and grows until it is sealed', (t) => {
+test('after a restart, the open batch keeps its number and grows until it is sealed', (t) => {
   const pending = { sealed: recorded('1.5 +5'), open: recorded('1.6 +6') };
   const originating = new Originating({ pending, incarnation: 2 });
   originating.increments(4);
@@ -123,7 +123,7 @@ test('after a restart: the open batch keeps its number, and grows until it is se
   t.deepEqual(originating.counted('1.6', 15), ['reply 1: counted 15, slot 1']);
 });
 
-test('after a restart: an open batch that nothing was under way before is sealed by the first turn', (t) => {
+test('after a restart, the first turn seals the open batch if no batch is in flight', (t) => {
   const pending = { sealed: null, open: recorded('1.6 +6') };
   const originating = new Originating({ pending, incarnation: 2 });
   t.deepEqual(originating.liveness('a', 'b'), [
@@ -132,23 +132,23 @@ test('after a restart: an open batch that nothing was under way before is sealed
   ]);
 });
 
-test(`${REFUSE}: none is reachable: certainly not counted, and nothing is recorded`, (t) => {
+test(`${REJECT}: without a majority, an increment is rejected and nothing is recorded`, (t) => {
   const originating = alone('reject');
   t.deepEqual(originating.increments(5), ['reply 1: refused']);
   t.false(originating.origin.busy);
 });
 
-test(`${REFUSE}: what was sent to others when its time is over is unknown, and nothing is recorded`, (t) => {
+test(`${REJECT}: an increment that times out after it was sent has an unknown outcome, and nothing is recorded`, (t) => {
   const originating = new Originating({ minority: 'reject' });
   originating.increments(5, 7);
   originating.world.alive = new Set(['a']);
-  t.deepEqual(originating.turn(), [], 'its time is not over');
+  t.deepEqual(originating.turn(), [], 'it has not timed out yet');
   t.deepEqual(originating.tickAt(100), ['reply 1: unknown', 'reply 2: unknown']);
   t.is(originating.records, 'none');
-  t.true(originating.origin.busy, 'it may still be counted, and is what comes before the next');
+  t.true(originating.origin.busy, 'it may still be applied, so the next batch has to wait');
 });
 
-test(`${REFUSE}: what has not left is taken back when the majority is gone`, (t) => {
+test(`${REJECT}: unsent increments are withdrawn when the majority is lost`, (t) => {
   const originating = new Originating({ minority: 'reject' });
   originating.increments(5);
   originating.increments(7, 1);
@@ -158,7 +158,7 @@ test(`${REFUSE}: what has not left is taken back when the majority is gone`, (t)
   t.false(originating.origin.busy);
 });
 
-test(`${REFUSE}: what is taken back at its time is not in the batch of those that came after it`, (t) => {
+test(`${REJECT}: an increment that times out unsent is removed from the batch that it shares with later ones`, (t) => {
   const originating = new Originating({ minority: 'reject' });
   originating.increments(5);
   originating.increments(7);
@@ -169,7 +169,7 @@ test(`${REFUSE}: what is taken back at its time is not in the batch of those tha
   t.deepEqual(originating.counted('1.2', 8, 2), ['reply 3: counted 6, slot 2', 'reply 4: counted 8, slot 2']);
 });
 
-test(`${REFUSE}: what was recorded under another setting is kept, and what joins it can be taken back`, (t) => {
+test(`${REJECT}: increments recorded under the accept setting are kept, and new ones in their batch can be withdrawn`, (t) => {
   const pending = { sealed: recorded('1.5 +5'), open: recorded('1.6 +6') };
   const originating = new Originating({ minority: 'reject', pending, incarnation: 2 });
   originating.increments(4);
@@ -178,7 +178,7 @@ test(`${REFUSE}: what was recorded under another setting is kept, and what joins
   t.is(originating.records, 'sealed #1.5 +5, open #1.6 +6');
 });
 
-test('without a majority here, a pushed batch goes to the reader, who may have one', (t) => {
+test('a node without a majority sends a flushed batch to the reader, which may have one', (t) => {
   const originating = new Originating();
   originating.world.alive = new Set(['a']);
   originating.increments(5);
@@ -187,7 +187,7 @@ test('without a majority here, a pushed batch goes to the reader, who may have o
   t.false(originating.push('b').some((line) => line.startsWith('to b')));
 });
 
-test('increments behind one that was taken back are told their own totals', (t) => {
+test('increments after a withdrawn one get the correct totals', (t) => {
   const originating = new Originating({ minority: 'reject' });
   const { origin, world } = originating;
   originating.increments(1);

@@ -7,7 +7,7 @@ import { worldOf } from '../paxos/notes.ts';
 import { keyBorn } from './born.ts';
 import { add } from './operations.ts';
 
-/** A counter at the only node of a cluster. */
+/** A counter on a single-node cluster. */
 class Alone {
   readonly world = Object.assign(worldOf('a', 'a'), {
     minority: 'accept' as const,
@@ -26,7 +26,7 @@ class Alone {
     }));
   }
 
-  /** Takes requests with new keys in one turn, and delivers all messages. */
+  /** Submits requests with new keys in one turn, and delivers all resulting messages. */
   ask(from: number, to: number): void {
     for (let request = from; request < to; request += 1) {
       const key = { id: keyBorn(this.world.time, request), number: 1 };

@@ -13,15 +13,15 @@ import { besideRedis } from './redis.ts';
 
 const of = (total: bigint): Value => ({ ...NOTHING, total, exists: true });
 
-for (const [what, before, step, type, total, applied] of [
+for (const [what, before, operation, type, total, applied] of [
   ['up to the bound', 8n, { amount: 2n, max: 10n }, 'counted', 10n, 2n],
-  ['beyond the upper bound', 8n, { amount: 3n, max: 10n }, 'out of bounds', 8n, 0n],
+  ['past the upper bound', 8n, { amount: 3n, max: 10n }, 'out of bounds', 8n, 0n],
   ['down to the lower bound', 2n, { amount: -2n, min: 0n }, 'counted', 0n, -2n],
   ['below the lower bound', 2n, { amount: -3n, min: 0n }, 'out of bounds', 2n, 0n],
-  ['back towards a bound that is exceeded', 15n, { amount: -1n, max: 10n }, 'out of bounds', 15n, 0n],
-  ['saturated at the upper bound', 8n, { amount: 5n, max: 10n, saturates: true }, 'counted', 10n, 2n],
+  ['toward a bound that is already exceeded', 15n, { amount: -1n, max: 10n }, 'out of bounds', 15n, 0n],
+  ['that saturates at the upper bound', 8n, { amount: 5n, max: 10n, saturates: true }, 'counted', 10n, 2n],
   [
-    'saturated against the sign of the amount',
+    'that saturates against the sign of its amount',
     15n,
     { amount: 1n, max: 10n, saturates: true },
     'counted',
@@ -29,27 +29,27 @@ for (const [what, before, step, type, total, applied] of [
     -5n,
   ],
 ] as const) {
-  test(`${what}: ${type}`, (t) => {
-    const result = applyOperation(of(before), { ...PLAIN, ...step }, 0);
+  test(`an addition ${what} is ${type}`, (t) => {
+    const result = applyOperation(of(before), { ...PLAIN, ...operation }, 0);
     t.is(result.type, type);
     t.is(result.value.total, total);
     if (result.type === 'counted') t.is(result.applied, applied);
   });
 }
 
-test('a window begins with the first counted step, and at its end the value is 0', (t) => {
-  const step = { ...PLAIN, max: 2n, expiry: window(100) };
-  const first = applyOperation(NOTHING, step, 1_000);
+test('a window starts with the first successful addition, and the value is 0 when it ends', (t) => {
+  const operation = { ...PLAIN, max: 2n, expiry: window(100) };
+  const first = applyOperation(NOTHING, operation, 1_000);
   t.deepEqual(first.value.period, { from: 1_000, ends: 1_100 });
-  const second = applyOperation(first.value, step, 1_050);
+  const second = applyOperation(first.value, operation, 1_050);
   t.deepEqual(second.value.period, { from: 1_000, ends: 1_100 });
-  t.like(applyOperation(second.value, step, 1_099), { type: 'out of bounds', retryAt: 1_100 });
-  const next = applyOperation(second.value, step, 1_100);
+  t.like(applyOperation(second.value, operation, 1_099), { type: 'out of bounds', retryAt: 1_100 });
+  const next = applyOperation(second.value, operation, 1_100);
   t.like(next, { type: 'counted', value: { total: 1n, period: { from: 1_100, ends: 1_200 } } });
   t.deepEqual(
-    applyOperation(NOTHING, { ...step, amount: 3n }, 0).value,
+    applyOperation(NOTHING, { ...operation, amount: 3n }, 0).value,
     NOTHING,
-    'a refused step begins none',
+    'a rejected addition starts no window',
   );
 });
 
@@ -66,32 +66,32 @@ test('a rejection by min or max starts the window of an existing counter that ha
 });
 
 test('a rejection starts no window if waiting would not help, or if the expiry is a Redis TTL', (t) => {
-  const step = { ...PLAIN, max: 5n, expiry: window(100) };
+  const operation = { ...PLAIN, max: 5n, expiry: window(100) };
   for (const other of [
     { amount: 6n },
     { amount: -6n, min: 0n },
     { amount: 3n, limits: [{ max: 2n, window: 10 }] },
     { expiry: { type: 'in', time: 100, keepsFirst: true } },
   ] as const) {
-    const result = applyOperation(of(5n), { ...step, ...other }, 1_000);
+    const result = applyOperation(of(5n), { ...operation, ...other }, 1_000);
     t.deepEqual(result, { type: 'out of bounds', before: 5n, value: of(5n), retryAt: null });
   }
 });
 
 test('a rejection with an idempotency key starts the window, and a retry reports the same end', (t) => {
-  const step = { ...PLAIN, max: 5n, expiry: window(100) };
-  const keyed = { ...step, key: { id: keyBorn(1_000, 1), number: 1 } };
+  const operation = { ...PLAIN, max: 5n, expiry: window(100) };
+  const keyed = { ...operation, key: { id: keyBorn(1_000, 1), number: 1 } };
   const { state } = run(counterMachine.apply(zero, sumBatch('a', 1, 5n), 0), 1_000, keyed);
   t.deepEqual(state.ops?.period, { from: 1_000, ends: 1_100 });
   t.like(run(state, 1_050, keyed).results, [{ type: 'out of bounds', retryAt: 1_100 }]);
 });
 
-test('a clock that is behind the one that began a window moves the window, with the same length', (t) => {
+test('a window that starts in the future is moved to the present and keeps its length', (t) => {
   const value = { ...of(1n), period: { from: 1_000, ends: 1_100 } };
   t.deepEqual(valueAt(value, 400), { ...value, period: { from: 400, ends: 500 } });
 });
 
-test('a step counts only if there is room in all of its limits; what is given back makes room', (t) => {
+test('an addition must fit in all of its rate limits, and a negative amount frees quota', (t) => {
   const limits = [
     { max: 5n, window: 10 },
     { max: 7n, window: 100 },
@@ -112,7 +112,7 @@ test('a step counts only if there is room in all of its limits; what is given ba
   t.is(add(-9n, third.value, 21).value.spent[1]?.amount, 0n, 'never below 0');
 });
 
-test('a counter has room for some windows of different lengths; a refusal says when one ends', (t) => {
+test('a counter holds a limited number of window lengths, and the rejection says when one ends', (t) => {
   let value = NOTHING;
   for (let window = 1; window <= MAX_WINDOWS; window += 1)
     ({ value } = applyOperation(value, { ...PLAIN, limits: [{ max: 9n, window: 1_000 * window }] }, 0));
@@ -127,7 +127,7 @@ test('a counter has room for some windows of different lengths; a refusal says w
   t.is(applyOperation(value, other, 1_000).type, 'counted');
 });
 
-test('a reset ends all windows', (t) => {
+test('a delete clears the TTL and all windows', (t) => {
   const { value } = applyOperation(
     NOTHING,
     { ...PLAIN, expiry: window(10), limits: [{ max: 1n, window: 5 }] },
@@ -141,7 +141,7 @@ test('a reset ends all windows', (t) => {
   });
 });
 
-test('whatever is asked: bounds and limits hold after each counted step, and a refused one changes nothing', (t) => {
+test('bounds and rate limits hold after every successful addition, and a rejected operation changes nothing', (t) => {
   const moments = fc.array(fc.tuple(anyOperation, fc.nat(15)), { maxLength: 30 });
   fc.assert(
     fc.property(moments, (all) => {
@@ -161,7 +161,7 @@ test('whatever is asked: bounds and limits hold after each counted step, and a r
         t.is(value.total, before.total + result.applied);
         if (one.type !== 'add') continue;
         t.true((one.min ?? value.total) <= value.total);
-        // With saturation, a lower bound above the upper one gives way.
+        // The generator also produces a lower bound above the upper one.
         t.true(
           (one.max ?? value.total) >= value.total || (one.saturates && (one.min ?? 0n) > (one.max ?? 0n)),
         );
@@ -175,30 +175,30 @@ test('whatever is asked: bounds and limits hold after each counted step, and a r
   );
 });
 
-test('each batch is taken once, and answered as it was taken, whatever leaders and their clocks do', (t) => {
+test('an origin replays the same results that the proposer computed, across leader changes and clock skew', (t) => {
   for (let seed = 0; seed < 2_000; seed += 1) t.notThrows(() => changingLeaders(seed), `seed ${seed}`);
 });
 
-test('a counter and Redis answer the same, and hold the same', (t) => {
+test('a counter gives the same replies and holds the same value as a model of Redis', (t) => {
   for (let seed = 0; seed < 500; seed += 1) t.notThrows(() => besideRedis(seed), `seed ${seed}`);
 });
 
-test('an end at a given time stays, whatever the clock of the next leader says', (t) => {
-  const step: Operation = {
+test("an absolute expiry does not move, regardless of the next leader's clock", (t) => {
+  const operation: Operation = {
     type: 'set',
     total: 1n,
     expiry: { type: 'at', time: 1_000, keepsFirst: false },
     only: [],
   };
-  const { value } = applyOperation(NOTHING, step, 900);
+  const { value } = applyOperation(NOTHING, operation, 900);
   t.deepEqual(valueAt(value, 100), value);
   t.deepEqual(valueAt(value, 1_000), NOTHING);
-  const over = applyOperation(value, step, 1_100);
-  t.is(over.value.total, 1n, 'the value right after a step that ends it');
+  const over = applyOperation(value, operation, 1_100);
+  t.is(over.value.total, 1n, 'the result has the value from just before it expires');
   t.deepEqual(valueAt(over.value, 0), value, 'a clock that is behind');
 });
 
-test('a plain batch adds to what is there at its time', (t) => {
+test('a sum adds to the current value, or to 0 if that has expired', (t) => {
   const first = opsBatch('a', 1, { ...PLAIN, expiry: window(10) });
   const plain = sumBatch('a', 2, 5n);
   const begun = counterMachine.apply(zero, first, 0);
@@ -209,7 +209,7 @@ test('a plain batch adds to what is there at its time', (t) => {
   t.is(counterMachine.apply(counterMachine.apply(begun, plain, 9), plain, 20).total, 6n, 'once');
 });
 
-test('a removed node leaves the state with both kinds of its batches', (t) => {
+test('removing a node drops the records of both its sums and its operations', (t) => {
   const both = counterMachine.apply(run(zero, 0, PLAIN).state, sumBatch('a', 1, 1n), 0);
   const left = counterMachine.without(both, ['a']);
   t.is(left.total, 2n);
@@ -217,7 +217,7 @@ test('a removed node leaves the state with both kinds of its batches', (t) => {
   t.is(lastAppliedBatch(left, 'a'), undefined);
 });
 
-test('a repeated addition ends where the same additions, one by one, end', (t) => {
+test('an addition with a repeat count has the same effect as that many separate additions', (t) => {
   const small = fc.bigInt(-20n, 20n);
   const bound = fc.option(small, { nil: null });
   fc.assert(
@@ -228,7 +228,7 @@ test('a repeated addition ends where the same additions, one by one, end', (t) =
       bound,
       fc.integer({ min: 2, max: 9 }),
       (total, amount, min, max, times) => {
-        const step: Operation = {
+        const operation: Operation = {
           type: 'add',
           amount,
           min,
@@ -240,9 +240,9 @@ test('a repeated addition ends where the same additions, one by one, end', (t) =
         };
         const value = { ...NOTHING, total, exists: true };
         t.deepEqual(
-          applyOperation(value, { ...step, times }, 0).value,
+          applyOperation(value, { ...operation, times }, 0).value,
           Array<Operation>(times)
-            .fill(step)
+            .fill(operation)
             .reduce((last, one) => applyOperation(last, one, 0).value, value),
         );
       },

@@ -1,4 +1,4 @@
-/** An origin by itself, with its effects as lines of text. It is `a` of a, b and c. */
+/** Drives a SumBatcher on node a of the cluster a, b, c, and renders its effects as lines of text. */
 
 import { apply, type BatchNumber, type SumBatch, zero } from '../../src/counter/state.ts';
 import {
@@ -11,14 +11,14 @@ import type { Ballot } from '../../src/paxos/ballot.ts';
 import { type World, worldOf } from '../paxos/notes.ts';
 import { lines, pendingWords } from './words.ts';
 
-/** `1.4` */
+/** Parses a batch number like `1.4`. */
 export function number(text: string): BatchNumber {
   const [incarnation, sequence] = text.split('.').map(Number);
-  if (incarnation === undefined || sequence === undefined) throw new TypeError(`${text} is no number`);
+  if (incarnation === undefined || sequence === undefined) throw new TypeError(`${text} is not a batch number`);
   return { incarnation, sequence };
 }
 
-/** `1.4 +7` */
+/** Parses a batch like `1.4 +7`. */
 export function recorded(text: string): RecordedBatch {
   const [name = '', amount = ''] = text.split(' ');
   return { number: number(name), amount: BigInt(amount.slice(1)) };
@@ -27,7 +27,7 @@ export function recorded(text: string): RecordedBatch {
 export class Originating {
   readonly world: World & { readonly minority: 'accept' | 'reject'; readonly commitTimeout: number };
   readonly settled: number[] = [];
-  /** Preferred leaders. */
+  /** The preferred leaders that failed to reply. */
   readonly unanswered: string[] = [];
   readonly origin: SumBatcher;
   readonly replica: { highest: Ballot | null; isProposing: boolean } = { highest: null, isProposing: false };
@@ -43,7 +43,7 @@ export class Originating {
     this.origin = new SumBatcher(this.world, pending, this.replica);
   }
 
-  /** Increments of one turn, and the end of that turn. */
+  /** Submits increments in one turn, and then ends the turn. */
   increments(...amounts: (number | bigint)[]): string[] {
     const effects = amounts.flatMap((amount) => {
       this.#requests += 1;
@@ -61,7 +61,7 @@ export class Originating {
     return this.#lines(this.origin.counted({ number: number(name), total: BigInt(total) }, slot));
   }
 
-  /** A chosen vote whose state has this batch of a as the last; `before` is the total without it. */
+  /** Delivers a chosen vote in which this is a's last batch. `before` is the total without it. */
   learned(name: string, amount: number | bigint, before: number | bigint = 0, slot = 1): string[] {
     const batch: SumBatch = { type: 'sum', origin: 'a', number: number(name), amount: BigInt(amount) };
     const state = apply({ ...zero, total: BigInt(before) }, batch, 0);

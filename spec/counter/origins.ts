@@ -1,7 +1,7 @@
 import { type Counted, Origins } from '../../src/counter/state.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 
-/** Builds origins from entries. As in a Map, the last entry of an origin counts. */
+/** Builds Origins from entries. As in a Map, the last entry for an origin wins. */
 export function originsOf(entries: Iterable<readonly [NodeId, Counted]>): Origins {
   let origins = new Origins();
   for (const [origin, counted] of entries) origins = origins.with(origin, counted);

@@ -1,4 +1,4 @@
-/** A model of Redis commands on an integer key, and the step that does the same to a counter. */
+/** A model of Redis commands on an integer key, and the equivalent operations on a counter. */
 import type { OperationResult } from '../../src/counter/kind.ts';
 import { counterMachine } from '../../src/counter/machine.ts';
 import type { Operation } from '../../src/counter/operation.ts';
@@ -18,7 +18,7 @@ type Ending = readonly ['PX' | 'PXAT', number];
 export type Command =
   | { readonly name: 'INCRBY'; readonly by: bigint }
   | {
-      /** NX and XX are those of Valkey. */
+      /** NX and XX follow Valkey. */
       readonly name: 'INCREX';
       readonly by: bigint;
       readonly lower: bigint | null;
@@ -29,7 +29,7 @@ export type Command =
       readonly only: 'NX' | 'XX' | null;
     }
   | {
-      /** With GET. */
+      /** Always sent with the GET option. */
       readonly name: 'SET';
       readonly to: bigint;
       readonly ending: Ending | 'KEEPTTL' | null;
@@ -90,7 +90,7 @@ interface Entry {
   readonly ends: number;
 }
 
-/** Redis 8.8: its answer, and the key afterwards. */
+/** Models Redis 8.8: returns the reply, and the key's state afterward. */
 export function askRedis(
   entry: Entry | null,
   command: Command,
@@ -170,7 +170,7 @@ export function drawCommand(random: SeededRandom, now: number): Command {
   }
 }
 
-/** A counter and Redis are asked the same, and have to answer the same and hold the same. */
+/** Sends the same random commands to a counter and to the model, and compares their replies and values. */
 export function besideRedis(seed: number): void {
   const random = new SeededRandom(seed);
   let state: CounterState = zero;

@@ -26,7 +26,7 @@ const batches: fc.Arbitrary<SumBatch> = fc.record({
   amount: amounts,
 });
 
-/** What an origin sends has one content under one number. */
+/** An origin never uses one batch number for two different batches. */
 const nameOf = ({ origin, number }: SumBatch) => `${origin} ${number.incarnation}.${number.sequence}`;
 const distinct = (all: readonly SumBatch[]) => [
   ...new Map(all.map((batch) => [nameOf(batch), batch])).values(),
@@ -37,7 +37,7 @@ const sum = (all: readonly SumBatch[]) => all.reduce((total, { amount }) => tota
 const isInOrder = (a: SumBatch, b: SumBatch) =>
   a.origin !== b.origin || compareNumbers(a.number, b.number) < 0;
 
-/** Batches whose numbers grow at each origin, in some interleaving of the origins. */
+/** Batches with increasing numbers per origin, in a random interleaving of the origins. */
 const inOrder = fc
   .tuple(fc.uniqueArray(batches, { selector: nameOf }), fc.infiniteStream(fc.nat()))
   .map(([all, dice]) => {
@@ -47,12 +47,12 @@ const inOrder = fc
     return all.map(() => {
       const others = left.filter(({ length }) => length > 0);
       const batch = others[(dice.next().value ?? 0) % others.length]?.shift();
-      if (batch === undefined) throw new RangeError('there are as many batches left as there were');
+      if (batch === undefined) throw new RangeError('the queues ran out of batches');
       return batch;
     });
   });
 
-test('when numbers arrive in order at each origin, the total is the sum of all batches', (t) => {
+test("if each origin's batches arrive in order, the total is the sum of all batches", (t) => {
   holds(
     fc.property(inOrder, (all) => {
       t.is(replay(all).total, sum(all));
@@ -61,7 +61,7 @@ test('when numbers arrive in order at each origin, the total is the sum of all b
   );
 });
 
-test('a batch counts at most once, whatever is doubled, reordered or replayed', (t) => {
+test('a batch is applied at most once under duplication, reordering and replay', (t) => {
   holds(
     fc.property(fc.array(batches, { maxLength: 30 }), (sent) => {
       const all = distinct(sent);
@@ -74,14 +74,14 @@ test('a batch counts at most once, whatever is doubled, reordered or replayed', 
         if (next !== state) taken.push(batch);
         state = next;
       }
-      t.deepEqual(taken, distinct(taken), 'none twice');
-      t.is(state.total, sum(taken), 'and nothing else');
+      t.deepEqual(taken, distinct(taken), 'no batch is applied twice');
+      t.is(state.total, sum(taken), 'the total includes nothing else');
       t.true(taken.every((batch, i) => taken.slice(i + 1).every((later) => isInOrder(batch, later))));
     }),
   );
 });
 
-test('what is counted stays counted: applied again, in any order, it leaves the state as it is', (t) => {
+test('applying batches again, in any order, leaves the state unchanged', (t) => {
   holds(
     fc.property(inOrder, fc.infiniteStream(fc.nat()), (all, dice) => {
       const state = replay(all);
@@ -93,7 +93,7 @@ test('what is counted stays counted: applied again, in any order, it leaves the 
   );
 });
 
-test('an older number of the origin never counts, though it was never counted itself', (t) => {
+test('a batch with an older number is ignored, even if it was never applied', (t) => {
   const newer: SumBatch = { type: 'sum', origin: 'a', number: { incarnation: 2, sequence: 1 }, amount: 3n };
   const state = apply(zero, newer, 0);
   for (const number of [
@@ -108,7 +108,7 @@ test('an older number of the origin never counts, though it was never counted it
   );
 });
 
-test('the origin’s entry is the counter’s value right after its batch', (t) => {
+test("an origin's entry holds the total just after its batch", (t) => {
   const state = replay([
     { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 3n },
     { type: 'sum', origin: 'b', number: { incarnation: 1, sequence: 1 }, amount: 10n },
@@ -117,7 +117,7 @@ test('the origin’s entry is the counter’s value right after its batch', (t) 
   t.is(state.origins.get('b')?.total, 13n);
 });
 
-test('a batch of nothing counts too: its origin waits to be told', (t) => {
+test('a batch with an amount of 0 is recorded too, because its origin is waiting for the result', (t) => {
   const batch: SumBatch = { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 0n };
   t.true(counts(apply(zero, batch, 0), 'a', batch.number));
   t.not(apply(zero, batch, 0), zero);
@@ -144,7 +144,7 @@ test('all arithmetic is exact at 1,000 digits and beyond', (t) => {
   t.is(apply(replay(all), back, 0).total, 0n);
 });
 
-test('apply changes no state that somebody holds', (t) => {
+test('apply does not mutate its input state', (t) => {
   const first = apply(
     zero,
     { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 3n },
@@ -167,7 +167,7 @@ test('numbers are ordered by incarnation, then sequence', (t) => {
   );
 });
 
-test('the outcome of a batch is known as long as it is the last of its origin', (t) => {
+test("the outcome of a batch is available until the origin's next batch is applied", (t) => {
   const first: SumBatch = { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 1 }, amount: 3n };
   const second: SumBatch = { type: 'sum', origin: 'a', number: { incarnation: 1, sequence: 2 }, amount: 4n };
   t.is(counterMachine.outcome(zero, first), null);
@@ -179,7 +179,7 @@ test('the outcome of a batch is known as long as it is the last of its origin', 
   t.is(counterMachine.outcome(replay([first, second]), first), null);
 });
 
-test('a state covers a watermark if it counts that number of that node, or a later one', (t) => {
+test('a state covers a watermark if it includes that batch or a later one from the same node', (t) => {
   const state = replay([{ type: 'sum', origin: 'a', number: { incarnation: 2, sequence: 2 }, amount: 3n }]);
   t.true(counterMachine.covers(state, 'a', { incarnation: 2, sequence: 2 }));
   t.true(counterMachine.covers(state, 'a', { incarnation: 1, sequence: 9 }));

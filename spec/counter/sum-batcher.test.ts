@@ -3,12 +3,12 @@ import { MAX_ADAPTIVE_TIMEOUT_TICKS } from '../../src/limits.ts';
 import { ballot } from '../paxos/notes.ts';
 import { Originating, recorded } from './originating.ts';
 
-test('increments of one turn travel as one batch, sent here for whoever holds the counter', (t) => {
+test('increments from one turn are sent as one batch to the local replica, which routes it to the leader', (t) => {
   const originating = new Originating();
   t.deepEqual(originating.increments(5, 7, -2), ['to a: submit a#1.1 +10, leader none']);
 });
 
-test('each increment gets its own result, in the order of arrival: total - amount + running sum', (t) => {
+test('each increment gets its own total, in arrival order', (t) => {
   const originating = new Originating();
   originating.increments(5, 7, -2);
   t.deepEqual(originating.counted('1.1', 110, 4), [
@@ -19,7 +19,7 @@ test('each increment gets its own result, in the order of arrival: total - amoun
   t.false(originating.origin.busy);
 });
 
-test('each one’s own result is exact at 1,000 digits', (t) => {
+test("each increment's total is exact at 1,000 digits", (t) => {
   const digits = 10n ** 1_000n - 1n;
   const originating = new Originating();
   originating.increments(digits, 1n);
@@ -29,7 +29,7 @@ test('each one’s own result is exact at 1,000 digits', (t) => {
   ]);
 });
 
-test('one batch under way at a time; what arrives meanwhile is gathered in the next one', (t) => {
+test('only one batch is in flight at a time, and later increments go into the next one', (t) => {
   const originating = new Originating();
   originating.increments(5);
   t.deepEqual(originating.increments(7), []);
@@ -45,7 +45,7 @@ test('one batch under way at a time; what arrives meanwhile is gathered in the n
   ]);
 });
 
-test('a chosen vote that counts the batch settles it as well, whoever told', (t) => {
+test('a chosen vote that includes the batch settles it, no matter which node sent the vote', (t) => {
   const originating = new Originating();
   originating.increments(5, 7);
   t.deepEqual(originating.learned('1.1', 12, 100, 8), [
@@ -55,7 +55,7 @@ test('a chosen vote that counts the batch settles it as well, whoever told', (t)
   t.deepEqual(originating.counted('1.1', 112), [], 'once');
 });
 
-test('what counts an earlier batch, or only those of others, settles nothing', (t) => {
+test('a result for an earlier batch or for another origin settles nothing', (t) => {
   const originating = new Originating({ incarnation: 2 });
   originating.increments(5);
   t.deepEqual(originating.counted('1.9', 50), []);
@@ -63,7 +63,7 @@ test('what counts an earlier batch, or only those of others, settles nothing', (
   t.true(originating.origin.busy);
 });
 
-test('a batch is sent again, under its own number and with its own amount, until a chosen state counts it', (t) => {
+test('a batch is resent with the same number and amount until a chosen state includes it', (t) => {
   const originating = new Originating();
   originating.increments(5);
   originating.increments(7);
@@ -73,7 +73,7 @@ test('a batch is sent again, under its own number and with its own amount, until
   t.deepEqual(originating.liveness('a', 'b', 'c'), ['to a: submit a#1.1 +5, leader none']);
 });
 
-test('a leader that does not answer in time is named when the batch is sent again: phase 1 replaces it', (t) => {
+test('a resent batch names the unresponsive leader, so that phase 1 replaces it', (t) => {
   const originating = new Originating();
   originating.replica.highest = ballot('3.b');
   originating.increments(5);
@@ -81,13 +81,13 @@ test('a leader that does not answer in time is named when the batch is sent agai
   t.deepEqual(originating.tickAt(originating.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader 3.b']);
 });
 
-test('a batch of a counter that nobody holds goes to the preferredLeader', (t) => {
+test('a batch for a counter without a leader goes to the preferred leader', (t) => {
   const originating = new Originating();
   originating.world.preferredLeader = 'b';
   t.deepEqual(originating.increments(5), ['to b: submit a#1.1 +5, leader none']);
 });
 
-test('and of one whose leader is suspected; never of one whose leader is alive', (t) => {
+test('a batch goes to the preferred leader if the current leader is suspected, but not if it is alive', (t) => {
   const originating = new Originating();
   originating.world.preferredLeader = 'b';
   originating.replica.highest = ballot('3.c');
@@ -97,7 +97,7 @@ test('and of one whose leader is suspected; never of one whose leader is alive',
   t.deepEqual(originating.liveness('a', 'b'), ['to a: submit a#1.1 +5, leader none']);
 });
 
-test('nor of one that is held here, unless it is in its first ballot: taken when this was all there was to do', (t) => {
+test('a counter that this node leads moves to the preferred leader only during its first ballot', (t) => {
   const originating = new Originating();
   originating.replica.highest = ballot('1.a');
   t.deepEqual(
@@ -114,21 +114,21 @@ test('nor of one that is held here, unless it is in its first ballot: taken when
   }
 });
 
-test('nor of one that is proposed here already', (t) => {
+test('a batch stays on this node if the local replica is already proposing', (t) => {
   const originating = new Originating();
   originating.world.preferredLeader = 'b';
   originating.replica.isProposing = true;
   t.deepEqual(originating.increments(5), ['to a: submit a#1.1 +5, leader none']);
 });
 
-test('what is on record goes to a preferred leader after the flush', (t) => {
+test('a recorded batch is sent to the preferred leader only after the flush', (t) => {
   const pending = { sealed: recorded('1.4 +7'), open: null };
   const originating = new Originating({ pending, incarnation: 2 });
   originating.world.preferredLeader = 'b';
   t.deepEqual(originating.liveness('a', 'b', 'c'), ['to b, after flush: submit a#1.4 +7, leader none']);
 });
 
-test('whoever asks for it again meanwhile, and whoever the preferred leader is by then: it has the time for one answer', (t) => {
+test('resending to a preferred leader does not extend the timeout, even if the preferred leader changes', (t) => {
   const originating = new Originating();
   originating.world.preferredLeader = 'b';
   originating.increments(5);
@@ -148,7 +148,7 @@ for (const [what, again] of [
     (originating: Originating) => [...originating.liveness('a', 'b'), ...originating.liveness('a', 'b', 'c')],
   ],
 ] as const) {
-  test(`a leader that does not answer is replaced, however often ${what} meanwhile`, (t) => {
+  test(`an unresponsive leader is replaced even if ${what} repeatedly in the meantime`, (t) => {
     const pending = { sealed: recorded('1.4 +7'), open: null };
     const originating = new Originating({ pending, incarnation: 2 });
     originating.replica.highest = ballot('3.b');
@@ -158,11 +158,11 @@ for (const [what, again] of [
       sent.push(...again(originating));
       if (now >= (originating.origin.alarm ?? Infinity)) sent.push(...originating.tickAt(now));
     }
-    t.true(sent.includes('to a, after flush: submit a#1.4 +7, leader 3.b'), 'phase 1 here');
+    t.true(sent.includes('to a, after flush: submit a#1.4 +7, leader 3.b'), 'this node starts phase 1');
   });
 }
 
-test('a preferred leader that told what became of a batch has answered', (t) => {
+test("a preferred leader that reported a batch's result is not considered unresponsive", (t) => {
   const pending = { sealed: recorded('1.4 +7'), open: null };
   const originating = new Originating({ pending, incarnation: 2 });
   originating.world.preferredLeader = 'b';
@@ -172,16 +172,16 @@ test('a preferred leader that told what became of a batch has answered', (t) => 
   t.deepEqual(originating.unanswered, []);
 });
 
-test('what a preferred leader does not answer is proposed here', (t) => {
+test('a batch is proposed locally if the preferred leader does not reply', (t) => {
   const originating = new Originating();
   originating.world.preferredLeader = 'b';
   originating.increments(5);
   t.deepEqual(originating.tickAt(originating.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader none']);
   t.deepEqual(originating.tickAt(originating.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader none']);
-  t.deepEqual(originating.unanswered, ['b'], 'told once');
+  t.deepEqual(originating.unanswered, ['b'], 'reported once');
 });
 
-test('the waits between tries grow, and are bounded', (t) => {
+test('the delay between retries grows up to a limit', (t) => {
   const originating = new Originating();
   originating.world.nextRandom = 0.999_999;
   originating.increments(5);
@@ -197,7 +197,7 @@ test('the waits between tries grow, and are bounded', (t) => {
   t.is(waits.at(-1), 2 * MAX_ADAPTIVE_TIMEOUT_TICKS);
 });
 
-test('numbers grow strictly at their origin', (t) => {
+test("an origin's batch numbers strictly increase", (t) => {
   const originating = new Originating({ incarnation: 3 });
   const numbers = [1, 2, 3].map((i) => {
     const [submit = ''] = originating.increments(1);
@@ -207,7 +207,7 @@ test('numbers grow strictly at their origin', (t) => {
   t.deepEqual(numbers, ['1', '2', '3']);
 });
 
-test('how many ticks a batch took is told', (t) => {
+test('the latency of each batch is reported in ticks', (t) => {
   const originating = new Originating();
   originating.world.now = 10;
   originating.increments(5);
@@ -216,17 +216,17 @@ test('how many ticks a batch took is told', (t) => {
   t.deepEqual(originating.settled, [4]);
 });
 
-test('a read that waits for a watermark has the batch sent at once', (t) => {
+test('a read that is waiting for a watermark makes the origin send its batch immediately', (t) => {
   const originating = new Originating();
   originating.increments(5);
   t.deepEqual(originating.push(), ['to a: submit a#1.1 +5, leader none']);
 });
 
-test('a chosen state that counts a batch which this node has not sent: another node counts in its name', (t) => {
+test('a chosen state with a batch that this node never sent means that another process is using its id', (t) => {
   const originating = new Originating();
   originating.increments(5);
   t.throws(() => originating.learned('1.2', 12), {
-    message: /has counted batch 1\.2 of a, but this node has sent none after 1\.1/,
+    message: /has applied batch 1\.2 from a, but the last batch that this node sent is 1\.1/,
   });
   t.throws(() => originating.learned('2.1', 12), { message: /has counted batch 2\.1 of a/ });
 });

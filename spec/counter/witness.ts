@@ -5,15 +5,15 @@ import { majority } from '../../src/paxos/environment.ts';
 import { idWords } from '../paxos/words.ts';
 import type { Outgoing } from '../transcripts/bench.ts';
 
-/** The answer to a request has to include every increment that was answered before the request was made. */
+/** A response must include every increment that was acknowledged before its request was sent. */
 interface Asked {
   readonly amount: bigint;
   readonly after: bigint;
 }
 
 /**
- * Sees every message and every answer that leaves a node, and throws at the first that must not. Every increment has a
- * digit of its own in base 8, so that a total tells what is in it, and how often.
+ * Observes every message and response that leaves a node, and throws at the first safety violation. Each increment has
+ * its own base-8 digit, so a total shows which increments it includes, and how many times.
  */
 export class Witness {
   readonly proposed = new Map<string, Vote<CounterState>>();
@@ -45,13 +45,13 @@ export class Witness {
   };
 
   #answer(request: number, reply: CounterReply): void {
-    if (this.answers.has(request)) throw new Error(`${request} is answered twice`);
+    if (this.answers.has(request)) throw new Error(`${request} got two responses`);
     this.answers.set(request, reply);
     if (reply.type !== 'counted' && reply.type !== 'read') return;
     const value = reply.type === 'counted' ? reply.value : (reply.vote?.state.total ?? 0n);
     const { amount, after } = this.#asked.get(request) ?? { amount: 0n, after: 0n };
-    if (!isWithin(amount, value)) throw new Error(`the result of ${request} misses its own amount`);
-    if (!isWithin(after, value)) throw new Error(`the answer to ${request} goes back in time`);
+    if (!isWithin(amount, value)) throw new Error(`the result of ${request} does not include its own amount`);
+    if (!isWithin(after, value)) throw new Error(`the response to ${request} is stale`);
     this.#answered |= value;
   }
 
@@ -59,9 +59,9 @@ export class Witness {
     const name = idWords(vote);
     const other = this.proposed.get(name);
     if (other !== undefined && !isSame(other.state, vote.state))
-      throw new Error(`the (ballot, slot) ${name} carries two different states`);
+      throw new Error(`(ballot, slot) ${name} has two different states`);
     this.proposed.set(name, vote);
-    for (const chosen of this.chosen.values()) expectCarriedOn(chosen, vote);
+    for (const chosen of this.chosen.values()) expectExtends(chosen, vote);
   }
 
   #accept(node: NodeId, name: string): void {
@@ -70,16 +70,16 @@ export class Witness {
     const vote = this.proposed.get(name);
     if (vote === undefined) throw new Error(`${name} is accepted, but no node proposed it`);
     if (nodes.size < majority(this.#nodes) || this.chosen.has(name)) return;
-    if (/[2-7]/.test(vote.state.total.toString(8))) throw new Error(`${name} counts a batch twice`);
+    if (/[2-7]/.test(vote.state.total.toString(8))) throw new Error(`${name} includes a batch twice`);
     this.chosen.set(name, vote);
-    for (const proposed of this.proposed.values()) expectCarriedOn(vote, proposed);
+    for (const proposed of this.proposed.values()) expectExtends(vote, proposed);
   }
 }
 
-/** P2b (Paxos Made Simple): if a vote is chosen, every higher vote that is proposed carries its state on. */
-function expectCarriedOn(chosen: Vote<CounterState>, proposed: Vote<CounterState>): void {
+/** P2b (Paxos Made Simple): if a vote is chosen, every higher proposed vote extends its state. */
+function expectExtends(chosen: Vote<CounterState>, proposed: Vote<CounterState>): void {
   if (compareVotes(proposed, chosen) <= 0 || isWithin(chosen.state.total, proposed.state.total)) return;
-  throw new Error(`${idWords(proposed)} does not carry on ${idWords(chosen)}, which is chosen`);
+  throw new Error(`${idWords(proposed)} does not extend the chosen vote ${idWords(chosen)}`);
 }
 
 function isWithin(part: bigint, whole: bigint): boolean {

@@ -4,10 +4,10 @@ import type { BatchNumber } from '../../src/counter/state.ts';
 import type { Pending, RecordedBatch } from '../../src/counter/sum-batcher.ts';
 import { effectWords, readWords, type Words } from '../paxos/words.ts';
 
-/** `1.4` is the fourth number of the first incarnation. */
+/** Formats a batch number: `1.4` is sequence number 4 of incarnation 1. */
 export const numberWords = ({ incarnation, sequence }: BatchNumber): string => `${incarnation}.${sequence}`;
 
-/** A total, and the last batch counted of each origin. */
+/** Renders a state as its total, followed by each origin's last applied sum. */
 export const counting: Words<CounterShape> = {
   state({ total, origins }) {
     const last = [...origins].map(([origin, { number }]) => `${origin}#${numberWords(number)}`);

@@ -88,7 +88,7 @@ test('serialization includes the private fields of the roles', async (t) => {
     '_preemptions',
     '_rounds',
     '_open',
-    '_underWay',
+    '_inFlight',
     'highest',
   ])
     t.true(text.includes(`"${field}"`), field);

@@ -57,9 +57,9 @@ interface Remembered {
   readonly pending: unknown;
   readonly counter: {
     readonly _environment: { readonly incarnation: number; readonly sequence: number };
-    readonly _origin: {
+    readonly _sums: {
       readonly _open: unknown;
-      readonly _underWay: { readonly number: unknown; readonly amount: unknown } | null;
+      readonly _inFlight: { readonly number: unknown; readonly amount: unknown } | null;
       readonly _replica: {
         readonly _known: { readonly _learner: { readonly chosen: unknown } };
         readonly _proposer: {
@@ -104,11 +104,11 @@ function wordsOf(message: object): string {
 
 function remembered(text: string): string {
   const { register, pending, counter } = JSON.parse(text) as Remembered;
-  const { _open, _underWay, _replica } = counter._origin;
+  const { _open, _inFlight, _replica } = counter._sums;
   const { _known, _proposer } = _replica;
   const { name, ballot, latest, accepting } = _proposer._phase;
   const phase = name === 'pausing' ? 'idle' : name === 'leading' && accepting !== null ? 'accepting' : name;
-  const sealed = _underWay && [_underWay.number, _underWay.amount];
+  const sealed = _inFlight && [_inFlight.number, _inFlight.amount];
   const { incarnation, sequence } = counter._environment;
   const { chosen } = _known._learner;
   return JSON.stringify([

@@ -4,47 +4,47 @@ import { type Release, send } from '../paxos/effects.ts';
 import { backoff, type Environment } from '../paxos/environment.ts';
 import type { Command } from './state.ts';
 
-/** The part of this node's replica that an origin looks at. */
-export interface ReplicaHere {
+/** What a batcher needs to know about the local replica. */
+export interface LocalReplica {
   /** The highest known ballot. Its node is the leader. */
   readonly highest: Ballot | null;
   readonly isProposing: boolean;
 }
 
-/** Where a sealed batch is, on its way to a leader. */
+/** The progress of a sealed batch on its way to a leader. */
 export interface Delivery {
-  /** The preferred leader that got the batch; null if the replica at this node got it. */
-  leftTo: NodeId | null;
-  /** The node that has until `resendAt` to answer. Null if none has got the batch, or it was late. */
+  /** The preferred leader that the batch was sent to, or null if it went to the local replica. */
+  sentTo: NodeId | null;
+  /** The node that has until `resendAt` to reply. Null before the first send, and after a timeout. */
   awaited: NodeId | null;
   resendAt: number;
   tries: number;
 }
 
 /**
- * Sends the batch to this node's replica, which proposes it or forwards it to the leader. Without a live
- * leader, the preferred leader gets it. It also does while this node leads the counter in its first ballot,
- * so a counter moves at most once. Sending a batch again does not give the awaited node more time.
+ * Sends the batch to the local replica, which proposes it or forwards it to the leader. The batch goes to the preferred
+ * leader instead if there is no live leader, or if this node leads the counter in its first ballot, so that leadership
+ * moves at most once. Resending to the same node doesn't extend its timeout.
  */
 export function submit(
   environment: Environment,
-  { highest, isProposing }: ReplicaHere,
+  { highest, isProposing }: LocalReplica,
   delivery: Delivery,
   command: Command,
   { replacesLeader, release }: { readonly replacesLeader: boolean; readonly release: Release },
 ) {
   const { self, now, adaptiveTimeout, alive } = environment;
-  const isFirst = highest?.node === self && roundInEpoch(highest) === 1;
-  const isHeld = highest !== null && alive.has(highest.node) && !isFirst;
-  const to = isHeld || isProposing || delivery.tries > 0 ? self : environment.preferredLeader;
-  const awaited = isHeld ? highest.node : to;
-  const isAskedAgain = delivery.awaited === awaited || (delivery.leftTo !== null && to !== self);
-  if (!isAskedAgain) {
+  const isFirstBallot = highest?.node === self && roundInEpoch(highest) === 1;
+  const hasLeader = highest !== null && alive.has(highest.node) && !isFirstBallot;
+  const to = hasLeader || isProposing || delivery.tries > 0 ? self : environment.preferredLeader;
+  const awaited = hasLeader ? highest.node : to;
+  const isResend = delivery.awaited === awaited || (delivery.sentTo !== null && to !== self);
+  if (!isResend) {
     delivery.resendAt =
       now + backoff(environment, 2 * adaptiveTimeout, delivery.tries, 2 * MAX_ADAPTIVE_TIMEOUT_TICKS);
   }
   delivery.awaited = awaited;
-  delivery.leftTo = to === self ? null : to;
+  delivery.sentTo = to === self ? null : to;
   const leader = replacesLeader || to !== self ? highest : null;
   return send(to, { type: 'submit', leader, command }, release, { type: 'submit' });
 }

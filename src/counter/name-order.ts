@@ -1,7 +1,4 @@
-/**
- * Compares the names of counters by their bytes in UTF-8, without encoding them. UTF-16 differs only in the order
- * of surrogates.
- */
+/** Compares counter names in UTF-8 byte order without encoding them. UTF-16 order differs only for surrogates. */
 export function compareNames(a: string, b: string): number {
   const length = Math.min(a.length, b.length);
   for (let at = 0; at < length; at += 1) {
@@ -16,7 +13,7 @@ function rank(unit: number): number {
   return unit < 0xe000 ? unit + 0x2000 : unit - 0x800;
 }
 
-/** How many of `sorted` are not after `key`. */
+/** Binary search: the number of elements of `sorted` that are less than or equal to `key`. */
 export function placeBehind<T, K>(sorted: readonly T[], key: K, compare: (one: T, key: K) => number): number {
   let [start, end] = [0, sorted.length];
   while (start < end) {

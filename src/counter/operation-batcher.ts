@@ -20,7 +20,7 @@ import {
   replay,
   valueIn,
 } from './state.ts';
-import { StolenIdentity } from './stolen-identity.ts';
+import { assertOwnBatch } from './stolen-identity.ts';
 import { NOTHING } from './value.ts';
 
 interface Applied {
@@ -130,7 +130,7 @@ export class OperationBatcher {
       requests,
       timedOut: 0,
       sealedAt: now,
-      leftTo: null,
+      sentTo: null,
       awaited: null,
       resendAt: now,
       tries: 0,
@@ -226,7 +226,7 @@ export class OperationBatcher {
       return [...effects, ...this.turn()];
     }
     if (now < batch.resendAt || !majorityAlive(this.#environment)) return effects;
-    if (batch.leftTo !== null) effects.push(observe({ type: 'unanswered', leader: batch.leftTo }));
+    if (batch.sentTo !== null) effects.push(observe({ type: 'unanswered', leader: batch.sentTo }));
     const tries = batch.tries;
     batch.tries += 1;
     batch.awaited = null;
@@ -241,11 +241,8 @@ export class OperationBatcher {
 
   /** Handles a chosen state. Throws StolenIdentity if it includes a batch that this node never sent. */
   learn(state: CounterState, slot: number): OperationEffect[] {
-    const { self, incarnation, lastSequence } = this.#environment;
-    const applied = lastAppliedBatch(state, self);
-    const last = { incarnation, sequence: lastSequence };
-    if (applied !== undefined && compareNumbers(applied.number, last) > 0)
-      throw new StolenIdentity(self, applied.number, last);
+    const applied = lastAppliedBatch(state, this.#environment.self);
+    if (applied !== undefined) assertOwnBatch(this.#environment, applied.number);
     const outcome = this.#inFlight === null ? null : outcomeOf(state, this.#inFlight.command);
     return outcome === null ? [] : this.counted(outcome, slot);
   }

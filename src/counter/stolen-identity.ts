@@ -1,18 +1,20 @@
-import type { NodeId } from '../paxos/ballot.ts';
-import type { BatchNumber } from './state.ts';
+import type { Environment } from '../paxos/environment.ts';
+import { type BatchNumber, compareNumbers } from './state.ts';
 
 /**
- * Another process counts in this node's name, or this node has lost data. Its next batches could reuse
- * counted numbers: clients would get a 200, and nothing would be added.
+ * Another process is using this node's id, or this node has lost data. Its next batches could reuse numbers that were
+ * already applied, so clients would get a 200 for increments that are never added.
  */
 export class StolenIdentity extends Error {
   override readonly name = 'StolenIdentity';
+}
 
-  constructor(self: NodeId, counted: BatchNumber, last: BatchNumber) {
-    const [found, own] = [counted, last].map(({ incarnation, sequence }) => `${incarnation}.${sequence}`);
-    super(
-      `the cluster has counted batch ${found} of ${self}, but this node has sent none after ${own}: ` +
-        'it runs on an old copy of its data, or another node does; stop the copy and keep the original',
-    );
-  }
+/** Throws StolenIdentity if this node can't have sent `applied`, which a chosen state lists as its last batch. */
+export function assertOwnBatch({ self, incarnation, lastSequence }: Environment, applied: BatchNumber): void {
+  if (compareNumbers(applied, { incarnation, sequence: lastSequence }) <= 0) return;
+  throw new StolenIdentity(
+    `the cluster has applied batch ${applied.incarnation}.${applied.sequence} from ${self}, but the last batch that this ` +
+      `node sent is ${incarnation}.${lastSequence}: this node or another one is running on a stale copy of its data; ` +
+      'stop the copy and keep the original',
+  );
 }

@@ -2,7 +2,8 @@
 (* Idempotency keys of one counter (docs/protocol.md). Quorate.tla shows that a counter is a single     *)
 (* chain of chosen states, so this module models only that chain. A key is represented by its creation  *)
 (* time. Requests can be delayed, duplicated and reordered, and each proposer that evicts a key may     *)
-(* have a different clock.                                                                              *)
+(* have a different clock. A batch applies or skips its operations one at a time, so it corresponds to  *)
+(* a sequence of Apply steps.                                                                           *)
 EXTENDS Naturals, FiniteSets
 CONSTANTS
   Keys,       \* creation times
