@@ -1,4 +1,4 @@
-import { uuidBorn } from '../../spec/counter/born.ts';
+import { uuidAt } from '../../spec/counter/uuids.ts';
 import { SeededRandom } from '../../spec/history/random.ts';
 import { Client } from '../../src/cli/load-client.ts';
 import { alternate, type Load } from '../load/alternate.ts';
@@ -33,7 +33,7 @@ function keyed(): Kind['send'] {
   return async (client, counter) => {
     const keys = idle.get(counter) ?? [];
     idle.set(counter, keys);
-    const key = keys.pop() ?? { id: uuidBorn(Date.now(), ++made), number: 0 };
+    const key = keys.pop() ?? { id: uuidAt(Date.now(), ++made), number: 0 };
     key.number += 1;
     const answer = await client.post(
       `/counter/${counter}`,

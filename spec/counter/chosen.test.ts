@@ -2,7 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { holds } from '../paxos/properties.ts';
 import { Bench, type InFlight } from '../transcripts/bench.ts';
-import { Witness } from './witness.ts';
+import { SafetyChecker } from './safety-checker.ts';
 
 const NODES = ['a', 'b', 'c'];
 
@@ -28,7 +28,7 @@ const command = fc.oneof(
 type Command = typeof command extends fc.Arbitrary<infer C> ? C : never;
 
 /** Does nothing if the action is impossible, for example because the node is down or the message doesn't exist. */
-function perform(bench: Bench, witness: Witness, command: Command): void {
+function perform(bench: Bench, checker: SafetyChecker, command: Command): void {
   const isRunning = 'node' in command && bench.isRunning(command.node);
   const one = (index: number): InFlight[] => {
     const message = bench.inFlight[index % bench.inFlight.length];
@@ -36,15 +36,15 @@ function perform(bench: Bench, witness: Witness, command: Command): void {
   };
   switch (command.name) {
     case 'increment': {
-      const amount = witness.nextAmount();
+      const amount = checker.nextAmount();
       if (!isRunning) break;
-      witness.asked(bench.nextRequest, amount);
+      checker.asked(bench.nextRequest, amount);
       bench.increment(command.node, [amount]);
       break;
     }
     case 'read':
       if (!isRunning) break;
-      witness.asked(bench.nextRequest, 0n);
+      checker.asked(bench.nextRequest, 0n);
       bench.read(command.node, false);
       break;
     case 'flush':
@@ -73,14 +73,14 @@ test('P2: under any faults, chosen states form a single chain that every higher 
   const commands = fc.array(command, { minLength: 100, maxLength: 500, size: 'max' });
   holds(
     fc.property(commands, (each) => {
-      const witness = new Witness(NODES.length);
-      const bench = new Bench(NODES, { minority: 'accept', note: () => {}, onSend: witness.left });
-      for (const one of each) perform(bench, witness, one);
-      const chosen = [...witness.chosen.values()];
+      const checker = new SafetyChecker(NODES.length);
+      const bench = new Bench(NODES, { minority: 'accept', note: () => {}, onSend: checker.left });
+      for (const one of each) perform(bench, checker, one);
+      const chosen = [...checker.chosen.values()];
       const ballots = new Set(chosen.map(({ ballot }) => `${ballot.round}.${ballot.node}`)).size;
       most.chosen = Math.max(most.chosen, chosen.length);
       most.ballots = Math.max(most.ballots, ballots);
-      for (const { type } of witness.answers.values()) if (type in most) most[type as keyof typeof most] += 1;
+      for (const { type } of checker.answers.values()) if (type in most) most[type as keyof typeof most] += 1;
     }),
     1_500,
   );

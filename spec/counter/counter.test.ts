@@ -1,14 +1,14 @@
 import test from 'ava';
 import { Counter } from '../../src/counter/counter.ts';
-import type { CounterShape } from '../../src/counter/machine.ts';
+import type { CounterTypes } from '../../src/counter/machine.ts';
 import { apply, type SumBatch, zero } from '../../src/counter/state.ts';
 import type { Pending } from '../../src/counter/sum-batcher.ts';
 import type { Register } from '../../src/paxos/message.ts';
 import { ballot, worldOf } from '../paxos/notes.ts';
-import { number, recorded } from './originating.ts';
+import { number, recorded } from './sum-batcher-driver.ts';
 import { lines, pendingWords } from './words.ts';
 
-const NOTHING: Register<CounterShape> = { promise: null, vote: null, chosen: null };
+const NOTHING: Register<CounterTypes> = { promise: null, vote: null, chosen: null };
 
 function counter(register = NOTHING, pending: Pending | null = null, incarnation = 1) {
   const world = Object.assign(worldOf('a', 'a', 'b', 'c'), {

@@ -16,15 +16,15 @@ import { numbered } from '../codec/numbered.ts';
 import { written } from '../codec/written.ts';
 import { SeededRandom } from '../history/random.ts';
 import { opsBatch, resultsIn, run, sumBatch } from './batches.ts';
-import { keyBorn, uuidBorn } from './born.ts';
 import { add, randomRetries, window } from './operations.ts';
+import { keyIdAt, uuidAt } from './uuids.ts';
 
 const NOW = 1_798_000_000_000;
 const LONG = 10n ** 999n;
 
 /** `operation` with the key `seed`, which was created `seed` milliseconds after NOW. */
 function keyed(operation: Operation, seed: number, number = 1): BatchedOperation {
-  return { ...operation, key: { id: keyBorn(NOW + seed, seed), number } };
+  return { ...operation, key: { id: keyIdAt(NOW + seed, seed), number } };
 }
 
 /** Sends `count` increments with new keys at `time`, one per batch. */
@@ -37,7 +37,7 @@ function withKeys(count: number, time = NOW + 1_000, state = zero, operation = a
 const keysIn = (state: CounterState) => state.ops?.keys.lengths.length ?? 0;
 
 test('a key carries its creation time in milliseconds', (t) => {
-  for (const time of [1, 255, 1_798_000_000_123, 2 ** 48 - 1]) t.is(createdAt(keyBorn(time, 7)), time);
+  for (const time of [1, 255, 1_798_000_000_123, 2 ** 48 - 1]) t.is(createdAt(keyIdAt(time, 7)), time);
 });
 
 test('a retry gets the whole original result and its time, even if it was a rejection, and writes nothing', (t) => {
@@ -103,7 +103,7 @@ test('a full key table rejects new keys until the oldest one is idle, then evict
   t.deepEqual(run(full, idleAt - 1, late).results, [{ type: 'table full' }]);
   const { state } = run(full, idleAt, late);
   t.is(state.total, full.total + 1n);
-  const asOld = { ...add(1n), key: { id: keyBorn(NOW, 77), number: 1 } };
+  const asOld = { ...add(1n), key: { id: keyIdAt(NOW, 77), number: 1 } };
   t.like(run(state, idleAt, keyed(add(1n), 0), asOld, keyed(add(1n), 9)).results, [
     { type: 'too old' },
     { type: 'too old' },
@@ -132,13 +132,13 @@ test('each key and number is applied once under delayed, duplicated and altered 
   for (let seed = 0; seed < 1_000; seed += 1) t.notThrows(() => randomRetries(seed), `seed ${seed}`);
 });
 
-const ORIGINS = Array.from({ length: 25 }, (_, node) => uuidBorn(NOW, node));
+const ORIGINS = Array.from({ length: 25 }, (_, node) => uuidAt(NOW, node));
 const LIMITS = [1, 2, 3, 4].map((window) => ({ max: 10n ** 29n, window: MAX_WINDOW_MS - window }));
 const LIMITED = { ...add(10n ** 28n), limits: LIMITS, expiry: window(MAX_WINDOW_MS) };
 /** Operations that are all skipped, which makes the record of their batch as long as it can be. */
 const TOO_OLD = Array.from({ length: KEYS_PER_BATCH }, () => ({
   ...GET,
-  key: { id: keyBorn(0, 0), number: 1 },
+  key: { id: keyIdAt(0, 0), number: 1 },
 }));
 const sizeOf = (state: CounterState) => written((to) => encodeState(to, state, numbered(ORIGINS))).length;
 

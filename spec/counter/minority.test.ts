@@ -1,43 +1,43 @@
 import test from 'ava';
-import { number, Originating, recorded } from './originating.ts';
+import { number, recorded, SumBatcherDriver } from './sum-batcher-driver.ts';
 
 const ACCEPT = 'the cluster accepts increments without a majority';
 const REJECT = 'the cluster refuses increments without a majority';
 
-function alone(minority: 'accept' | 'reject' = 'accept'): Originating {
-  const originating = new Originating({ minority });
-  originating.world.alive = new Set(['a']);
-  return originating;
+function alone(minority: 'accept' | 'reject' = 'accept'): SumBatcherDriver {
+  const driver = new SumBatcherDriver({ minority });
+  driver.world.alive = new Set(['a']);
+  return driver;
 }
 
 test(`${ACCEPT}: without a majority, the amount is durably recorded before the 202 is sent`, (t) => {
-  const originating = alone();
-  t.deepEqual(originating.increments(5, 7), [
+  const driver = alone();
+  t.deepEqual(driver.increments(5, 7), [
     'to a: submit a#1.1 +12, leader none',
     'persist records now',
     'reply 1, after flush: recorded',
     'reply 2, after flush: recorded',
   ]);
-  t.is(originating.records, 'sealed #1.1 +12, open none');
-  t.is(originating.watermark, '1.1');
+  t.is(driver.records, 'sealed #1.1 +12, open none');
+  t.is(driver.watermark, '1.1');
 });
 
 test(`${ACCEPT}: each increment that is not committed in time gets a 202 at its own deadline`, (t) => {
-  const originating = new Originating();
-  originating.increments(5);
-  originating.world.now = 30;
-  originating.increments(7);
-  t.is(originating.records, 'none');
-  t.is(originating.watermark, null);
-  originating.world.alive = new Set(['a']);
-  t.is(originating.origin.alarm, 100);
-  t.deepEqual(originating.tickAt(99), []);
-  t.deepEqual(originating.tickAt(100), ['persist records now', 'reply 1, after flush: recorded']);
-  t.is(originating.records, 'sealed #1.1 +5, open none');
-  t.is(originating.origin.alarm, 130);
-  t.deepEqual(originating.tickAt(130), ['persist records now', 'reply 2, after flush: recorded']);
-  t.is(originating.records, 'sealed #1.1 +5, open #1.2 +7');
-  t.is(originating.watermark, '1.2');
+  const driver = new SumBatcherDriver();
+  driver.increments(5);
+  driver.world.now = 30;
+  driver.increments(7);
+  t.is(driver.records, 'none');
+  t.is(driver.watermark, null);
+  driver.world.alive = new Set(['a']);
+  t.is(driver.origin.alarm, 100);
+  t.deepEqual(driver.tickAt(99), []);
+  t.deepEqual(driver.tickAt(100), ['persist records now', 'reply 1, after flush: recorded']);
+  t.is(driver.records, 'sealed #1.1 +5, open none');
+  t.is(driver.origin.alarm, 130);
+  t.deepEqual(driver.tickAt(130), ['persist records now', 'reply 2, after flush: recorded']);
+  t.is(driver.records, 'sealed #1.1 +5, open #1.2 +7');
+  t.is(driver.watermark, '1.2');
 });
 
 test('the watermark covers a batch once its record is durable', (t) => {
@@ -49,153 +49,153 @@ test('the watermark covers a batch once its record is durable', (t) => {
 });
 
 test('any number of increments during a partition take only one sealed and one open batch', (t) => {
-  const originating = alone();
-  originating.increments(1);
+  const driver = alone();
+  driver.increments(1);
   for (let i = 0; i < 1_000; i += 1) {
-    t.deepEqual(originating.increments(2), ['persist records now', `reply ${i + 2}, after flush: recorded`]);
+    t.deepEqual(driver.increments(2), ['persist records now', `reply ${i + 2}, after flush: recorded`]);
   }
-  t.is(originating.records, 'sealed #1.1 +1, open #1.2 +2000');
-  t.true(originating.origin.isOnRecord);
+  t.is(driver.records, 'sealed #1.1 +1, open #1.2 +2000');
+  t.true(driver.origin.isOnRecord);
 });
 
 test('a batch that was acknowledged with 202 stays under the watermark until a chosen vote includes it', (t) => {
-  const originating = alone();
-  originating.increments(5);
-  t.deepEqual(originating.counted('1.1', 5), []);
-  t.is(originating.watermark, '1.1');
-  t.deepEqual(originating.learned('1.1', 5), ['persist records later']);
-  t.is(originating.watermark, null);
-  t.is(originating.records, 'none');
+  const driver = alone();
+  driver.increments(5);
+  t.deepEqual(driver.counted('1.1', 5), []);
+  t.is(driver.watermark, '1.1');
+  t.deepEqual(driver.learned('1.1', 5), ['persist records later']);
+  t.is(driver.watermark, null);
+  t.is(driver.records, 'none');
 });
 
 test('a client that is still waiting gets its result, even if others in its batch got a 202', (t) => {
-  const originating = new Originating();
-  originating.increments(5);
-  originating.world.now = 40;
-  originating.increments(7);
-  originating.counted('1.1', 5);
-  originating.world.now = 50;
-  originating.increments(1);
-  originating.world.now = 140;
-  originating.tickAt(140);
-  t.is(originating.records, 'sealed #1.2 +7, open none');
-  t.deepEqual(originating.learned('1.2', 7, 5, 2), [
+  const driver = new SumBatcherDriver();
+  driver.increments(5);
+  driver.world.now = 40;
+  driver.increments(7);
+  driver.counted('1.1', 5);
+  driver.world.now = 50;
+  driver.increments(1);
+  driver.world.now = 140;
+  driver.tickAt(140);
+  t.is(driver.records, 'sealed #1.2 +7, open none');
+  t.deepEqual(driver.learned('1.2', 7, 5, 2), [
     'persist records later',
     'to a: submit a#1.3 +1, leader none',
   ]);
-  t.deepEqual(originating.counted('1.3', 13, 3), ['reply 3: counted 13, slot 3']);
+  t.deepEqual(driver.counted('1.3', 13, 3), ['reply 3: counted 13, slot 3']);
 });
 
 test('a recorded batch is sent only after its final amount is durable', (t) => {
-  const originating = alone();
-  originating.increments(5);
-  originating.increments(7);
-  originating.increments(1);
-  t.deepEqual(originating.liveness('a', 'b'), ['to a, after flush: submit a#1.1 +5, leader none']);
-  t.deepEqual(originating.learned('1.1', 5), [
+  const driver = alone();
+  driver.increments(5);
+  driver.increments(7);
+  driver.increments(1);
+  t.deepEqual(driver.liveness('a', 'b'), ['to a, after flush: submit a#1.1 +5, leader none']);
+  t.deepEqual(driver.learned('1.1', 5), [
     'persist records later',
     'persist records now',
     'to a, after flush: submit a#1.2 +8, leader none',
   ]);
-  t.is(originating.records, 'sealed #1.2 +8, open none');
+  t.is(driver.records, 'sealed #1.2 +8, open none');
 });
 
 test('after a restart, the sealed batch is resent first, with its original number', (t) => {
   const pending = { sealed: recorded('1.5 +5'), open: null };
-  const originating = new Originating({ pending, incarnation: 2 });
-  t.true(originating.origin.busy);
-  t.is(originating.watermark, '1.5');
-  t.deepEqual(originating.liveness('a', 'b'), ['to a, after flush: submit a#1.5 +5, leader none']);
-  t.deepEqual(originating.increments(7), [], 'new increments wait behind it');
-  t.deepEqual(originating.learned('1.5', 5), ['persist records later', 'to a: submit a#2.1 +7, leader none']);
+  const driver = new SumBatcherDriver({ pending, incarnation: 2 });
+  t.true(driver.origin.busy);
+  t.is(driver.watermark, '1.5');
+  t.deepEqual(driver.liveness('a', 'b'), ['to a, after flush: submit a#1.5 +5, leader none']);
+  t.deepEqual(driver.increments(7), [], 'new increments wait behind it');
+  t.deepEqual(driver.learned('1.5', 5), ['persist records later', 'to a: submit a#2.1 +7, leader none']);
 });
 
 test('after a restart, the open batch keeps its number and grows until it is sealed', (t) => {
   const pending = { sealed: recorded('1.5 +5'), open: recorded('1.6 +6') };
-  const originating = new Originating({ pending, incarnation: 2 });
-  originating.increments(4);
-  t.is(originating.records, 'sealed #1.5 +5, open #1.6 +10');
-  t.deepEqual(originating.learned('1.5', 5), [
+  const driver = new SumBatcherDriver({ pending, incarnation: 2 });
+  driver.increments(4);
+  t.is(driver.records, 'sealed #1.5 +5, open #1.6 +10');
+  t.deepEqual(driver.learned('1.5', 5), [
     'persist records later',
     'persist records now',
     'to a, after flush: submit a#1.6 +10, leader none',
   ]);
-  t.deepEqual(originating.counted('1.6', 15), ['reply 1: counted 15, slot 1']);
+  t.deepEqual(driver.counted('1.6', 15), ['reply 1: counted 15, slot 1']);
 });
 
 test('after a restart, the first turn seals the open batch if no batch is in flight', (t) => {
   const pending = { sealed: null, open: recorded('1.6 +6') };
-  const originating = new Originating({ pending, incarnation: 2 });
-  t.deepEqual(originating.liveness('a', 'b'), [
+  const driver = new SumBatcherDriver({ pending, incarnation: 2 });
+  t.deepEqual(driver.liveness('a', 'b'), [
     'persist records now',
     'to a, after flush: submit a#1.6 +6, leader none',
   ]);
 });
 
 test(`${REJECT}: without a majority, an increment is rejected and nothing is recorded`, (t) => {
-  const originating = alone('reject');
-  t.deepEqual(originating.increments(5), ['reply 1: refused']);
-  t.false(originating.origin.busy);
+  const driver = alone('reject');
+  t.deepEqual(driver.increments(5), ['reply 1: refused']);
+  t.false(driver.origin.busy);
 });
 
 test(`${REJECT}: an increment that times out after it was sent has an unknown outcome, and nothing is recorded`, (t) => {
-  const originating = new Originating({ minority: 'reject' });
-  originating.increments(5, 7);
-  originating.world.alive = new Set(['a']);
-  t.deepEqual(originating.turn(), [], 'it has not timed out yet');
-  t.deepEqual(originating.tickAt(100), ['reply 1: unknown', 'reply 2: unknown']);
-  t.is(originating.records, 'none');
-  t.true(originating.origin.busy, 'it may still be applied, so the next batch has to wait');
+  const driver = new SumBatcherDriver({ minority: 'reject' });
+  driver.increments(5, 7);
+  driver.world.alive = new Set(['a']);
+  t.deepEqual(driver.turn(), [], 'it has not timed out yet');
+  t.deepEqual(driver.tickAt(100), ['reply 1: unknown', 'reply 2: unknown']);
+  t.is(driver.records, 'none');
+  t.true(driver.origin.busy, 'it may still be applied, so the next batch has to wait');
 });
 
 test(`${REJECT}: unsent increments are withdrawn when the majority is lost`, (t) => {
-  const originating = new Originating({ minority: 'reject' });
-  originating.increments(5);
-  originating.increments(7, 1);
-  originating.world.alive = new Set(['a']);
-  t.deepEqual(originating.turn(), ['reply 2: refused', 'reply 3: refused']);
-  t.deepEqual(originating.counted('1.1', 5), ['reply 1: counted 5, slot 1']);
-  t.false(originating.origin.busy);
+  const driver = new SumBatcherDriver({ minority: 'reject' });
+  driver.increments(5);
+  driver.increments(7, 1);
+  driver.world.alive = new Set(['a']);
+  t.deepEqual(driver.turn(), ['reply 2: refused', 'reply 3: refused']);
+  t.deepEqual(driver.counted('1.1', 5), ['reply 1: counted 5, slot 1']);
+  t.false(driver.origin.busy);
 });
 
 test(`${REJECT}: an increment that times out unsent is removed from the batch that it shares with later ones`, (t) => {
-  const originating = new Originating({ minority: 'reject' });
-  originating.increments(5);
-  originating.increments(7);
-  originating.world.now = 30;
-  originating.increments(1, 2);
-  t.deepEqual(originating.tickAt(100).slice(0, 2), ['reply 1: unknown', 'reply 2: refused']);
-  t.deepEqual(originating.counted('1.1', 5), ['to a: submit a#1.2 +3, leader none']);
-  t.deepEqual(originating.counted('1.2', 8, 2), ['reply 3: counted 6, slot 2', 'reply 4: counted 8, slot 2']);
+  const driver = new SumBatcherDriver({ minority: 'reject' });
+  driver.increments(5);
+  driver.increments(7);
+  driver.world.now = 30;
+  driver.increments(1, 2);
+  t.deepEqual(driver.tickAt(100).slice(0, 2), ['reply 1: unknown', 'reply 2: refused']);
+  t.deepEqual(driver.counted('1.1', 5), ['to a: submit a#1.2 +3, leader none']);
+  t.deepEqual(driver.counted('1.2', 8, 2), ['reply 3: counted 6, slot 2', 'reply 4: counted 8, slot 2']);
 });
 
 test(`${REJECT}: increments recorded under the accept setting are kept, and new ones in their batch can be withdrawn`, (t) => {
   const pending = { sealed: recorded('1.5 +5'), open: recorded('1.6 +6') };
-  const originating = new Originating({ minority: 'reject', pending, incarnation: 2 });
-  originating.increments(4);
-  originating.world.alive = new Set(['a']);
-  t.deepEqual(originating.turn(), ['persist records now', 'reply 1, after flush: refused']);
-  t.is(originating.records, 'sealed #1.5 +5, open #1.6 +6');
+  const driver = new SumBatcherDriver({ minority: 'reject', pending, incarnation: 2 });
+  driver.increments(4);
+  driver.world.alive = new Set(['a']);
+  t.deepEqual(driver.turn(), ['persist records now', 'reply 1, after flush: refused']);
+  t.is(driver.records, 'sealed #1.5 +5, open #1.6 +6');
 });
 
 test('a node without a majority sends a flushed batch to the reader, which may have one', (t) => {
-  const originating = new Originating();
-  originating.world.alive = new Set(['a']);
-  originating.increments(5);
-  t.true(originating.push('b').includes('to b, after flush: submit a#1.1 +5, leader none'));
-  originating.world.alive = new Set(['a', 'b']);
-  t.false(originating.push('b').some((line) => line.startsWith('to b')));
+  const driver = new SumBatcherDriver();
+  driver.world.alive = new Set(['a']);
+  driver.increments(5);
+  t.true(driver.push('b').includes('to b, after flush: submit a#1.1 +5, leader none'));
+  driver.world.alive = new Set(['a', 'b']);
+  t.false(driver.push('b').some((line) => line.startsWith('to b')));
 });
 
 test('increments after a withdrawn one get the correct totals', (t) => {
-  const originating = new Originating({ minority: 'reject' });
-  const { origin, world } = originating;
-  originating.increments(1);
+  const driver = new SumBatcherDriver({ minority: 'reject' });
+  const { origin, world } = driver;
+  driver.increments(1);
   origin.increment(2, 20n);
   world.now = 50;
   origin.increment(3, 300n);
   world.now = 100;
-  t.true(originating.tickAt(100).includes('reply 2: refused'));
-  originating.learned('1.1', 1);
-  t.deepEqual(originating.counted('1.2', 301), ['reply 3: counted 301, slot 1']);
+  t.true(driver.tickAt(100).includes('reply 2: refused'));
+  driver.learned('1.1', 1);
+  t.deepEqual(driver.counted('1.2', 301), ['reply 3: counted 301, slot 1']);
 });

@@ -1,14 +1,14 @@
 import test from 'ava';
 import { Counter, type CounterEffect, type CounterReply } from '../../src/counter/counter.ts';
-import type { CounterShape } from '../../src/counter/machine.ts';
+import type { CounterTypes } from '../../src/counter/machine.ts';
 import { KEY_RETENTION_MS, KEYS_PER_BATCH } from '../../src/limits.ts';
 import type { Register } from '../../src/paxos/message.ts';
 import { worldOf } from '../paxos/notes.ts';
-import { keyBorn } from './born.ts';
 import { add } from './operations.ts';
+import { keyIdAt } from './uuids.ts';
 
 /** A counter on a single-node cluster. */
-class Alone {
+class SingleNode {
   readonly world = Object.assign(worldOf('a', 'a'), {
     minority: 'accept' as const,
     commitTimeout: 100,
@@ -19,7 +19,7 @@ class Alone {
   submitted = 0;
 
   constructor() {
-    const register: Register<CounterShape> = { promise: null, vote: null, chosen: null };
+    const register: Register<CounterTypes> = { promise: null, vote: null, chosen: null };
     this.counter = new Counter(this.world, register, null, () => ({
       register: this.counter.register,
       pending: null,
@@ -29,7 +29,7 @@ class Alone {
   /** Submits requests with new keys in one turn, and delivers all resulting messages. */
   ask(from: number, to: number): void {
     for (let request = from; request < to; request += 1) {
-      const key = { id: keyBorn(this.world.time, request), number: 1 };
+      const key = { id: keyIdAt(this.world.time, request), number: 1 };
       this.counter.step({ type: 'operation', request, operation: { ...add(1n), key } });
     }
     const effects: CounterEffect[] = this.counter.step({ type: 'turn' });
@@ -50,7 +50,7 @@ class Alone {
 }
 
 test('keys that overflow the key table get an error immediately and leave no work behind', (t) => {
-  const alone = new Alone();
+  const alone = new SingleNode();
   alone.ask(0, 1_000);
   t.is(alone.replies.size, 1_000);
   const counted = alone.count('applied');
@@ -64,8 +64,8 @@ test('keys that overflow the key table get an error immediately and leave no wor
 });
 
 test('retries that arrive while the original is queued or in flight all get its result', (t) => {
-  const { counter } = new Alone();
-  const key = { id: keyBorn(1_000_000, 1), number: 1 };
+  const { counter } = new SingleNode();
+  const key = { id: keyIdAt(1_000_000, 1), number: 1 };
   const effects = [[1, 2], [3]].flatMap((requests) => {
     for (const request of requests)
       counter.step({ type: 'operation', request, operation: { ...add(1n), key } });

@@ -7,9 +7,9 @@ import { lastAppliedBatch, totalAt, zero } from '../../src/counter/state.ts';
 import { NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
 import { MAX_WINDOWS } from '../../src/limits.ts';
 import { opsBatch, run, sumBatch } from './batches.ts';
-import { keyBorn } from './born.ts';
 import { anyOperation, changingLeaders, PLAIN, window } from './operations.ts';
-import { besideRedis } from './redis.ts';
+import { compareWithRedis } from './redis.ts';
+import { keyIdAt } from './uuids.ts';
 
 const of = (total: bigint): Value => ({ ...NOTHING, total, exists: true });
 
@@ -80,7 +80,7 @@ test('a rejection starts no window if waiting would not help, or if the expiry i
 
 test('a rejection with an idempotency key starts the window, and a retry reports the same end', (t) => {
   const operation = { ...PLAIN, max: 5n, expiry: window(100) };
-  const keyed = { ...operation, key: { id: keyBorn(1_000, 1), number: 1 } };
+  const keyed = { ...operation, key: { id: keyIdAt(1_000, 1), number: 1 } };
   const { state } = run(counterMachine.apply(zero, sumBatch('a', 1, 5n), 0), 1_000, keyed);
   t.deepEqual(state.ops?.period, { from: 1_000, ends: 1_100 });
   t.like(run(state, 1_050, keyed).results, [{ type: 'out of bounds', retryAt: 1_100 }]);
@@ -180,7 +180,7 @@ test('an origin replays the same results that the proposer computed, across lead
 });
 
 test('a counter gives the same replies and holds the same value as a model of Redis', (t) => {
-  for (let seed = 0; seed < 500; seed += 1) t.notThrows(() => besideRedis(seed), `seed ${seed}`);
+  for (let seed = 0; seed < 500; seed += 1) t.notThrows(() => compareWithRedis(seed), `seed ${seed}`);
 });
 
 test("an absolute expiry does not move, regardless of the next leader's clock", (t) => {

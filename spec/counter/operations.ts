@@ -12,7 +12,7 @@ import { CONDITIONS, type Expiry, NOTHING } from '../../src/counter/value.ts';
 import { SeededRandom } from '../history/random.ts';
 import { must, Violation } from '../simulation/violation.ts';
 import { opsBatch, resultsIn } from './batches.ts';
-import { keyBorn } from './born.ts';
+import { keyIdAt } from './uuids.ts';
 
 export const PLAIN: Add = {
   type: 'add',
@@ -151,7 +151,7 @@ export function randomRetries(seed: number): void {
     const { last } = client;
     if (last === null || random.chance(0.4)) {
       const isNew = last === null || random.chance(0.5);
-      const id = isNew ? keyBorn(1_000_000 + now, 1_000 * client.at + round) : last.key.id;
+      const id = isNew ? keyIdAt(1_000_000 + now, 1_000 * client.at + round) : last.key.id;
       const operation = add(
         BigInt(1 + random.below(5)),
         random.chance(0.5) ? BigInt(random.below(200)) : null,

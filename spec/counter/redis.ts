@@ -9,8 +9,8 @@ import { type Condition, type Expiry, valueAt } from '../../src/counter/value.ts
 import { SeededRandom } from '../history/random.ts';
 import { Violation } from '../simulation/violation.ts';
 import { run, sumBatch } from './batches.ts';
-import { keyBorn } from './born.ts';
 import { PLAIN } from './operations.ts';
+import { keyIdAt } from './uuids.ts';
 
 /** `PX 100` or `PXAT 1798000000000`. */
 type Ending = readonly ['PX' | 'PXAT', number];
@@ -91,7 +91,7 @@ interface Entry {
 }
 
 /** Models Redis 8.8: returns the reply, and the key's state afterward. */
-export function askRedis(
+export function runOnModel(
   entry: Entry | null,
   command: Command,
   now: number,
@@ -171,7 +171,7 @@ export function drawCommand(random: SeededRandom, now: number): Command {
 }
 
 /** Sends the same random commands to a counter and to the model, and compares their replies and values. */
-export function besideRedis(seed: number): void {
+export function compareWithRedis(seed: number): void {
   const random = new SeededRandom(seed);
   let state: CounterState = zero;
   let entry: Entry | null = null;
@@ -180,8 +180,8 @@ export function besideRedis(seed: number): void {
     now += random.below(30);
     if (entry !== null && entry.ends <= now) entry = null;
     const command = drawCommand(random, now);
-    const [expected, next]: readonly [string, Entry | null] = askRedis(entry, command, now);
-    const [answer, changed] = askCounter(state, command, now, round, random.chance(0.3));
+    const [expected, next]: readonly [string, Entry | null] = runOnModel(entry, command, now);
+    const [answer, changed] = runOnCounter(state, command, now, round, random.chance(0.3));
     const { exists, total, period } = valueAt(valueIn(changed), now);
     const left: Entry | null = next !== null && next.ends <= now ? null : next;
     const held = left === null ? 'nothing' : `${left.total} until ${left.ends}`;
@@ -194,7 +194,7 @@ export function besideRedis(seed: number): void {
   }
 }
 
-function askCounter(
+function runOnCounter(
   state: CounterState,
   command: Command,
   now: number,
@@ -206,7 +206,7 @@ function askCounter(
     return [`${after.total}`, after];
   }
   const operation = operationOf(command);
-  const keyed = { ...operation, key: { id: keyBorn(now, sequence), number: 1 } };
+  const keyed = { ...operation, key: { id: keyIdAt(now, sequence), number: 1 } };
   const first = run(state, now, hasKey ? keyed : operation);
   // With a key, check the stored result that a retry gets in a batch with another operation.
   const [result] = (hasKey ? run(first.state, now, keyed, GET) : first).results;

@@ -1,44 +1,41 @@
 import test from 'ava';
 import { MAX_ADAPTIVE_TIMEOUT_TICKS } from '../../src/limits.ts';
 import { ballot } from '../paxos/notes.ts';
-import { Originating, recorded } from './originating.ts';
+import { recorded, SumBatcherDriver } from './sum-batcher-driver.ts';
 
 test('increments from one turn are sent as one batch to the local replica, which routes it to the leader', (t) => {
-  const originating = new Originating();
-  t.deepEqual(originating.increments(5, 7, -2), ['to a: submit a#1.1 +10, leader none']);
+  const driver = new SumBatcherDriver();
+  t.deepEqual(driver.increments(5, 7, -2), ['to a: submit a#1.1 +10, leader none']);
 });
 
 test('each increment gets its own total, in arrival order', (t) => {
-  const originating = new Originating();
-  originating.increments(5, 7, -2);
-  t.deepEqual(originating.counted('1.1', 110, 4), [
+  const driver = new SumBatcherDriver();
+  driver.increments(5, 7, -2);
+  t.deepEqual(driver.counted('1.1', 110, 4), [
     'reply 1: counted 105, slot 4',
     'reply 2: counted 112, slot 4',
     'reply 3: counted 110, slot 4',
   ]);
-  t.false(originating.origin.busy);
+  t.false(driver.origin.busy);
 });
 
 test("each increment's total is exact at 1,000 digits", (t) => {
   const digits = 10n ** 1_000n - 1n;
-  const originating = new Originating();
-  originating.increments(digits, 1n);
-  t.deepEqual(originating.counted('1.1', 2n * digits + 1n), [
+  const driver = new SumBatcherDriver();
+  driver.increments(digits, 1n);
+  t.deepEqual(driver.counted('1.1', 2n * digits + 1n), [
     `reply 1: counted ${2n * digits}, slot 1`,
     `reply 2: counted ${2n * digits + 1n}, slot 1`,
   ]);
 });
 
 test('only one batch is in flight at a time, and later increments go into the next one', (t) => {
-  const originating = new Originating();
-  originating.increments(5);
-  t.deepEqual(originating.increments(7), []);
-  t.deepEqual(originating.increments(1, 1), []);
-  t.deepEqual(originating.counted('1.1', 5), [
-    'reply 1: counted 5, slot 1',
-    'to a: submit a#1.2 +9, leader none',
-  ]);
-  t.deepEqual(originating.counted('1.2', 14, 2), [
+  const driver = new SumBatcherDriver();
+  driver.increments(5);
+  t.deepEqual(driver.increments(7), []);
+  t.deepEqual(driver.increments(1, 1), []);
+  t.deepEqual(driver.counted('1.1', 5), ['reply 1: counted 5, slot 1', 'to a: submit a#1.2 +9, leader none']);
+  t.deepEqual(driver.counted('1.2', 14, 2), [
     'reply 2: counted 12, slot 2',
     'reply 3: counted 13, slot 2',
     'reply 4: counted 14, slot 2',
@@ -46,117 +43,117 @@ test('only one batch is in flight at a time, and later increments go into the ne
 });
 
 test('a chosen vote that includes the batch settles it, no matter which node sent the vote', (t) => {
-  const originating = new Originating();
-  originating.increments(5, 7);
-  t.deepEqual(originating.learned('1.1', 12, 100, 8), [
+  const driver = new SumBatcherDriver();
+  driver.increments(5, 7);
+  t.deepEqual(driver.learned('1.1', 12, 100, 8), [
     'reply 1: counted 105, slot 8',
     'reply 2: counted 112, slot 8',
   ]);
-  t.deepEqual(originating.counted('1.1', 112), [], 'once');
+  t.deepEqual(driver.counted('1.1', 112), [], 'once');
 });
 
 test('a result for an earlier batch or for another origin settles nothing', (t) => {
-  const originating = new Originating({ incarnation: 2 });
-  originating.increments(5);
-  t.deepEqual(originating.counted('1.9', 50), []);
-  t.deepEqual(originating.learned('1.9', 50), []);
-  t.true(originating.origin.busy);
+  const driver = new SumBatcherDriver({ incarnation: 2 });
+  driver.increments(5);
+  t.deepEqual(driver.counted('1.9', 50), []);
+  t.deepEqual(driver.learned('1.9', 50), []);
+  t.true(driver.origin.busy);
 });
 
 test('a batch is resent with the same number and amount until a chosen state includes it', (t) => {
-  const originating = new Originating();
-  originating.increments(5);
-  originating.increments(7);
-  const alarm = originating.origin.alarm ?? 0;
-  t.deepEqual(originating.tickAt(alarm - 1), []);
-  t.deepEqual(originating.tickAt(alarm), ['to a: submit a#1.1 +5, leader none']);
-  t.deepEqual(originating.liveness('a', 'b', 'c'), ['to a: submit a#1.1 +5, leader none']);
+  const driver = new SumBatcherDriver();
+  driver.increments(5);
+  driver.increments(7);
+  const alarm = driver.origin.alarm ?? 0;
+  t.deepEqual(driver.tickAt(alarm - 1), []);
+  t.deepEqual(driver.tickAt(alarm), ['to a: submit a#1.1 +5, leader none']);
+  t.deepEqual(driver.liveness('a', 'b', 'c'), ['to a: submit a#1.1 +5, leader none']);
 });
 
 test('a resent batch names the unresponsive leader, so that phase 1 replaces it', (t) => {
-  const originating = new Originating();
-  originating.replica.highest = ballot('3.b');
-  originating.increments(5);
-  t.deepEqual(originating.tickAt(originating.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader none']);
-  t.deepEqual(originating.tickAt(originating.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader 3.b']);
+  const driver = new SumBatcherDriver();
+  driver.replica.highest = ballot('3.b');
+  driver.increments(5);
+  t.deepEqual(driver.tickAt(driver.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader none']);
+  t.deepEqual(driver.tickAt(driver.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader 3.b']);
 });
 
 test('a batch for a counter without a leader goes to the preferred leader', (t) => {
-  const originating = new Originating();
-  originating.world.preferredLeader = 'b';
-  t.deepEqual(originating.increments(5), ['to b: submit a#1.1 +5, leader none']);
+  const driver = new SumBatcherDriver();
+  driver.world.preferredLeader = 'b';
+  t.deepEqual(driver.increments(5), ['to b: submit a#1.1 +5, leader none']);
 });
 
 test('a batch goes to the preferred leader if the current leader is suspected, but not if it is alive', (t) => {
-  const originating = new Originating();
-  originating.world.preferredLeader = 'b';
-  originating.replica.highest = ballot('3.c');
-  t.deepEqual(originating.increments(5), ['to a: submit a#1.1 +5, leader none']);
-  t.deepEqual(originating.liveness('a', 'b'), ['to b: submit a#1.1 +5, leader 3.c'], 'b may not suspect c');
-  originating.replica.highest = ballot('4.b');
-  t.deepEqual(originating.liveness('a', 'b'), ['to a: submit a#1.1 +5, leader none']);
+  const driver = new SumBatcherDriver();
+  driver.world.preferredLeader = 'b';
+  driver.replica.highest = ballot('3.c');
+  t.deepEqual(driver.increments(5), ['to a: submit a#1.1 +5, leader none']);
+  t.deepEqual(driver.liveness('a', 'b'), ['to b: submit a#1.1 +5, leader 3.c'], 'b may not suspect c');
+  driver.replica.highest = ballot('4.b');
+  t.deepEqual(driver.liveness('a', 'b'), ['to a: submit a#1.1 +5, leader none']);
 });
 
 test('a counter that this node leads moves to the preferred leader only during its first ballot', (t) => {
-  const originating = new Originating();
-  originating.replica.highest = ballot('1.a');
+  const driver = new SumBatcherDriver();
+  driver.replica.highest = ballot('1.a');
   t.deepEqual(
-    originating.increments(5),
+    driver.increments(5),
     ['to a: submit a#1.1 +5, leader none'],
     'alone, the preferred leader is a',
   );
-  originating.counted('1.1', 5);
-  originating.world.preferredLeader = 'b';
-  t.deepEqual(originating.increments(5), ['to b: submit a#1.2 +5, leader 1.a']);
+  driver.counted('1.1', 5);
+  driver.world.preferredLeader = 'b';
+  t.deepEqual(driver.increments(5), ['to b: submit a#1.2 +5, leader 1.a']);
   for (const later of ['2.a', '1.c']) {
-    originating.replica.highest = ballot(later);
-    t.deepEqual(originating.liveness('a', 'b', 'c'), ['to a: submit a#1.2 +5, leader none'], later);
+    driver.replica.highest = ballot(later);
+    t.deepEqual(driver.liveness('a', 'b', 'c'), ['to a: submit a#1.2 +5, leader none'], later);
   }
 });
 
 test('a batch stays on this node if the local replica is already proposing', (t) => {
-  const originating = new Originating();
-  originating.world.preferredLeader = 'b';
-  originating.replica.isProposing = true;
-  t.deepEqual(originating.increments(5), ['to a: submit a#1.1 +5, leader none']);
+  const driver = new SumBatcherDriver();
+  driver.world.preferredLeader = 'b';
+  driver.replica.isProposing = true;
+  t.deepEqual(driver.increments(5), ['to a: submit a#1.1 +5, leader none']);
 });
 
 test('a recorded batch is sent to the preferred leader only after the flush', (t) => {
   const pending = { sealed: recorded('1.4 +7'), open: null };
-  const originating = new Originating({ pending, incarnation: 2 });
-  originating.world.preferredLeader = 'b';
-  t.deepEqual(originating.liveness('a', 'b', 'c'), ['to b, after flush: submit a#1.4 +7, leader none']);
+  const driver = new SumBatcherDriver({ pending, incarnation: 2 });
+  driver.world.preferredLeader = 'b';
+  t.deepEqual(driver.liveness('a', 'b', 'c'), ['to b, after flush: submit a#1.4 +7, leader none']);
 });
 
 test('resending to a preferred leader does not extend the timeout, even if the preferred leader changes', (t) => {
-  const originating = new Originating();
-  originating.world.preferredLeader = 'b';
-  originating.increments(5);
-  const { alarm } = originating.origin;
-  originating.world.now += 5;
-  t.deepEqual(originating.push(), ['to b: submit a#1.1 +5, leader none']);
-  originating.world.now += 5;
-  originating.world.preferredLeader = 'c';
-  t.deepEqual(originating.liveness('a', 'c'), ['to c: submit a#1.1 +5, leader none']);
-  t.is(originating.origin.alarm, alarm);
+  const driver = new SumBatcherDriver();
+  driver.world.preferredLeader = 'b';
+  driver.increments(5);
+  const { alarm } = driver.origin;
+  driver.world.now += 5;
+  t.deepEqual(driver.push(), ['to b: submit a#1.1 +5, leader none']);
+  driver.world.now += 5;
+  driver.world.preferredLeader = 'c';
+  t.deepEqual(driver.liveness('a', 'c'), ['to c: submit a#1.1 +5, leader none']);
+  t.is(driver.origin.alarm, alarm);
 });
 
 for (const [what, again] of [
-  ['reads push it', (originating: Originating) => originating.push()],
+  ['reads request its batch', (driver: SumBatcherDriver) => driver.push()],
   [
-    'links come and go',
-    (originating: Originating) => [...originating.liveness('a', 'b'), ...originating.liveness('a', 'b', 'c')],
+    'links go down and up',
+    (driver: SumBatcherDriver) => [...driver.liveness('a', 'b'), ...driver.liveness('a', 'b', 'c')],
   ],
 ] as const) {
   test(`an unresponsive leader is replaced even if ${what} repeatedly in the meantime`, (t) => {
     const pending = { sealed: recorded('1.4 +7'), open: null };
-    const originating = new Originating({ pending, incarnation: 2 });
-    originating.replica.highest = ballot('3.b');
+    const driver = new SumBatcherDriver({ pending, incarnation: 2 });
+    driver.replica.highest = ballot('3.b');
     const sent: string[] = [];
     for (let now = 0; now < 5 * MAX_ADAPTIVE_TIMEOUT_TICKS; now += 5) {
-      originating.world.now = now;
-      sent.push(...again(originating));
-      if (now >= (originating.origin.alarm ?? Infinity)) sent.push(...originating.tickAt(now));
+      driver.world.now = now;
+      sent.push(...again(driver));
+      if (now >= (driver.origin.alarm ?? Infinity)) sent.push(...driver.tickAt(now));
     }
     t.true(sent.includes('to a, after flush: submit a#1.4 +7, leader 3.b'), 'this node starts phase 1');
   });
@@ -164,33 +161,33 @@ for (const [what, again] of [
 
 test("a preferred leader that reported a batch's result is not considered unresponsive", (t) => {
   const pending = { sealed: recorded('1.4 +7'), open: null };
-  const originating = new Originating({ pending, incarnation: 2 });
-  originating.world.preferredLeader = 'b';
-  originating.liveness('a', 'b', 'c');
-  originating.counted('1.4', 7);
-  originating.tickAt(originating.origin.alarm ?? 0);
-  t.deepEqual(originating.unanswered, []);
+  const driver = new SumBatcherDriver({ pending, incarnation: 2 });
+  driver.world.preferredLeader = 'b';
+  driver.liveness('a', 'b', 'c');
+  driver.counted('1.4', 7);
+  driver.tickAt(driver.origin.alarm ?? 0);
+  t.deepEqual(driver.unanswered, []);
 });
 
 test('a batch is proposed locally if the preferred leader does not reply', (t) => {
-  const originating = new Originating();
-  originating.world.preferredLeader = 'b';
-  originating.increments(5);
-  t.deepEqual(originating.tickAt(originating.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader none']);
-  t.deepEqual(originating.tickAt(originating.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader none']);
-  t.deepEqual(originating.unanswered, ['b'], 'reported once');
+  const driver = new SumBatcherDriver();
+  driver.world.preferredLeader = 'b';
+  driver.increments(5);
+  t.deepEqual(driver.tickAt(driver.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader none']);
+  t.deepEqual(driver.tickAt(driver.origin.alarm ?? 0), ['to a: submit a#1.1 +5, leader none']);
+  t.deepEqual(driver.unanswered, ['b'], 'reported once');
 });
 
 test('the delay between retries grows up to a limit', (t) => {
-  const originating = new Originating();
-  originating.world.nextRandom = 0.999_999;
-  originating.increments(5);
-  originating.counted('1.1', 5);
-  Object.assign(originating.world, { commitTimeout: Infinity });
-  originating.increments(5);
+  const driver = new SumBatcherDriver();
+  driver.world.nextRandom = 0.999_999;
+  driver.increments(5);
+  driver.counted('1.1', 5);
+  Object.assign(driver.world, { commitTimeout: Infinity });
+  driver.increments(5);
   const waits = Array.from({ length: 12 }, () => {
-    const wait = (originating.origin.alarm ?? 0) - originating.world.now;
-    originating.tickAt(originating.world.now + wait);
+    const wait = (driver.origin.alarm ?? 0) - driver.world.now;
+    driver.tickAt(driver.world.now + wait);
     return wait;
   });
   t.deepEqual(waits.slice(0, 4), [40, 80, 160, 320]);
@@ -198,35 +195,35 @@ test('the delay between retries grows up to a limit', (t) => {
 });
 
 test("an origin's batch numbers strictly increase", (t) => {
-  const originating = new Originating({ incarnation: 3 });
+  const driver = new SumBatcherDriver({ incarnation: 3 });
   const numbers = [1, 2, 3].map((i) => {
-    const [submit = ''] = originating.increments(1);
-    originating.counted(`3.${i}`, i);
+    const [submit = ''] = driver.increments(1);
+    driver.counted(`3.${i}`, i);
     return /#3\.(\d+)/.exec(submit)?.[1];
   });
   t.deepEqual(numbers, ['1', '2', '3']);
 });
 
 test('the latency of each batch is reported in ticks', (t) => {
-  const originating = new Originating();
-  originating.world.now = 10;
-  originating.increments(5);
-  originating.world.now = 14;
-  originating.counted('1.1', 5);
-  t.deepEqual(originating.settled, [4]);
+  const driver = new SumBatcherDriver();
+  driver.world.now = 10;
+  driver.increments(5);
+  driver.world.now = 14;
+  driver.counted('1.1', 5);
+  t.deepEqual(driver.settled, [4]);
 });
 
 test('a read that is waiting for a watermark makes the origin send its batch immediately', (t) => {
-  const originating = new Originating();
-  originating.increments(5);
-  t.deepEqual(originating.push(), ['to a: submit a#1.1 +5, leader none']);
+  const driver = new SumBatcherDriver();
+  driver.increments(5);
+  t.deepEqual(driver.push(), ['to a: submit a#1.1 +5, leader none']);
 });
 
 test('a chosen state with a batch that this node never sent means that another process is using its id', (t) => {
-  const originating = new Originating();
-  originating.increments(5);
-  t.throws(() => originating.learned('1.2', 12), {
+  const driver = new SumBatcherDriver();
+  driver.increments(5);
+  t.throws(() => driver.learned('1.2', 12), {
     message: /has applied batch 1\.2 from a, but the last batch that this node sent is 1\.1/,
   });
-  t.throws(() => originating.learned('2.1', 12), { message: /has counted batch 2\.1 of a/ });
+  t.throws(() => driver.learned('2.1', 12), { message: /has counted batch 2\.1 of a/ });
 });

@@ -1,5 +1,5 @@
 import type { CounterEffect, CounterReply } from '../../src/counter/counter.ts';
-import type { CounterShape } from '../../src/counter/machine.ts';
+import type { CounterTypes } from '../../src/counter/machine.ts';
 import type { BatchNumber } from '../../src/counter/state.ts';
 import type { Pending, RecordedBatch } from '../../src/counter/sum-batcher.ts';
 import { effectWords, readWords, type Words } from '../paxos/words.ts';
@@ -8,7 +8,7 @@ import { effectWords, readWords, type Words } from '../paxos/words.ts';
 export const numberWords = ({ incarnation, sequence }: BatchNumber): string => `${incarnation}.${sequence}`;
 
 /** Renders a state as its total, followed by each origin's last applied sum. */
-export const counting: Words<CounterShape> = {
+export const counting: Words<CounterTypes> = {
   state({ total, origins }) {
     const last = [...origins].map(([origin, { number }]) => `${origin}#${numberWords(number)}`);
     return last.length === 0 ? `${total}` : `${total} {${last.join(' ')}}`;

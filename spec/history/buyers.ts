@@ -1,4 +1,4 @@
-import { uuidBorn } from '../counter/born.ts';
+import { uuidAt } from '../counter/uuids.ts';
 import { InvariantViolation } from './operation.ts';
 
 /** Milliseconds after which a client retries on another node. */
@@ -34,7 +34,7 @@ export class Buyers {
 
   /** Fills the stock, and resolves once the clients have bought all of it. */
   async run(clients: number): Promise<void> {
-    const filled = await this.#retry(0, '', `${this.#stock}`, uuidBorn(Date.now(), clients));
+    const filled = await this.#retry(0, '', `${this.#stock}`, uuidAt(Date.now(), clients));
     if (filled.text !== `${this.#stock}`) throw new InvariantViolation(`the stock is ${filled.text}`);
     const rejections = await Promise.all(Array.from({ length: clients }, (_, client) => this.#buy(client)));
     const wrong = rejections.find(
@@ -46,7 +46,7 @@ export class Buyers {
   }
 
   async #buy(client: number): Promise<Reply> {
-    const key = uuidBorn(Date.now(), client);
+    const key = uuidAt(Date.now(), client);
     for (let number = 1; ; number += 1) {
       const reply = await this.#retry(client, '?min=0', '-1', `"${key}/${number}"`);
       if (reply.status === 409) return reply;

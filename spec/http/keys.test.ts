@@ -1,9 +1,9 @@
 import test from 'ava';
 import { FakeCluster } from '../client/fake-cluster.ts';
-import { uuidBorn } from '../counter/born.ts';
+import { uuidAt } from '../counter/uuids.ts';
 import { ask, serve } from './harness.ts';
 
-const now = () => uuidBorn(Date.now(), 7);
+const now = () => uuidAt(Date.now(), 7);
 
 for (const [what, written, number] of [
   ['in quotes', (id: string) => `"${id}"`, 1],
@@ -41,7 +41,7 @@ test('a retry at another node gets the same status, body and headers, however mu
     [4, 'PUT', '?ttl=30s', 200, { 'counter-ttl-ms': '30000' }],
     [5, 'DELETE', '', 200, {}],
   ] as const) {
-    const key = `${uuidBorn(start, 7)}/${number}`;
+    const key = `${uuidAt(start, 7)}/${number}`;
     cluster.frozenAt = start;
     const first = await send(0, method, query, key);
     t.like(first, { status, headers: { ...headers, date: undefined } });
@@ -74,7 +74,7 @@ for (const [verdict, status, outcome, type] of [
 
 test('a key from the future returns 400 and the cluster time', async (t) => {
   const { port, service } = await serve(t);
-  const headers = { 'Idempotency-Key': uuidBorn(Date.now() + 60_000, 7) };
+  const headers = { 'Idempotency-Key': uuidAt(Date.now() + 60_000, 7) };
   const answer = await ask(port, 'POST', '/counter/c', { body: '5', headers });
   t.is(answer.status, 400);
   t.regex(answer.text, /^the Idempotency-Key's timestamp is ahead of this node's clock \(20\d\d-/);
@@ -103,7 +103,7 @@ test('a keyed request that was not attempted has outcome unknown, since an earli
     (await ask(port, 'POST', '/counter/c?max=9', { body: '5' })).headers['counter-outcome'],
     'not-counted',
   );
-  const ahead = { 'Idempotency-Key': uuidBorn(Date.now() + 60_000, 7) };
+  const ahead = { 'Idempotency-Key': uuidAt(Date.now() + 60_000, 7) };
   const rejected = await ask(port, 'POST', '/counter/c', { body: '5', headers: ahead });
   t.is(rejected.headers['counter-outcome'], 'unknown');
 });

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { MAX_CONCURRENT_LISTS } from '../../src/limits.ts';
-import { uuidBorn } from '../counter/born.ts';
+import { uuidAt } from '../counter/uuids.ts';
 import { ask, plain, readOutcome, serve } from './harness.ts';
 
 test('a batch increments many counters and returns one line per input line', async (t) => {
@@ -34,7 +34,7 @@ test('a failed line in a batch reports its error without affecting the others', 
 
 test('a batch with an idempotency key merges the lines for each counter into one operation', async (t) => {
   const { port, service } = await serve(t);
-  const headers = { 'Idempotency-Key': uuidBorn(Date.now(), 1) };
+  const headers = { 'Idempotency-Key': uuidAt(Date.now(), 1) };
   const answer = await ask(port, 'POST', '/counters', { body: 'a 1\nb 2\na 3', headers });
   t.is(answer.text, 'a 4\nb 2\n');
   t.is(service.calls.length, 2);
@@ -51,7 +51,7 @@ test('raw and percent-encoded names in a batch refer to the same counter', async
 
 test('a keyed batch with one invalid line changes nothing', async (t) => {
   const { port, service } = await serve(t);
-  const headers = { 'Idempotency-Key': uuidBorn(Date.now(), 7) };
+  const headers = { 'Idempotency-Key': uuidAt(Date.now(), 7) };
   const large = '9'.repeat(30);
   for (const body of [`a 5\nb 1${large}`, `a 5\nb ${large}\nb ${large}`]) {
     const answer = await ask(port, 'POST', '/counters', { body, headers });

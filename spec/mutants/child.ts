@@ -47,10 +47,10 @@ async function simulation({ areNodesChanged, isOfTime }: Mutant): Promise<(seed:
 
 async function operations(): Promise<(seed: number) => void> {
   const { changingLeaders, randomRetries } = await import('../counter/operations.ts');
-  const { besideRedis } = await import('../counter/redis.ts');
+  const { compareWithRedis } = await import('../counter/redis.ts');
   return (seed) => {
     changingLeaders(seed);
     randomRetries(seed);
-    besideRedis(seed);
+    compareWithRedis(seed);
   };
 }

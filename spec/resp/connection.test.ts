@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { SEE_RECOVERY } from '../../src/api/reasons.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
-import { uuidBorn } from '../counter/born.ts';
+import { uuidAt } from '../counter/uuids.ts';
 import type { Outcome } from '../http/harness.ts';
 import { heldIncrements, readOutcome, stubService } from '../http/harness.ts';
 import { command, incrCall, replies, serveResp } from './harness.ts';
@@ -174,7 +174,7 @@ test('SCAN and DBSIZE wait for earlier writes', async (t) => {
 
 test('a command with IDMP shares a round with other writes, but waits for earlier numbers of its key', async (t) => {
   const { client, rounds } = await serveInRounds(t);
-  const keyed = (key: number, number: number) => `INCREX a IDMP ${uuidBorn(1, key)} ${number}`;
+  const keyed = (key: number, number: number) => `INCREX a IDMP ${uuidAt(1, key)} ${number}`;
   client.write(['SET a 1', keyed(1, 1), keyed(2, 1), keyed(1, 2), 'DEL a', 'PING'].map(command).join(''));
   await client.received('+PONG');
   t.deepEqual(rounds, [3, 2]);

@@ -6,7 +6,7 @@ import { DELETE } from '../../src/counter/ops/delete.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { MAX_WAITING, OPERATIONS_PER_BATCH } from '../../src/limits.ts';
 import { submit } from '../../src/node/service.ts';
-import { uuidBorn } from '../counter/born.ts';
+import { uuidAt } from '../counter/uuids.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import type { Outcome } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
@@ -94,7 +94,7 @@ test('commands that leave a missing key missing write nothing on any node', asyn
   t.is(await send('MULTI', 'MGET k l', 'DEL k', 'EXEC'), '+OK +QUEUED +QUEUED *2 *2 $-1 $-1 :0');
   cluster.tick(100);
   t.deepEqual(writesOf(cluster), []);
-  await send(`INCREX k XX IDMP ${uuidBorn(1, 1)} 1`);
+  await send(`INCREX k XX IDMP ${uuidAt(1, 1)} 1`);
   t.true(writesOf(cluster).includes('k'), 'an idempotency key stores its answer');
 });
 
@@ -169,7 +169,7 @@ test('INCR and DECR do not overflow 64 bits on a node that has not learned the v
 test('a retried SET with IDMP gets its original reply at another node, and does not overwrite a later write', async (t) => {
   const cluster = connected();
   const [a, b] = [await clientOf(t, cluster, 'a'), await clientOf(t, cluster, 'b')];
-  const set = `SET k 5 GET IDMP ${uuidBorn(1, 1)} 1`;
+  const set = `SET k 5 GET IDMP ${uuidAt(1, 1)} 1`;
   t.is(await a('SET k 1', set, 'INCR k'), '+OK $1 1 :6');
   t.is(await b(set, 'GET k'), '$1 1 $1 6');
 });
@@ -177,7 +177,7 @@ test('a retried SET with IDMP gets its original reply at another node, and does 
 test('exactly one of several concurrent compare-and-sets wins, and its retry still reports success', async (t) => {
   const cluster = connected();
   const clients = await Promise.all(['a', 'b', 'c'].map((node) => clientOf(t, cluster, node)));
-  const set = (at: number) => `SET k ${10 + at} IFEQ 1 IDMP ${uuidBorn(1, at)} 1`;
+  const set = (at: number) => `SET k ${10 + at} IFEQ 1 IDMP ${uuidAt(1, at)} 1`;
   await clients[0]?.('SET k 1');
   const first = await Promise.all(clients.map((send, at) => send(set(at))));
   t.deepEqual(first.toSorted(), ['$-1', '$-1', '+OK']);

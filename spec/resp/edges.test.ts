@@ -7,7 +7,7 @@ import { MAX_TIME_MS, MAX_WINDOW_MS } from '../../src/limits.ts';
 import { numbered } from '../codec/numbered.ts';
 import { written } from '../codec/written.ts';
 import { opsBatch, sumBatch } from '../counter/batches.ts';
-import { keyBorn } from '../counter/born.ts';
+import { keyIdAt } from '../counter/uuids.ts';
 import { command, serveResp } from './harness.ts';
 
 const EDGES = [0, MAX_WINDOW_MS, MAX_TIME_MS, 2 ** 53, 2 ** 63]
@@ -34,7 +34,7 @@ test('peers and the store can decode the operations and states that extreme argu
   const nodes = numbered(['a']);
   const existing = apply(zero, sumBatch('a', 1, 1n), now);
   for (const operation of operations) {
-    const batch = opsBatch('a', 1, { ...operation, key: { id: keyBorn(now, 1), number: 1 } }, operation);
+    const batch = opsBatch('a', 1, { ...operation, key: { id: keyIdAt(now, 1), number: 1 } }, operation);
     const state = apply(existing, batch, now);
     t.notThrows(() => {
       decodeCommand(new ByteReader(written((to) => encodeCommand(to, batch, nodes))), nodes);

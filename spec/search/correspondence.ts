@@ -5,7 +5,7 @@
 
 import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { CounterEffect, CounterInput, CounterReply } from '../../src/counter/counter.ts';
-import type { CounterShape } from '../../src/counter/machine.ts';
+import type { CounterTypes } from '../../src/counter/machine.ts';
 import type { SumBatcher } from '../../src/counter/sum-batcher.ts';
 import type { AcceptorInput } from '../../src/paxos/acceptor.ts';
 import type { Learner } from '../../src/paxos/learner.ts';
@@ -19,8 +19,8 @@ type MethodOf<R> = { [K in keyof R]: R[K] extends (...given: never[]) => unknown
 type Step =
   | `Acceptor ${AcceptorInput<never>['type']}`
   | `Learner ${Exclude<MethodOf<Learner<never>>, 'knows'>}`
-  | `Proposer ${ProposerInput<CounterShape>['type']}`
-  | `Reader ${ReaderInput<CounterShape>['type']}`
+  | `Proposer ${ProposerInput<CounterTypes>['type']}`
+  | `Reader ${ReaderInput<CounterTypes>['type']}`
   | `Origin ${Exclude<MethodOf<SumBatcher>, 'watermark'>}`
   | `Counter ${CounterInput['type']}`;
 

@@ -12,7 +12,7 @@ import type { CoreReply } from '../../src/engine/requests.ts';
 import { MAX_WINDOW_MS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { PageReply } from '../../src/sync/page-reader.ts';
-import { keyBorn } from '../counter/born.ts';
+import { keyIdAt } from '../counter/uuids.ts';
 import { describe, type Operation } from '../history/operation.ts';
 import type { MemoryDisk } from '../store/memory-store.ts';
 import { Host, type HostOptions, type Process } from './host.ts';
@@ -514,7 +514,7 @@ function exponentOf(amount: bigint): number {
 
 function keyOf(amount: bigint, now: number): Key | null {
   const exponent = exponentOf(amount);
-  return exponent % 4 === 1 ? { id: keyBorn(Math.floor(now) + 1, exponent), number: 1 } : null;
+  return exponent % 4 === 1 ? { id: keyIdAt(Math.floor(now) + 1, exponent), number: 1 } : null;
 }
 
 /**

@@ -5,11 +5,11 @@ import { type CounterState, zero } from '../../src/counter/state.ts';
 import { BYTES_PER_PAGE, COUNTERS_PER_PAGE } from '../../src/limits.ts';
 import { merged, pageOfStates } from '../../src/sync/state-transfer.ts';
 import { run } from '../counter/batches.ts';
-import { keyBorn } from '../counter/born.ts';
+import { keyIdAt } from '../counter/uuids.ts';
 
 const ballot = { round: 1, node: 'a' };
 
-const keyed = Array.from({ length: 400 }, (_, at) => ({ ...GET, key: { id: keyBorn(1, at), number: 1 } }));
+const keyed = Array.from({ length: 400 }, (_, at) => ({ ...GET, key: { id: keyIdAt(1, at), number: 1 } }));
 
 const LARGE: Readonly<Record<string, CounterState>> = {
   'full of keys': run(zero, 1, ...keyed).state,

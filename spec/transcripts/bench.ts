@@ -1,6 +1,6 @@
 /** A few nodes with one counter. The test controls time, network and disks, and every event is logged. */
 import { Counter, type CounterEffect, type CounterInput } from '../../src/counter/counter.ts';
-import type { CounterShape } from '../../src/counter/machine.ts';
+import type { CounterTypes } from '../../src/counter/machine.ts';
 import type { Pending } from '../../src/counter/sum-batcher.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Message, Register } from '../../src/paxos/message.ts';
@@ -13,7 +13,7 @@ export type Outgoing = Exclude<CounterEffect, { type: 'persist' | 'observe' }>;
 export interface InFlight {
   readonly from: NodeId;
   readonly to: NodeId;
-  readonly message: Message<CounterShape>;
+  readonly message: Message<CounterTypes>;
 }
 
 interface Incarnation {
@@ -25,7 +25,7 @@ interface Incarnation {
 }
 
 interface Host {
-  readonly register: Register<CounterShape>;
+  readonly register: Register<CounterTypes>;
   readonly pending: Pending | null;
   readonly incarnation: number;
   readonly running: Incarnation | null;

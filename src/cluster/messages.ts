@@ -1,6 +1,6 @@
 /** The messages that nodes exchange over their links. src/codec defines the wire format. */
 
-import type { CounterShape } from '../counter/machine.ts';
+import type { CounterTypes } from '../counter/machine.ts';
 import type { BatchNumber, CounterState } from '../counter/state.ts';
 import type { NodeId, VoteId } from '../paxos/ballot.ts';
 import type { Message, RoundId } from '../paxos/message.ts';
@@ -8,7 +8,7 @@ import type { Configuration } from './configuration.ts';
 import type { ConfigurationTypes } from './configuration-register.ts';
 import type { GossipState } from './membership.ts';
 
-export type CounterMessage = Message<CounterShape>;
+export type CounterMessage = Message<CounterTypes>;
 
 export type NextConfigurationMessage = Message<ConfigurationTypes>;
 

@@ -14,7 +14,7 @@ function rank(unit: number): number {
 }
 
 /** Binary search: the number of elements of `sorted` that are less than or equal to `key`. */
-export function placeBehind<T, K>(sorted: readonly T[], key: K, compare: (one: T, key: K) => number): number {
+export function upperBound<T, K>(sorted: readonly T[], key: K, compare: (one: T, key: K) => number): number {
   let [start, end] = [0, sorted.length];
   while (start < end) {
     const middle = (start + end) >>> 1;

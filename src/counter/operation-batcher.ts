@@ -6,7 +6,7 @@ import type { Replica } from '../paxos/replica.ts';
 import { type Delivery, submit } from './delivery.ts';
 import type { BatchedOperation, KeyError } from './keys.ts';
 import type { OperationResult } from './kind.ts';
-import type { CounterShape } from './machine.ts';
+import type { CounterTypes } from './machine.ts';
 import { applyOperation, createsNothing, isReadOnly, type Operation, setsExpiry } from './operation.ts';
 import {
   type BatchNumber,
@@ -49,7 +49,7 @@ export type OperationReply =
   /** No majority was reachable. The operation was never sent, and will not be applied. */
   | { readonly type: 'operation rejected' };
 
-export type OperationEffect = Effect<CounterShape, OperationReply>;
+export type OperationEffect = Effect<CounterTypes, OperationReply>;
 
 interface Request {
   readonly request: number;
@@ -83,12 +83,12 @@ const OWN_READ = 0;
  */
 export class OperationBatcher {
   readonly #environment: Environment & { readonly commitTimeout: number };
-  readonly #replica: Replica<CounterShape>;
+  readonly #replica: Replica<CounterTypes>;
   #queue: Request[] = [];
   #inFlight: InFlight | null = null;
   #isReading = false;
 
-  constructor(environment: Environment & { readonly commitTimeout: number }, replica: Replica<CounterShape>) {
+  constructor(environment: Environment & { readonly commitTimeout: number }, replica: Replica<CounterTypes>) {
     this.#environment = environment;
     this.#replica = replica;
   }
@@ -170,7 +170,7 @@ export class OperationBatcher {
   }
 
   /** Looks for the reply to the batcher's own read among the counter's `effects`, and adds the effects that follow from it. */
-  afterRead<E extends Effect<CounterShape, { readonly type: string }>>(
+  afterRead<E extends Effect<CounterTypes, { readonly type: string }>>(
     effects: E[],
   ): (E | OperationEffect)[] {
     if (!this.#isReading) return effects;
@@ -180,11 +180,11 @@ export class OperationBatcher {
     // The trace checker expects the replies of one read round to be adjacent.
     let end = own + 1;
     while (effects[end]?.type === 'reply') end += 1;
-    const replies = this.#replyFromRead(read.reply as ReadReply<CounterShape>);
+    const replies = this.#replyFromRead(read.reply as ReadReply<CounterTypes>);
     return [...effects.slice(0, end), ...replies, ...this.turn(), ...effects.slice(end)];
   }
 
-  #replyFromRead(read: ReadReply<CounterShape>): OperationEffect[] {
+  #replyFromRead(read: ReadReply<CounterTypes>): OperationEffect[] {
     this.#isReading = false;
     // The read had the latest of their deadlines, so all of its operations have timed out.
     if (read.type !== 'read') return this.#rejectQueued(this.#environment.now);

@@ -14,7 +14,7 @@ export function assertOwnBatch({ self, incarnation, lastSequence }: Environment,
   if (compareNumbers(applied, { incarnation, sequence: lastSequence }) <= 0) return;
   throw new StolenIdentity(
     `the cluster has applied batch ${applied.incarnation}.${applied.sequence} from ${self}, but the last batch that this ` +
-      `node sent is ${incarnation}.${lastSequence}: this node or another one is running on a stale copy of its data; ` +
+      `node sent is ${incarnation}.${lastSequence}: this node or another one runs on an old copy of its data; ` +
       'stop the copy and keep the original',
   );
 }

@@ -2,7 +2,7 @@ import type { NodeId } from '../paxos/ballot.ts';
 import { type Effect, joined, observe, persist, reply, send } from '../paxos/effects.ts';
 import { type Environment, earlier, majorityAlive } from '../paxos/environment.ts';
 import { type Delivery, type LocalReplica, submit } from './delivery.ts';
-import type { CounterShape } from './machine.ts';
+import type { CounterTypes } from './machine.ts';
 import { type BatchNumber, type Counted, type CounterState, compareNumbers, type SumBatch } from './state.ts';
 import { assertOwnBatch } from './stolen-identity.ts';
 
@@ -76,7 +76,7 @@ function firstDeadline(batch: OpenBatch | null): number | null {
   return batch?.increments[0]?.deadline ?? null;
 }
 
-export type SumEffect = Effect<CounterShape, IncrementReply>;
+export type SumEffect = Effect<CounterTypes, IncrementReply>;
 
 /**
  * Adds up this node's plain increments of one counter in the open batch, and seals that batch when no other is in
@@ -283,8 +283,7 @@ export class SumBatcher {
     }
     batch.increments = rest;
     const { number } = batch;
-    if (wasSent)
-      return due.map(({ request, amount }) => reply(request, { type: 'unknown', number, amount }));
+    if (wasSent) return due.map(({ request, amount }) => reply(request, { type: 'unknown', number, amount }));
     batch.amount -= withdrawn;
     if (rest.length === 0 && !batch.isRecorded) this.#open = null;
     // If the batch is recorded, the withdrawal must be durable before the client learns that nothing changed.

@@ -1,5 +1,5 @@
 import { Counter } from '../counter/counter.ts';
-import { compareNames, placeBehind } from '../counter/name-order.ts';
+import { compareNames, upperBound } from '../counter/name-order.ts';
 import type { Minority } from '../counter/sum-batcher.ts';
 import { EVICTIONS_PER_TURN, IN_DOUBT_TIMEOUT_TICKS, INPUTS_PER_TURN } from '../limits.ts';
 import { compareVotes, epochOf } from '../paxos/ballot.ts';
@@ -155,7 +155,7 @@ export class Cache {
     // A trace has to show that each counter was read before it is written.
     if (mayBeMore || this.#environment.isTraced) return () => false;
     const known = [...stored.flat(), ...this.#entries.keys()].filter(isWithin).sort(compareNames);
-    return (name) => known.length === 0 || known[placeBehind(known, name, compareNames) - 1] !== name;
+    return (name) => known.length === 0 || known[upperBound(known, name, compareNames) - 1] !== name;
   }
 
   register(name: string): CounterRegister {
@@ -211,7 +211,7 @@ export class Cache {
 
   #adopted(name: string): StoredCounter | undefined {
     if (this.#adopting.length === 0) return undefined;
-    const found = this.#adopting[placeBehind(this.#adopting, name, compareToName) - 1];
+    const found = this.#adopting[upperBound(this.#adopting, name, compareToName) - 1];
     return found?.counter === name ? found : undefined;
   }
 

@@ -1,4 +1,4 @@
-import { placeBehind } from '../counter/name-order.ts';
+import { upperBound } from '../counter/name-order.ts';
 import type { Bytes } from './codec.ts';
 
 /** Null marks a removed record. */
@@ -73,6 +73,6 @@ export class Memtable<K> {
   }
 
   #indexAfter(key: K): number {
-    return placeBehind(this.#sorted, key, this.#compare);
+    return upperBound(this.#sorted, key, this.#compare);
   }
 }

@@ -2,7 +2,7 @@
 
 import type { Address } from '../cluster/configuration.ts';
 import type { Membership } from '../cluster/membership.ts';
-import type { CounterShape } from '../counter/machine.ts';
+import type { CounterTypes } from '../counter/machine.ts';
 import type { Pending } from '../counter/sum-batcher.ts';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import type { VoteId } from '../paxos/ballot.ts';
@@ -10,7 +10,7 @@ import { EMPTY_REGISTER, type Register } from '../paxos/message.ts';
 
 export type { Pending, RecordedBatch } from '../counter/sum-batcher.ts';
 
-export type CounterRegister = Register<CounterShape>;
+export type CounterRegister = Register<CounterTypes>;
 export type Chosen = CounterRegister['chosen'];
 
 export interface StoredCounter {

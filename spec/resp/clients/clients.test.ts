@@ -9,7 +9,7 @@ import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
 import type { NodeProcess } from '../../cluster/processes.ts';
 import { eventually } from '../../cluster/processes.ts';
-import { uuidBorn } from '../../counter/born.ts';
+import { uuidAt } from '../../counter/uuids.ts';
 import { RedisCluster } from '../nodes.ts';
 
 const run = promisify(execFile);
@@ -112,7 +112,7 @@ test.serial('ioredis retries commands when its node is killed, and IDMP makes ea
       if (values.push(value) === 2.5 * workers) await killed?.stop('SIGKILL');
     }
   };
-  await Promise.all(Array.from({ length: workers }, (_, worker) => work(uuidBorn(Date.now(), worker))));
+  await Promise.all(Array.from({ length: workers }, (_, worker) => work(uuidAt(Date.now(), worker))));
   t.is(new Set(values).size, workers * each);
   t.is(await client.get('exact'), `${workers * each}`);
 });

@@ -15,7 +15,7 @@ interface Asked {
  * Observes every message and response that leaves a node, and throws at the first safety violation. Each increment has
  * its own base-8 digit, so a total shows which increments it includes, and how many times.
  */
-export class Witness {
+export class SafetyChecker {
   readonly proposed = new Map<string, Vote<CounterState>>();
   readonly chosen = new Map<string, Vote<CounterState>>();
   readonly answers = new Map<number, CounterReply>();

@@ -14,7 +14,8 @@ import { lines, pendingWords } from './words.ts';
 /** Parses a batch number like `1.4`. */
 export function number(text: string): BatchNumber {
   const [incarnation, sequence] = text.split('.').map(Number);
-  if (incarnation === undefined || sequence === undefined) throw new TypeError(`${text} is not a batch number`);
+  if (incarnation === undefined || sequence === undefined)
+    throw new TypeError(`${text} is not a batch number`);
   return { incarnation, sequence };
 }
 
@@ -24,7 +25,7 @@ export function recorded(text: string): RecordedBatch {
   return { number: number(name), amount: BigInt(amount.slice(1)) };
 }
 
-export class Originating {
+export class SumBatcherDriver {
   readonly world: World & { readonly minority: 'accept' | 'reject'; readonly commitTimeout: number };
   readonly settled: number[] = [];
   /** The preferred leaders that failed to reply. */
