@@ -225,5 +225,5 @@ test('a chosen state with a batch that this node never sent means that another p
   t.throws(() => driver.learned('1.2', 12), {
     message: /has applied batch 1\.2 from a, but the last batch that this node sent is 1\.1/,
   });
-  t.throws(() => driver.learned('2.1', 12), { message: /has counted batch 2\.1 of a/ });
+  t.throws(() => driver.learned('2.1', 12), { message: /has applied batch 2\.1 from a/ });
 });

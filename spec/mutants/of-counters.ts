@@ -90,7 +90,7 @@ export const COUNTERS_MUTANTS: readonly Mutant[] = [
     from: 'if (includes(state, command)) return state;',
     to: 'if (state.origins.get(command.origin)?.total === state.total) return state;',
     seed: 1,
-    caughtBy: 'serves',
+    caughtBy: 'once',
   },
   {
     name: 'a local read returns a chosen vote that is not durable',

@@ -81,7 +81,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     from: 'value.total === operation.expected ?',
     to: 'true ?',
     seed: 1,
-    caughtBy: 'bounds',
+    caughtBy: 'chain',
   },
   {
     name: 'a restore overwrites an existing counter',

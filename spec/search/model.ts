@@ -60,11 +60,11 @@ interface Remembered {
     readonly _sums: {
       readonly _open: unknown;
       readonly _inFlight: { readonly number: unknown; readonly amount: unknown } | null;
-      readonly _replica: {
-        readonly _known: { readonly _learner: { readonly chosen: unknown } };
-        readonly _proposer: {
-          readonly _phase: Phase;
-        };
+    };
+    readonly _replica: {
+      readonly _known: { readonly _learner: { readonly chosen: unknown } };
+      readonly _proposer: {
+        readonly _phase: Phase;
       };
     };
   };
@@ -104,8 +104,8 @@ function wordsOf(message: object): string {
 
 function remembered(text: string): string {
   const { register, pending, counter } = JSON.parse(text) as Remembered;
-  const { _open, _inFlight, _replica } = counter._sums;
-  const { _known, _proposer } = _replica;
+  const { _open, _inFlight } = counter._sums;
+  const { _known, _proposer } = counter._replica;
   const { name, ballot, latest, accepting } = _proposer._phase;
   const phase = name === 'pausing' ? 'idle' : name === 'leading' && accepting !== null ? 'accepting' : name;
   const sealed = _inFlight && [_inFlight.number, _inFlight.amount];
