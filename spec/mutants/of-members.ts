@@ -121,7 +121,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     file: 'membership/next-configuration.ts',
     from: 'if (isVote && !this.#options.isCaughtUp()) return;',
     to: '',
-    seed: 1960,
+    seed: 4239,
     caughtBy: 'no exceptions',
   },
   {
