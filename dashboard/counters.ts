@@ -43,7 +43,7 @@ const TOKEN_FIELD = {
   'aria-label': 'Token',
 };
 
-export class Counters {
+export class CounterList {
   readonly #container: Element;
   #nodes: readonly NodeView[] = [];
   #prefix = '';

@@ -1,4 +1,4 @@
-import { Counters } from './counters.ts';
+import { CounterList } from './counters.ts';
 import { render } from './dom.ts';
 import { Model, type View } from './model.ts';
 import { diagram, footer, health, membership, nodesTable, plots } from './overview.ts';
@@ -10,7 +10,7 @@ const POLL_INTERVAL_PER_NODE_MS = 40;
 const TIMEOUT_MS = 2_000;
 
 const model = new Model();
-const counters = new Counters(byId('counters'));
+const counters = new CounterList(byId('counters'));
 let view: View | null = null;
 let lostSince: number | null = null;
 

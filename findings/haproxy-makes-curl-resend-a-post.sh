@@ -32,7 +32,7 @@ const server = createServer((request, response) => {
 })
 await once(server.listen('back'), 'listening')
 
-async function place(name, option, paths) {
+async function order(name, option, paths) {
   const front = `${process.cwd()}/${name}`
   writeFileSync('haproxy.cfg', `global\n maxconn 10\nlisten shop\n mode http\n bind ${front}\n timeout connect 5s
  timeout client 5s\n timeout server 5s\n retry-on none\n http-reuse never\n ${option}\n server a ${process.cwd()}/back\n`)
@@ -48,9 +48,9 @@ async function place(name, option, paths) {
   }
 }
 const seen = [
-  await place('first', 'option http-server-close', ['/order']),
-  await place('second', 'option http-server-close', ['/cart', '/order']),
-  await place('closed', 'option httpclose', ['/cart', '/order']),
+  await order('first', 'option http-server-close', ['/order']),
+  await order('second', 'option http-server-close', ['/cart', '/order']),
+  await order('closed', 'option httpclose', ['/cart', '/order']),
 ]
 server.close()
 if (seen.join() !== '1,2,1') throw new Error('This has changed: expected 1, 2 and 1 orders.')

@@ -19,7 +19,7 @@ export interface Entry {
   readonly executable?: boolean;
 }
 
-export interface Contents {
+export interface ArchiveOptions {
   /** The name of the archive's top-level directory. */
   readonly folder: string;
   /** The entry point, relative to the repository root. */
@@ -34,7 +34,7 @@ const SKELETON = join(root, 'challenge-skel/challenge');
 const MTIME = new Date('2026-01-01T00:00:00Z');
 
 /** Writes `target` atomically, so concurrent builds are safe. */
-export async function buildArchive(target: string, { folder, input, files }: Contents): Promise<void> {
+export async function buildArchive(target: string, { folder, input, files }: ArchiveOptions): Promise<void> {
   if (process.platform !== 'linux' || process.arch !== 'x64') {
     throw new Error(`the archive can only be built on Linux x64, not on ${process.platform} ${process.arch}`);
   }

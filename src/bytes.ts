@@ -205,7 +205,7 @@ export class ByteReader {
   /** A natural below `bound`. */
   choice(bound: number, what: string): number {
     const choice = this.natural(what);
-    if (choice >= bound) throw new MalformedError(what, `a whole number below ${bound}`, choice);
+    if (choice >= bound) throw new MalformedError(what, `an integer below ${bound}`, choice);
     return choice;
   }
 
@@ -278,7 +278,7 @@ export class ByteReader {
       scale *= 0x80;
     } while (byte >= 0x80 && value <= Number.MAX_SAFE_INTEGER);
     if (byte === 0 || value > Number.MAX_SAFE_INTEGER) {
-      throw new MalformedError(what, 'a whole number from 0 to 2^53 - 1, minimally encoded', value);
+      throw new MalformedError(what, 'an integer from 0 to 2^53 - 1, minimally encoded', value);
     }
     return value;
   }

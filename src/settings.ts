@@ -32,7 +32,7 @@ export interface Settings {
   readonly tlsKey?: string;
   readonly tlsCa?: string;
   readonly secret?: string;
-  readonly unsecured: 'accept' | 'refuse';
+  readonly unsecured: 'accept' | 'reject';
   readonly logLevel: LogLevel;
   /** The file that the trace is appended to. */
   readonly trace?: string;
@@ -186,8 +186,8 @@ const securityOptions = (): Option[] => [
     'whether to allow connections without TLS or the secret; use accept only while securing a running cluster',
   )
     .env('QUORATE_UNSECURED')
-    .choices(['accept', 'refuse'])
-    .default('refuse'),
+    .choices(['accept', 'reject'])
+    .default('reject'),
 ];
 
 /** Shared with the commands that connect to a node. */

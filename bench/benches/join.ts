@@ -3,8 +3,8 @@ import { configOf, eventually, type NodeProcess } from '../../spec/cluster/proce
 import { closedLoop } from '../load/closed-loop.ts';
 import { Increments } from '../load/increments.ts';
 import { type Measured, merge, perSecond } from '../load/measured.ts';
+import { cpuOf, peakRssOf } from '../load/process-stats.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
-import { cpuOf, peakRssOf } from '../load/usage.ts';
 import type { RunningPeer } from '../peers/peer.ts';
 import type { Report } from '../report/report.ts';
 import { type Bench, type Settings, Violated, verify, withQuorate } from './bench.ts';

@@ -3,9 +3,9 @@ import { withBounds } from '../bounds/bounds.ts';
 import { alternate, type Load } from '../load/alternate.ts';
 import { burnIn, serve } from '../load/burn-in.ts';
 import { perSecond, ratioOf, type Worker } from '../load/measured.ts';
+import { writtenBy } from '../load/process-stats.ts';
 import type { QuorateClient, RunningQuorate } from '../load/quorate.ts';
 import { Sums } from '../load/sums.ts';
-import { writtenBy } from '../load/usage.ts';
 import type { Report } from '../report/report.ts';
 import { type Bench, reportAll, type Settings, withQuorate } from './bench.ts';
 

@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/observe/explain.ts';
-import { rssOf } from '../load/usage.ts';
+import { rssOf } from '../load/process-stats.ts';
 import type { LineOf } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
 import { interruptible } from '../resources.ts';

@@ -1,8 +1,8 @@
 import type { Progress } from '../report/progress.ts';
 import { closedLoop } from './closed-loop.ts';
 import { type LoadTime, type Measured, type Merged, merge, type Worker } from './measured.ts';
+import { cpuOf } from './process-stats.ts';
 import type { Sums } from './sums.ts';
-import { cpuOf } from './usage.ts';
 
 export interface Load {
   readonly name: string;

@@ -3,7 +3,7 @@ import type { Progress } from '../report/progress.ts';
 import type { Load } from './alternate.ts';
 import { closedLoop } from './closed-loop.ts';
 import { Increments } from './increments.ts';
-import { cpuOf } from './usage.ts';
+import { cpuOf } from './process-stats.ts';
 
 export interface BurnIn {
   /** Seconds; 0 skips the burn-in. */

@@ -93,7 +93,7 @@ export class RespClient {
     const lines = this.#received.slice(0, -END.length).split(END);
     const answers: string[] = [];
     while (lines.length > 0) {
-      const answer = take(lines);
+      const answer = parseReply(lines);
       if (answer === null) return;
       if (answer instanceof Error) {
         this.#fail(answer);
@@ -116,7 +116,7 @@ function encode(command: string): string {
 }
 
 /** Consumes one reply from `lines`. Returns null if it is incomplete. */
-function take(lines: string[]): string | Error | null {
+function parseReply(lines: string[]): string | Error | null {
   const line = lines.shift() ?? '';
   const rest = line.slice(1);
   switch (line[0]) {
@@ -128,7 +128,8 @@ function take(lines: string[]): string | Error | null {
       return rest === '-1' ? '' : (lines.shift() ?? null);
     case '*':
       return (
-        Array.from({ length: Number(rest) }, () => (lines.length > 0 ? take(lines) : null)).at(-1) ?? null
+        Array.from({ length: Number(rest) }, () => (lines.length > 0 ? parseReply(lines) : null)).at(-1) ??
+        null
       );
     default:
       return new Error(`unexpected reply: ${line}`);

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { availableParallelism, cpus, hostname, release, tmpdir, totalmem, type } from 'node:os';
 import { promisify } from 'node:util';
-import { POLICY, statOf } from '../load/usage.ts';
+import { POLICY, statOf } from '../load/process-stats.ts';
 
 export interface Machine {
   /** An ID that is stable across runs on this machine, and reveals nothing about it. */

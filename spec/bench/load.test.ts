@@ -5,7 +5,7 @@ import { closedLoop, meanwhile } from '../../bench/load/closed-loop.ts';
 import { Gaps } from '../../bench/load/gaps.ts';
 import { Durations } from '../../bench/load/histogram.ts';
 import { merge, perSecond, ratioOf } from '../../bench/load/measured.ts';
-import { cpuOf, peakRssOf, rssOf, writtenBy } from '../../bench/load/usage.ts';
+import { cpuOf, peakRssOf, rssOf, writtenBy } from '../../bench/load/process-stats.ts';
 import { Progress } from '../../bench/report/progress.ts';
 import { NotStarted, requireDisk, withResource } from '../../bench/resources.ts';
 

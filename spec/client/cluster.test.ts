@@ -20,7 +20,7 @@ test('counters match the acknowledged writes when a node is killed under load', 
   let acknowledged = 0;
   let killed: Promise<number | null> = Promise.resolve(0);
   const values: bigint[] = [];
-  const tally = { seats: 0n, rejected: 0, unknown: 0 };
+  const totals = { seats: 0n, rejected: 0, unknown: 0 };
   const callers = Array.from({ length: CALLERS }, async (_, caller) => {
     const quorate = clients[caller % clients.length] as Quorate;
     for (let call = 0; call < CALLS_EACH; call += 1) {
@@ -31,11 +31,11 @@ test('counters match the acknowledged writes when a node is killed under load', 
         killed = cluster.nodes.find(({ url }) => asked.startsWith(`${url}/`))?.stop('SIGKILL') ?? killed;
       await quorate.add('seats', 1, { max: SEATS }).then(
         ({ applied }) => {
-          tally.seats += applied;
+          totals.seats += applied;
         },
         (error: unknown) => {
-          if (error instanceof OutOfBounds) tally.rejected += 1;
-          else if (error instanceof Unknown) tally.unknown += 1;
+          if (error instanceof OutOfBounds) totals.rejected += 1;
+          else if (error instanceof Unknown) totals.unknown += 1;
           else throw error;
         },
       );
@@ -51,7 +51,7 @@ test('counters match the acknowledged writes when a node is killed under load', 
   );
   const [quorate] = clients as [Quorate];
   t.is(await quorate.consistentValue('clicks'), BigInt(all));
-  t.deepEqual(tally, { seats: BigInt(SEATS), rejected: all - SEATS, unknown: 0 });
+  t.deepEqual(totals, { seats: BigInt(SEATS), rejected: all - SEATS, unknown: 0 });
   t.is(await quorate.consistentValue('seats'), BigInt(SEATS));
   const seen = await watching;
   t.deepEqual(

@@ -84,7 +84,7 @@ export class FakeCluster {
     this.#counters.set(name, state);
     const result = results[0] as Replayed;
     const number = state.ops?.batches[0]?.number ?? { incarnation: 1, sequence: 0 };
-    if (!('value' in result)) return { type: 'key error', error: result.type, number, place: 0 };
-    return { type: 'applied', result, slot: number.sequence, time: result.time, number, place: 0 };
+    if (!('value' in result)) return { type: 'key error', error: result.type, number, position: 0 };
+    return { type: 'applied', result, slot: number.sequence, time: result.time, number, position: 0 };
   }
 }

@@ -205,6 +205,6 @@ test('choice rejects a value at or above its bound', (t) => {
   t.is(new ByteReader(Buffer.from([2])).choice(3, 'kind'), 2);
   t.throws(() => new ByteReader(Buffer.from([3])).choice(3, 'kind'), {
     instanceOf: MalformedError,
-    message: /^kind: expected a whole number below 3, found 3$/,
+    message: /^kind: expected an integer below 3, found 3$/,
   });
 });

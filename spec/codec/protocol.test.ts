@@ -77,19 +77,19 @@ for (const [what, decode, encoded, message] of [
     'an unknown condition',
     codec.decodeCommand,
     fields(1, 0, 'a', 1, 1, 1, 2, 0, 1, 6),
-    /^condition: expected a whole number below 6, found 6$/,
+    /^condition: expected an integer below 6, found 6$/,
   ],
   [
     'an expiry beyond MAX_TIME_MS',
     codec.decodeCommand,
     fields(1, 0, 'a', 1, 1, 1, 2, 3, 2 ** 52),
-    /^expiry time: expected a whole number below 4503599627370496, found 4503599627370496$/,
+    /^expiry time: expected an integer below 4503599627370496, found 4503599627370496$/,
   ],
   [
     'a window beyond MAX_TIME_MS',
     codec.decodeOutcome,
     fields(1, 1, 1, 0, 3, 5, 2 ** 52),
-    /^length of a window: expected a whole number below 4503599627370496/,
+    /^length of a window: expected an integer below 4503599627370496/,
   ],
   [
     'an unknown kind of operation',

@@ -33,24 +33,24 @@ test("a chosen notice for a vote that includes a batch settles it, even if the p
   own.step({ type: 'message', from: 'b', message: { type: 'accept', vote: { ...vote, state: zero } } });
   t.deepEqual(count(own, 1), ['to a: submit a#1.1 +5, leader none']);
   own.step({ type: 'message', from: 'b', message: { type: 'accept', vote: { ...vote, slot: 2 } } });
-  const told = own.step({
+  const effects = own.step({
     type: 'message',
     from: 'b',
     message: { type: 'chosen', ballot: vote.ballot, slot: 2 },
   });
-  t.deepEqual(lines(told), ['persist register later', 'reply 1: counted 5, slot 2']);
+  t.deepEqual(lines(effects), ['persist register later', 'reply 1: counted 5, slot 2']);
   t.false(own.isBusy);
 });
 
 test('the origin responds as soon as the proposer replies, before it learns the chosen vote', (t) => {
   const { counter: own } = counter();
   count(own, 1);
-  const told = own.step({
+  const effects = own.step({
     type: 'message',
     from: 'b',
     message: { type: 'counted', slot: 7, outcome: { type: 'sum', number: number('1.1'), total: 12n } },
   });
-  t.deepEqual(lines(told), ['reply 1: counted 12, slot 7']);
+  t.deepEqual(lines(effects), ['reply 1: counted 12, slot 7']);
 });
 
 test('a flush request sends the recorded batch immediately', (t) => {

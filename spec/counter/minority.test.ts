@@ -2,7 +2,7 @@ import test from 'ava';
 import { number, recorded, SumBatcherDriver } from './sum-batcher-driver.ts';
 
 const ACCEPT = 'the cluster accepts increments without a majority';
-const REJECT = 'the cluster refuses increments without a majority';
+const REJECT = 'the cluster rejects increments without a majority';
 
 function alone(minority: 'accept' | 'reject' = 'accept'): SumBatcherDriver {
   const driver = new SumBatcherDriver({ minority });
@@ -134,7 +134,7 @@ test('after a restart, the first turn seals the open batch if no batch is in fli
 
 test(`${REJECT}: without a majority, an increment is rejected and nothing is recorded`, (t) => {
   const driver = alone('reject');
-  t.deepEqual(driver.increments(5), ['reply 1: refused']);
+  t.deepEqual(driver.increments(5), ['reply 1: rejected']);
   t.false(driver.origin.busy);
 });
 
@@ -153,7 +153,7 @@ test(`${REJECT}: unsent increments are withdrawn when the majority is lost`, (t)
   driver.increments(5);
   driver.increments(7, 1);
   driver.world.alive = new Set(['a']);
-  t.deepEqual(driver.turn(), ['reply 2: refused', 'reply 3: refused']);
+  t.deepEqual(driver.turn(), ['reply 2: rejected', 'reply 3: rejected']);
   t.deepEqual(driver.counted('1.1', 5), ['reply 1: counted 5, slot 1']);
   t.false(driver.origin.busy);
 });
@@ -164,7 +164,7 @@ test(`${REJECT}: an increment that times out unsent is removed from the batch th
   driver.increments(7);
   driver.world.now = 30;
   driver.increments(1, 2);
-  t.deepEqual(driver.tickAt(100).slice(0, 2), ['reply 1: unknown', 'reply 2: refused']);
+  t.deepEqual(driver.tickAt(100).slice(0, 2), ['reply 1: unknown', 'reply 2: rejected']);
   t.deepEqual(driver.counted('1.1', 5), ['to a: submit a#1.2 +3, leader none']);
   t.deepEqual(driver.counted('1.2', 8, 2), ['reply 3: counted 6, slot 2', 'reply 4: counted 8, slot 2']);
 });
@@ -174,7 +174,7 @@ test(`${REJECT}: increments recorded under the accept setting are kept, and new 
   const driver = new SumBatcherDriver({ minority: 'reject', pending, incarnation: 2 });
   driver.increments(4);
   driver.world.alive = new Set(['a']);
-  t.deepEqual(driver.turn(), ['persist records now', 'reply 1, after flush: refused']);
+  t.deepEqual(driver.turn(), ['persist records now', 'reply 1, after flush: rejected']);
   t.is(driver.records, 'sealed #1.5 +5, open #1.6 +6');
 });
 
@@ -195,7 +195,7 @@ test('increments after a withdrawn one get the correct totals', (t) => {
   world.now = 50;
   origin.increment(3, 300n);
   world.now = 100;
-  t.true(driver.tickAt(100).includes('reply 2: refused'));
+  t.true(driver.tickAt(100).includes('reply 2: rejected'));
   driver.learned('1.1', 1);
   t.deepEqual(driver.counted('1.2', 301), ['reply 3: counted 301, slot 1']);
 });

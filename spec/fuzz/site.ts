@@ -1,7 +1,7 @@
 /** Three nodes on loopback. The fuzzer targets the last one while a client writes to it. */
 import { readdirSync } from 'node:fs';
+import { rssOf } from '../../bench/load/process-stats.ts';
 import type { Tokens } from '../../bench/load/tokens.ts';
-import { rssOf } from '../../bench/load/usage.ts';
 import { withResource } from '../../bench/resources.ts';
 import { type Point, trendOf } from '../../bench/soak/trend.ts';
 import { Client } from '../../src/cli/load-client.ts';

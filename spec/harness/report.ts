@@ -50,7 +50,7 @@ export function show(report: Report): string {
   }
   const outcomes = Object.entries(counts).map(([outcome, count]) => `${count} ${outcome}`);
   lines.push(`  ${outcomes.join(', ')}; local reads converged in ${ms(report.agreedWithin)}`);
-  lines.push(`  ${usage(samples)}`);
+  lines.push(`  ${formatResources(samples)}`);
   if (violations.length > 0) lines.push('  VIOLATIONS', ...violations.map((one) => `    ${clip(one)}`));
   return lines.join('\n');
 }
@@ -81,7 +81,7 @@ function availabilityRow({ phase, side, seconds, outcomes, gap, counted, recorde
     of('counted'),
     of('recorded'),
     of('lost', 'unknown', 'read lost', 'value lost'),
-    of('refused', 'read refused'),
+    of('rejected', 'read rejected'),
     of('read read'),
     ms(gap.counted),
     ms(gap.accepted),
@@ -90,7 +90,7 @@ function availabilityRow({ phase, side, seconds, outcomes, gap, counted, recorde
   ];
 }
 
-function usage(samples: readonly Sample[]): string {
+function formatResources(samples: readonly Sample[]): string {
   const [first, last] = [samples[0], samples.at(-1)];
   if (first === undefined || last === undefined) return 'no samples';
   const most = (of: (sample: Sample) => number) => Math.max(...samples.map(of));

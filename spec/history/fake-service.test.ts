@@ -7,7 +7,7 @@ const CAUGHT: Readonly<Record<Exclude<Flaw, 'none'>, RegExp>> = {
   'loses a 200': /is lost|do not follow|go back in time/,
   'loses a 202': /recorded, is lost/,
   'applies an increment twice': /counts an increment twice/,
-  'applies a rejected increment': /refused, is counted/,
+  'applies a rejected increment': /rejected, is counted/,
   'serves stale reads': /go back in time/,
   'serves stale reads on one node': /consistent_value of stock-\d is \d+ and \d+/,
   'omits its own 202s from reads': /misses increment .* recorded/,

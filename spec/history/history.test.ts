@@ -71,7 +71,7 @@ test('kept: detects a lost 200 or 202, and a rejected increment that was applied
     t.notThrows(() => kept(history, new Map([['hits', 0o1n]])));
     t.notThrows(() => kept(history, new Map()));
   }
-  const refused = historyOf(observed('increment', [0, 10], 'refused', 0n, { amount: 0o1n }));
-  t.notThrows(() => kept(refused, new Map()));
-  t.throws(() => kept(refused, new Map([['hits', 0o1n]])), violation(/is counted/));
+  const rejected = historyOf(observed('increment', [0, 10], 'rejected', 0n, { amount: 0o1n }));
+  t.notThrows(() => kept(rejected, new Map()));
+  t.throws(() => kept(rejected, new Map([['hits', 0o1n]])), violation(/is counted/));
 });

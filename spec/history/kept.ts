@@ -14,7 +14,7 @@ export function kept({ operations }: Operations, finals: ReadonlyMap<string, big
     if (operation.kind !== 'increment') continue;
     const isCounted = isWithin(operation.amount, finals.get(operation.counter) ?? 0n);
     if (mustCount(operation) && !isCounted) throw new InvariantViolation(`${describe(operation)}, is lost`);
-    if ((operation.outcome === 'refused' || operation.outcome === 'out of bounds') && isCounted)
+    if ((operation.outcome === 'rejected' || operation.outcome === 'out of bounds') && isCounted)
       throw new InvariantViolation(`${describe(operation)}, is counted`);
   }
   foreign(operations, finals);

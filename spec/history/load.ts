@@ -154,7 +154,7 @@ function outcomeOf(kind: Operation['kind'], status: number | null): Outcome {
   if (status === 200) return kind === 'increment' ? 'counted' : 'read';
   if (status === 202) return 'recorded';
   if (status === 520) return 'unknown';
-  if (status === 503) return 'refused';
+  if (status === 503) return 'rejected';
   throw new Error(`unexpected status ${status} for ${kind}`);
 }
 

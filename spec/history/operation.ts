@@ -12,7 +12,7 @@ export interface Operation {
    * `lost`: the connection closed or the node crashed before responding. `out of bounds`: the increment was not
    * applied, because it would have taken `value` past a bound.
    */
-  outcome: 'pending' | 'lost' | 'counted' | 'recorded' | 'unknown' | 'refused' | 'out of bounds' | 'read';
+  outcome: 'pending' | 'lost' | 'counted' | 'recorded' | 'unknown' | 'rejected' | 'out of bounds' | 'read';
   value: bigint;
   unresponsive: readonly NodeId[];
 }

@@ -104,7 +104,7 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOC
       const result = applyOperation({ total: value, ...windows }, operation, clock.now);
       counters.set(name, { value: result.value.total, slot: slot + 1, windows: result.value });
       const number = { incarnation: 1, sequence: slot };
-      done({ type: 'applied', result, slot: slot + 1, time: clock.now, number, place: 0 });
+      done({ type: 'applied', result, slot: slot + 1, time: clock.now, number, position: 0 });
     },
     transact({ counter, operations }, done) {
       const outcomes: Outcome[] = [];

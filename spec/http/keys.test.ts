@@ -60,7 +60,7 @@ for (const [verdict, status, outcome, type] of [
   test(`a key with the verdict "${verdict}" returns ${status} and the cluster time`, async (t) => {
     const { port } = await serve(t, {
       apply: (_name, _operation, _key, done) =>
-        done({ type: 'key error', error: verdict, number: { incarnation: 1, sequence: 1 }, place: 0 }),
+        done({ type: 'key error', error: verdict, number: { incarnation: 1, sequence: 1 }, position: 0 }),
     });
     const headers = { 'Idempotency-Key': now(), Accept: 'application/json' };
     const answer = await ask(port, 'POST', '/counter/c', { body: '5', headers });

@@ -135,7 +135,7 @@ const KEY = { 'Idempotency-Key': '0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d' };
 
 function keyed(error: KeyError): Sent {
   return {
-    ...answering({ type: 'key error', error, number: { incarnation: 1, sequence: 1 }, place: 0 }),
+    ...answering({ type: 'key error', error, number: { incarnation: 1, sequence: 1 }, position: 0 }),
     headers: KEY,
   };
 }

@@ -47,14 +47,14 @@ const REQUESTS = [
   get('/counters?sum'),
 ];
 
-async function turns(count: number): Promise<void> {
+async function waitTurns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn += 1) await setImmediate();
 }
 
 /** A service that, like a real node, keeps the order within each kind of request but not across kinds. */
 function slowService([increments, steps, keyed, reads]: readonly number[]): Partial<Handlers> {
   const real = stubService();
-  const later = (count = 0, run: () => void) => void turns(count).then(run);
+  const later = (count = 0, run: () => void) => void waitTurns(count).then(run);
   return {
     increment: (name, amount, done) => later(increments, () => real.increment(name, amount, done)),
     apply: (name, step, key, done) =>
@@ -146,7 +146,7 @@ test('a request that arrives one byte at a time is served', async (t) => {
   const response = socket.toArray();
   for (const byte of post('c', '5') + CHUNKED + CLOSE) {
     socket.write(byte);
-    await turns(2);
+    await waitTurns(2);
   }
   t.regex((await response).join(''), /\r\n\r\n5HTTP.*\r\n\r\n11HTTP.*ok$/s);
 });
@@ -200,7 +200,7 @@ function largeResponses(bytes: number) {
     });
   const requested = async (count: number) => {
     while (sockets.length < count) await setImmediate();
-    await turns(50);
+    await waitTurns(50);
   };
   return { peerRoutes, sockets, requested };
 }

@@ -99,8 +99,8 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     from: `if (message.epoch !== epoch || !(isTransferred || before.includes(self))) return [];
         return [send(from, { type: 'transferReply', epoch, vote, chosen: this.chosen, isTransferred })];`,
     to: `if (message.epoch === epoch && !(isTransferred || before.includes(self))) return [];
-        const told = { vote, chosen: this.chosen, isTransferred: isTransferred && message.epoch === epoch };
-        return [send(from, { type: 'transferReply', epoch: message.epoch, ...told })];`,
+        const reply = { vote, chosen: this.chosen, isTransferred: isTransferred && message.epoch === epoch };
+        return [send(from, { type: 'transferReply', epoch: message.epoch, ...reply })];`,
     seed: 1590,
     caughtBy: 'chain',
   },
@@ -173,8 +173,8 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     name: 'a departing node exits with pending increments',
     breaks: 'Membership changes: departing nodes',
     file: 'membership/members.ts',
-    from: 'if (isLeaver ? this.#hasPending() : !gone.includes(self)) return;',
-    to: 'if (!isLeaver && !gone.includes(self)) return;',
+    from: 'if (isDeparting ? this.#hasPending() : !gone.includes(self)) return;',
+    to: 'if (!isDeparting && !gone.includes(self)) return;',
     seed: 4,
     caughtBy: 'recorded',
   },
@@ -182,7 +182,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     name: 'a departing node exits before a majority knows that it has drained',
     breaks: 'Membership changes: departing nodes',
     file: 'membership/members.ts',
-    from: 'const unaware = isLeaver ? nodes.filter((node) => !this.#confirmed.has(node)) : [];',
+    from: 'const unaware = isDeparting ? nodes.filter((node) => !this.#confirmed.has(node)) : [];',
     to: 'const unaware: NodeId[] = [];',
     seed: 20,
     caughtBy: 'changed',

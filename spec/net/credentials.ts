@@ -3,7 +3,7 @@ import 'reflect-metadata';
 import { createPrivateKey } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
 import { certify, type Identity, newAuthority, newKey } from '../../src/cli/certificates.ts';
-import { type Contents, checkCredentials } from '../../src/net/credentials.ts';
+import { checkCredentials, type LoadedFiles } from '../../src/net/credentials.ts';
 import { Security, type SecurityOptions } from '../../src/net/security.ts';
 
 export interface Logged {
@@ -72,7 +72,7 @@ export interface Given {
   readonly secret?: string;
 }
 
-export function contentsOf({ own, ca, secret }: Given): Contents {
+export function loadedFilesOf({ own, ca, secret }: Given): LoadedFiles {
   return {
     tlsCert: named('cert.pem', own?.certificate),
     tlsKey: named('key.pem', own?.key),
@@ -89,5 +89,5 @@ export function securityOf(
   const logged: Logged[] = [];
   const log = (level: string, event: string, fields: Logged['fields'] = {}) =>
     logged.push({ level, event, fields });
-  return Object.assign(new Security(checkCredentials(contentsOf(given)), { log, ...options }), { logged });
+  return Object.assign(new Security(checkCredentials(loadedFilesOf(given)), { log, ...options }), { logged });
 }

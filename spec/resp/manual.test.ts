@@ -38,8 +38,8 @@ test('every example command in the Redis guide gets the reply shown there', asyn
     for (const part of session.split(/^> /m).slice(1)) {
       const [line = '', ...answer] = part.trimEnd().split('\n');
       client.write(command(line));
-      const isWhole = (all: string) => all.length > seen && printed(all, seen)[1] === all.length;
-      const replies = await client.received(isWhole);
+      const isComplete = (all: string) => all.length > seen && printed(all, seen)[1] === all.length;
+      const replies = await client.received(isComplete);
       t.is(printed(replies, seen)[0], answer.join('\n'), line);
       seen = replies.length;
     }

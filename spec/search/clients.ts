@@ -66,7 +66,7 @@ function answerOf(reply: CounterReply): Pick<Operation, 'outcome' | 'value' | 'u
     case 'read':
       return { outcome: 'read', value: reply.vote?.state.total ?? 0n, unresponsive: reply.unresponsive };
     case 'no majority':
-      return { outcome: 'refused', value: 0n, unresponsive: [] };
+      return { outcome: 'rejected', value: 0n, unresponsive: [] };
     case 'applied':
     case 'operation unknown':
     case 'key error':

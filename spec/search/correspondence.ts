@@ -237,7 +237,7 @@ export const NO_ACTION = [
     action: 'the model has no error responses',
     steps: ['Origin increment', 'Origin tick', 'Reader tick'],
     takes: [],
-    gives: ['reply refused', 'reply unknown', 'reply no majority'],
+    gives: ['reply rejected', 'reply unknown', 'reply no majority'],
     events: ['answered', 'read finished'],
   },
   {
@@ -252,7 +252,7 @@ export const NO_ACTION = [
     steps: ['Counter epoch', 'Counter transfer', 'Proposer epoch', 'Reader epoch'],
     takes: ['transfer', 'transferReply'],
     gives: ['send transfer', 'send transferReply'],
-    events: ['entered', 'told'],
+    events: ['entered', 'transferReply'],
   },
   {
     action: 'Quorate.tla models only sums: spec/counter/operation.test.ts tests operations',

@@ -37,19 +37,22 @@ registerHooks({
     const loading = loadingOf(url);
     if (loading === null) return loaded;
     const file = new URL(url).pathname.slice(new URL(SOURCES).pathname.length);
-    return { ...loaded, source: readable(change(file, String(loaded.source), changes.get(loading) ?? [])) };
+    return {
+      ...loaded,
+      source: exposePrivateFields(change(file, String(loaded.source), changes.get(loading) ?? [])),
+    };
   },
 });
 
-export function readable(text: string): string {
+export function exposePrivateFields(text: string): string {
   return text.replaceAll(/#(?=[A-Za-z])/g, '_');
 }
 
 function change(file: string, text: string, wanted: readonly Change[]): string {
   return wanted.reduce((changed, one) => {
     if (one.file !== file) return changed;
-    const places = changed.split(one.from).length - 1;
-    if (places !== 1) throw new Error(`${file} has ${places} occurrences of: ${one.from}`);
+    const matches = changed.split(one.from).length - 1;
+    if (matches !== 1) throw new Error(`${file} has ${matches} occurrences of: ${one.from}`);
     return changed.replace(one.from, () => one.to);
   }, text);
 }

@@ -9,7 +9,7 @@ import { read, textOf, write } from './graph.ts';
 import { type NodeInput, SearchedNode, type World } from './node.ts';
 import { Numbered } from './numbered.ts';
 import type { Roles } from './shipped.ts';
-import type { Accepted } from './witness.ts';
+import type { Accepted } from './votes.ts';
 
 export interface Envelope {
   readonly from: NodeId;

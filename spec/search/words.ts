@@ -5,7 +5,7 @@ import type { CounterState } from '../../src/counter/state.ts';
 import type { NodeId, Vote } from '../../src/paxos/ballot.ts';
 import { counting } from '../counter/words.ts';
 import type { NodeInput } from './node.ts';
-import { ballotName, nameOf } from './witness.ts';
+import { ballotName, nameOf } from './votes.ts';
 
 export function inputWords(self: NodeId, input: NodeInput): string {
   switch (input.type) {

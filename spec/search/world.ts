@@ -7,7 +7,7 @@ import type { NodeInput } from './node.ts';
 import { Numbered } from './numbered.ts';
 import type { Roles } from './shipped.ts';
 import { type Envelope, type Outcome, Steps } from './steps.ts';
-import { checkDurability, checkResponses, NO_VOTES, nameOf, type Votes, witness } from './witness.ts';
+import { checkDurability, checkResponses, NO_VOTES, nameOf, recordVotes, type Votes } from './votes.ts';
 import { inputWords } from './words.ts';
 
 /** A global state. Its components are interned and referred to by number. */
@@ -42,7 +42,7 @@ export class SearchedWorld {
   readonly #steps: Steps;
   readonly #votes = new Numbered<Votes>();
   readonly #clients = new Numbered<ClientHistory>();
-  readonly #witnessed = new Map<string, number>();
+  readonly #recordedVotes = new Map<string, number>();
   readonly #checked = new Set<string>();
 
   constructor(configuration: Configuration, roles: Roles) {
@@ -174,7 +174,7 @@ export class SearchedWorld {
     const self = this.configuration.nodes[action.node] ?? '';
     const outcome = this.#steps.outcomeOf(self, before, action.input, action.key);
     if (outcome.violation !== null) throw new InvariantViolation(outcome.violation);
-    const votes = this.#witness(state.votes, outcome);
+    const votes = this.#recordVotes(state.votes, outcome);
     const known = this.#clients.at(state.clients);
     const after = updateClients(known, self, action.input, outcome.replies);
     const clients = after === known ? state.clients : this.#internClients(after);
@@ -206,14 +206,14 @@ export class SearchedWorld {
     return uses === DUPLICATES ? `${words} (duplicated)` : words;
   }
 
-  #witness(before: number, { number, proposed, accepted }: Outcome): number {
+  #recordVotes(before: number, { number, proposed, accepted }: Outcome): number {
     if (proposed.length === 0 && accepted.length === 0) return before;
     const key = `${before} ${number}`;
-    const known = this.#witnessed.get(key);
+    const known = this.#recordedVotes.get(key);
     if (known !== undefined) return known;
-    const votes = witness(this.#votes.at(before), this.configuration.nodes.length, proposed, accepted);
+    const votes = recordVotes(this.#votes.at(before), this.configuration.nodes.length, proposed, accepted);
     const after = this.#votes.numberOf(votes.text, () => votes);
-    this.#witnessed.set(key, after);
+    this.#recordedVotes.set(key, after);
     return after;
   }
 

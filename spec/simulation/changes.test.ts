@@ -30,8 +30,8 @@ for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
   test.serial(`seeds ${first} to ${last}: no increment is lost during membership changes`, (t) => {
     for (let seed = first; seed <= last; seed += 1) {
       try {
-        const { tally } = run(drawChangingPlan(seed));
-        for (const [kind, count] of Object.entries(tally))
+        const { counts } = run(drawChangingPlan(seed));
+        for (const [kind, count] of Object.entries(counts))
           happened.set(kind, (happened.get(kind) ?? 0) + count);
       } catch (cause) {
         throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --changes --seed ${seed}`, {

@@ -340,7 +340,7 @@ export class Cluster {
         const { epoch } = this.host(node);
         if (reply.type === 'read' && reply.vote === null) this.#world.history.isNew(node, counter, epoch);
         if (reply.type === 'read') operation.value = reply.vote?.state.total ?? 0n;
-        this.#end(operation, reply.type === 'read' ? 'read' : 'refused');
+        this.#end(operation, reply.type === 'read' ? 'read' : 'rejected');
       }),
     );
   }
@@ -358,7 +358,7 @@ export class Cluster {
     const operation = this.#world.history.begin(kind, node, counter, amount, this.#world.agenda.now);
     if (again !== null) this.#retries.set(operation, again);
     host.proc?.operations.add(operation);
-    if (host.proc === null) this.#end(operation, 'refused');
+    if (host.proc === null) this.#end(operation, 'rejected');
     else host.run(host.proc, (proc) => act(proc, operation));
   }
 
@@ -387,7 +387,7 @@ export class Cluster {
         break;
       case 'recorded':
       case 'unknown':
-      case 'refused':
+      case 'rejected':
         this.#end(operation, reply.type);
         break;
       case 'operation unknown':
@@ -395,17 +395,17 @@ export class Cluster {
         this.#end(operation, 'unknown');
         break;
       case 'operation rejected':
-        this.#end(operation, 'refused');
+        this.#end(operation, 'rejected');
         break;
       case 'interrupted':
-        this.#end(operation, operation.kind === 'increment' ? 'unknown' : 'refused');
+        this.#end(operation, operation.kind === 'increment' ? 'unknown' : 'rejected');
         break;
       case 'no majority':
       case 'no time':
       case 'overloaded':
       case 'removed':
       case 'failed':
-        this.#end(operation, 'refused');
+        this.#end(operation, 'rejected');
         break;
     }
   }
@@ -413,7 +413,7 @@ export class Cluster {
   #onResult(operation: Operation, { type, before, value: { total } }: OperationResult): void {
     if (type === 'too large') {
       // A key does not keep the total that was too large.
-      this.#end(operation, 'refused');
+      this.#end(operation, 'rejected');
       return;
     }
     const { amount } = operation;
@@ -455,7 +455,7 @@ export class Cluster {
     journal?.note(describe(operation));
     const again = this.#retries.get(operation);
     this.#retries.delete(operation);
-    if (again !== undefined && (outcome === 'lost' || outcome === 'refused' || outcome === 'unknown'))
+    if (again !== undefined && (outcome === 'lost' || outcome === 'rejected' || outcome === 'unknown'))
       agenda.after(RETRY_DELAY_MS, () => !this.isHealed && again());
   }
 

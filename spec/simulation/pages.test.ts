@@ -17,7 +17,7 @@ test('under faults, an export is linearizable per counter and includes every 202
   let reads = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     try {
-      reads += run(planOf(seed)).tally['read read'] ?? 0;
+      reads += run(planOf(seed)).counts['read read'] ?? 0;
     } catch (cause) {
       throw new Error(`seed ${seed} failed`, { cause });
     }

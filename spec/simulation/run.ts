@@ -21,7 +21,7 @@ export interface RunReport {
   readonly events: number;
   readonly chosen: number;
   /** Counts of operation outcomes and faults, such as `increment counted` and `crash`. */
-  readonly tally: Readonly<Record<string, number>>;
+  readonly counts: Readonly<Record<string, number>>;
   /** Milliseconds from the end of the faults until the cluster converged. */
   readonly convergedIn: number;
   readonly virtualMs: number;
@@ -76,9 +76,9 @@ export function run(plan: Plan, observer: RunObserver | null = null): RunReport 
       nodes: nodes.length,
       events: agenda.events,
       chosen: [...history.chosen.values()].reduce((sum, votes) => sum + votes.length, 0),
-      tally: {
+      counts: {
         ...Object.fromEntries(history.eventCounts),
-        ...tally([
+        ...countByName([
           ...steps.map(({ kind }) => kind).filter((kind) => !['increment', 'read', 'value'].includes(kind)),
           ...history.operations.map(({ kind, outcome }) => `${kind} ${outcome}`),
         ]),
@@ -89,7 +89,7 @@ export function run(plan: Plan, observer: RunObserver | null = null): RunReport 
   });
 }
 
-export function tally(names: readonly string[]): Record<string, number> {
+export function countByName(names: readonly string[]): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const name of names) counts[name] = (counts[name] ?? 0) + 1;
   return counts;

@@ -11,12 +11,12 @@ const EXPECTED_EVENTS = [
   'increment counted',
   'increment recorded',
   'increment unknown',
-  'increment refused',
+  'increment rejected',
   'increment lost',
   'increment out of bounds',
   'retried with a key',
   'read read',
-  'read refused',
+  'read rejected',
   'read lost',
   'value read',
   'crash',
@@ -48,7 +48,7 @@ for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
         try {
           const report = runSeed(seed);
           sizes.add(report.nodes);
-          for (const [kind, count] of Object.entries(report.tally))
+          for (const [kind, count] of Object.entries(report.counts))
             happened.set(kind, (happened.get(kind) ?? 0) + count);
         } catch (cause) {
           throw new Error(`seed ${seed} failed; replay it with: npm run sim -- --seed ${seed}`, { cause });

@@ -12,7 +12,7 @@ import { EventQueue } from './agenda.ts';
 import { Cluster } from './cluster.ts';
 import { History } from './history.ts';
 import { EPOCH, type Host } from './host.ts';
-import { type RunReport, tally } from './run.ts';
+import { countByName, type RunReport } from './run.ts';
 import { perform, type Step } from './steps.ts';
 import { FAULTS, named } from './swarm.ts';
 import { must, Violation } from './violation.ts';
@@ -94,7 +94,7 @@ const LIMITED: Operation = { ...PLAIN, limits: [{ max: 3n, window: WINDOW }] };
 const WINDOWED: Operation = { ...PLAIN, max: 3n, expiry: { type: 'window', time: WINDOW } };
 const RENEW: Operation = { type: 'expire', expiry: TTL, only: [] };
 
-class Clients {
+class TimeWorkload {
   readonly observed: Observed[] = [];
   readonly #agenda: EventQueue;
   #holders = 0n;
@@ -223,7 +223,7 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen'> {
     rng: (purpose) => rng(seed, purpose),
   };
   const cluster = new Cluster(world, { minority: 'accept', late: new Set() });
-  const clients = new Clients(agenda);
+  const clients = new TimeWorkload(agenda);
   for (const step of steps) agenda.after(step.at, () => cluster.isHealed || perform(step, cluster, world));
   for (let at = 0; at < FAULT_PHASE_MS; at += random.between(5, 60)) {
     const host = cluster.host(random.pick(nodes));
@@ -246,7 +246,7 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen'> {
     seed,
     nodes: nodes.length,
     events: agenda.events,
-    tally: tally([...steps, ...clients.observed].map(({ kind }) => kind)),
+    counts: countByName([...steps, ...clients.observed].map(({ kind }) => kind)),
     convergedIn: agenda.now - FAULT_PHASE_MS,
     virtualMs: agenda.now,
   };
@@ -256,7 +256,7 @@ export function runTimeSeed(seed: number): Omit<RunReport, 'chosen'> {
 function recover(cluster: Cluster, agenda: EventQueue): void {
   cluster.heal();
   agenda.runUntil(agenda.now + 4_000);
-  const clients = new Clients(agenda);
+  const clients = new TimeWorkload(agenda);
   const hosts = [...cluster.hosts];
   for (const host of hosts) {
     checkTime(host, agenda.now, 15);

@@ -137,7 +137,7 @@ test('a record stored under the wrong key is detected', (t) => {
 });
 
 for (const [what, content, cause] of [
-  ['unrelated content', fields(7, 'not a counter'), /vote: expected a whole number below 2, found 7/],
+  ['unrelated content', fields(7, 'not a counter'), /vote: expected an integer below 2, found 7/],
   ['a missing field', fields(0, 0, 0), /change number: expected more bytes/],
   ['trailing bytes', fields(0, 0, 0, 1, 1), /record: expected its end, found "more bytes"/],
   ['a promise that refers to a missing vote', fields(0, 1, 0, 1), /promise: expected a vote to refer to/],

@@ -23,7 +23,10 @@ test('the specification allows every trace from simulated membership changes', (
     const { violation } = check(tracesOf(recordSeed(seed)), { killed: true, onEvent });
     t.is(violation && describe(violation), null, `seed ${seed}`);
   }
-  t.true((events.get('entered') ?? 0) > 200 && (events.get('told') ?? 0) > 200, JSON.stringify([...events]));
+  t.true(
+    (events.get('entered') ?? 0) > 200 && (events.get('transferReply') ?? 0) > 200,
+    JSON.stringify([...events]),
+  );
 });
 
 testRejections(corruptions, recordSeed);

@@ -61,7 +61,7 @@ for (const [title, operation, pattern] of [
 test('contradicts the trace: a response to an increment that no client sent', (t) => {
   t.regex(contradictions(counted, read).join(), /0x4 of hits at a: 1 acknowledged that no client sent/);
   t.deepEqual(contradictions(counted, { ...recorded, outcome: 'lost', end: Infinity }), []);
-  t.is(contradictions(counted, { ...recorded, outcome: 'refused' }).length, 1);
+  t.is(contradictions(counted, { ...recorded, outcome: 'rejected' }).length, 1);
 });
 
 test('contradicts real time: an increment that starts after its result was read', (t) => {

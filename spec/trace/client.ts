@@ -77,11 +77,12 @@ export class Client {
       if (end < start) found.push(`${describe(operation)}: it ended before it began`);
       if (outcome !== 'counted' && outcome !== 'recorded' && outcome !== 'read') continue;
       const key = answer(node, counter, kind, outcome, amount, value);
-      if (!take(this.#given, key)) found.push(`${describe(operation)}: its node never sent that response`);
+      if (!decrement(this.#given, key))
+        found.push(`${describe(operation)}: its node never sent that response`);
     }
     for (const { kind, outcome, node, counter, amount } of operations) {
-      const mayBeAnswered = outcome !== 'refused' && outcome !== 'unknown';
-      if (kind === 'increment' && mayBeAnswered) take(this.#answered, increment(node, counter, amount));
+      const mayBeAnswered = outcome !== 'rejected' && outcome !== 'unknown';
+      if (kind === 'increment' && mayBeAnswered) decrement(this.#answered, increment(node, counter, amount));
     }
     for (const [key, left] of this.#answered) {
       if (left > 0) found.push(`${key}: ${left} acknowledged that no client sent`);
@@ -127,7 +128,7 @@ function add(counts: Map<string, number>, key: string): void {
 }
 
 /** Decrements a count. Returns false if it was already 0. */
-function take(counts: Map<string, number>, key: string): boolean {
+function decrement(counts: Map<string, number>, key: string): boolean {
   const left = counts.get(key) ?? 0;
   if (left > 0) counts.set(key, left - 1);
   return left > 0;

@@ -41,7 +41,7 @@ export const corruptions: readonly Case[] = [
   ],
   [
     'a vote is hidden from a node that is transferring the counter',
-    change('told', hasVote, () => ({ vote: null })),
+    change('transferReply', hasVote, () => ({ vote: null })),
     /votes chosen in earlier epochs are transferred|an acceptor reports its highest vote/,
   ],
   [
@@ -58,9 +58,13 @@ export const corruptions: readonly Case[] = [
       if (promise === undefined || entered === undefined) return false;
       const { incarnation, clock, counter } = promise;
       const to = [...all.keys()].find((other) => other !== node);
-      const told = { event: 'told', to, vote: null, chosen: null, isTransferred: false };
+      const reply = { event: 'transferReply', to, vote: null, chosen: null, isTransferred: false };
       const head = { node, incarnation, number: 0, clock };
-      lines.splice(index + 1, 0, { ...entered, ...head }, { ...head, counter, ...told } as unknown as Forged);
+      lines.splice(index + 1, 0, { ...entered, ...head }, {
+        ...head,
+        counter,
+        ...reply,
+      } as unknown as Forged);
       return true;
     },
     /a node accepts no vote from an earlier epoch after replying to a transfer/,

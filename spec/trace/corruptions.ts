@@ -22,7 +22,7 @@ import { operationsOf } from './names.ts';
 /** Adds 1 to the value in the first 200 response to an operation with a key, or without one. */
 function changeResult(isKeyed: boolean): Corruption {
   return (lines, ...rest) => {
-    const matches = ({ node, counter, batch, place, status }: Forged) => {
+    const matches = ({ node, counter, batch, position, status }: Forged) => {
       if (status !== 200) return false;
       const sealed = lines.find(
         (one) =>
@@ -31,7 +31,7 @@ function changeResult(isKeyed: boolean): Corruption {
           one.counter === counter &&
           one.batch === batch,
       );
-      return (operationsOf(text(sealed?.operations))[Number(place)]?.key !== undefined) === isKeyed;
+      return (operationsOf(text(sealed?.operations))[Number(position)]?.key !== undefined) === isKeyed;
     };
     return change('operations answered', matches, ({ value }) => ({ value: `${BigInt(text(value)) + 1n}` }))(
       lines,

@@ -83,7 +83,7 @@ const FORMS: {
   learned: { vote },
   learn: { to: node, vote },
   piggybackedReply: { to: node, round: number, vote },
-  told: { to: node, vote: orNull(vote), chosen: orNull(vote), isTransferred: oneOf(true, false) },
+  transferReply: { to: node, vote: orNull(vote), chosen: orNull(vote), isTransferred: oneOf(true, false) },
   sealed: { batch },
   submit: { to: node, origin: node, batch },
   counted: { to: node, batch: number, total: amount, slot: positive },
@@ -164,7 +164,7 @@ function operationAnswered({ status }: Line & { readonly event: 'operations answ
   return {
     status: oneOf(200, 409, 422, 520),
     batch: number,
-    place: natural,
+    position: natural,
     ...(isApplied ? { value: amount, slot: positive } : {}),
   };
 }

@@ -61,7 +61,7 @@ export interface Seal extends Part {
   /** The part of its amount that was answered. */
   answered: bigint;
   /** The last result returned to a client. */
-  told: bigint | null;
+  lastResult: bigint | null;
 }
 
 /** A sealed batch of operations. */
@@ -101,7 +101,7 @@ export interface Site {
   accepted: Voted | null;
   chosen: Voted | null;
   /** Its last reply to a transfer request, and the epoch of that reply. */
-  told: { readonly epoch: number; readonly vote: Voted | null } | null;
+  reported: { readonly epoch: number; readonly vote: Voted | null } | null;
   shown: Voted | null;
   /** The result of its latest successful read. `state` is null if the checker no longer has it. */
   lastRead: { readonly isMissing: boolean; readonly state: CounterState | null } | null;
@@ -171,7 +171,7 @@ export class CounterSpec {
       promised: null,
       accepted: null,
       chosen: null,
-      told: null,
+      reported: null,
       shown: null,
       lastRead: null,
       seals: [],

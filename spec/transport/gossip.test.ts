@@ -44,7 +44,7 @@ async function body(request: IncomingMessage): Promise<string> {
   return text;
 }
 
-async function turns(times: number): Promise<void> {
+async function waitTurns(times: number): Promise<void> {
   for (let time = 0; time < times; time += 1) await turn();
 }
 
@@ -55,7 +55,7 @@ test('a peer without a link is sent the configuration, whichever side dials', as
   const nodes = [lower.node, b.node, higher.node];
   b.configure(nodes);
   tick(ticks(GOSSIP_DELAY_MS), b);
-  await turns(20);
+  await waitTurns(20);
   t.deepEqual([lower.invitations, higher.invitations], [[], []], 'not yet');
   tick(1, b);
   await until(() => lower.invitations.length === 1 && higher.invitations.length === 1);
@@ -74,7 +74,7 @@ test('a peer without a link is sent the configuration, whichever side dials', as
   const sentCount = () => b.logged.filter(({ event }) => event === 'configuration sent').length;
   await until(() => sentCount() === 2);
   tick(ticks(GOSSIP_INTERVAL_MS) - 1, b);
-  await turns(20);
+  await waitTurns(20);
   t.deepEqual([lower.invitations.length, higher.invitations.length], [1, 1], 'not again so soon');
   tick(2, b);
   await until(() => lower.invitations.length === 2 && higher.invitations.length === 2);
@@ -102,7 +102,7 @@ test.serial('only one invitation per peer is in flight, and close() aborts it', 
   tick(ticks(GOSSIP_DELAY_MS) + 1, b);
   await until(() => mute.invitations.length === 1);
   tick(5 * ticks(GOSSIP_INTERVAL_MS), b);
-  await turns(20);
+  await waitTurns(20);
   t.is(mute.invitations.length, 1);
   await b.kill();
 });
@@ -170,7 +170,7 @@ test('peers with a link are not sent the configuration', async (t) => {
   await link(a, b);
   for (let time = 0; time < 3 * ticks(GOSSIP_DELAY_MS); time += 1) {
     tick(1, a, b);
-    await turns(5);
+    await waitTurns(5);
   }
   for (const { logged } of [a, b])
     t.deepEqual(
@@ -197,7 +197,7 @@ test('a peer that rejects the hello is not sent the configuration, and its reaso
       () => hellos() === times,
       () => tick(1, b),
     );
-    await turns(20);
+    await waitTurns(20);
   }
   const warnings = b.logged.filter(({ level }) => level === 'warn');
   t.deepEqual(

@@ -31,7 +31,7 @@ const configuration: fc.Arbitrary<Configuration> = fc.record({
 const counter = fc.string({ unit: 'grapheme', minLength: 1, maxLength: 20 });
 const round = fc.record({ incarnation: natural, sequence: natural });
 const ballot = fc.record({ round: natural, node: fc.oneof(id, fc.constant('')) });
-const place: fc.Arbitrary<VoteId> = fc.record({ ballot, slot: natural });
+const anyVoteId: fc.Arbitrary<VoteId> = fc.record({ ballot, slot: natural });
 const vote: fc.Arbitrary<Vote<Configuration | null>> = fc.record({
   ballot,
   slot: natural,
@@ -39,25 +39,25 @@ const vote: fc.Arbitrary<Vote<Configuration | null>> = fc.record({
 });
 const watermark = fc.constant(null);
 
-const succession: Table<NextConfigurationMessage> = {
+const nextConfigurationMessages: Table<NextConfigurationMessage> = {
   prepare: fc.record({ ballot }),
   promise: fc.record({ ballot, vote: fc.option(vote), chosen: fc.option(vote) }),
   accept: fc.record({ vote }),
-  accepted: place,
+  accepted: anyVoteId,
   nack: fc.record({ ballot, promised: ballot }),
-  chosen: place,
-  fetch: place,
+  chosen: anyVoteId,
+  fetch: anyVoteId,
   learn: fc.record({ chosen: vote }),
   submit: fc.record({ leader: fc.option(ballot), command: fc.record({ origin: id, configuration }) }),
   counted: fc.record({ slot: natural, outcome: configuration }),
-  piggybackedRead: fc.record({ leader: fc.option(ballot), reader: id, round, highest: place }),
+  piggybackedRead: fc.record({ leader: fc.option(ballot), reader: id, round, highest: anyVoteId }),
   piggybackedReply: fc.record({ round, vote }),
   read: fc.record({ epoch, round }),
   readReply: fc.record({
     round,
     promised: fc.option(ballot),
     vote: fc.option(vote),
-    chosen: fc.option(place),
+    chosen: fc.option(anyVoteId),
     watermark,
   }),
   flushPending: fc.record({ watermark }),
@@ -70,7 +70,7 @@ const succession: Table<NextConfigurationMessage> = {
   }),
 };
 
-const swept = fc.record({ counter, vote: voteId, state: fc.option(state), isChosen: fc.boolean() });
+const transferred = fc.record({ counter, vote: voteId, state: fc.option(state), isChosen: fc.boolean() });
 
 export const memberMessage = oneOf<MemberMessage>({
   configuration: fc.record({
@@ -80,7 +80,7 @@ export const memberMessage = oneOf<MemberMessage>({
     drained: fc.array(id),
   }),
   status: fc.record({ epoch, carriedOver: fc.double({ min: 0, max: 1, noNaN: true }).map(Math.abs) }),
-  nextConfiguration: fc.record({ epoch, message: oneOf(succession) }),
+  nextConfiguration: fc.record({ epoch, message: oneOf(nextConfigurationMessages) }),
   transferRequest: fc.record({ epoch, after: fc.oneof(counter, fc.constant('')), withStates: fc.boolean() }),
   transferPage: fc.record({
     epoch,
@@ -88,6 +88,6 @@ export const memberMessage = oneOf<MemberMessage>({
     until: fc.option(counter),
     isTransferred: fc.boolean(),
     size: fc.nat(),
-    counters: fc.array(swept, { maxLength: 5 }),
+    counters: fc.array(transferred, { maxLength: 5 }),
   }),
 });

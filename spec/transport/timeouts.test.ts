@@ -39,13 +39,13 @@ async function proxied() {
 
 /** Sends a message in each direction, and waits for both to arrive. */
 async function exchange(a: TestNode, b: TestNode): Promise<void> {
-  const heard = [received(a).length, received(b).length];
+  const before = [received(a).length, received(b).length];
   a.links.send(b.node, [numbered(1)]);
   b.links.send(a.node, [numbered(1)]);
-  await until(() => received(a).length !== heard[0] && received(b).length !== heard[1]);
+  await until(() => received(a).length !== before[0] && received(b).length !== before[1]);
 }
 
-async function turns(times: number): Promise<void> {
+async function waitTurns(times: number): Promise<void> {
   for (let time = 0; time < times; time += 1) await turn();
 }
 
@@ -67,20 +67,20 @@ for (const direction of ['to target', 'to caller'] as const) {
   test(`a one-way partition (${direction}) takes the link down on both sides`, async (t) => {
     const { a, b, proxy } = await proxied();
     proxy.cut(direction);
-    const [deaf, heard] = direction === 'to target' ? [b, a] : [a, b];
+    const [deaf, other] = direction === 'to target' ? [b, a] : [a, b];
     for (let time = 0; time < ticks(HEARTBEAT_TIMEOUT_MS) - 1; time += 1) {
       tick(1, a, b);
-      await turns(10);
+      await waitTurns(10);
     }
     t.deepEqual([downs(a), downs(b)], [[], []]);
     tick(1, a, b);
-    t.deepEqual([downs(deaf), downs(heard)], [['heartbeat timeout'], []]);
+    t.deepEqual([downs(deaf), downs(other)], [['heartbeat timeout'], []]);
     // The other side either sees the connection close or times out too.
-    for (let time = 0; time < ticks(HEARTBEAT_TIMEOUT_MS) && downs(heard).length === 0; time += 1) {
-      tick(1, heard);
-      await turns(10);
+    for (let time = 0; time < ticks(HEARTBEAT_TIMEOUT_MS) && downs(other).length === 0; time += 1) {
+      tick(1, other);
+      await waitTurns(10);
     }
-    t.is(downs(heard).length, 1);
+    t.is(downs(other).length, 1);
     proxy.close();
     await Promise.all([a.kill(), b.kill()]);
   });
@@ -90,7 +90,7 @@ test('heartbeats keep an idle link up in both directions', async (t) => {
   const { a, b, proxy } = await proxied();
   for (let time = 0; time < 3 * ticks(HEARTBEAT_TIMEOUT_MS); time += 1) {
     tick(1, a, b);
-    await turns(10);
+    await waitTurns(10);
   }
   t.deepEqual([downs(a), downs(b)], [[], []]);
   proxy.close();
@@ -122,7 +122,7 @@ test('time during which the process is suspended does not count toward the heart
   // Block the process: the clock advances, but no tick fires.
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, HEARTBEAT_TIMEOUT_MS + 100);
   tick(1, a, b);
-  await turns(10);
+  await waitTurns(10);
   await exchange(a, b);
   t.deepEqual([downs(a), downs(b)], [[], []]);
   proxy.close();
@@ -153,12 +153,12 @@ test('a peer that accepts but never responds is redialed after HANDSHAKE_TIMEOUT
   for (const [tries, pause] of [2, 3, 6, 12, 15, 15].entries()) {
     await until(() => calls === tries + 1 && open === 1);
     tick(ticks(HANDSHAKE_TIMEOUT_MS) - 1, a);
-    await turns(20);
+    await waitTurns(20);
     t.is(open, 1, 'still trying');
     tick(1, a);
     await until(() => open === 0);
     tick(pause - 1, a);
-    await turns(20);
+    await waitTurns(20);
     t.is(calls, tries + 1, `pause of ${pause} ticks`);
     tick(1, a);
   }
@@ -179,7 +179,7 @@ test('a peer that never confirms the link is disconnected after the handshake ti
     isCut = true;
   });
   tick(ticks(HANDSHAKE_TIMEOUT_MS) - 1, b);
-  await turns(20);
+  await waitTurns(20);
   t.false(isCut);
   tick(1, b);
   await mute.closed;

@@ -63,7 +63,7 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
     progress.end();
   }
   console.error(restore.summary(counters));
-  if (options.json) console.log(JSON.stringify({ counters, ...restore.tally }));
+  if (options.json) console.log(JSON.stringify({ counters, ...restore.totals }));
 }
 
 /** Reads the whole backup once. A pipe cannot be read again, so it is copied to a temporary file on the way. */
@@ -138,7 +138,7 @@ function resultsIn(body: string, expected: number): RestoreResult[] | null {
 /** Sends records until each has a final outcome, and counts the outcomes. */
 class Restore {
   /** `conflicts` counts the skipped counters whose state differs from the backup. */
-  readonly tally = { created: 0, overwritten: 0, skipped: 0, conflicts: 0, expired: 0 };
+  readonly totals = { created: 0, overwritten: 0, skipped: 0, conflicts: 0, expired: 0 };
   readonly #options: ImportOptions;
   readonly #conflicts: string[] = [];
   /** Set if an attempt may have written counters without reporting them. The retry then sees them as existing. */
@@ -149,7 +149,7 @@ class Restore {
   }
 
   get mayHaveWritten(): boolean {
-    return this.#hasLostResults || this.tally.created + this.tally.overwritten > 0;
+    return this.#hasLostResults || this.totals.created + this.totals.overwritten > 0;
   }
 
   async send(records: readonly CounterRecord[]): Promise<void> {
@@ -180,9 +180,9 @@ class Restore {
   async #settle(record: CounterRecord, { outcome, existing }: RestoreResult): Promise<boolean> {
     this.#hasLostResults ||= outcome === 'unknown';
     if (outcome === 'unknown' || outcome === 'unavailable') return false;
-    this.tally[outcome] += 1;
+    this.totals[outcome] += 1;
     if (existing !== undefined) {
-      this.tally.conflicts += 1;
+      this.totals.conflicts += 1;
       const how =
         existing.value === record.value
           ? 'has a different TTL or different rate limit windows'
@@ -194,7 +194,7 @@ class Restore {
   }
 
   summary(counters: number): string {
-    const { created, overwritten, skipped, conflicts, expired } = this.tally;
+    const { created, overwritten, skipped, conflicts, expired } = this.totals;
     const existing = this.#options.overwrite
       ? `${overwritten} overwritten`
       : `${skipped} skipped (already exist)`;

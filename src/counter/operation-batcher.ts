@@ -34,7 +34,7 @@ interface Applied {
 /** Identifies an operation in traces: its batch, and its zero-based position in that batch. */
 interface Position {
   readonly number: BatchNumber;
-  readonly place: number;
+  readonly position: number;
 }
 
 export type OperationReply =
@@ -217,7 +217,7 @@ export class OperationBatcher {
     const { number } = batch.command;
     for (const { request, deadline } of batch.requests.slice(batch.timedOut)) {
       if (deadline > now) break;
-      effects.push(reply(request, { type: 'operation unknown', number, place: batch.timedOut }));
+      effects.push(reply(request, { type: 'operation unknown', number, position: batch.timedOut }));
       batch.timedOut += 1;
     }
     if (batch.timedOut === batch.requests.length) {
@@ -256,12 +256,12 @@ export class OperationBatcher {
     const effects: OperationEffect[] = [
       observe({ type: 'settled', ticks: this.#environment.now - batch.sealedAt }),
     ];
-    replay(operations, outcome, (place, result, time) => {
-      if (place < batch.timedOut) return;
-      const { request } = batch.requests[place] as Request;
+    replay(operations, outcome, (position, result, time) => {
+      if (position < batch.timedOut) return;
+      const { request } = batch.requests[position] as Request;
       if (typeof result === 'string')
-        effects.push(reply(request, { type: 'key error', error: result, number, place }));
-      else effects.push(reply(request, { type: 'applied', result, slot, time, number, place }));
+        effects.push(reply(request, { type: 'key error', error: result, number, position }));
+      else effects.push(reply(request, { type: 'applied', result, slot, time, number, position }));
     });
     for (const effect of this.turn()) effects.push(effect);
     return effects;

@@ -10,7 +10,7 @@ import { assertOwnBatch } from './stolen-identity.ts';
 export type IncrementReply =
   | ({ readonly type: 'counted'; readonly value: bigint; readonly slot: number } & Contribution)
   | ({ readonly type: 'recorded' | 'unknown' } & Contribution)
-  | { readonly type: 'refused' };
+  | { readonly type: 'rejected' };
 
 /** Identifies an increment in traces: its batch, and its own amount. */
 interface Contribution {
@@ -137,7 +137,7 @@ export class SumBatcher {
   increment(request: number, amount: bigint): SumEffect[] {
     const { now, commitTimeout, incarnation } = this.#environment;
     if (!majorityAlive(this.#environment) && this.#environment.minority === 'reject')
-      return [reply(request, { type: 'refused' })];
+      return [reply(request, { type: 'rejected' })];
     this.#open ??= {
       number: { incarnation, sequence: this.#environment.nextSequence() },
       amount: 0n,
@@ -288,7 +288,7 @@ export class SumBatcher {
     if (rest.length === 0 && !batch.isRecorded) this.#open = null;
     // If the batch is recorded, the withdrawal must be durable before the client learns that nothing changed.
     const release = batch.isRecorded ? 'after flush' : 'immediately';
-    const rejected = due.map(({ request }) => reply(request, { type: 'refused' }, release));
+    const rejected = due.map(({ request }) => reply(request, { type: 'rejected' }, release));
     return batch.isRecorded ? [persist('records', 'now'), ...rejected] : rejected;
   }
 }

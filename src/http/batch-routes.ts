@@ -63,8 +63,8 @@ function fromJson(line: string): Addition {
     throw new HttpProblem('bad-request', `${expected}; got ${quote(line)}`, { cause });
   }
   const { name, amount, ...others } = value as { readonly name?: unknown; readonly amount?: unknown };
-  const isWhole = typeof amount === 'string' || Number.isSafeInteger(amount);
-  if (typeof name !== 'string' || name === '' || !name.isWellFormed() || !isWhole)
+  const isInteger = typeof amount === 'string' || Number.isSafeInteger(amount);
+  if (typeof name !== 'string' || name === '' || !name.isWellFormed() || !isInteger)
     throw new HttpProblem('bad-request', `${expected}; got ${quote(line)}`);
   // An unknown field might be a bound, which must not be silently ignored.
   const [unknown] = Object.keys(others);

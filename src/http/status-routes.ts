@@ -63,7 +63,7 @@ export function mountStatus(
       json,
       // Computed lazily, because dashboards poll the JSON form several times per second.
       get text() {
-        return `${readable(json)}\n`;
+        return `${formatJson(json)}\n`;
       },
     });
   });
@@ -76,7 +76,7 @@ export function mountStatus(
 }
 
 /** Formats JSON with indentation, but keeps lists of numbers on one line. */
-function readable(json: object): string {
+function formatJson(json: object): string {
   return JSON.stringify(json, null, 2).replace(/\[[\s\d.,]+\]/g, (list) => list.replace(/\s+/g, ' '));
 }
 

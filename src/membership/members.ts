@@ -191,12 +191,13 @@ export class Members {
   #drain(): void {
     const { environment } = this.#engine;
     const { self, nodes, leavers, gone, before } = environment;
-    const isLeaver = leavers.includes(self);
-    if (isLeaver ? this.#hasPending() : !gone.includes(self)) return;
-    if (isLeaver && !this.#membership.drained.includes(self)) this.#learn({ ...NO_GOSSIP, drained: [self] });
-    const unaware = isLeaver ? nodes.filter((node) => !this.#confirmed.has(node)) : [];
+    const isDeparting = leavers.includes(self);
+    if (isDeparting ? this.#hasPending() : !gone.includes(self)) return;
+    if (isDeparting && !this.#membership.drained.includes(self))
+      this.#learn({ ...NO_GOSSIP, drained: [self] });
+    const unaware = isDeparting ? nodes.filter((node) => !this.#confirmed.has(node)) : [];
     for (const node of unaware) this.#engine.send(node, this.#gossip);
-    const isNeeded = isLeaver || before.includes(self);
+    const isNeeded = isDeparting || before.includes(self);
     const caughtUp = nodes.filter((node) => this.carriedOver(node) === 1 && !unaware.includes(node));
     if (!isNeeded || caughtUp.length >= majority(nodes.length)) this.#leave();
   }

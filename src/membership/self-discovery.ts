@@ -74,14 +74,14 @@ export async function locate(
   const found = await findSelf([membership.address]);
   if (found.length > 0) return membership.address;
   for (const peer of addressesOf(membership)) {
-    const host = peer === membership.address ? null : await addressTowards(peer);
+    const host = peer === membership.address ? null : await localAddressFor(peer);
     if (host !== null) return normalizeNode({ host, port: listen.port });
   }
   return membership.address;
 }
 
 /** The local source address for packets to `peer`, or null if there is no route. Nothing is actually sent. */
-async function addressTowards(peer: Address): Promise<string | null> {
+async function localAddressFor(peer: Address): Promise<string | null> {
   const { host, port } = nodeEndpoint(peer);
   const { address, family } = await lookup(host).catch(() => ({ address: null, family: 4 }));
   if (address === null) return null;

@@ -7,10 +7,10 @@ import {
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
 import {
-  type Contents,
   type CredentialFiles,
   type Credentials,
   checkCredentials,
+  type LoadedFiles,
   readCredentials,
 } from './credentials.ts';
 import { FileReloader } from './file-reloader.ts';
@@ -33,14 +33,14 @@ export interface Peers {
   accepting(security: Security): Promise<readonly string[]>;
 }
 
-export class CredentialReloader extends FileReloader<Contents> {
+export class CredentialReloader extends FileReloader<LoadedFiles> {
   readonly security: Security;
   /** Set once the node knows its cluster. */
   peers: Peers = { host: () => null, accepting: async () => [] };
   readonly #options: CredentialReloaderOptions;
   readonly #throttledLog: Log;
 
-  private constructor(options: CredentialReloaderOptions, contents: Contents, credentials: Credentials) {
+  private constructor(options: CredentialReloaderOptions, contents: LoadedFiles, credentials: Credentials) {
     super(contents);
     this.#options = options;
     this.#throttledLog = throttled(options.log, {
@@ -73,11 +73,11 @@ export class CredentialReloader extends FileReloader<Contents> {
     this.#warnIfExpiring();
   }
 
-  protected read(): Promise<Contents> {
+  protected read(): Promise<LoadedFiles> {
     return readCredentials(this.#options.files);
   }
 
-  protected async apply(contents: Contents): Promise<void> {
+  protected async apply(contents: LoadedFiles): Promise<void> {
     const credentials = await validated(contents, this.peers.host());
     await this.#assertPeersStillConnect(credentials);
     this.security.credentials = credentials;
@@ -129,7 +129,7 @@ export class CredentialReloader extends FileReloader<Contents> {
 }
 
 /** Parses the files and verifies the certificate as a peer with the same files would. Rejects with the reason. */
-async function validated(contents: Contents, host: string | null): Promise<Credentials> {
+async function validated(contents: LoadedFiles, host: string | null): Promise<Credentials> {
   const credentials = checkCredentials(contents);
   const { tls, secret } = credentials;
   if (tls === null || contents.tlsCert === null) return credentials;

@@ -26,15 +26,15 @@ export interface CertificateFromFile {
 
 export const NO_CREDENTIALS: Credentials = { tls: null, secret: null, certificates: [] };
 
-interface Content {
+interface LoadedFile {
   readonly file: string;
   readonly text: string;
 }
 
-export type Contents = Readonly<Record<keyof CredentialFiles, Content | null>>;
+export type LoadedFiles = Readonly<Record<keyof CredentialFiles, LoadedFile | null>>;
 
 /** Rejects with an error that names the file. */
-export async function readCredentials(files: CredentialFiles): Promise<Contents> {
+export async function readCredentials(files: CredentialFiles): Promise<LoadedFiles> {
   const [tlsCert, tlsKey, tlsCa, secret] = await Promise.all(
     [files.tlsCert, files.tlsKey, files.tlsCa, files.secret].map(async (file) =>
       file === undefined ? null : { file, text: await readFile(file, 'utf8') },
@@ -44,7 +44,7 @@ export async function readCredentials(files: CredentialFiles): Promise<Contents>
 }
 
 /** Throws an error that says which file is invalid, and why. */
-export function checkCredentials({ tlsCert, tlsKey, tlsCa, secret }: Contents): Credentials {
+export function checkCredentials({ tlsCert, tlsKey, tlsCa, secret }: LoadedFiles): Credentials {
   if ((tlsCert === null) !== (tlsKey === null))
     throw new Error('--tls-cert and --tls-key must be used together');
   const chain = tlsCert === null ? [] : certificatesIn(tlsCert);
@@ -67,7 +67,7 @@ export function checkCredentials({ tlsCert, tlsKey, tlsCa, secret }: Contents): 
   };
 }
 
-function certificatesIn({ file, text }: Content): CertificateFromFile[] {
+function certificatesIn({ file, text }: LoadedFile): CertificateFromFile[] {
   const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
   if (blocks.length === 0) throw new Error(`${file} contains no complete PEM certificate`);
   // node:tls would silently ignore a truncated certificate.
@@ -76,11 +76,11 @@ function certificatesIn({ file, text }: Content): CertificateFromFile[] {
   return blocks.map((block) => ({ file, certificate: parsed(file, () => new X509Certificate(block)) }));
 }
 
-function keyIn({ file, text }: Content): KeyObject {
+function keyIn({ file, text }: LoadedFile): KeyObject {
   return parsed(file, () => createPrivateKey(text));
 }
 
-function secretIn({ file, text }: Content): Buffer {
+function secretIn({ file, text }: LoadedFile): Buffer {
   // Editors add a trailing newline, and Kubernetes doesn't.
   const secret = Buffer.from(text.trim());
   if (secret.length >= MIN_SECRET_BYTES) return secret;

@@ -91,8 +91,13 @@ export function createRespServer({
       clients.leave(socket);
     });
   };
-  const door = new Listener({ security, clients, serve, reject: (socket) => socket.end(NO_TLS).resume() });
-  const server = createServer({ allowHalfOpen: true }, (accepted) => door.enter(accepted));
+  const listener = new Listener({
+    security,
+    clients,
+    serve,
+    reject: (socket) => socket.end(NO_TLS).resume(),
+  });
+  const server = createServer({ allowHalfOpen: true }, (accepted) => listener.enter(accepted));
   return {
     listen: (wanted, host) =>
       new Promise((resolve, reject) => {
@@ -121,7 +126,7 @@ export function createRespServer({
     },
     async stop(timeoutMs) {
       const closed = new Promise((resolve) => server.close(resolve));
-      door.close();
+      listener.close();
       for (const connection of connections.values()) connection.end();
       let dropped = 0;
       const timer = setTimeout(() => {

@@ -130,14 +130,14 @@ export type CounterEvent =
       readonly slot: number;
     }
   /**
-   * The response to an operation, which is at index `place` in its batch. 409 means that a condition or bound rejected
+   * The response to an operation, which is at `position` in its batch. 409 means that a condition or bound rejected
    * it, and 422 that its idempotency key could not be used.
    */
   | {
       readonly event: 'operations answered';
       readonly status: 200 | 409 | 422 | 503 | 520;
       readonly batch: string | null;
-      readonly place?: number;
+      readonly position?: number;
       readonly value?: string;
       readonly slot?: number;
     }
@@ -151,7 +151,7 @@ export type CounterEvent =
     }
   /** The node's votes, sent to a voter that is transferring the counter to its epoch. */
   | {
-      readonly event: 'told';
+      readonly event: 'transferReply';
       readonly to: NodeId;
       readonly vote: string | null;
       readonly chosen: string | null;

@@ -188,7 +188,7 @@ export class TraceRecorder {
       case 'transferReply': {
         if (to === this.#self) break;
         const [vote, chosen] = [nullable(message.vote, voteText), nullable(message.chosen, voteText)];
-        note({ event: 'told', to, vote, chosen, isTransferred: message.isTransferred });
+        note({ event: 'transferReply', to, vote, chosen, isTransferred: message.isTransferred });
         break;
       }
       default:
@@ -257,7 +257,7 @@ export class TraceRecorder {
       case 'unknown':
         note({ event: 'answered', status: reply.type === 'recorded' ? 202 : 520, batch: batchText(reply) });
         break;
-      case 'refused':
+      case 'rejected':
         note({ event: 'answered', status: 503, batch: null });
         break;
       case 'applied':
@@ -300,7 +300,7 @@ function operationAnswered(reply: OperationReply): CounterEvent {
       const status = result.type === 'counted' ? 200 : 409;
       const value = amountText(result.value.total);
       if (reply.number !== null)
-        return { event, status, batch: numberText(reply.number), place: reply.place, value, slot };
+        return { event, status, batch: numberText(reply.number), position: reply.position, value, slot };
       return {
         event: 'operation read',
         status,
@@ -310,9 +310,9 @@ function operationAnswered(reply: OperationReply): CounterEvent {
       };
     }
     case 'key error':
-      return { event, status: 422, batch: numberText(reply.number), place: reply.place };
+      return { event, status: 422, batch: numberText(reply.number), position: reply.position };
     case 'operation unknown':
-      return { event, status: 520, batch: numberText(reply.number), place: reply.place };
+      return { event, status: 520, batch: numberText(reply.number), position: reply.position };
     case 'operation rejected':
       return { event, status: 503, batch: null };
   }

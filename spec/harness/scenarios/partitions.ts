@@ -90,10 +90,10 @@ const ring: Scenario = {
     const { nodes } = stage;
     stage.phase('steady');
     await stage.wait(2);
-    const isNeighbour = (a: number, b: number) =>
+    const isNeighbor = (a: number, b: number) =>
       Math.abs(a - b) === 1 || (nodes.length > 3 && Math.abs(a - b) === nodes.length - 1);
     for (const [a, node] of nodes.entries()) {
-      const unreachable = nodes.filter((_, b) => a !== b && !isNeighbour(a, b));
+      const unreachable = nodes.filter((_, b) => a !== b && !isNeighbor(a, b));
       await stage.cut([node], unreachable);
     }
     stage.phase('ring');

@@ -49,8 +49,8 @@ class Jedis {
     }
     threads.shutdown();
     threads.awaitTermination(1, TimeUnit.MINUTES);
-    String told = "{\"first\": %s, \"answered\": %s, \"distinct\": %d}";
-    System.out.println(String.format(told, first, answered, distinct.size()));
+    String report = "{\"first\": %s, \"answered\": %s, \"distinct\": %d}";
+    System.out.println(String.format(report, first, answered, distinct.size()));
     client.close();
   }
 }

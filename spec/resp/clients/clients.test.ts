@@ -44,7 +44,7 @@ interface Learning {
   close(): void;
 }
 
-/** The directory that `set-up.sh` installed the clients in. */
+/** The directory that `install.sh` installed the clients in. */
 const others = process.env.REDIS_CLIENTS;
 const installed = (path: string) => join(others ?? '', path);
 

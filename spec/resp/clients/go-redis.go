@@ -59,6 +59,6 @@ func main() {
 		})
 	}
 	group.Wait()
-	told := map[string]any{"first": first, "answered": answered, "distinct": len(distinct)}
-	json.NewEncoder(os.Stdout).Encode(told)
+	report := map[string]any{"first": first, "answered": answered, "distinct": len(distinct)}
+	json.NewEncoder(os.Stdout).Encode(report)
 }

@@ -8,7 +8,7 @@ EXTENDS Naturals, FiniteSets
 CONSTANTS Machines, MaxMoves, MayWipe,
   ChecksLastSeen,  \* an unknown store at its initial address is also compared with the store last reached
                    \* there
-  By   \* what identifies a store's position. "place": its initial address, where it received the list.
+  By   \* what identifies a store's position. "initial": its initial address, where it received the list.
        \* "address": its current address. "latest": its current address, and moving frees the old one
 VARIABLES at, moves, wiped, initialAddress, known, reached, accepted, acked
 vars == <<at, moves, wiped, initialAddress, known, reached, accepted, acked>>
@@ -17,7 +17,7 @@ Nobody == 0
 Majority(s) == 2 * Cardinality(s) > Cardinality(Machines)
 Store(m) == IF m = wiped THEN NewStore ELSE m
 \* The listed address that a store claims as its own.
-Claim(m) == IF By # "place" THEN at[m] ELSE IF m = wiped THEN initialAddress ELSE m
+Claim(m) == IF By # "initial" THEN at[m] ELSE IF m = wiped THEN initialAddress ELSE m
 Own(m) == <<Store(m), Claim(m)>>
 \* `known` holds <<store, address>> pairs. Node p recognizes q if q is the only store that it knows at q's
 \* address.
@@ -41,7 +41,7 @@ Connect(a, b) ==
 \* Two machines swap addresses. Each knows its own new address.
 Swap(a, b) ==
   /\ a < b /\ moves < MaxMoves /\ moves' = moves + 1 /\ at' = [at EXCEPT ![a] = at[b], ![b] = at[a]]
-  /\ known' = IF By = "place" THEN known
+  /\ known' = IF By = "initial" THEN known
               ELSE [known EXCEPT ![a] = {k \in @ : k # Own(a)} \cup {<<Store(a), at[b]>>},
                                  ![b] = {k \in @ : k # Own(b)} \cup {<<Store(b), at[a]>>}]
   /\ UNCHANGED <<wiped, initialAddress, reached, accepted, acked>>

@@ -15,7 +15,7 @@ export type Accounts = Partial<Rules<CounterEvent['event']>>;
 /** A read round, including its retries. */
 export interface ReadRound {
   /** The nodes that have replied. */
-  readonly heard: Set<NodeId>;
+  readonly responders: Set<NodeId>;
   /** Whether all its reads have completed. */
   isOver: boolean;
 }

@@ -33,12 +33,12 @@ export const readerAccounts: Accounts = {
       'round numbers increase',
       () => `${last && numberText(last)} came earlier`,
     );
-    rounds.add(asked, reading ?? { heard: new Set(), isOver: false });
+    rounds.add(asked, reading ?? { responders: new Set(), isOver: false });
   },
 
   'read answered'(spec, _site, line) {
     isAsked(spec, line);
-    spec.site(line.to).account.asked.find(numberOf(line.round))?.heard.add(line.node);
+    spec.site(line.to).account.asked.find(numberOf(line.round))?.responders.add(line.node);
   },
 
   'read finished'(spec, { account, rounds }, line) {
@@ -50,7 +50,7 @@ export const readerAccounts: Accounts = {
     const { nodes, leavers, drained } = spec.epochs.viewOf(line.node);
     for (const node of [...nodes, ...leavers.filter((leaver) => !drained.includes(leaver))]) {
       agree(
-        line.unresponsive.includes(node) || reading.heard.has(node),
+        line.unresponsive.includes(node) || reading.responders.has(node),
         'every listed responder has replied',
         () => `${node} did not reply`,
       );

@@ -14,7 +14,7 @@ import { isPrepared, isTransferred } from './disk.ts';
 import type { Rules } from './rule.ts';
 
 export const acceptorRules: Rules<
-  'promise' | 'accepted' | 'nack' | 'learned' | 'learn' | 'piggybackedReply' | 'told'
+  'promise' | 'accepted' | 'nack' | 'learned' | 'learn' | 'piggybackedReply' | 'transferReply'
 > = {
   promise(spec, site, line) {
     const [ballot, vote, chosen] = [ballotOf(line.ballot), votedOrNone(line.vote), votedOrNone(line.chosen)];
@@ -39,11 +39,11 @@ export const acceptorRules: Rules<
     const vote = votedOf(line.vote);
     const proposal = spec.proposal(vote);
     demand(line.to === vote.ballot.node, 'an accepted goes to its proposer', () => `it went to ${line.to}`);
-    const { told } = site;
+    const { reported } = site;
     demand(
-      told === null || epochOf(vote.ballot) >= told.epoch || compareVotes(vote, told.vote) <= 0,
+      reported === null || epochOf(vote.ballot) >= reported.epoch || compareVotes(vote, reported.vote) <= 0,
       'a node accepts no vote from an earlier epoch after replying to a transfer',
-      () => `it reported ${told?.vote?.name ?? 'none'} in epoch ${told?.epoch}`,
+      () => `it reported ${reported?.vote?.name ?? 'none'} in epoch ${reported?.epoch}`,
     );
     notBelow(site, vote.ballot, 'no vote below a promise');
     demand(
@@ -86,13 +86,13 @@ export const acceptorRules: Rules<
     spec.chosenProposal(votedOf(line.vote));
   },
 
-  told(spec, site, line) {
+  transferReply(spec, site, line) {
     const [vote, chosen] = [votedOrNone(line.vote), votedOrNone(line.chosen)];
     reports(spec, site, vote);
     if (chosen !== null) spec.chosenProposal(chosen);
     const { epoch } = spec.epochs.viewOf(line.node);
     if (line.isTransferred) isTransferred(spec, vote, epoch);
-    site.told = { epoch, vote };
+    site.reported = { epoch, vote };
   },
 };
 

@@ -82,17 +82,17 @@ export const operationRules: Rules<
     }
     const number = numberOf(line.batch);
     const seal = operationsSealed(spec, site.node, number);
-    const place = line.place ?? -1;
+    const position = line.position ?? -1;
     if (seal !== null) {
-      const isNew = seal.operations[place] !== undefined && !seal.answered.has(place);
+      const isNew = seal.operations[position] !== undefined && !seal.answered.has(position);
       demand(
         isNew,
         'each operation is answered once',
-        () => `${line.batch} has no unanswered operation ${place}`,
+        () => `${line.batch} has no unanswered operation ${position}`,
       );
-      seal.answered.add(place);
+      seal.answered.add(position);
     }
-    const operation = seal?.operations[place];
+    const operation = seal?.operations[position];
     if (line.status === 520 || seal === null || operation === undefined) return;
     if (line.status === 422) {
       demand(operation.key !== undefined, 'only a key causes a key error', () => 'the operation has none');
@@ -107,7 +107,7 @@ export const operationRules: Rules<
       origin: site.node,
       number,
       operations: seal.operations,
-    })?.[place];
+    })?.[position];
     // The batch skipped this retry, and its stored result was checked above.
     if (result === undefined || !('value' in result)) return;
     demand(

@@ -71,7 +71,7 @@ function begins(spec: CounterSpec, site: Site, { number, amount }: Part, run: nu
       () => `${numberText(last.number)} is not counted`,
     );
   }
-  site.seals.push({ number, amount, run, answered: 0n, told: null });
+  site.seals.push({ number, amount, run, answered: 0n, lastResult: null });
   if (site.seals.length > BATCHES) site.forgotten = site.seals.shift()?.number ?? null;
 }
 
@@ -86,14 +86,14 @@ function is200(
   const counted = spec.counted(site.node, number);
   isCounted(spec, site.node, number, counted?.total ?? value);
   if (counted === null || seal === undefined) return;
-  const before = seal.told ?? counted.total - seal.amount;
+  const before = seal.lastResult ?? counted.total - seal.amount;
   demand(
     value - amount >= before && value <= counted.total,
     'a result is the total after the increment',
     () => `${value} is outside the range ${before} + ${amount} to ${counted.total}`,
   );
   demand(slot >= counted.slot, 'the reported slot includes the batch', () => `${counted.slot} is the first`);
-  seal.told = value;
+  seal.lastResult = value;
 }
 
 function is202(spec: CounterSpec, site: Site, { number, amount }: Part): void {

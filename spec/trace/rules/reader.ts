@@ -66,13 +66,13 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     );
     const { nodes, leavers } = spec.epochs.viewOf(line.node);
     const hasReplied = (node: NodeId) => !line.unresponsive.includes(node);
-    const heard = nodes.filter(hasReplied);
+    const responders = nodes.filter(hasReplied);
     demand(
-      heard.length >= majority(nodes.length),
+      responders.length >= majority(nodes.length),
       'a majority is required',
-      () => `the responders were ${heard.join(', ')}`,
+      () => `the responders were ${responders.join(', ')}`,
     );
-    for (const node of [...heard, ...leavers.filter(hasReplied)]) {
+    for (const node of [...responders, ...leavers.filter(hasReplied)]) {
       const recorded = round.recorded.get(node);
       demand(
         recorded === undefined || state === null || counts(state, node, recorded),

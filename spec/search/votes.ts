@@ -15,14 +15,14 @@ import { type ClientHistory, COUNTER } from './clients.ts';
 import { textOf } from './graph.ts';
 
 /** A vote that was proposed, and the nodes that have accepted it. */
-export interface Witnessed {
+export interface ObservedVote {
   readonly vote: Vote<CounterState>;
   readonly acceptors: readonly NodeId[];
 }
 
 export interface Votes {
   /** Keyed by vote name. */
-  readonly witnessed: ReadonlyMap<string, Witnessed>;
+  readonly observed: ReadonlyMap<string, ObservedVote>;
   /** The names of the chosen votes. */
   readonly chosen: ReadonlySet<string>;
   /** The union of the increments in all chosen states. */
@@ -30,7 +30,7 @@ export interface Votes {
   readonly text: string;
 }
 
-export const NO_VOTES: Votes = { witnessed: new Map(), chosen: new Set(), counted: 0n, text: '' };
+export const NO_VOTES: Votes = { observed: new Map(), chosen: new Set(), counted: 0n, text: '' };
 
 export function nameOf({ ballot, slot }: VoteId): string {
   return `${ballotName(ballot)}/${slot}`;
@@ -47,36 +47,36 @@ export interface Accepted {
 }
 
 /** Adds the events of one step. Throws if that breaks an invariant. */
-export function witness(
+export function recordVotes(
   before: Votes,
   nodes: number,
   proposed: readonly Vote<CounterState>[],
   accepted: readonly Accepted[],
 ): Votes {
-  const witnessed = new Map(before.witnessed);
+  const observed = new Map(before.observed);
   for (const vote of proposed) {
-    const other = witnessed.get(nameOf(vote));
-    if (other === undefined) witnessed.set(nameOf(vote), { vote, acceptors: [] });
+    const other = observed.get(nameOf(vote));
+    if (other === undefined) observed.set(nameOf(vote), { vote, acceptors: [] });
     else if (textOf(other.vote.state) !== textOf(vote.state))
       throw new InvariantViolation(`${nameOf(vote)} carries two different states`);
   }
   for (const { node, id } of accepted) {
-    const one = witnessed.get(nameOf(id));
+    const one = observed.get(nameOf(id));
     if (one === undefined) throw new InvariantViolation(`${nameOf(id)} is accepted, but no node proposed it`);
     const acceptors = [...new Set([...one.acceptors, node])].sort();
-    witnessed.set(nameOf(id), { vote: one.vote, acceptors });
+    observed.set(nameOf(id), { vote: one.vote, acceptors });
   }
-  const text = [...witnessed]
+  const text = [...observed]
     .map(([name, { vote, acceptors }]) => `${name}${textOf(vote.state)}${acceptors.join('')}`)
     .sort()
     .join(' ');
-  return text === before.text ? before : { ...chosenOf(witnessed, nodes), witnessed, text };
+  return text === before.text ? before : { ...chosenOf(observed, nodes), observed, text };
 }
 
 /** Determines the chosen votes with the simulation's bookkeeping, and checks its invariants on them. */
-function chosenOf(witnessed: ReadonlyMap<string, Witnessed>, nodes: number) {
+function chosenOf(observed: ReadonlyMap<string, ObservedVote>, nodes: number) {
   const history = new History(nodes);
-  for (const { vote, acceptors } of witnessed.values()) {
+  for (const { vote, acceptors } of observed.values()) {
     history.sent(vote.ballot.node, COUNTER, { type: 'accept', vote });
     for (const acceptor of acceptors) history.accepted(acceptor, COUNTER, vote);
   }
@@ -96,11 +96,11 @@ function chosenOf(witnessed: ReadonlyMap<string, Witnessed>, nodes: number) {
 }
 
 /** Checks that the responses to clients are consistent with each other and with the chosen votes. */
-export function checkResponses(clients: ClientHistory, { witnessed, chosen, counted }: Votes): void {
+export function checkResponses(clients: ClientHistory, { observed, chosen, counted }: Votes): void {
   const operations = clients.filter((one) => one !== null);
   linearizable({ operations });
   recorded({ operations });
-  const totals = [0n, ...[...chosen].map((name) => witnessed.get(name)?.vote.state.total ?? 0n)];
+  const totals = [0n, ...[...chosen].map((name) => observed.get(name)?.vote.state.total ?? 0n)];
   for (const { kind, node, outcome, amount, value } of operations) {
     if (outcome === 'counted' && !isWithin(amount, counted))
       throw new InvariantViolation(`an increment at ${node} was answered 200, and is in no chosen state`);
@@ -116,14 +116,14 @@ export function checkResponses(clients: ClientHistory, { witnessed, chosen, coun
  */
 export function checkDurability(
   clients: ClientHistory,
-  { counted, witnessed }: Votes,
+  { counted, observed }: Votes,
   recordedAt: (node: NodeId) => bigint,
 ): void {
   for (const one of clients) {
     if (one?.outcome === 'recorded' && !isWithin(one.amount, counted | recordedAt(one.node)))
       throw new InvariantViolation(`an increment at ${one.node} was answered 202, and is lost`);
-    if (one?.outcome !== 'refused' || one.kind !== 'increment') continue;
-    for (const { vote } of witnessed.values()) {
+    if (one?.outcome !== 'rejected' || one.kind !== 'increment') continue;
+    for (const { vote } of observed.values()) {
       if (isWithin(one.amount, vote.state.total))
         throw new InvariantViolation(
           `an increment at ${one.node} was rejected, but is included in ${nameOf(vote)}`,

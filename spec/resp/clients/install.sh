@@ -1,5 +1,5 @@
 #!/bin/sh
-# `spec/resp/clients/set-up.sh DIR` installs the non-npm clients whose languages are available.
+# `spec/resp/clients/install.sh DIR` installs the non-npm clients whose languages are available.
 mkdir -p "$1/go" "$1/jedis" && cd "$1" || exit
 
 command -v python3 && python3 -m venv python && python/bin/pip install redis==8.1.0
