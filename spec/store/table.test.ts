@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { replay } from '../../src/store/data-directory.ts';
 import {
-  applyOperations,
+  applyMutations,
   checkpoint,
   type Database,
   openDatabase,
@@ -20,10 +20,10 @@ async function opener(t: ExecutionContext): Promise<() => Database> {
 /** Puts each entry into the change index, or removes it if its counter is null. */
 function change(database: Database, ...changes: Change[]): void {
   const { changes: table } = database;
-  const operations = changes.map(([key, counter]) =>
+  const mutations = changes.map(([key, counter]) =>
     counter === null ? table.remove(key) : table.put(key, counter),
   );
-  applyOperations(database, operations);
+  applyMutations(database, mutations);
 }
 
 const all = ({ changes }: Database) => changes.entries({ after: null, limit: Infinity });
@@ -65,7 +65,7 @@ test('after a replay, a counter is in the change index once, even if an earlier 
     registers.put('a', { register: { promise: null, vote: null, chosen: null }, change: to }, { from, to }),
   ];
   const before = open();
-  applyOperations(before, moved(before, 0, 1));
+  applyMutations(before, moved(before, 0, 1));
   await checkpoint(before, 1);
   await before.root.close();
 
@@ -121,7 +121,7 @@ test('LMDB returns keys with any bytes and records of any length unchanged', asy
     const open = { number: { incarnation: 1, sequence: 1 }, amount: 255n << BigInt(10 ** at) };
     return [name, { sealed: null, open }] as const;
   });
-  applyOperations(
+  applyMutations(
     database,
     records.toReversed().map(([name, pending]) => allPending.put(name, pending)),
   );

@@ -127,8 +127,8 @@ test('a malformed invitation is rejected with the reason', async (t) => {
   const b = await startNode('127.0.0.2');
   const { host, port } = nodeEndpoint(b.node);
   const invite = async (body: string) => {
-    const answer = await fetch(`http://${host}:${port}${INVITATION}`, { method: 'POST', body });
-    return `${answer.status} ${await answer.text()}`;
+    const response = await fetch(`http://${host}:${port}${INVITATION}`, { method: 'POST', body });
+    return `${response.status} ${await response.text()}`;
   };
   const state = {
     configuration: firstConfiguration([b.node]),

@@ -189,8 +189,8 @@ test('three nodes open one link per pair', async (t) => {
 test('link requests work over IPv6', async (t) => {
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('::1')]);
   t.true(a.node < b.node);
-  const answer = await call(b.node, '::1', helloOf('[::1]:1', b.node, ['[::1]:1', b.node]));
-  t.is(answer.response.statusCode, 503);
+  const unconfigured = await call(b.node, '::1', helloOf('[::1]:1', b.node, ['[::1]:1', b.node]));
+  t.is(unconfigured.response.statusCode, 503);
   b.admit = () => 'admit was called';
   b.configure(['[::1]:1', b.node]);
   const admitted = await call(b.node, '::1', helloOf('[::1]:1', b.node, ['[::1]:1', b.node]));

@@ -231,7 +231,7 @@ test("a peer that runs on a copy of this node's data is rejected", async (t) => 
   await node.kill();
 });
 
-test('a removed node is told that it was removed, even though its address is no longer configured', async (t) => {
+test('a removed node learns of its removal, even though its address is no longer configured', async (t) => {
   const { node, nodes } = await accepting();
   node.admit = ({ id }) => (id === 'removed' ? 'it was removed from the cluster' : null);
   const hello = helloOf(outsider, node.node, nodes, { id: 'removed' });

@@ -188,9 +188,9 @@ test.serial('a recorded challenge-response cannot be replayed', async (t) => {
 
   const attacker = connect(port, host);
   attacker.end(Buffer.concat(sent));
-  const answer = await buffer(attacker);
-  t.false(answer.includes('called'));
-  t.is(answer.length, 1 + 32 + 32);
+  const response = await buffer(attacker);
+  t.false(response.includes('called'));
+  t.is(response.length, 1 + 32 + 32);
   t.deepEqual(
     security.logged.map(({ fields }) => fields.reason),
     ['the client has a different secret'],

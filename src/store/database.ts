@@ -13,7 +13,7 @@ import {
 } from './codec.ts';
 import { StoreError } from './errors.ts';
 import { NodeDictionary } from './node-dictionary.ts';
-import { nameKeys, numberKeys, type Operation, Table } from './table.ts';
+import { type Mutation, nameKeys, numberKeys, Table } from './table.ts';
 
 /** `disk` survives a power failure. `process` is faster, but survives only a process crash. */
 export type Durability = 'disk' | 'process';
@@ -61,7 +61,7 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
       dictionary,
       registers: new Table(file, 'registers', opened, nameKeys, registers),
       nodes: new Table(file, 'nodes', opened, numberKeys, dictionaryRecords),
-      /** Up to date after `changeIndex.update()`. */
+      /** Only current after `changeIndex.update()`. */
       changes,
       changeIndex: new ChangeIndex(changes),
       allPending: new Table(file, 'allPending', opened, nameKeys, pendingRecords),
@@ -75,17 +75,17 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
   }
 }
 
-/** Applies operations to the memtables. They must already be durable in the journal. */
-export function applyOperations(database: Database, operations: readonly Operation[]): void {
-  for (const operation of operations) {
-    const { table, key, move } = operation;
-    database[table as 'registers' | 'nodes' | 'changes' | 'allPending' | 'meta'].apply(operation);
+/** Applies mutations to the memtables. They must already be durable in the journal. */
+export function applyMutations(database: Database, mutations: readonly Mutation[]): void {
+  for (const mutation of mutations) {
+    const { table, key, move } = mutation;
+    database[table as 'registers' | 'nodes' | 'changes' | 'allPending' | 'meta'].apply(mutation);
     if (move !== null) database.changeIndex.move(key as string, move);
   }
 }
 
 /**
- * Moves all applied operations to LMDB, and resolves once everything before `generation` is on disk. A checkpoint takes
+ * Moves all applied mutations to LMDB, and resolves once everything before `generation` is on disk. A checkpoint takes
  * several transactions. After a crash between two of them, the whole journal is replayed.
  *
  * @param timed Adds a timeout to each transaction. A timeout for the whole checkpoint would be too strict on a slow

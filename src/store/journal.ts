@@ -20,7 +20,7 @@ import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
 import type { Durability } from './database.ts';
 import { syncDirectory } from './directory.ts';
 import { StoreError } from './errors.ts';
-import type { Operation } from './table.ts';
+import type { Mutation } from './table.ts';
 
 /** The size of each file. Startup reads at most two files, and the memtables hold the contents of at most two. */
 export const JOURNAL_BYTES = 4_194_304;
@@ -82,9 +82,9 @@ export class Journal {
     return this.#end >= this.#location.bytes;
   }
 
-  /** Resolves with the bytes written once the operations are durable. Only one append may be in flight. */
-  append(operations: readonly Operation[]): Promise<number> {
-    return this.#write((to) => encodeOperations(to, operations));
+  /** Resolves with the bytes written once the mutations are durable. Only one append may be in flight. */
+  append(mutations: readonly Mutation[]): Promise<number> {
+    return this.#write((to) => encodeMutations(to, mutations));
   }
 
   /** Creates the next file early, so that beginNext needs no free space. The file it replaces must be checkpointed. */
@@ -145,7 +145,7 @@ function preallocate(file: string, bytes: number): number {
 
 export interface Recovered {
   /** In commit order. */
-  readonly transactions: readonly (readonly Operation[])[];
+  readonly transactions: readonly (readonly Mutation[])[];
   /** The latest generation that was started. */
   readonly generation: number;
   /** The number of entries in that generation. */
@@ -194,7 +194,7 @@ async function read(location: JournalLocation, generation: number): Promise<Gene
   }
   const transactions = contents
     .slice(1)
-    .map((content, index) => decoded(location, generation, index + 1, content, decodeOperations));
+    .map((content, index) => decoded(location, generation, index + 1, content, decodeMutations));
   return { previousEntries, entries: contents.length, transactions };
 }
 
@@ -333,11 +333,11 @@ function decodePreamble(from: ByteReader): Preamble {
   };
 }
 
-/** Tags the key of an operation. MOVED is a name followed by a Move. */
+/** Tags the key of a mutation. MOVED is a name followed by a Move. */
 const [NAME, NUMBER, MOVED] = [0, 1, 2];
 
-function encodeOperations(to: ByteWriter, operations: readonly Operation[]): void {
-  for (const { table, key, content, move } of operations) {
+function encodeMutations(to: ByteWriter, mutations: readonly Mutation[]): void {
+  for (const { table, key, content, move } of mutations) {
     to.text(table);
     if (typeof key === 'number') {
       to.natural(NUMBER);
@@ -354,8 +354,8 @@ function encodeOperations(to: ByteWriter, operations: readonly Operation[]): voi
   }
 }
 
-function decodeOperations(from: ByteReader): Operation[] {
-  const operations: Operation[] = [];
+function decodeMutations(from: ByteReader): Mutation[] {
+  const mutations: Mutation[] = [];
   while (!from.isAtEnd) {
     const table = from.text('table');
     const type = from.choice(3, 'key tag');
@@ -363,7 +363,7 @@ function decodeOperations(from: ByteReader): Operation[] {
     const move =
       type === MOVED ? { from: from.natural('previous change'), to: from.natural('change') } : null;
     const content = from.optional('content', () => from.bytes('content'));
-    operations.push({ table, key, content, move });
+    mutations.push({ table, key, content, move });
   }
-  return operations;
+  return mutations;
 }

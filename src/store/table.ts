@@ -70,8 +70,7 @@ export interface Range<K> {
 }
 
 /** A put or delete of one record. */
-export interface Operation {
-  /** The name of the table. */
+export interface Mutation {
   readonly table: string;
   readonly key: string | number;
   /** Null removes the record. */
@@ -95,9 +94,9 @@ export class Table<K extends string | number, V> {
   readonly #database: Database<Buffer, K>;
   readonly #keys: KeyFormat<K>;
   readonly #records: RecordFormat<V>;
-  /** Operations since the last checkpoint. */
+  /** Mutations since the last checkpoint. */
   #recent: Memtable<K>;
-  /** Operations that a checkpoint is moving to LMDB. */
+  /** Mutations that a checkpoint is moving to LMDB. */
   #checkpoint: Memtable<K>;
   /**
    * Until the first checkpoint, LMDB may already hold part of the journal, left by a checkpoint that a crash
@@ -118,25 +117,25 @@ export class Table<K extends string | number, V> {
     this.#checkpoint = new Memtable(keys.compare);
   }
 
-  put(key: K, value: V, move: Move | null = null): Operation {
+  put(key: K, value: V, move: Move | null = null): Mutation {
     this.#keys.check(key);
     return { table: this.name, key, content: encodeContent(this.#records, value), move };
   }
 
-  remove(key: K): Operation {
+  remove(key: K): Mutation {
     return { table: this.name, key, content: null, move: null };
   }
 
   /**
-   * Writes to LMDB's current transaction, bypassing the journal. The journal must have no operation on this key, or
+   * Writes to LMDB's current transaction, bypassing the journal. The journal must have no mutation on this key, or
    * recovery would replay it over the new value.
    */
-  putDirectly({ key, content }: Operation): void {
+  putDirectly({ key, content }: Mutation): void {
     if (content !== null) void this.#database.put(key as K, encodeRecord(this, key, content));
   }
 
-  /** Applies an operation that is already durable in the journal. */
-  apply({ key, content }: Operation): void {
+  /** Applies a mutation that is already durable in the journal. */
+  apply({ key, content }: Mutation): void {
     const isNowhereElse = this.#keys.isWriteOnce && this.#hasCheckpointed;
     if (content === null && isNowhereElse && this.#recent.delete(key as K)) return;
     this.#recent.set(key as K, content);

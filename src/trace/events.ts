@@ -39,7 +39,7 @@ export type TraceEvent =
     }
   | { readonly event: 'ended' }
   | { readonly event: 'failed'; readonly reason: string }
-  /** A node suspects a peer while their link is down. */
+  /** A node suspects that a peer has failed while their link is down. */
   | { readonly event: 'link up' | 'link down'; readonly peer: NodeId }
   /** The node entered this epoch, or learned more of its node IDs. Omitted if it adds nothing to `started`. */
   | ({ readonly event: 'entered' } & EpochText)
