@@ -55,7 +55,7 @@ test('a failed command leaves the token file unchanged', async (t) => {
   t.regex(errors, /token 1 \("shop"\): add\[0\]: expected a name prefix like "shop\/"/);
   t.deepEqual(await readdir(directory), []);
   await writeFile(file, '[');
-  t.regex((await tokens('add', 'shop')).errors, /cannot load the tokens from .*: expected JSON/);
+  t.regex((await tokens('add', 'shop')).errors, /cannot load the tokens from .*: expected a JSON array/);
   t.is(await readFile(file, 'utf8'), '[');
   await writeFile(`${file}.new`, '');
   t.regex((await tokens('add', 'shop')).errors, /cannot create .*\.new: EEXIST.* remove that file/);
