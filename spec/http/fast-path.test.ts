@@ -4,8 +4,8 @@ import { duplexPair } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import fc from 'fast-check';
+import { createHandler } from '../../src/http/app.ts';
 import { HttpConnections, type HttpConnectionsOptions } from '../../src/http/fast-path.ts';
-import { createHandler } from '../../src/http/handler.ts';
 import { MAX_PIPELINED } from '../../src/limits.ts';
 import { adopt } from '../../src/net/sockets.ts';
 import {

@@ -19,7 +19,7 @@ import { applyOperation, type Operation } from '../../src/counter/operation.ts';
 import { zero } from '../../src/counter/state.ts';
 import type { Value } from '../../src/counter/value.ts';
 import type { AppOptions } from '../../src/http/app.ts';
-import { createHandler } from '../../src/http/handler.ts';
+import { createHandler } from '../../src/http/app.ts';
 import { HttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
 import { assertValidName } from '../../src/store/store.ts';
 import { operationsText } from '../../src/trace/events.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, Socket } from 'node:net';
 import test from 'ava';
-import { createHandler } from '../../src/http/handler.ts';
+import { createHandler } from '../../src/http/app.ts';
 import { RoundRobin } from '../../src/http/round-robin.ts';
 import { apiOf, ask, stubService } from './harness.ts';
 

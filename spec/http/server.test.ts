@@ -1,5 +1,5 @@
 import test from 'ava';
-import { createHandler } from '../../src/http/handler.ts';
+import { createHandler } from '../../src/http/app.ts';
 import { HttpServer } from '../../src/http/server.ts';
 import {
   apiOf,

@@ -1,25 +1,27 @@
 /** A node's HTTP routes as a Koa application. server.ts does the listening. */
-import type { Agent } from 'node:http';
+import type { Agent, RequestListener } from 'node:http';
 import Router from '@koa/router';
 import Koa, { type Middleware } from 'koa';
 import { Metrics } from '../api/metrics.ts';
 import { quote } from '../api/quote.ts';
 import type { Api } from '../api/service.ts';
 import { NO_TOKENS } from '../auth/access.ts';
+import { ERRORS, isErrorCode, problemType } from '../error-codes.ts';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { OPEN } from '../net/security.ts';
-import { respond } from './answer.ts';
+import { type Respond, respond, sendAnswer, toChange } from './answer.ts';
 import { Authenticator, admit } from './authenticator.ts';
 import { mountBatches } from './batch-routes.ts';
 import { allowOrigins, guardAgainstPages } from './browsers.ts';
 import { mountConfig } from './config-routes.ts';
-import { INCREMENT_PATH, mountCounters } from './counter-routes.ts';
+import { INCREMENT_PATH, isReadCall, mountCounters, serveCounter } from './counter-routes.ts';
 import { dashboard } from './dashboard.ts';
-import { mountDocuments } from './document-routes.ts';
-import { answerErrors, HttpProblem, isDisconnect, isRead, type OnError } from './errors.ts';
+import { answerErrors, answerTo, HttpProblem, hasKey, isDisconnect, isRead, type OnError } from './errors.ts';
 import { mountExport } from './export-routes.ts';
+import type { FastRequest } from './fast-parser.ts';
 import { mountImport } from './import-routes.ts';
 import { lister, mountLists } from './list-routes.ts';
+import { DOCUMENT } from './openapi/document.ts';
 import { mountHealth, mountStatus } from './status-routes.ts';
 import { rejectParameters, targetOf } from './target.ts';
 
@@ -132,3 +134,48 @@ const answerUnrouted: Middleware = (ctx) => {
     headers: { Allow: allow },
   });
 };
+
+/** The two entry points for requests, the fast path and Koa. Both call into `counter-routes.ts`. */
+export interface Handler {
+  readonly serve: RequestListener;
+  readonly tokenIn: Authenticator['tokenIn'];
+  /** Never throws. */
+  readonly answer: (request: FastRequest, done: Respond) => void;
+}
+
+export function createHandler(options: AppOptions): Handler {
+  const { authenticator = new Authenticator(NO_TOKENS), onError } = options;
+  return {
+    serve: createApp({ ...options, authenticator }).callback(),
+    tokenIn: (authorization) => authenticator.tokenIn(authorization),
+    answer(request, done) {
+      const { headers } = request.fields;
+      const reads = isReadCall(request);
+      try {
+        serveCounter(options, authenticator.clientOf(headers.authorization, reads), request, done);
+      } catch (error) {
+        const answer = answerTo(error, reads, onError);
+        done(reads ? answer : toChange(answer, hasKey(headers)));
+      }
+    },
+  };
+}
+
+/** The routes that document the API: the OpenAPI document and the error codes. */
+function mountDocuments(router: Router): void {
+  // Serialized once, because anyone can request it without a token.
+  const headers = { 'Content-Type': 'application/json' };
+  const document = { status: 200, headers, text: JSON.stringify(DOCUMENT), json: {} };
+  router.get('/openapi.json', (ctx) => {
+    ctx.respond = false;
+    // Always JSON, regardless of the Accept header.
+    sendAnswer(ctx.req, ctx.res, document, 'text');
+  });
+  router.get('/problems/:name', (ctx) => {
+    const { name = '' } = ctx.params;
+    if (!isErrorCode(name)) throw new HttpProblem('not-found', `unknown error code: ${quote(name)}`);
+    const { description } = ERRORS[name];
+    const json = { type: problemType(name), description };
+    respond(ctx, { status: 200, headers: {}, text: `${description}\n`, json });
+  });
+}

@@ -20,11 +20,11 @@ import { ConnectionLimits, UNLIMITED } from '../net/connection-limits.ts';
 import { Listener } from '../net/listener.ts';
 import { OPEN, type Security } from '../net/security.ts';
 import { type Answer, hasBody, problem, sendAnswer } from './answer.ts';
+import type { Handler } from './app.ts';
 import { isFromBrowser } from './browsers.ts';
 import { type OnError, withOutcome } from './errors.ts';
 import { interceptInput } from './exchange.ts';
 import { HttpConnections } from './fast-path.ts';
-import type { Handler } from './handler.ts';
 import { headProblem, rejectConnection } from './malformed.ts';
 
 /** Handles requests that upgrade a connection to another protocol. */

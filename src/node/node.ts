@@ -5,8 +5,8 @@ import { Metrics, metered } from '../api/metrics.ts';
 import { type Access, NO_TOKENS } from '../auth/access.ts';
 import { TokenReloader } from '../auth/tokens.ts';
 import { hostAndPort, nodeEndpoint } from '../cluster/addresses.ts';
+import { createHandler } from '../http/app.ts';
 import { Authenticator } from '../http/authenticator.ts';
-import { createHandler } from '../http/handler.ts';
 import { HttpServer } from '../http/server.ts';
 import {
   DISK_CHECK_INTERVAL_MS,
