@@ -12,8 +12,10 @@ import {
 import {
   answer,
   errorResponse,
+  flag,
   type Header,
   NAME,
+  query,
   READ,
   schema,
   TEXT,
@@ -50,52 +52,35 @@ const DURATION = '[1-9][0-9]{0,11}(ms|s|m|h|d)';
 const MAX_DURATION = `${MAX_WINDOW_MS / 86_400_000}d`;
 
 const bounds = [
-  {
-    name: 'min',
-    in: 'query',
-    description:
-      'Rejects the request if the result would be below this value. Required for a negative amount.',
-    schema: BOUND,
-    example: '0',
-  },
-  {
-    name: 'max',
-    in: 'query',
-    description: 'Rejects the request if the result would be above this value.',
-    schema: BOUND,
-    example: '300',
-  },
-  {
-    name: 'saturate',
-    in: 'query',
-    description: 'Clamps the result to `min` or `max` instead of rejecting the request. Takes no value.',
-    allowEmptyValue: true,
-    schema: { const: '' },
-    example: '',
-  },
-  {
-    name: 'window',
-    in: 'query',
-    description:
-      `Resets the counter to 0 this long after its first write. At most \`${MAX_DURATION}\`, and no shorter ` +
+  query(
+    'min',
+    'Rejects the request if the result would be below this value. Required for a negative amount.',
+    BOUND,
+    '0',
+  ),
+  query('max', 'Rejects the request if the result would be above this value.', BOUND, '300'),
+  flag('saturate', 'Clamps the result to `min` or `max` instead of rejecting the request. Takes no value.', {
+    const: '',
+  }),
+  query(
+    'window',
+    `Resets the counter to 0 this long after its first write. At most \`${MAX_DURATION}\`, and no shorter ` +
       'than any `limit`. If the counter is full and has no TTL, a rejected request also starts the ' +
       'window.',
-    schema: { type: 'string', pattern: `^${DURATION}$` },
-    example: '30d',
-  },
-  {
-    name: 'limit',
-    in: 'query',
-    description:
-      'A rate limit: the maximum amount that may be added per time window. Repeat it for up to ' +
+    { type: 'string', pattern: `^${DURATION}$` },
+    '30d',
+  ),
+  query(
+    'limit',
+    'A rate limit: the maximum amount that may be added per time window. Repeat it for up to ' +
       `${MAX_LIMITS} limits with different windows. The request must fit within all of them.`,
-    schema: {
+    {
       type: 'array',
       maxItems: MAX_LIMITS,
       items: { type: 'string', pattern: `^[0-9]{1,${MAX_OPERATION_DIGITS}}/${DURATION}$` },
     },
-    example: ['100/60s', '5000/1d'],
-  },
+    ['100/60s', '5000/1d'],
+  ),
 ];
 
 const VALUE = {
@@ -106,6 +91,8 @@ const VALUE = {
 const COUNTED: readonly Header[] = ['Counter-Outcome', 'Counter-Slot', 'Counter-Consistency', 'Counter-Node'];
 const STATE: readonly Header[] = ['Counter-TTL-Ms?', 'Counter-Exists?'];
 const LIMITS: readonly Header[] = ['RateLimit-Policy?', 'RateLimit?'];
+
+const KEY_FIELDS = { time: '2026-01-31T12:00:00.000Z' };
 
 /** The error responses that all writes share. */
 const WRITE_ERRORS = {
@@ -119,19 +106,13 @@ const WRITE_ERRORS = {
     'key-reused',
     'The Idempotency-Key was already used for a different request. Nothing was changed.',
     'this Idempotency-Key was already used for a different request; nothing was changed',
-    {
-      headers: ['Counter-Outcome'],
-      fields: { time: '2026-01-31T12:00:00.000Z' },
-    },
+    { headers: ['Counter-Outcome'], fields: KEY_FIELDS },
   ),
   429: errorResponse(
     'too-many-keys',
     'The counter has reached its limit of idempotency keys. Retry later with the same key.',
     'this counter has too many active idempotency keys; retry later with the same key',
-    {
-      headers: ['Counter-Outcome', 'Retry-After'],
-      fields: { time: '2026-01-31T12:00:00.000Z' },
-    },
+    { headers: ['Counter-Outcome', 'Retry-After'], fields: KEY_FIELDS },
   ),
   503: errorResponse(
     'unavailable',
@@ -203,10 +184,7 @@ const KEY_CONFLICT = errorResponse(
   'key-superseded',
   `The write may or may not have been applied: ${LOST_KEY}.`,
   'this Idempotency-Key was superseded by a higher sequence number: it is unknown whether this request was applied',
-  {
-    headers: ['Counter-Outcome'],
-    fields: { time: '2026-01-31T12:00:00.000Z' },
-  },
+  { headers: ['Counter-Outcome'], fields: KEY_FIELDS },
 );
 
 const set = {
@@ -215,21 +193,18 @@ const set = {
   description: `Atomically replaces the value and the TTL, and resets the windows of all limits. Creates the counter if it
 does not exist. The value may be negative and has up to ${MAX_OPERATION_DIGITS} digits.`,
   parameters: [
-    {
-      name: 'ttl',
-      in: 'query',
-      description: `The counter expires after this duration, at most \`${MAX_DURATION}\`. Without it, the counter never expires.`,
-      schema: { type: 'string', pattern: `^${DURATION}$` },
-      example: '60s',
-    },
-    {
-      name: 'ifeq',
-      in: 'query',
-      description:
-        'Compare-and-set: set the counter only if its value equals this integer. A counter that does not exist has the value 0.',
-      schema: { type: 'string', pattern: `^[+-]?[0-9]{1,${MAX_OPERATION_DIGITS}}$` },
-      example: '0',
-    },
+    query(
+      'ttl',
+      `The counter expires after this duration, at most \`${MAX_DURATION}\`. Without it, the counter never expires.`,
+      { type: 'string', pattern: `^${DURATION}$` },
+      '60s',
+    ),
+    query(
+      'ifeq',
+      'Compare-and-set: set the counter only if its value equals this integer. A counter that does not exist has the value 0.',
+      BOUND,
+      '0',
+    ),
     idempotencyKey,
   ],
   requestBody: add.requestBody,
@@ -303,13 +278,12 @@ const consistentRead = {
   summary: 'Read a counter linearizably',
   description: 'The value includes every write that any node acknowledged with 200 before the read started.',
   parameters: [
-    {
-      name: 'nodes',
-      in: 'query',
-      description: 'Set to `all` to require a reply from every node instead of a majority.',
-      schema: { const: 'all' },
-      example: 'all',
-    },
+    query(
+      'nodes',
+      'Set to `all` to require a reply from every node instead of a majority.',
+      { const: 'all' },
+      'all',
+    ),
   ],
   responses: {
     ...READ,

@@ -14,7 +14,7 @@ import {
   MAX_WINDOWS,
 } from '../../limits.ts';
 import { idempotencyKey } from './counters.ts';
-import { answer, errorResponse, NAME, object, READ, schema, TEXT, WITH_BODY } from './parts.ts';
+import { answer, errorResponse, flag, NAME, object, query, READ, schema, TEXT, WITH_BODY } from './parts.ts';
 
 const NEXT = {
   type: ['string', 'null'],
@@ -23,6 +23,11 @@ const NEXT = {
 const NAME_OR_EMPTY = { type: 'string', maxLength: MAX_NAME_BYTES };
 const APPLES = { name: 'apples', value: '5' };
 const PEARS = { name: 'pears', value: '7' };
+
+function pageLimit(maximum: number) {
+  const range = { type: 'integer', minimum: 1, maximum, default: maximum };
+  return query('limit', 'The maximum number of counters per page.', range, 100);
+}
 
 const INTERNAL_WRITE_ERROR = errorResponse(
   'outcome-unknown',
@@ -72,44 +77,15 @@ const list = {
   summary: 'List or sum counters',
   description: "Returns this node's local values, sorted by name in byte order.",
   parameters: [
-    {
-      name: 'prefix',
-      in: 'query',
-      description: 'Includes only counters whose names start with this prefix.',
-      schema: NAME_OR_EMPTY,
-      example: 'shop/',
-    },
-    {
-      name: 'after',
-      in: 'query',
-      description: 'Starts the page after this name.',
-      schema: NAME_OR_EMPTY,
-      example: 'shop/apples',
-    },
-    {
-      name: 'limit',
-      in: 'query',
-      description: 'The maximum number of counters per page.',
-      schema: { type: 'integer', minimum: 1, maximum: COUNTERS_PER_LIST, default: COUNTERS_PER_LIST },
-      example: 100,
-    },
-    {
-      name: 'sum',
-      in: 'query',
-      description: 'Returns the sum of all matching counters instead of a page. Takes no value.',
-      allowEmptyValue: true,
-      schema: TEXT,
-      example: '',
-    },
-    {
-      name: 'stale',
-      in: 'query',
-      description:
-        'Returns possibly stale data instead of 503 if the node has no majority or is catching up. Takes no value.',
-      allowEmptyValue: true,
-      schema: TEXT,
-      example: '',
-    },
+    query('prefix', 'Includes only counters whose names start with this prefix.', NAME_OR_EMPTY, 'shop/'),
+    query('after', 'Starts the page after this name.', NAME_OR_EMPTY, 'shop/apples'),
+    pageLimit(COUNTERS_PER_LIST),
+    flag('sum', 'Returns the sum of all matching counters instead of a page. Takes no value.', TEXT),
+    flag(
+      'stale',
+      'Returns possibly stale data instead of 503 if the node has no majority or is catching up. Takes no value.',
+      TEXT,
+    ),
   ],
   responses: {
     ...READ,
@@ -133,9 +109,7 @@ const list = {
       'unavailable',
       'The node cannot list its counters right now.',
       'this node is not configured yet: POST /config {"actors": ["10.0.0.1", …]} first',
-      {
-        headers: ['Retry-After'],
-      },
+      { headers: ['Retry-After'] },
     ),
   },
 };
@@ -168,27 +142,19 @@ const exportPage = {
   description:
     'Each value is as current as one from `consistent_value`. A text response without its final line was truncated.',
   parameters: [
-    {
-      name: 'after',
-      in: 'query',
-      description: 'Starts the page after this name. Pass the `next` value from the previous page.',
-      schema: NAME_OR_EMPTY,
-      example: 'apples',
-    },
-    {
-      name: 'limit',
-      in: 'query',
-      description: 'The maximum number of counters per page.',
-      schema: { type: 'integer', minimum: 1, maximum: COUNTERS_PER_READ, default: COUNTERS_PER_READ },
-      example: 100,
-    },
-    {
-      name: 'consistency',
-      in: 'query',
-      description: "Set to `local` to export this node's own copy, which works without a majority.",
-      schema: { enum: ['linearizable', 'local'], default: 'linearizable' },
-      example: 'local',
-    },
+    query(
+      'after',
+      'Starts the page after this name. Pass the `next` value from the previous page.',
+      NAME_OR_EMPTY,
+      'apples',
+    ),
+    pageLimit(COUNTERS_PER_READ),
+    query(
+      'consistency',
+      "Set to `local` to export this node's own copy, which works without a majority.",
+      { enum: ['linearizable', 'local'], default: 'linearizable' },
+      'local',
+    ),
   ],
   responses: {
     ...READ,
@@ -259,9 +225,7 @@ const importPage = {
       'unavailable',
       'Nothing was changed. Retry on any node.',
       'this node is overloaded; retry later',
-      {
-        headers: ['Retry-After'],
-      },
+      { headers: ['Retry-After'] },
     ),
     520: errorResponse(
       'outcome-unknown',

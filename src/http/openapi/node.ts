@@ -18,6 +18,7 @@ import {
 
 const NODES = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 const ADDRESSES = { type: 'array', items: TEXT };
+const MONITORING = { ...WITH_TOKEN, ...INTERNAL_ERROR };
 
 const configure = {
   operationId: 'configure',
@@ -114,8 +115,7 @@ const configuration = {
   operationId: 'configuration',
   summary: 'Get the membership and state transfer progress',
   responses: {
-    ...WITH_TOKEN,
-    ...INTERNAL_ERROR,
+    ...MONITORING,
     200: answer("This node's view of the configuration. The text format is also JSON.", {
       text: `${JSON.stringify(CONFIG, null, 2)}\n`,
       json: CONFIG,
@@ -156,8 +156,7 @@ const status = {
   summary: 'Get the node status and statistics',
   description: 'Counts are cumulative since the node started.',
   responses: {
-    ...WITH_TOKEN,
-    ...INTERNAL_ERROR,
+    ...MONITORING,
     200: answer('The status. The text format is also JSON.', {
       text: `${JSON.stringify(STATUS, null, 2)}\n`,
       json: STATUS,
@@ -216,8 +215,7 @@ const metrics = {
   operationId: 'metrics',
   summary: 'Get Prometheus metrics',
   responses: {
-    ...WITH_TOKEN,
-    ...INTERNAL_ERROR,
+    ...MONITORING,
     200: {
       description: 'Prometheus text format, version 0.0.4.',
       content: { 'text/plain': { schema: TEXT } },

@@ -163,6 +163,15 @@ export function errorResponse(
   };
 }
 
+export function query(name: string, description: string, schema: Json, example: unknown): Json {
+  return { name, in: 'query', description, schema, example };
+}
+
+/** A query parameter that takes no value. */
+export function flag(name: string, description: string, schema: Json): Json {
+  return { name, in: 'query', description, allowEmptyValue: true, schema, example: '' };
+}
+
 export function object(properties: Json, optional: Json = {}): Json {
   return { type: 'object', required: Object.keys(properties), properties: { ...properties, ...optional } };
 }
