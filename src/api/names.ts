@@ -4,11 +4,11 @@ import { quote } from './quote.ts';
 
 /** Its message is sent to the client. */
 export class InvalidName extends Error {
+  override readonly name = 'InvalidName';
   readonly isTooLong: boolean;
 
   constructor(message: string, isTooLong: boolean, cause?: unknown) {
     super(message, { cause });
-    this.name = 'InvalidName';
     this.isTooLong = isTooLong;
   }
 }

@@ -61,9 +61,9 @@ export function formOf(accept: string | undefined): Form {
   return type === false || type === 'text/plain' ? 'text' : 'json';
 }
 
-export function respond(ctx: Context, answer: Answer): void {
+export function respond(ctx: Context, answer: Answer, form = formOf(ctx.req.headers.accept)): void {
   ctx.respond = false;
-  sendAnswer(ctx.req, ctx.res, answer, formOf(ctx.req.headers.accept));
+  sendAnswer(ctx.req, ctx.res, answer, form);
 }
 
 /** Does nothing if the client has disconnected. */
@@ -74,29 +74,21 @@ export function sendAnswer(
   form: Form,
 ): void {
   if (response.headersSent || response.destroyed || !request.socket.writable) return;
-  if (answer.closes) response.shouldKeepAlive = false;
   const body = bodyOf(answer, form);
-  const headers = headersOf(answer, body, form);
-  if (!request.complete && hasBody(request)) {
-    response.shouldKeepAlive = false;
-    response.writeHead(answer.status, reasonPhrase(answer.status), headers);
-    endAfterBody(request, response, body);
-  } else {
-    response.writeHead(answer.status, reasonPhrase(answer.status), headers).end(body);
-  }
+  const isUploading = !request.complete && hasBody(request);
+  if (answer.closes || isUploading) response.shouldKeepAlive = false;
+  response.writeHead(answer.status, reasonPhrase(answer.status), {
+    'Content-Type': contentType(answer.status, form),
+    'Content-Length': Buffer.byteLength(body),
+    'Cache-Control': 'no-store',
+    ...answer.headers,
+  });
+  if (isUploading) endAfterBody(request, response, body);
+  else response.end(body);
 }
 
 export function bodyOf(answer: Answer, form: Form): string {
   return form === 'json' ? JSON.stringify(answer.json) : answer.text;
-}
-
-function headersOf({ status, headers }: Answer, body: string, form: Form): Record<string, string | number> {
-  return {
-    'Content-Type': contentType(status, form),
-    'Content-Length': Buffer.byteLength(body),
-    'Cache-Control': 'no-store',
-    ...headers,
-  };
 }
 
 export function contentType(status: number, form: Form): string {
@@ -201,8 +193,6 @@ export function configAnswer(nodes: readonly Address[], outcome: ConfigResult): 
       return problem('address-mismatch', outcome.reason);
     case 'unavailable':
       return unavailableAnswer(outcome, {});
-    default:
-      return impossible(outcome);
   }
 }
 
@@ -251,8 +241,4 @@ export function unavailableAnswer({ reason, isIsolated }: Unavailable, headers: 
 
 function byNode(self: Address | null): Headers {
   return self === null ? {} : { 'Counter-Node': self };
-}
-
-function impossible(outcome: never): never {
-  throw new TypeError(`no response for ${JSON.stringify(outcome)}`);
 }

@@ -9,7 +9,7 @@ import { NO_TOKENS } from '../auth/access.ts';
 import { ERRORS, isErrorCode, problemType } from '../error-codes.ts';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { OPEN } from '../net/security.ts';
-import { type Respond, respond, sendAnswer, toChange } from './answer.ts';
+import { type Respond, respond, toChange } from './answer.ts';
 import { Authenticator, admit } from './authenticator.ts';
 import { mountBatches } from './batch-routes.ts';
 import { allowOrigins, guardAgainstPages } from './browsers.ts';
@@ -22,7 +22,7 @@ import type { FastRequest } from './fast-parser.ts';
 import { mountImport } from './import-routes.ts';
 import { lister, mountLists } from './list-routes.ts';
 import { DOCUMENT } from './openapi/document.ts';
-import { mountHealth, mountStatus } from './status-routes.ts';
+import { mountStatus } from './status-routes.ts';
 import { rejectParameters, targetOf } from './target.ts';
 
 export interface AppOptions extends Api {
@@ -58,17 +58,16 @@ export function createApp({
   agent = OPEN.agent({ keepAlive: true }),
   bodyTimeoutMs = REQUEST_TIMEOUT_MS,
 }: AppOptions): Koa {
-  const api = { execute, service };
   const answerList = lister(service);
+  const routes = { api: { execute, service }, authenticator, bodyTimeoutMs };
   const router = new Router({ sensitive: true, strict: true });
   router.use(rejectUnknownParameters);
-  mountCounters(router, api, authenticator, bodyTimeoutMs);
+  mountCounters(router, routes);
   mountConfig(router, service, bodyTimeoutMs);
-  mountExport(router, api, authenticator);
-  mountImport(router, api, authenticator, bodyTimeoutMs);
-  mountHealth(router, service);
+  mountExport(router, routes);
+  mountImport(router, routes);
   mountLists(router, answerList, authenticator);
-  mountBatches(router, api, authenticator, bodyTimeoutMs);
+  mountBatches(router, routes);
   mountStatus(router, service, metrics, certificateExpiry);
   mountDocuments(router);
   peerRoutes?.(router);
@@ -167,9 +166,8 @@ function mountDocuments(router: Router): void {
   const headers = { 'Content-Type': 'application/json' };
   const document = { status: 200, headers, text: JSON.stringify(DOCUMENT), json: {} };
   router.get('/openapi.json', (ctx) => {
-    ctx.respond = false;
     // Always JSON, regardless of the Accept header.
-    sendAnswer(ctx.req, ctx.res, document, 'text');
+    respond(ctx, document, 'text');
   });
   router.get('/problems/:name', (ctx) => {
     const { name = '' } = ctx.params;

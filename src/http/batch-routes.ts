@@ -2,14 +2,13 @@
 import type Router from '@koa/router';
 import type { WriteRequest } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
-import type { Api } from '../api/service.ts';
 import type { Key } from '../counter/keys.ts';
 import { COUNTERS_PER_BATCH, MAX_BATCH_LINE, MAX_IMPORT_BODY } from '../limits.ts';
 import { type Answer, respond } from './answer.ts';
-import { type Authenticator, demand } from './authenticator.ts';
+import { demand } from './authenticator.ts';
 import { readBody, textOf } from './body.ts';
-import { answerOf, parseAmount } from './counter-routes.ts';
-import { HttpProblem } from './errors.ts';
+import { answerOf, parseAmount, type RouteOptions } from './counter-routes.ts';
+import { badRequest, HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
 import { operationOf } from './operations.ts';
 import { RoundRobin } from './round-robin.ts';
@@ -28,14 +27,11 @@ function additionsOf(body: string): Addition[] {
   const lines = body.split(/\r?\n/, COUNTERS_PER_BATCH + 2);
   if (lines.at(-1) === '') lines.pop();
   if (lines.length === 0 || lines.length > COUNTERS_PER_BATCH)
-    throw new HttpProblem(
-      'bad-request',
-      `${EXPECTED}; got ${lines.length === 0 ? 0 : 'more'}; nothing was changed`,
-    );
+    throw badRequest(`${EXPECTED}; got ${lines.length === 0 ? 0 : 'more'}; nothing was changed`);
   return lines.map((line, at) => {
     try {
       if (line.length > MAX_BATCH_LINE)
-        throw new HttpProblem('bad-request', `a line may have at most ${MAX_BATCH_LINE} characters`);
+        throw badRequest(`a line may have at most ${MAX_BATCH_LINE} characters`);
       return line.startsWith('{') ? fromJson(line) : fromText(line);
     } catch (error) {
       if (!(error instanceof HttpProblem)) throw error;
@@ -50,7 +46,7 @@ const LINE = /^[ \t]*([^ \t]+)[ \t]+([^ \t]+)[ \t]*$/;
 function fromText(line: string): Addition {
   const [, name, amount] = LINE.exec(Buffer.from(line).toString('latin1')) ?? [];
   if (name === undefined || amount === undefined)
-    throw new HttpProblem('bad-request', `expected a name and a number, like "apples 5"; got ${quote(line)}`);
+    throw badRequest(`expected a name and a number, like "apples 5"; got ${quote(line)}`);
   return { name: decodeName(name), amount: parseAmount(amount) };
 }
 
@@ -60,16 +56,15 @@ function fromJson(line: string): Addition {
   try {
     value = JSON.parse(line);
   } catch (cause) {
-    throw new HttpProblem('bad-request', `${expected}; got ${quote(line)}`, { cause });
+    throw badRequest(`${expected}; got ${quote(line)}`, cause);
   }
   const { name, amount, ...others } = value as { readonly name?: unknown; readonly amount?: unknown };
   const isInteger = typeof amount === 'string' || Number.isSafeInteger(amount);
   if (typeof name !== 'string' || name === '' || !name.isWellFormed() || !isInteger)
-    throw new HttpProblem('bad-request', `${expected}; got ${quote(line)}`);
+    throw badRequest(`${expected}; got ${quote(line)}`);
   // An unknown field might be a bound, which must not be silently ignored.
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined)
-    throw new HttpProblem('bad-request', `unknown field ${quote(unknown)}; expected name, amount`);
+  if (unknown !== undefined) throw badRequest(`unknown field ${quote(unknown)}; expected name, amount`);
   return { name: decodeName(encodeURIComponent(name)), amount: parseAmount(String(amount)) };
 }
 
@@ -102,12 +97,7 @@ function batchAnswer(requests: readonly WriteRequest[], answers: readonly Answer
   };
 }
 
-export function mountBatches(
-  router: Router,
-  api: Api,
-  authenticator: Authenticator,
-  bodyTimeoutMs: number,
-): void {
+export function mountBatches(router: Router, { api, authenticator, bodyTimeoutMs }: RouteOptions): void {
   const turns = new RoundRobin();
   router.post('/counters', async (ctx) => {
     const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { HttpProblem } from './errors.ts';
+import { badRequest, HttpProblem } from './errors.ts';
 
 export interface BodyLimits {
   readonly maxBytes: number;
@@ -31,7 +31,7 @@ export function textOf(body: Buffer, expected: string): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(body);
   } catch (cause) {
-    throw new HttpProblem('bad-request', `the body is not UTF-8; ${expected}`, { cause });
+    throw badRequest(`the body is not UTF-8; ${expected}`, cause);
   }
 }
 
@@ -68,9 +68,7 @@ function collect(request: IncomingMessage, maxBytes: number, timeoutMs: number):
       chunks.length = 0;
     });
     // Also fires if the client disconnects before the body is complete.
-    request.once('error', (cause) =>
-      fail(new HttpProblem('bad-request', 'the body was truncated', { cause })),
-    );
+    request.once('error', (cause) => fail(badRequest('the body was truncated', cause)));
   });
 }
 

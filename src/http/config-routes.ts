@@ -7,7 +7,7 @@ import type { Address } from '../cluster/configuration.ts';
 import { MAX_CONFIG_BODY, MAX_NODES } from '../limits.ts';
 import { configAnswer, respond } from './answer.ts';
 import { readBody, textOf } from './body.ts';
-import { HttpProblem } from './errors.ts';
+import { badRequest } from './errors.ts';
 
 /** The maximum length of a node ID, or of a host name with a port. */
 const MAX_FORGOTTEN_NAME = 260;
@@ -77,7 +77,7 @@ function parseConfig(body: Buffer): ConfigRequest {
     return { addresses, forget: forget.map(normalized), epoch };
   }
   const faults = result.error.issues.map(({ path, message }) => `${formatPath(path)} ${message}`.trim());
-  throw new HttpProblem('bad-request', `${faults.join('; ')}; ${EXPECTED}`);
+  throw badRequest(`${faults.join('; ')}; ${EXPECTED}`);
 }
 
 /** A removed node may be given by ID or by address. */
@@ -87,13 +87,13 @@ function normalized(name: string): string {
 }
 
 export function parseBody(body: Buffer, expected = EXPECTED): unknown {
-  if (body.length === 0) throw new HttpProblem('bad-request', `the body is empty; ${expected}`);
+  if (body.length === 0) throw badRequest(`the body is empty; ${expected}`);
   const text = textOf(body, expected);
   try {
     return JSON.parse(text);
   } catch (cause) {
     const where = cause instanceof SyntaxError ? `: ${oneLine(cause.message)}` : '';
-    throw new HttpProblem('bad-request', `the body is not JSON${where}; ${expected}`, { cause });
+    throw badRequest(`the body is not JSON${where}; ${expected}`, cause);
   }
 }
 

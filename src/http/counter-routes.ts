@@ -24,7 +24,7 @@ import {
 } from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
 import { readBody } from './body.ts';
-import { HttpProblem } from './errors.ts';
+import { badRequest } from './errors.ts';
 import { keyOf } from './keys.ts';
 import { appliedAnswer, operationOf, setOperationOf } from './operations.ts';
 import { decodeName, rejectParameters, targetOf } from './target.ts';
@@ -104,7 +104,7 @@ function demandsAll(query: string): boolean {
   const demands = new URLSearchParams(query).getAll('nodes');
   const other = demands.find((demand) => demand !== 'all');
   if (other !== undefined) {
-    throw new HttpProblem('bad-request', `the nodes parameter must be "all"; got ${quote(other)}`);
+    throw badRequest(`the nodes parameter must be "all"; got ${quote(other)}`);
   }
   return demands.length > 0;
 }
@@ -114,16 +114,16 @@ const PRECONDITIONS = ['if-match', 'if-none-match', 'if-unmodified-since'];
 /** Ignoring a precondition would overwrite the very value that the client wants to protect (RFC 9110, section 13.1). */
 function rejectPreconditions(headers: IncomingHttpHeaders): void {
   const header = PRECONDITIONS.find((name) => name in headers);
-  if (header !== undefined)
-    throw new HttpProblem('bad-request', `the ${header} header is not supported; nothing was changed`);
+  if (header !== undefined) throw badRequest(`the ${header} header is not supported; nothing was changed`);
 }
 
-export function mountCounters(
-  router: Router,
-  api: Api,
-  authenticator: Authenticator,
-  bodyTimeoutMs: number,
-): void {
+export interface RouteOptions {
+  readonly api: Api;
+  readonly authenticator: Authenticator;
+  readonly bodyTimeoutMs: number;
+}
+
+export function mountCounters(router: Router, { api, authenticator, bodyTimeoutMs }: RouteOptions): void {
   const limits = { maxBytes: MAX_INCREMENT_BODY, timeoutMs: bodyTimeoutMs };
   const serve = async (ctx: RouterContext, type: CounterCall['type'], body = '') => {
     const { query } = targetOf(ctx.url);
@@ -175,17 +175,11 @@ export function parseAmount(body: string): bigint {
   const digits = AMOUNT.exec(body)?.[1];
   if (digits === undefined) {
     const got = body === '' ? 'an empty body' : quote(Buffer.from(body, 'latin1').toString());
-    throw new HttpProblem(
-      'bad-request',
-      `the body must be a non-negative integer in decimal digits, like 42; got ${got}`,
-    );
+    throw badRequest(`the body must be a non-negative integer in decimal digits, like 42; got ${got}`);
   }
   const significant = digits.replace(LEADING_ZEROS, '').length;
   if (significant > MAX_DIGITS) {
-    throw new HttpProblem(
-      'bad-request',
-      `an increment may have at most ${MAX_DIGITS} digits; this one has ${significant}`,
-    );
+    throw badRequest(`an increment may have at most ${MAX_DIGITS} digits; this one has ${significant}`);
   }
   return BigInt(digits);
 }

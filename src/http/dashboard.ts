@@ -13,7 +13,7 @@ import {
 } from '../limits.ts';
 import { httpRequest } from '../net/http-client.ts';
 import { peerUrl } from '../transport/peer-client.ts';
-import { type Answer, type Headers, sendAnswer } from './answer.ts';
+import { type Answer, type Headers, respond } from './answer.ts';
 import type { Authenticator } from './authenticator.ts';
 import { dashboardFile } from './dashboard-files.ts';
 import { HttpProblem } from './errors.ts';
@@ -41,13 +41,8 @@ interface DashboardOptions {
 }
 
 /** Serves `/` only to clients that accept HTML. All others get 404. */
-export function dashboard({
-  service,
-  metrics,
-  answerList,
-  authenticator,
-  agent,
-}: DashboardOptions): Middleware {
+export function dashboard(options: DashboardOptions): Middleware {
+  const { service, metrics, answerList, authenticator, agent } = options;
   let inFlight = 0;
   return async (ctx, next) => {
     const { path, query } = targetOf(ctx.url);
@@ -58,23 +53,18 @@ export function dashboard({
     const file = await dashboardFile(name);
     if (file !== null) {
       const { type, text } = file;
-      answer({ status: 200, headers: { ...SECURITY, 'Content-Type': type }, text, json: {} }, 'text');
+      respond(ctx, { status: 200, headers: { ...SECURITY, 'Content-Type': type }, text, json: {} }, 'text');
     } else if (name === 'nodes') {
       // Query the peers first, so that the local status reflects any link that drops in the meantime.
       const others = await queryPeers('/status', authorization);
-      answer(combined(statusOf(service, metrics), others), 'json');
+      respond(ctx, combined(statusOf(service, metrics), others), 'json');
     } else if (name === 'counters') {
       // The page compares the nodes, so it also shows those that are behind.
       const stale = `${query}&stale`;
       const own = await answerList(authenticator.clientFrom(ctx.req), stale);
-      if (own.status !== 200) answer(own, 'json');
-      else answer(combined(own.json, await queryPeers(`/counters?${stale}`, authorization)), 'json');
+      if (own.status !== 200) respond(ctx, own, 'json');
+      else respond(ctx, combined(own.json, await queryPeers(`/counters?${stale}`, authorization)), 'json');
     } else await next();
-
-    function answer(what: Answer, form: 'text' | 'json'): void {
-      ctx.respond = false;
-      sendAnswer(ctx.req, ctx.res, what, form);
-    }
   };
 
   /**

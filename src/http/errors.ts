@@ -73,3 +73,7 @@ export function isDisconnect(error: unknown): boolean {
   if (!(error instanceof Error) || !('code' in error)) return false;
   return error.code === 'ECONNRESET' || error.code === 'EPIPE' || error.code === 'ERR_STREAM_PREMATURE_CLOSE';
 }
+
+export function badRequest(detail: string, cause?: unknown): HttpProblem {
+  return new HttpProblem('bad-request', detail, { cause });
+}

@@ -2,37 +2,24 @@ import type Router from '@koa/router';
 import { jsonLine, recordOf } from '../api/backup.ts';
 import type { PageRequest, Result } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
-import type { Api } from '../api/service.ts';
 import { COUNTERS_PER_READ, MAX_NAME_BYTES } from '../limits.ts';
 import { type Answer, respond, unavailableAnswer } from './answer.ts';
-import { type Authenticator, demand } from './authenticator.ts';
-import { HttpProblem } from './errors.ts';
+import { demand } from './authenticator.ts';
+import type { RouteOptions } from './counter-routes.ts';
+import { badRequest } from './errors.ts';
 import { RoundRobin } from './round-robin.ts';
-import { targetOf } from './target.ts';
+import { pageLimit, targetOf } from './target.ts';
 
 function parsePage(query: string): PageRequest {
   const parameters = new URLSearchParams(query);
   const after = parameters.get('after') ?? '';
   if (Buffer.byteLength(after) > MAX_NAME_BYTES)
-    throw new HttpProblem('bad-request', `after must be a counter name of at most ${MAX_NAME_BYTES} bytes`);
-  const limit = parameters.get('limit') ?? String(COUNTERS_PER_READ);
-  if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > COUNTERS_PER_READ)
-    throw new HttpProblem(
-      'bad-request',
-      `limit must be a number from 1 to ${COUNTERS_PER_READ}; got ${quote(limit)}`,
-    );
+    throw badRequest(`after must be a counter name of at most ${MAX_NAME_BYTES} bytes`);
+  const limit = pageLimit(parameters, COUNTERS_PER_READ);
   const consistency = parameters.get('consistency') ?? 'linearizable';
   if (consistency !== 'linearizable' && consistency !== 'local')
-    throw new HttpProblem(
-      'bad-request',
-      `consistency must be linearizable or local; got ${quote(consistency)}`,
-    );
-  return {
-    type: 'page',
-    after: after === '' ? null : after,
-    limit: Number(limit),
-    isLocal: consistency === 'local',
-  };
+    throw badRequest(`consistency must be linearizable or local; got ${quote(consistency)}`);
+  return { type: 'page', after: after === '' ? null : after, limit, isLocal: consistency === 'local' };
 }
 
 /** One line per counter. The final line holds the next cursor, which also lets clients detect truncation. */
@@ -51,7 +38,7 @@ function pageAnswer(result: Result<'page'>, isLocal: boolean): Answer {
   };
 }
 
-export function mountExport(router: Router, api: Api, authenticator: Authenticator): void {
+export function mountExport(router: Router, { api, authenticator }: RouteOptions): void {
   const turns = new RoundRobin();
   router.get('/export', async (ctx) => {
     const request = parsePage(targetOf(ctx.url).query);

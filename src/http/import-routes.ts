@@ -19,10 +19,10 @@ import { applyOperation, type Operation } from '../counter/operation.ts';
 import { NOTHING, type Value } from '../counter/value.ts';
 import { COUNTERS_PER_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
 import { type Answer, problem, respond } from './answer.ts';
-import type { Authenticator } from './authenticator.ts';
 import { readBody } from './body.ts';
 import { parseBody } from './config-routes.ts';
-import { HttpProblem } from './errors.ts';
+import type { RouteOptions } from './counter-routes.ts';
+import { badRequest } from './errors.ts';
 import { RoundRobin } from './round-robin.ts';
 
 const Import = z.strictObject({
@@ -32,17 +32,14 @@ const Import = z.strictObject({
 
 const EXPECTED = 'expected a JSON object like {"counters": [{"name": "apples", "value": "5"}]}';
 
-function badRequest(detail: string): HttpProblem {
-  return new HttpProblem('bad-request', `${detail}; nothing was changed`);
-}
-
 function parseImport(body: Buffer): { readonly records: CounterRecord[]; readonly overwrite: boolean } {
   const request = Import.safeParse(parseBody(body, EXPECTED));
-  if (!request.success) throw badRequest(`${describeIssue(request.error)}; ${EXPECTED}`);
+  if (!request.success) throw badRequest(`${describeIssue(request.error)}; ${EXPECTED}; nothing was changed`);
   const { counters: records, overwrite } = request.data;
   const names = new Set<string>();
   for (const [at, { name }] of records.entries()) {
-    if (names.has(name)) throw badRequest(`counters.${at}.name: ${quote(name)} is a duplicate`);
+    if (names.has(name))
+      throw badRequest(`counters.${at}.name: ${quote(name)} is a duplicate; nothing was changed`);
     names.add(name);
   }
   return { records, overwrite };
@@ -95,12 +92,7 @@ function importAnswer(results: readonly Restored[]): Answer {
 }
 
 /** `admit` restricts this route to admin tokens, which may overwrite any counter. */
-export function mountImport(
-  router: Router,
-  api: Api,
-  authenticator: Authenticator,
-  bodyTimeoutMs: number,
-): void {
+export function mountImport(router: Router, { api, authenticator, bodyTimeoutMs }: RouteOptions): void {
   const turns = new RoundRobin();
   router.post('/import', async (ctx) => {
     const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };

@@ -5,7 +5,7 @@ import { quote } from '../api/quote.ts';
 import type { Key, KeyError } from '../counter/keys.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { type Answer, type Headers, type Here, problem } from './answer.ts';
-import { HttpProblem } from './errors.ts';
+import { badRequest, HttpProblem } from './errors.ts';
 
 const EXAMPLE = '"0198f3a0-7c5e-7d3b-9a51-3f6f2c1b8e4d/1"';
 /** A structured field string is quoted, but many clients omit the quotes. */
@@ -21,7 +21,7 @@ export function keyOf(headers: IncomingHttpHeaders, here: Here): Key | null {
   if ('id' in found) return { id: found.id, number: Number(number) };
   if (found.problem === 'no UUIDv7') {
     const expected = `an Idempotency-Key must be a UUIDv7 with an optional sequence number, like ${EXAMPLE}`;
-    throw new HttpProblem('bad-request', `${expected}; got ${quote(String(text))}; nothing was changed`);
+    throw badRequest(`${expected}; got ${quote(String(text))}; nothing was changed`);
   }
   const time = new Date(now).toISOString();
   const detail = `the Idempotency-Key's timestamp is ahead of this node's clock (${time}): check the client's clock`;

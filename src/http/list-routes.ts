@@ -7,9 +7,9 @@ import { type Client, NO_TOKENS } from '../auth/access.ts';
 import { COUNTERS_PER_LIST, LISTED_PER_TURN, MAX_CONCURRENT_LISTS, MAX_NAME_BYTES } from '../limits.ts';
 import { type Answer, respond, unavailableAnswer } from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
-import { HttpProblem } from './errors.ts';
+import { badRequest } from './errors.ts';
 import { RoundRobin } from './round-robin.ts';
-import { targetOf } from './target.ts';
+import { pageLimit, targetOf } from './target.ts';
 
 interface ListRequest {
   readonly prefix: string;
@@ -25,28 +25,14 @@ function listRequest(query: string): ListRequest {
   const parameters = new URLSearchParams(query);
   const unknown = [...parameters.keys()].find((name) => !PARAMETERS.includes(name));
   if (unknown !== undefined)
-    throw new HttpProblem(
-      'bad-request',
-      `unknown query parameter ${quote(unknown)}; expected ${PARAMETERS.join(', ')}`,
-    );
+    throw badRequest(`unknown query parameter ${quote(unknown)}; expected ${PARAMETERS.join(', ')}`);
   const [prefix, after] = [parameters.get('prefix') ?? '', parameters.get('after') ?? ''];
   for (const [what, name] of Object.entries({ prefix, after })) {
     if (Buffer.byteLength(name) > MAX_NAME_BYTES)
-      throw new HttpProblem('bad-request', `${what} may have at most ${MAX_NAME_BYTES} bytes`);
+      throw badRequest(`${what} may have at most ${MAX_NAME_BYTES} bytes`);
   }
-  const limit = parameters.get('limit') ?? `${COUNTERS_PER_LIST}`;
-  if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > COUNTERS_PER_LIST)
-    throw new HttpProblem(
-      'bad-request',
-      `limit must be a number from 1 to ${COUNTERS_PER_LIST}; got ${quote(limit)}`,
-    );
-  return {
-    prefix,
-    after,
-    limit: Number(limit),
-    isSum: parameters.has('sum'),
-    allowsStale: parameters.has('stale'),
-  };
+  const limit = pageLimit(parameters, COUNTERS_PER_LIST);
+  return { prefix, after, limit, isSum: parameters.has('sum'), allowsStale: parameters.has('stale') };
 }
 
 /** The counters whose names begin with `prefix`, in byte order. */

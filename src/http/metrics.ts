@@ -4,7 +4,7 @@ import { performance } from 'node:perf_hooks';
 import manifest from '../../package.json' with { type: 'json' };
 import type { Metrics, ProtocolMetrics } from '../api/metrics.ts';
 import type { NodeService } from '../api/service.ts';
-import type { Metric } from '../observe/prometheus.ts';
+import type { Histogram, Labels, Metric } from '../observe/prometheus.ts';
 import { maxDescriptors } from '../observe/ulimit.ts';
 
 export function metricsOf(service: NodeService, metrics: Metrics): readonly Metric[] {
@@ -22,38 +22,29 @@ function requestMetrics({ http, redis }: Metrics): readonly Metric[] {
       ),
     );
   return [
-    {
-      name: 'quorate_increments_total',
-      help: 'Total number of increments and other writes, by outcome.',
-      type: 'counter',
-      samples: protocols.flatMap(([protocol, { changes }]) =>
+    counter(
+      'quorate_increments_total',
+      'Total number of increments and other writes, by outcome.',
+      protocols.flatMap(([protocol, { changes }]) =>
         Object.entries(changes).map(([outcome, count]) => [{ protocol, outcome }, count] as const),
       ),
-    },
-    {
-      name: 'quorate_reads_total',
-      help: 'Total number of reads, by consistency level and outcome.',
-      type: 'counter',
-      samples: protocols.flatMap(([protocol, served]) => reads(protocol, served)),
-    },
-    {
-      name: 'quorate_increment_duration_seconds',
-      help: 'Write latency, from receiving the complete request to its outcome.',
-      type: 'histogram',
-      samples: times('changeTimes'),
-    },
-    {
-      name: 'quorate_read_duration_seconds',
-      help: 'Latency of linearizable reads.',
-      type: 'histogram',
-      samples: times('readTimes'),
-    },
-    {
-      name: 'quorate_waiting_requests',
-      help: 'Number of writes and linearizable reads in flight.',
-      type: 'gauge',
-      samples: protocols.map(([protocol, { waiting }]) => [{ protocol }, waiting]),
-    },
+    ),
+    counter(
+      'quorate_reads_total',
+      'Total number of reads, by consistency level and outcome.',
+      protocols.flatMap(([protocol, served]) => reads(protocol, served)),
+    ),
+    histogram(
+      'quorate_increment_duration_seconds',
+      'Write latency, from receiving the complete request to its outcome.',
+      times('changeTimes'),
+    ),
+    histogram('quorate_read_duration_seconds', 'Latency of linearizable reads.', times('readTimes')),
+    gauge(
+      'quorate_waiting_requests',
+      'Number of writes and linearizable reads in flight.',
+      protocols.map(([protocol, { waiting }]) => [{ protocol }, waiting]),
+    ),
   ];
 }
 
@@ -65,73 +56,56 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
   const peers = nodes.filter(({ address }) => address !== service.self);
   const seconds = (time = '') => Date.parse(time) / 1_000;
   return [
-    gauge('quorate_ready', 'Whether the node can serve writes and linearizable reads.', {
-      value: Number(ready),
-    }),
-    gauge('quorate_claimed_by_other_cluster', 'Whether another cluster lists this node as a member.', {
-      value: Number(claimedBy !== undefined),
-    }),
-    gauge('quorate_clock_synchronized', "Whether a majority has confirmed the node's cluster time.", {
-      value: Number(isSynchronized),
-    }),
-    gauge('quorate_clock_offset_seconds', 'The local wall clock minus cluster time.', {
-      value: wallOffset / 1_000,
-    }),
-    gauge('quorate_counters', 'Approximate number of counters stored on the node.', { value: counters }),
-    gauge('quorate_led_counters', 'Number of cached counters that the node leads.', { value: led }),
+    gauge('quorate_ready', 'Whether the node can serve writes and linearizable reads.', Number(ready)),
+    gauge(
+      'quorate_claimed_by_other_cluster',
+      'Whether another cluster lists this node as a member.',
+      Number(claimedBy !== undefined),
+    ),
+    gauge(
+      'quorate_clock_synchronized',
+      "Whether a majority has confirmed the node's cluster time.",
+      Number(isSynchronized),
+    ),
+    gauge('quorate_clock_offset_seconds', 'The local wall clock minus cluster time.', wallOffset / 1_000),
+    gauge('quorate_counters', 'Approximate number of counters stored on the node.', counters),
+    gauge('quorate_led_counters', 'Number of cached counters that the node leads.', led),
     gauge(
       'quorate_pending_counters',
       'Number of counters with increments recorded on this node but not yet committed.',
-      {
-        value: pending,
-      },
+      pending,
     ),
-    {
-      name: 'quorate_link_up',
-      help: 'Whether the link to the peer is up.',
-      type: 'gauge',
-      samples: peers.map(({ address, reachableSince }) => [
-        { peer: address },
-        Number(reachableSince !== undefined),
-      ]),
-    },
-    {
-      name: 'quorate_link_changed_timestamp_seconds',
-      help: 'Unix time at which the link to the peer last came up or went down.',
-      type: 'gauge',
-      samples: peers.map(({ address, reachableSince, unreachableSince }) => [
+    gauge(
+      'quorate_link_up',
+      'Whether the link to the peer is up.',
+      peers.map(({ address, reachableSince }) => [{ peer: address }, Number(reachableSince !== undefined)]),
+    ),
+    gauge(
+      'quorate_link_changed_timestamp_seconds',
+      'Unix time at which the link to the peer last came up or went down.',
+      peers.map(({ address, reachableSince, unreachableSince }) => [
         { peer: address },
         seconds(reachableSince ?? unreachableSince),
       ]),
-    },
-    gauge('quorate_epoch', 'Current configuration number, incremented by each membership change.', {
-      value: epoch,
-    }),
-    {
-      name: 'quorate_carried_over_ratio',
-      help: 'State transfer progress of each node since the last membership change, from 0 to 1.',
-      type: 'gauge',
-      samples: nodes.map(({ address, carriedOver }) => [{ node: address }, carriedOver]),
-    },
-    gauge('quorate_undrained_leavers', 'Number of removed nodes that still have pending increments.', {
-      value: leavers.filter(({ drained }) => !drained).length,
-    }),
-    {
-      name: 'quorate_flush_duration_seconds',
-      help: 'Latency of journal writes, including the flush.',
-      type: 'histogram',
-      samples: [[{}, metrics.flushTimes]],
-    },
-    {
-      name: 'quorate_journal_written_bytes_total',
-      help: 'Bytes written to the journal.',
-      type: 'counter',
-      samples: [[{}, metrics.journalBytes]],
-    },
-    gauge('quorate_build_info', 'Always 1, labeled with the Quorate version.', {
-      value: 1,
-      labels: { version: manifest.version },
-    }),
+    ),
+    gauge('quorate_epoch', 'Current configuration number, incremented by each membership change.', epoch),
+    gauge(
+      'quorate_carried_over_ratio',
+      'State transfer progress of each node since the last membership change, from 0 to 1.',
+      nodes.map(({ address, carriedOver }) => [{ node: address }, carriedOver]),
+    ),
+    gauge(
+      'quorate_undrained_leavers',
+      'Number of removed nodes that still have pending increments.',
+      leavers.filter(({ drained }) => !drained).length,
+    ),
+    histogram('quorate_flush_duration_seconds', 'Latency of journal writes, including the flush.', [
+      [{}, metrics.flushTimes],
+    ]),
+    counter('quorate_journal_written_bytes_total', 'Bytes written to the journal.', metrics.journalBytes),
+    gauge('quorate_build_info', 'Always 1, labeled with the Quorate version.', [
+      [{ version: manifest.version }, 1],
+    ]),
   ];
 }
 
@@ -139,9 +113,7 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
 export function tlsMetrics(expiresAt: Date | null): readonly Metric[] {
   if (expiresAt === null) return [];
   const help = "Unix time of the earliest expiry in the node's TLS certificate chain.";
-  return [
-    gauge('quorate_tls_certificate_expiry_timestamp_seconds', help, { value: expiresAt.getTime() / 1_000 }),
-  ];
+  return [gauge('quorate_tls_certificate_expiry_timestamp_seconds', help, expiresAt.getTime() / 1_000)];
 }
 
 function processMetrics(): readonly Metric[] {
@@ -149,12 +121,14 @@ function processMetrics(): readonly Metric[] {
   const { rss, heapUsed } = process.memoryUsage();
   return [
     counter('process_cpu_seconds_total', 'Total user and system CPU time in seconds.', (user + system) / 1e6),
-    gauge('process_resident_memory_bytes', 'Resident memory size in bytes.', { value: rss }),
-    gauge('process_start_time_seconds', 'Start time of the process since the Unix epoch in seconds.', {
-      value: performance.timeOrigin / 1_000,
-    }),
+    gauge('process_resident_memory_bytes', 'Resident memory size in bytes.', rss),
+    gauge(
+      'process_start_time_seconds',
+      'Start time of the process since the Unix epoch in seconds.',
+      performance.timeOrigin / 1_000,
+    ),
     ...descriptors(),
-    gauge('nodejs_heap_size_used_bytes', 'JavaScript heap in use, in bytes.', { value: heapUsed }),
+    gauge('nodejs_heap_size_used_bytes', 'JavaScript heap in use, in bytes.', heapUsed),
     counter(
       'nodejs_eventloop_active_seconds_total',
       'Total time that the event loop was busy, in seconds.',
@@ -171,19 +145,22 @@ function descriptors(): readonly Metric[] {
   if (process.platform !== 'linux') return [];
   descriptorLimit ??= maxDescriptors();
   return [
-    gauge('process_open_fds', 'Open file descriptors.', { value: readdirSync('/proc/self/fd').length }),
-    gauge('process_max_fds', 'Maximum number of open file descriptors.', { value: descriptorLimit }),
+    gauge('process_open_fds', 'Open file descriptors.', readdirSync('/proc/self/fd').length),
+    gauge('process_max_fds', 'Maximum number of open file descriptors.', descriptorLimit),
   ];
 }
 
-function gauge(
-  name: string,
-  help: string,
-  { value, labels = {} }: { readonly value: number; readonly labels?: Readonly<Record<string, string>> },
-): Metric {
-  return { name, help, type: 'gauge', samples: [[labels, value]] };
+/** One value without labels, or one value per set of labels. */
+type Samples = number | readonly (readonly [Labels, number])[];
+
+function gauge(name: string, help: string, samples: Samples): Metric {
+  return { name, help, type: 'gauge', samples: typeof samples === 'number' ? [[{}, samples]] : samples };
 }
 
-function counter(name: string, help: string, value: number): Metric {
-  return { name, help, type: 'counter', samples: [[{}, value]] };
+function counter(name: string, help: string, samples: Samples): Metric {
+  return { name, help, type: 'counter', samples: typeof samples === 'number' ? [[{}, samples]] : samples };
+}
+
+function histogram(name: string, help: string, samples: readonly (readonly [Labels, Histogram])[]): Metric {
+  return { name, help, type: 'histogram', samples };
 }

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { HttpProblem } from './errors.ts';
+import { badRequest } from './errors.ts';
 
 /** Requests for many counters take turns: one handles a page or a batch, then the node serves everything else. */
 export class RoundRobin {
@@ -16,7 +16,7 @@ export class RoundRobin {
     return new Promise((resolve, reject) => {
       const leave = () => {
         this.#queue.delete(run);
-        reject(new HttpProblem('bad-request', 'the connection is closed; nothing was changed'));
+        reject(badRequest('the connection is closed; nothing was changed'));
       };
       const run = () => {
         socket?.off('close', leave);

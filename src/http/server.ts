@@ -17,7 +17,7 @@ import {
   REQUEST_TIMEOUT_MS,
 } from '../limits.ts';
 import { ConnectionLimits, UNLIMITED } from '../net/connection-limits.ts';
-import { Listener } from '../net/listener.ts';
+import { bind, Listener } from '../net/listener.ts';
 import { OPEN, type Security } from '../net/security.ts';
 import { type Answer, hasBody, problem, sendAnswer } from './answer.ts';
 import type { Handler } from './app.ts';
@@ -46,21 +46,10 @@ export interface HttpServerOptions {
 
 const NO_TLS = problem('tls-required', 'this port requires TLS: use https://, or --tls-ca FILE with quorate');
 
-const FULL = problem(
-  'too-many-connections',
-  'this node reached its connection limit, and no connection is idle',
-  {
-    'Retry-After': '1',
-  },
-);
-
-const TOKEN_FULL = problem(
-  'too-many-connections',
-  'this token reached its connection limit, and no connection is idle',
-  {
-    'Retry-After': '1',
-  },
-);
+function tooManyConnections(owner: 'node' | 'token'): Answer {
+  const detail = `this ${owner} reached its connection limit, and no connection is idle`;
+  return problem('too-many-connections', detail, { 'Retry-After': '1' });
+}
 
 function rejectRequest(request: IncomingMessage, response: ServerResponse, answer: Answer): void {
   sendAnswer(request, response, withOutcome(request, answer), 'text');
@@ -132,24 +121,10 @@ export class HttpServer {
   }
 
   /** Resolves once the server accepts connections. Port 0 picks a free port. */
-  listen(port: number, host?: string): Promise<AddressInfo> {
-    return new Promise((resolve, reject) => {
-      const fail = (cause: Error) => {
-        reject(
-          new Error(`cannot listen on ${host ?? 'all addresses'}, port ${port}: ${cause.message}`, {
-            cause,
-          }),
-        );
-      };
-      this.#server.once('error', fail);
-      this.#server.listen({ port, host }, () => {
-        this.#server.off('error', fail);
-        this.#server.on('error', this.#onError);
-        const address = this.#server.address();
-        if (address === null || typeof address === 'string') reject(new TypeError('not listening on TCP'));
-        else resolve(address);
-      });
-    });
+  async listen(port: number, host?: string): Promise<AddressInfo> {
+    const address = await bind(this.#server, port, host);
+    this.#server.on('error', this.#onError);
+    return address;
   }
 
   /**
@@ -171,11 +146,8 @@ export class HttpServer {
     this.#server.on('checkContinue', (request, response) => this.#serve(request, response));
     this.#server.on('checkExpectation', (request, response) => {
       if (!this.#connections.track(response)) return;
-      rejectRequest(
-        request,
-        response,
-        problem('expectation-failed', 'the only supported Expect value is 100-continue'),
-      );
+      const answer = problem('expectation-failed', 'the only supported Expect value is 100-continue');
+      rejectRequest(request, response, answer);
     });
     this.#server.on('connect', ({ socket }: IncomingMessage) => {
       rejectConnection(socket.resume(), problem('not-implemented', 'CONNECT is not supported'));
@@ -208,7 +180,11 @@ export class HttpServer {
     if (request.headers.host === undefined && request.httpVersion === '1.1') {
       rejectRequest(request, response, problem('bad-request', 'an HTTP/1.1 request must have a Host header'));
     } else if (!isAdmitted && request.url?.startsWith('/counter') === true) {
-      rejectRequest(request, response, this.#spare.has(request.socket) ? FULL : TOKEN_FULL);
+      rejectRequest(
+        request,
+        response,
+        tooManyConnections(this.#spare.has(request.socket) ? 'node' : 'token'),
+      );
     } else {
       this.#handler.serve(request, response);
     }

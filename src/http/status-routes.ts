@@ -4,7 +4,7 @@ import manifest from '../../package.json' with { type: 'json' };
 import type { Metrics, ProtocolMetrics } from '../api/metrics.ts';
 import type { NodeService } from '../api/service.ts';
 import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../observe/prometheus.ts';
-import { type Answer, readinessAnswer, respond, sendAnswer } from './answer.ts';
+import { type Answer, readinessAnswer, respond } from './answer.ts';
 import { metricsOf, tlsMetrics } from './metrics.ts';
 
 /** The node's status. Counts are cumulative since it started. */
@@ -55,6 +55,12 @@ export function mountStatus(
   metrics: Metrics,
   certificateExpiry: () => Date | null,
 ): void {
+  router.get('/livez', (ctx) => {
+    respond(ctx, { status: 200, headers: {}, text: 'ok', json: { alive: true } });
+  });
+  router.get('/readyz', (ctx) => {
+    respond(ctx, readinessAnswer(service.readiness()));
+  });
   router.get('/status', (ctx) => {
     const json = statusOf(service, metrics);
     respond(ctx, {
@@ -70,21 +76,11 @@ export function mountStatus(
   router.get('/metrics', (ctx) => {
     const text = exposition([...metricsOf(service, metrics), ...tlsMetrics(certificateExpiry())]);
     const answer: Answer = { status: 200, headers: { 'Content-Type': EXPOSITION }, text, json: {} };
-    ctx.respond = false;
-    sendAnswer(ctx.req, ctx.res, answer, 'text');
+    respond(ctx, answer, 'text');
   });
 }
 
 /** Formats JSON with indentation, but keeps lists of numbers on one line. */
 function formatJson(json: object): string {
   return JSON.stringify(json, null, 2).replace(/\[[\s\d.,]+\]/g, (list) => list.replace(/\s+/g, ' '));
-}
-
-export function mountHealth(router: Router, service: NodeService): void {
-  router.get('/livez', (ctx) => {
-    respond(ctx, { status: 200, headers: {}, text: 'ok', json: { alive: true } });
-  });
-  router.get('/readyz', (ctx) => {
-    respond(ctx, readinessAnswer(service.readiness()));
-  });
 }

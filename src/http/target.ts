@@ -3,7 +3,7 @@
 import { InvalidName, nameFromBytes } from '../api/names.ts';
 import { quote } from '../api/quote.ts';
 import { MAX_URL_BYTES } from '../limits.ts';
-import { HttpProblem, withoutHost } from './errors.ts';
+import { badRequest, HttpProblem, withoutHost } from './errors.ts';
 
 export interface Target {
   /** Still percent-encoded. */
@@ -20,10 +20,7 @@ export function targetOf(url: string): Target {
     );
   }
   if (url.includes('#')) {
-    throw new HttpProblem(
-      'bad-request',
-      "a request target must not contain '#'; in a counter's name, encode it as %23",
-    );
+    throw badRequest("a request target must not contain '#'; in a counter's name, encode it as %23");
   }
   const local = withoutHost(url);
   const mark = local.indexOf('?');
@@ -36,7 +33,14 @@ export function rejectParameters(query: string): void {
   if (query === '') return;
   const [unknown] = new URLSearchParams(query).keys();
   if (unknown === undefined) return;
-  throw new HttpProblem('bad-request', `unknown query parameter ${quote(unknown)}; nothing was changed`);
+  throw badRequest(`unknown query parameter ${quote(unknown)}; nothing was changed`);
+}
+
+/** Parses the `limit` parameter of a paginated route, which defaults to `max`. */
+export function pageLimit(parameters: URLSearchParams, max: number): number {
+  const limit = parameters.get('limit') ?? `${max}`;
+  if (/^[1-9]\d{0,3}$/.test(limit) && Number(limit) <= max) return Number(limit);
+  throw badRequest(`limit must be a number from 1 to ${max}; got ${quote(limit)}`);
 }
 
 const STRAY_PERCENT = /%(?![0-9a-f]{2})/i;
@@ -49,7 +53,7 @@ export function decodeName(segment: string): string {
     if (!(error instanceof InvalidName)) throw error;
     if (error.isTooLong) throw new HttpProblem('uri-too-long', error.message, { cause: error });
     const expected = "a counter's name must be UTF-8, percent-encoded";
-    throw new HttpProblem('bad-request', `${expected}; got ${quote(segment)}`, { cause: error });
+    throw badRequest(`${expected}; got ${quote(segment)}`, error);
   }
 }
 
@@ -57,8 +61,5 @@ export function decodeName(segment: string): string {
 function unescaped(segment: string): string {
   // A replacer function is so slow that one batch of escaped names stalls the node. `%uXXXX` counts as a stray percent.
   if (!STRAY_PERCENT.test(segment)) return unescape(segment);
-  throw new HttpProblem(
-    'bad-request',
-    `in a counter's name % must be followed by two hex digits; got ${quote(segment)}`,
-  );
+  throw badRequest(`in a counter's name % must be followed by two hex digits; got ${quote(segment)}`);
 }

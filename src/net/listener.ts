@@ -2,7 +2,8 @@
  * Accepts a server's connections. With TLS or a secret, a connection must complete its handshake within the request
  * timeout before the server sees it. Until then, it counts as an idle client.
  */
-import type { Socket } from 'node:net';
+import { once } from 'node:events';
+import type { AddressInfo, Server, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { authenticateAsServer, CHALLENGE, PeerAuthError, untilReadable } from './challenge-response.ts';
@@ -98,6 +99,21 @@ export class Listener {
     limitReadAhead(secured);
     return secured;
   }
+}
+
+/** Binds `server`. Port 0 picks a free port. `action` is what failed, for the error message. */
+export async function bind(
+  server: Server,
+  port: number,
+  host?: string,
+  action = 'listen',
+): Promise<AddressInfo> {
+  await once(server.listen({ port, host }), 'listening').catch((cause: Error) => {
+    throw new Error(`cannot ${action} on ${host ?? 'all addresses'}, port ${port}: ${cause.message}`, {
+      cause,
+    });
+  });
+  return server.address() as AddressInfo;
 }
 
 type Secure = (accepted: Socket) => Promise<TLSSocket>;

@@ -23,7 +23,7 @@ export class Histogram {
   }
 }
 
-type Labels = Readonly<Record<string, string>>;
+export type Labels = Readonly<Record<string, string>>;
 
 /** A `counter` only increases, and stays below 2^53. */
 export type Metric = { readonly name: string; readonly help: string } & (

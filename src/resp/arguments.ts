@@ -6,10 +6,7 @@ import { MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
 
 /** Rejects a command before it runs. The message is sent to the client, and starts with an uppercase error code. */
 export class CommandError extends Error {
-  constructor(message: string) {
-    super(message);
-    this.name = 'CommandError';
-  }
+  override readonly name = 'CommandError';
 }
 
 export const SYNTAX = 'ERR syntax error';

@@ -38,65 +38,55 @@ function topologyOf(service: NodeService): readonly Node[] {
   return nodesOf(service);
 }
 
-/** Keyed by subcommand. */
-export const CLUSTER_COMMANDS: Readonly<Record<string, (service: NodeService, version: Version) => string>> =
-  {
-    SLOTS(service) {
-      const nodes = topologyOf(service);
-      const owners = nodes.map(({ id, host, port }) =>
-        array([bulk(host), integer(port), bulk(id), array([])]),
-      );
-      return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...owners])]);
-    },
-    SHARDS(service, version) {
-      const nodes = topologyOf(service).map(({ id, host, port }, index) =>
-        map(
-          [
-            ['id', bulk(id)],
-            ['port', integer(port)],
-            ['ip', bulk(host)],
-            ['endpoint', bulk(host)],
-            ['role', bulk(index === 0 ? 'master' : 'replica')],
-            ['replication-offset', integer(0)],
-            ['health', bulk('online')],
-          ],
-          version,
-        ),
-      );
-      const slots = array([integer(0), integer(LAST_SLOT)]);
-      return array([
-        map(
-          [
-            ['slots', slots],
-            ['nodes', array(nodes)],
-          ],
-          version,
-        ),
-      ]);
-    },
-    NODES(service) {
-      const [own, ...others] = topologyOf(service);
-      if (own === undefined) return bulk('');
-      const line = ({ id, host, port }: Node, role: string, primary: string, slots: string) =>
-        `${id} ${host}:${port}@${port} ${role} ${primary} 0 0 1 connected${slots}\n`;
-      const lines = others.map((node) => line(node, 'slave', own.id, ''));
-      return bulk(line(own, 'myself,master', '-', ` 0-${LAST_SLOT}`) + lines.join(''));
-    },
-    INFO(service) {
-      const nodes = nodesOf(service);
-      const fields = {
-        cluster_state: service.readiness().ready ? 'ok' : 'fail',
-        cluster_slots_assigned: LAST_SLOT + 1,
-        cluster_slots_ok: LAST_SLOT + 1,
-        cluster_known_nodes: nodes.length,
-        cluster_size: 1,
-        cluster_current_epoch: service.configuration().epoch,
-      };
-      return bulk(
-        Object.entries(fields)
-          .map(([name, value]) => `${name}:${value}\r\n`)
-          .join(''),
-      );
-    },
-    MYID: (service) => bulk(nodesOf(service)[0]?.id ?? ''),
-  };
+type Subcommand = (service: NodeService, version: Version) => string;
+
+export const CLUSTER_COMMANDS: Readonly<Record<string, Subcommand>> = {
+  SLOTS(service) {
+    const nodes = topologyOf(service);
+    const owners = nodes.map(({ id, host, port }) => array([bulk(host), integer(port), bulk(id), array([])]));
+    return array(nodes.length === 0 ? [] : [array([integer(0), integer(LAST_SLOT), ...owners])]);
+  },
+  SHARDS(service, version) {
+    const nodes = topologyOf(service).map(({ id, host, port }, index) =>
+      map(
+        {
+          id: bulk(id),
+          port: integer(port),
+          ip: bulk(host),
+          endpoint: bulk(host),
+          role: bulk(index === 0 ? 'master' : 'replica'),
+          'replication-offset': integer(0),
+          health: bulk('online'),
+        },
+        version,
+      ),
+    );
+    const slots = array([integer(0), integer(LAST_SLOT)]);
+    return array([map({ slots, nodes: array(nodes) }, version)]);
+  },
+  NODES(service) {
+    const [own, ...others] = topologyOf(service);
+    if (own === undefined) return bulk('');
+    const line = ({ id, host, port }: Node, role: string, primary: string, slots: string) =>
+      `${id} ${host}:${port}@${port} ${role} ${primary} 0 0 1 connected${slots}\n`;
+    const lines = others.map((node) => line(node, 'slave', own.id, ''));
+    return bulk(line(own, 'myself,master', '-', ` 0-${LAST_SLOT}`) + lines.join(''));
+  },
+  INFO(service) {
+    const nodes = nodesOf(service);
+    const fields = {
+      cluster_state: service.readiness().ready ? 'ok' : 'fail',
+      cluster_slots_assigned: LAST_SLOT + 1,
+      cluster_slots_ok: LAST_SLOT + 1,
+      cluster_known_nodes: nodes.length,
+      cluster_size: 1,
+      cluster_current_epoch: service.configuration().epoch,
+    };
+    return bulk(
+      Object.entries(fields)
+        .map(([name, value]) => `${name}:${value}\r\n`)
+        .join(''),
+    );
+  },
+  MYID: (service) => bulk(nodesOf(service)[0]?.id ?? ''),
+};

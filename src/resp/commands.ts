@@ -18,8 +18,7 @@ import {
 import { CommandError } from './arguments.ts';
 import { COUNTER_COMMANDS } from './counter-commands.ts';
 import { OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
-import type { Work } from './reply.ts';
-import { array, error, OK, QUEUED, simple } from './reply.ts';
+import { array, error, OK, QUEUED, simple, type Work } from './reply.ts';
 import { type CommandContext, isAuthenticated, SERVER_COMMANDS, SLOW_COMMANDS } from './server-commands.ts';
 import type { Session, Transaction } from './session.ts';
 import { COMMANDS, SUBCOMMANDS } from './table.ts';

@@ -8,8 +8,7 @@ import { CACHED_CURSORS, COUNTERS_PER_LIST, LISTED_PER_TURN } from '../limits.ts
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { Glob } from './glob.ts';
 import { STRING_BYTES } from './memory.ts';
-import type { Work } from './reply.ts';
-import { array, bulk, integer } from './reply.ts';
+import { array, bulk, integer, type Work } from './reply.ts';
 
 export interface Keyspace {
   readonly service: NodeService;

@@ -42,7 +42,8 @@ export function array(replies: readonly string[]): string {
 }
 
 /** RESP2 has no maps, so it gets an array of alternating keys and values. */
-export function map(replies: readonly (readonly [string, string])[], version: Version): string {
+export function map(fields: Readonly<Record<string, string>>, version: Version): string {
+  const replies = Object.entries(fields);
   const pairs = replies.map(([key, value]) => bulk(key) + value).join('');
   return version === 3 ? `%${replies.length}\r\n${pairs}` : `*${2 * replies.length}\r\n${pairs}`;
 }

@@ -7,11 +7,9 @@ import { MAX_CLIENT_NAME } from '../limits.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { CLUSTER_COMMANDS } from './cluster-commands.ts';
 import { Glob } from './glob.ts';
-import type { Cursors } from './keyspace.ts';
-import { countKeys, dbsize, type Keyspace, scan } from './keyspace.ts';
-import type { Work } from './reply.ts';
-import { array, bulk, integer, map, nil, OK, simple, type Version } from './reply.ts';
-import type { Session } from './session.ts';
+import { type Cursors, countKeys, dbsize, type Keyspace, scan } from './keyspace.ts';
+import { array, bulk, integer, map, nil, OK, simple, type Work } from './reply.ts';
+import { DEFAULTS, type Session } from './session.ts';
 import { COMMANDS, type CommandInfo } from './table.ts';
 
 export interface CommandContext extends Api {
@@ -28,6 +26,12 @@ export interface CommandContext extends Api {
 const REDIS_VERSION = '7.4.0';
 
 type Run = (args: readonly string[], session: Session, context: CommandContext) => string;
+type RunSlowly = (
+  args: readonly string[],
+  keyspace: Keyspace,
+  session: Session,
+  context: CommandContext,
+) => Work;
 
 function hello(args: readonly string[], session: Session, { access }: CommandContext): string {
   const options = new Options(args, 1);
@@ -47,15 +51,15 @@ function hello(args: readonly string[], session: Session, { access }: CommandCon
   if (!isAuthenticated(session)) throw new CommandError(`NOAUTH ${HELLO_FIRST}`);
   Object.assign(session, { version, name });
   return map(
-    [
-      ['server', bulk('redis')],
-      ['version', bulk(REDIS_VERSION)],
-      ['proto', integer(version)],
-      ['id', integer(session.id)],
-      ['mode', bulk('standalone')],
-      ['role', bulk('master')],
-      ['modules', array([])],
-    ],
+    {
+      server: bulk('redis'),
+      version: bulk(REDIS_VERSION),
+      proto: integer(version),
+      id: integer(session.id),
+      mode: bulk('standalone'),
+      role: bulk('master'),
+      modules: array([]),
+    },
     version,
   );
 }
@@ -119,7 +123,7 @@ function command([, what = '', ...names]: readonly string[], { version }: Sessio
       );
     default:
       // COMMAND DOCS. There are no docs to return.
-      return map([], version);
+      return map({}, version);
   }
 }
 
@@ -152,10 +156,7 @@ function* config([, , ...patterns]: readonly string[], _: Keyspace, { version }:
     yield glob.compileCost;
   }
   const found = Object.entries(SETTINGS).filter(([name]) => wanted.has(name));
-  yield map(
-    found.map(([name, value]) => [name, bulk(value)] as const),
-    version,
-  );
+  yield map(Object.fromEntries(found.map(([name, value]) => [name, bulk(value)])), version);
 }
 
 function* info(
@@ -233,13 +234,7 @@ export const SERVER_COMMANDS: Readonly<Record<string, Run>> = {
     return OK;
   },
   RESET(_, session, { access: { anonymous } }) {
-    Object.assign(session, {
-      client: anonymous,
-      version: 2,
-      name: '',
-      readsLocally: false,
-      transaction: null,
-    });
+    Object.assign(session, { client: anonymous, ...DEFAULTS });
     return simple('RESET');
   },
   CLIENT: client,
@@ -252,11 +247,9 @@ export const SERVER_COMMANDS: Readonly<Record<string, Run>> = {
 };
 
 /** The commands that can take several turns of the event loop, keyed by name. */
-export const SLOW_COMMANDS: Readonly<
-  Record<
-    string,
-    (args: readonly string[], keyspace: Keyspace, session: Session, context: CommandContext) => Work
-  >
-> = { SCAN: scan, DBSIZE: dbsize, INFO: info, CONFIG: config };
-
-export type { Version };
+export const SLOW_COMMANDS: Readonly<Record<string, RunSlowly>> = {
+  SCAN: scan,
+  DBSIZE: dbsize,
+  INFO: info,
+  CONFIG: config,
+};

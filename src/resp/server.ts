@@ -4,7 +4,7 @@ import type { Api } from '../api/service.ts';
 import type { Access } from '../auth/access.ts';
 import { MAX_REDIS_CLIENTS_BYTES, WORK_PER_CONNECTION, WORK_PER_TURN } from '../limits.ts';
 import type { ConnectionLimits } from '../net/connection-limits.ts';
-import { Listener } from '../net/listener.ts';
+import { bind, Listener } from '../net/listener.ts';
 import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
 import { CommandError } from './arguments.ts';
@@ -43,27 +43,15 @@ export interface RespServerOptions extends Api {
 const FULL = error('ERR max number of clients reached');
 const NO_TLS = error('ERR this port requires TLS');
 
-export function createRespServer({
-  execute,
-  service,
-  access,
-  clients,
-  security,
-  memoryLimit = MAX_REDIS_CLIENTS_BYTES,
-  onEviction,
-  onError,
-}: RespServerOptions): RespServer {
+export function createRespServer(options: RespServerOptions): RespServer {
+  const { service, access, clients, security, memoryLimit = MAX_REDIS_CLIENTS_BYTES, onError } = options;
   const connections = new Map<Socket, Connection>();
   const dismissible = new WeakSet<Connection>();
   let port = 0;
-  const options = {
-    execute,
-    service,
-    access,
-    onEviction,
-    onError,
+  const shared = {
+    ...options,
     cursors: new Cursors(),
-    increments: new Increments({ execute, service }, onError),
+    increments: new Increments(options, onError),
     scheduler: new Scheduler({ perConnection: WORK_PER_CONNECTION, perTurn: WORK_PER_TURN }),
     memory: new MemoryBudget(memoryLimit),
     get port() {
@@ -84,7 +72,7 @@ export function createRespServer({
   });
   const serve = (socket: Socket) => {
     const isAdmitted = clients.enter(socket);
-    if (isAdmitted) connections.set(socket, new Connection(socket, { ...options, access: accessOf(socket) }));
+    if (isAdmitted) connections.set(socket, new Connection(socket, { ...shared, access: accessOf(socket) }));
     else socket.on('error', () => {}).end(FULL);
     socket.once('close', () => {
       connections.delete(socket);
@@ -99,24 +87,12 @@ export function createRespServer({
   });
   const server = createServer({ allowHalfOpen: true }, (accepted) => listener.enter(accepted));
   return {
-    listen: (wanted, host) =>
-      new Promise((resolve, reject) => {
-        const fail = (cause: Error) => {
-          const where = `${host ?? 'all addresses'}, port ${wanted}`;
-          reject(new Error(`cannot listen for the Redis protocol on ${where}: ${cause.message}`, { cause }));
-        };
-        server.once('error', fail);
-        server.listen({ port: wanted, host }, () => {
-          server.off('error', fail).on('error', onError);
-          const address = server.address();
-          if (address === null || typeof address === 'string') {
-            reject(new TypeError('not listening on TCP'));
-            return;
-          }
-          port = address.port;
-          resolve(address);
-        });
-      }),
+    async listen(wanted, host) {
+      const address = await bind(server, wanted, host, 'listen for the Redis protocol');
+      server.on('error', onError);
+      port = address.port;
+      return address;
+    },
     dismiss() {
       if (!service.isolation()?.isLasting) return;
       for (const connection of connections.values()) {

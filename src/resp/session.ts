@@ -28,9 +28,12 @@ export interface Transaction {
   isBroken: boolean;
 }
 
+/** The state of a new connection, which RESET restores. */
+export const DEFAULTS = { version: 2, name: '', readsLocally: false, transaction: null } as const;
+
 let last = 0;
 
 export function createSession(client: Client | null): Session {
   last += 1;
-  return { id: last, client, version: 2, name: '', readsLocally: false, transaction: null, isOver: false };
+  return { id: last, client, ...DEFAULTS, isOver: false };
 }
