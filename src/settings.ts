@@ -86,113 +86,100 @@ export const idArgument = new Argument('<id>', "name of this node's data directo
   parseId,
 );
 
+/** An option that can also be set in the environment: --read-timeout is QUORATE_READ_TIMEOUT. */
+function setting(flags: string, description: string): Option {
+  const option = new Option(flags, description);
+  return option.env(`QUORATE_${option.name().toUpperCase().replaceAll('-', '_')}`);
+}
+
 /** All options of a node. `data` is the default for --data. Without it, the caller must choose a directory. */
 export const settingOptions = (data?: string): readonly Option[] => [
   ...networkOptions(),
-  new Option(
+  setting(
     '--data <directory>',
     'parent directory; each node stores its data in a subdirectory named after its ID',
   )
-    .env('QUORATE_DATA')
     .default(data)
     .argParser(parsePath('directory')),
-  new Option(
+  setting(
     '--removed-data <action>',
     'what to do with the data directory after removal from the cluster: archive renames it, so the node restarts empty',
   )
-    .env('QUORATE_REMOVED_DATA')
     .choices(['keep', 'archive'])
     .default('keep'),
-  new Option(
+  setting(
     '--durability <kind>',
     'disk survives power loss; process is faster but only survives a process crash',
   )
-    .env('QUORATE_DURABILITY')
     .choices(['disk', 'process'])
     .default('disk'),
-  new Option(
+  setting(
     '--minority <kind>',
     'without a majority, either accept increments and apply them later, or reject them',
   )
-    .env('QUORATE_MINORITY')
     .choices(['accept', 'reject'])
     .default('accept'),
-  new Option('--commit-timeout <duration>', 'how long an increment waits for a majority')
-    .env('QUORATE_COMMIT_TIMEOUT')
+  setting('--commit-timeout <duration>', 'how long an increment waits for a majority')
     .default(1_000, '1s')
     .argParser(parseDuration),
-  new Option('--read-timeout <duration>', 'how long a consistent read waits for a majority')
-    .env('QUORATE_READ_TIMEOUT')
+  setting('--read-timeout <duration>', 'how long a consistent read waits for a majority')
     .default(5_000, '5s')
     .argParser(parseDuration),
   ...securityOptions(),
-  new Option('--log-level <level>', 'minimum level to log to stderr')
-    .env('QUORATE_LOG_LEVEL')
-    .choices(LOG_LEVELS)
-    .default('info'),
-  new Option('--trace <file>', 'append every protocol event to this file, for the trace checker')
-    .env('QUORATE_TRACE')
-    .argParser(parsePath('file')),
-  new Option('--trace-sample <count>', 'trace only one in this many counters')
-    .env('QUORATE_TRACE_SAMPLE')
+  setting('--log-level <level>', 'minimum level to log to stderr').choices(LOG_LEVELS).default('info'),
+  setting('--trace <file>', 'append every protocol event to this file, for the trace checker').argParser(
+    parsePath('file'),
+  ),
+  setting('--trace-sample <count>', 'trace only one in this many counters')
     .default(1)
     .argParser(parseCount(MAX_SAMPLE)),
 ];
 
 const networkOptions = (): Option[] => [
-  new Option('--listen <host:port>', 'address to listen on for HTTP clients and peers')
-    .env('QUORATE_LISTEN')
+  setting('--listen <host:port>', 'address to listen on for HTTP clients and peers')
     .default({ host: '::', port: DEFAULT_PORT }, `[::]:${DEFAULT_PORT}, all addresses`)
     .argParser(parseListen),
-  new Option('--redis <host:port>', 'address to listen on for Redis clients (default: disabled)')
-    .env('QUORATE_REDIS')
-    .argParser(parseListen),
-  new Option('--tokens <file>', 'require clients to present a token from this file (see `quorate tokens`)')
-    .env('QUORATE_TOKENS')
-    .argParser(parsePath('file')),
-  new Option(
+  setting('--redis <host:port>', 'address to listen on for Redis clients (default: disabled)').argParser(
+    parseListen,
+  ),
+  setting(
+    '--tokens <file>',
+    'require clients to present a token from this file (see `quorate tokens`)',
+  ).argParser(parsePath('file')),
+  setting(
     '--allow-origins <list>',
     'comma-separated origins whose web pages may use counters (CORS), such as https://shop.example',
-  )
-    .env('QUORATE_ALLOW_ORIGINS')
-    .argParser(parseOrigins),
-  new Option(
+  ).argParser(parseOrigins),
+  setting(
     '--allow-hosts <list>',
     'public host names that browsers may use over plain HTTP, such as a.example,*.b.example',
-  )
-    .env('QUORATE_ALLOW_HOSTS')
-    .argParser(parseHosts),
-  new Option(
+  ).argParser(parseHosts),
+  setting(
     '--advertise <address>',
     "this node's address in the node list, if it can't be detected automatically",
-  )
-    .env('QUORATE_ADVERTISE')
-    .argParser(parseAddress),
+  ).argParser(parseAddress),
 ];
 
 const securityOptions = (): Option[] => [
-  new Option('--tls-cert <file>', "this node's TLS certificate; requires TLS from clients and peers")
-    .env('QUORATE_TLS_CERT')
-    .argParser(parsePath('file')),
-  new Option('--tls-key <file>', 'private key for --tls-cert')
-    .env('QUORATE_TLS_KEY')
-    .argParser(parsePath('file')),
+  setting('--tls-cert <file>', "this node's TLS certificate; requires TLS from clients and peers").argParser(
+    parsePath('file'),
+  ),
+  setting('--tls-key <file>', 'private key for --tls-cert').argParser(parsePath('file')),
   tlsCaOption('CA certificate; peers must present a certificate that it issued'),
-  new Option('--secret <file>', 'file with a shared secret that peers must authenticate with')
-    .env('QUORATE_SECRET')
-    .argParser(parsePath('file')),
-  new Option(
+  setting('--secret <file>', 'file with a shared secret that peers must authenticate with').argParser(
+    parsePath('file'),
+  ),
+  setting(
     '--unsecured <kind>',
     'whether to allow connections without TLS or the secret; use accept only while securing a running cluster',
   )
-    .env('QUORATE_UNSECURED')
     .choices(['accept', 'reject'])
     .default('reject'),
 ];
 
 /** Shared with the commands that connect to a node. */
 export function tlsCaOption(description: string): Option {
-  return new Option('--tls-ca <file>', description).env('QUORATE_TLS_CA').argParser(parsePath('file'));
+  return setting('--tls-ca <file>', description).argParser(parsePath('file'));
 }
 
 /** The ID is used as a directory name, so only safe characters are allowed. */

@@ -1,7 +1,8 @@
 import test from 'ava';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
 import type { Operation } from '../../src/counter/operation.ts';
-import { existsAt } from '../../src/counter/state.ts';
+import { valueIn } from '../../src/counter/state.ts';
+import { valueAt } from '../../src/counter/value.ts';
 import { RECENT_EXPIRY_MS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { PLAIN } from '../counter/operations.ts';
@@ -43,7 +44,8 @@ function expiring() {
 const READS: Record<string, (cluster: TestCluster, report: (exists: boolean) => void) => void> = {
   'a read': (cluster, report) =>
     cluster.testNode('c').core.read('k', false, (reply) => {
-      if (reply.type === 'read') report(reply.vote !== null && existsAt(reply.vote.state, reply.time));
+      if (reply.type === 'read')
+        report(reply.vote !== null && valueAt(valueIn(reply.vote.state), reply.time).exists);
     }),
   'a list': (cluster, report) =>
     cluster.testNode('c').core.readPage(null, 10, (reply) => {

@@ -100,7 +100,7 @@ export class Machine {
       createLinks: (listener) =>
         new Links({ log, random: Math.random, nonce: boot, id: store.identity, listener, security }),
     });
-    const { addRoutes: peerRoutes, accept } = service.links;
+    const { addRoutes: peerRoutes, accept } = service.node.links;
     const { serve } = createHandler({
       service,
       execute: service.execute,
@@ -108,7 +108,7 @@ export class Machine {
       peerRoutes,
       onError: log,
     });
-    await service.resume();
+    await service.node.resume();
     server.on('request', serve).on('upgrade', accept);
     // Tick faster than real time, because some tests wait for handshakes that are five seconds apart.
     const clock = setInterval(() => service.tick(), TICK_MS / 3);
@@ -116,9 +116,9 @@ export class Machine {
       this.#stop = null;
       server.off('request', serve).off('upgrade', accept).closeAllConnections();
       clearInterval(clock);
-      await service.stop();
+      await service.node.stop();
     };
-    await service.listens();
+    await service.node.bootstrap.locate();
   }
 
   async stop(): Promise<void> {

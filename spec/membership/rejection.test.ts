@@ -90,7 +90,7 @@ test('a replacement node is not rejected by a peer that missed the replacement',
   ];
   disk.membership = { ...first, self: 'own', configuration: { ...first.configuration, epoch: 2, voters } };
   const { service, listener } = serviceOn(t, disk);
-  await service.resume();
+  await service.node.resume();
   const hello = {
     ...instanceOn('peer'),
     cluster: '',
@@ -111,7 +111,7 @@ test('a rejection takes effect even if it cannot be persisted, and the log expla
   disk.membership = firstMembership('own', SELF, [SELF, PEER]);
   const { service, listener, store, logged } = serviceOn(t, disk);
   store.setRejection = () => Promise.reject(new Error('ENOSPC'));
-  await service.resume();
+  await service.node.resume();
   const hello = {
     ...instanceOn('peer'),
     cluster: '',
@@ -132,7 +132,7 @@ test('a readmitted node does not reuse its batch numbers', async (t) => {
   const first = firstMembership('own', SELF, [SELF, PEER]);
   disk.membership = { ...first, peers: { peer: { ...instanceOn('peer'), since: 0 } } };
   const { service, listener, store } = serviceOn(t, disk);
-  await service.resume();
+  await service.node.resume();
   const increment = (counter: string) =>
     new Promise<string>((resolve) => {
       service.execute({ type: 'sum', counter, amount: 1n }, ({ type }) => resolve(type));
@@ -172,7 +172,7 @@ test('a removed node is not mistaken for an earlier node at the same address', a
     configuration: { ...membership.configuration, epoch: 3, leavers },
   };
   const { service, listener } = serviceOn(t, disk);
-  await service.resume();
+  await service.node.resume();
   // Either node could be at this address.
   t.is(listener()?.known(PEER, null), null);
   t.is(listener()?.known(PEER, 'first')?.identity, 'first');
@@ -188,7 +188,7 @@ for (const hasLeft of [false, true]) {
     const voters = [{ address: PEER, id: 'own' }];
     disk.membership = { ...first, hasLeft, configuration: { ...first.configuration, epoch: 2, voters } };
     const { service } = serviceOn(t, disk, {}, () => {});
-    await service.resume();
+    await service.node.resume();
     const { reason } = service.readiness();
     const { type } = await service.configure({ addresses: [SELF], forget: [], epoch: null });
     t.is(disk.membership.configuration.epoch, 2);

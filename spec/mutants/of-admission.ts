@@ -49,8 +49,8 @@ export const ADMISSION_MUTANTS: readonly TestedMutant[] = [
   {
     name: 'admission: a wiped node ignores a peer that knew its previous store',
     file: 'cluster/instance.ts',
-    from: 'if (known.identity !== claimed.identity) {',
-    to: 'if (known.identity !== claimed.identity) return null;\n  if (false) {',
+    from: 'return lostStore(known.identity, claimed.identity);',
+    to: 'return null;',
     test: ['membership/changes.test.ts', 'a rejected store that holds votes'],
   },
   {

@@ -37,7 +37,7 @@ export async function bench(options: BenchOptions): Promise<void> {
   progress.show(`Incrementing ${counters} counters for ${seconds + WARMUP_SECONDS} seconds`);
   const connected = await Promise.all(
     Array.from({ length: clients }, (_, index) =>
-      Client.open(urlOf(reachable[index % reachable.length]?.address ?? options.node)),
+      Client.open(urlOf(reachable[index % reachable.length]?.address ?? options.node), token),
     ),
   );
   let hasStarted = false;
@@ -78,7 +78,7 @@ async function generateLoad(clients: readonly Client[], names: readonly string[]
   const loops = clients.map(async (client, first) => {
     for (let next = first, now = performance.now(); now < end; next += 1) {
       const sentAt = now;
-      await bodyOf(client.post(pathOf(names[next % names.length] ?? ''), '1', HEADERS));
+      await bodyOf(client.post(pathOf(names[next % names.length] ?? ''), '1'));
       now = performance.now();
       counted += 1;
       if (now >= start) nanoseconds.record(Math.ceil((now - sentAt) * 1e6) || 1);
@@ -102,13 +102,11 @@ async function sumOf(clients: readonly Client[], names: readonly string[]): Prom
   const sums = clients.map(async (client, first) => {
     let sum = 0n;
     for (let index = first; index < names.length; index += clients.length)
-      sum += BigInt(await bodyOf(client.get(`${pathOf(names[index] ?? '')}/consistent_value`, HEADERS)));
+      sum += BigInt(await bodyOf(client.get(`${pathOf(names[index] ?? '')}/consistent_value`)));
     return sum;
   });
   return (await Promise.all(sums)).reduce((total, sum) => total + sum, 0n);
 }
-
-const HEADERS = token === undefined ? '' : `Authorization: Bearer ${token}\r\n`;
 
 const pathOf = (name: string) => `/counter/${encodeURIComponent(name)}`;
 

@@ -84,8 +84,6 @@ async function issue(
   return `${certificate.toString('pem')}\n`;
 }
 
-/** `quorate certs`: an authority for one cluster, and a certificate for each node. */
-
 export interface CertsOptions {
   readonly dir: string;
   /** Reissues certificates for existing keys. */

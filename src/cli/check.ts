@@ -1,6 +1,6 @@
 /** `quorate check`: verifies a stopped node's data directory and suggests next steps. */
 import { join } from 'node:path';
-import { membersOf } from '../cluster/membership.ts';
+import { type Membership, membersOf } from '../cluster/membership.ts';
 import { explain } from '../observe/explain.ts';
 import { StoreInUseError } from '../store/errors.ts';
 import type { Checked, StoreContents } from '../store/offline.ts';
@@ -77,12 +77,15 @@ function freeSpaceAdvice(lack: Checked['lack']): Advice {
   return lack === null ? [] : [[`Free up disk space first. ${lack.message}`]];
 }
 
+function votersOf(membership: Membership): string[] {
+  return membersOf(membership).voters.map(({ address }) => address);
+}
+
 function addressesOf(contents: StoreContents | null) {
   const membership = contents?.membership ?? null;
   if (membership === null) return { self: 'ITS-ADDRESS', others: null };
   const { address: self } = membership;
-  const addresses = membersOf(membership).voters.map(({ address }) => address);
-  return { self, others: addresses.filter((address) => address !== self) };
+  return { self, others: votersOf(membership).filter((address) => address !== self) };
 }
 
 function report({ directory, lastWritten, contents, ...checked }: Checked, advice: Advice) {
@@ -96,7 +99,7 @@ function report({ directory, lastWritten, contents, ...checked }: Checked, advic
     format: contents?.format ?? null,
     id: membership?.self ?? contents?.identification.identity ?? null,
     address: membership?.address ?? null,
-    nodes: membership && membersOf(membership).voters.map(({ address }) => address),
+    nodes: membership && votersOf(membership),
     lastWritten,
     counters: contents?.counters ?? null,
     pending,
@@ -123,15 +126,7 @@ function formatDetails({ lastWritten, contents }: Checked): string {
     ['counters', counters?.toLocaleString('en')],
     ['pending increments', pending && waiting],
     ['node', membership ? `${membership.address}, id ${membership.self}` : undefined],
-    [
-      'cluster',
-      membership === null
-        ? 'none yet'
-        : membership &&
-          membersOf(membership)
-            .voters.map(({ address }) => address)
-            .join(', '),
-    ],
+    ['cluster', membership === null ? 'none yet' : membership && votersOf(membership).join(', ')],
     ['last written', lastWritten?.toISOString()],
     ['format', contents?.format.toString()],
   ];

@@ -7,6 +7,7 @@ import * as z from 'zod';
 import { type CounterRecord, jsonLine, RestoreResult } from '../api/backup.ts';
 import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
+import { tryParseJson } from '../codec/configuration.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { readBackup } from './backup-file.ts';
@@ -127,12 +128,8 @@ const Results = z.object({ counters: z.array(RestoreResult) });
 
 /** Null if the body is not from a node, such as the error page of a proxy. */
 function resultsIn(body: string, expected: number): RestoreResult[] | null {
-  try {
-    const { counters } = Results.parse(JSON.parse(body));
-    return counters.length === expected ? counters : null;
-  } catch {
-    return null;
-  }
+  const counters = tryParseJson(Results, body)?.counters;
+  return counters?.length === expected ? counters : null;
 }
 
 /** Sends records until each has a final outcome, and counts the outcomes. */

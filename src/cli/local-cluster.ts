@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { createServer, type Server } from 'node:net';
+import { type AddressInfo, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -61,7 +61,7 @@ export async function runCluster({ nodes: count, data }: ClusterOptions): Promis
     await untilReady(members, poll, stopping.signal);
     if (!stopping.signal.aborted) console.log(introduction(members, data));
     const rates = ratesOf(members, peers.requestPeer);
-    await showStatus(members, { poll, rates }, stopping.signal);
+    await showStatus(members, poll, rates, stopping.signal);
     return 0;
   } finally {
     kill(members, 'SIGTERM');
@@ -99,15 +99,14 @@ async function freeAddresses(count: number): Promise<Address[]> {
 async function reserve(ports: readonly number[]): Promise<number[]> {
   const servers: Server[] = [];
   try {
+    const bound: number[] = [];
     for (const port of ports) {
       const server = createServer().listen(port, HOST);
       servers.push(server);
       await once(server, 'listening');
+      bound.push((server.address() as AddressInfo).port);
     }
-    return servers.map((server) => {
-      const address = server.address();
-      return typeof address === 'object' && address !== null ? address.port : 0;
-    });
+    return bound;
   } finally {
     for (const server of servers) server.close();
   }
@@ -207,7 +206,8 @@ function ratesOf(members: readonly Member[], requestPeer: RequestPeer): () => Pr
 
 async function showStatus(
   members: readonly Member[],
-  { poll, rates }: { readonly poll: Poll; readonly rates: () => Promise<string> },
+  poll: Poll,
+  rates: () => Promise<string>,
   stopping: AbortSignal,
 ): Promise<void> {
   const status = new StatusLine(members);

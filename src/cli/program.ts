@@ -17,18 +17,23 @@ import {
   settingOptions,
   tlsCaOption,
 } from '../settings.ts';
-import type { BenchOptions } from './bench.ts';
-import type { CertsOptions } from './certificates.ts';
 import type { CheckOptions } from './check.ts';
-import type { AddOptions, ListOptions, RequestOptions, SetOptions } from './counters.ts';
 import { reportUsageError } from './exit.ts';
-import type { ExportOptions } from './export.ts';
-import type { ImportOptions } from './import.ts';
 import type { ClusterOptions } from './local-cluster.ts';
 import type { MembersOptions } from './members.ts';
 import { runNode } from './run.ts';
 import type { StatusOptions } from './status.ts';
 import type { TokenGrant } from './tokens.ts';
+
+/** An action that imports a module and calls its function `name` with the command's arguments and options. */
+function lazy<Name extends string>(
+  load: () => Promise<Record<Name, (...args: never[]) => unknown>>,
+  name: Name,
+) {
+  return async (...args: unknown[]) => {
+    await (await load())[name](...(args as never[]));
+  };
+}
 
 const JSON_FLAG = ['--json', 'print the result as JSON'] as const;
 
@@ -106,44 +111,32 @@ function addCounterCommands(program: Command): void {
     .option('--max <value>', 'reject the write if the result would be above this value', parseInteger)
     .option('--saturate', 'add as much as --min and --max allow instead of rejecting the write')
     .option('--window <duration>', 'reset the counter to 0 this long after the first write, such as 60s')
-    .action(async (name: string, amount: bigint, options: AddOptions) =>
-      (await import('./counters.ts')).add(name, amount, options),
-    );
+    .action(lazy(() => import('./counters.ts'), 'add'));
   withRetryOptions(program.command('set'))
     .description("Atomically set a counter's value and TTL, and print the new value.")
     .argument('<name>', NAME)
     .argument('<value>', 'an integer, which may be negative', parseInteger)
     .option('--ttl <duration>', 'expire the counter after this duration, such as 60s (default: never)')
-    .action(async (name: string, value: bigint, options: SetOptions) =>
-      (await import('./counters.ts')).set(name, value, options),
-    );
+    .action(lazy(() => import('./counters.ts'), 'set'));
   withRetryOptions(program.command('get'))
     .description("Print a counter's value (linearizable read).")
     .argument('<name>', NAME)
     .option('--local', "read the node's local copy, which is faster and needs no majority but may be stale")
-    .action(async (name: string, options: RequestOptions & { local?: true }) =>
-      (await import('./counters.ts')).get(name, options),
-    );
+    .action(lazy(() => import('./counters.ts'), 'get'));
   withRetryOptions(program.command('reset'))
     .description('Reset a counter to 0 and print its previous value.')
     .argument('<name>', NAME)
-    .action(async (name: string, options: RequestOptions) =>
-      (await import('./counters.ts')).reset(name, options),
-    );
+    .action(lazy(() => import('./counters.ts'), 'reset'));
   withRetryOptions(program.command('ls'))
     .description("List counters by name, from the node's local data.")
     .argument('[prefix]', 'only list names that start with this prefix', '')
     .option('--limit <count>', 'maximum number of counters to list', parseCount(1_000_000_000))
     .option('--sum', 'print only the sum of the values')
-    .action(async (prefix: string, options: ListOptions) =>
-      (await import('./counters.ts')).list(prefix, options),
-    );
+    .action(lazy(() => import('./counters.ts'), 'list'));
   withRetryOptions(program.command('watch'))
     .description("Print a counter's current value, and then every change.")
     .argument('<name>', NAME)
-    .action(async (name: string, options: RequestOptions) =>
-      (await import('./counters.ts')).watch(name, options),
-    );
+    .action(lazy(() => import('./counters.ts'), 'watch'));
 }
 
 function addInspectionCommands(program: Command): void {
@@ -160,10 +153,9 @@ function addInspectionCommands(program: Command): void {
     .option('--clients <count>', 'number of connections, spread across the nodes', parseCount(1_000), 64)
     .option('--counters <count>', 'number of counters', parseCount(100_000), 100)
     .option(...JSON_FLAG)
-    .action(async (options: BenchOptions) => (await import('./bench.ts')).bench(options));
-  withNodeOptions(program.command('welcome', { hidden: true })).action(
-    async ({ node }: Pick<RequestOptions, 'node'>) =>
-      (await import('./status.ts')).welcome(node, program.version() ?? ''),
+    .action(lazy(() => import('./bench.ts'), 'bench'));
+  withNodeOptions(program.command('welcome', { hidden: true })).action(async ({ node }: StatusOptions) =>
+    (await import('./status.ts')).welcome(node, program.version() ?? ''),
   );
   program
     .command('completion')
@@ -217,7 +209,7 @@ function addMemberCommands(program: Command): void {
     .helpCommand(true)
     .description("List the cluster's nodes, or change the membership without downtime.")
     .option('--json', 'print the response of GET /config as JSON')
-    .action(async (options: MembersOptions) => (await import('./members.ts')).showMembers(options));
+    .action(lazy(() => import('./members.ts'), 'showMembers'));
   const options = () => members.opts<MembersOptions>();
   members
     .command('add')
@@ -256,7 +248,7 @@ function addBackupCommands(program: Command): void {
     .option('--data <directory>', "export directly from a stopped node's data directory")
     .option('--json', 'with --output, print the result as JSON')
     .addHelpText('after', RECOVERY_HELP)
-    .action(async (options: ExportOptions) => (await import('./export.ts')).exportCounters(options));
+    .action(lazy(() => import('./export.ts'), 'exportCounters'));
   withNodeOptions(program.command('import'))
     .description('Restore a backup. Existing counters are skipped, so it is safe to retry at any node.')
     .argument('<file>', 'a backup written by `quorate export`, or - for stdin')
@@ -265,9 +257,7 @@ function addBackupCommands(program: Command): void {
     .option('--check', 'only verify the file; needs no cluster')
     .option(...JSON_FLAG)
     .addHelpText('after', CLIENTS_HELP)
-    .action(async (file: string, options: ImportOptions) =>
-      (await import('./import.ts')).importCounters(file, options),
-    );
+    .action(lazy(() => import('./import.ts'), 'importCounters'));
 }
 
 function addCertsCommand(program: Command): void {
@@ -282,9 +272,7 @@ function addCertsCommand(program: Command): void {
     .option('--dir <directory>', 'directory for the certificates and keys', 'certs')
     .option('--renew', 'reissue the certificates of existing nodes, keeping their keys', false)
     .option(...JSON_FLAG)
-    .action(async (nodes: Address[][], options: CertsOptions) =>
-      (await import('./certificates.ts')).makeCertificates(nodes, options),
-    );
+    .action(lazy(() => import('./certificates.ts'), 'makeCertificates'));
 }
 
 interface TokenOptions {

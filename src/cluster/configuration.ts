@@ -106,9 +106,7 @@ export function nextConfiguration(
   { voters, drained }: NodeChange,
 ): Configuration {
   const former = [...current.leavers, ...current.voters].flatMap((member) => knownAt(member, stores));
-  const isListed = ({ address, id }: Member) =>
-    voters.some((voter) => (id === null ? voter.address === address : voter.id === id));
-  const removed = former.filter((member) => !isListed(member));
+  const removed = former.filter((member) => !isListedIn(voters, member));
   const isGone = ({ id, address }: Member) => drained.includes(id ?? address);
   const gone = removed.filter(isGone).flatMap(({ id }) => (id === null ? [] : [id]));
   return {
@@ -118,6 +116,11 @@ export function nextConfiguration(
     gone: [...current.gone, ...gone],
     before: current.voters,
   };
+}
+
+/** Compares IDs, or addresses if the node's ID isn't known. */
+export function isListedIn(members: readonly Member[], { address, id }: Member): boolean {
+  return members.some((member) => (id === null ? member.address === address : member.id === id));
 }
 
 function knownAt(member: Member, stores: Stores): readonly Member[] {

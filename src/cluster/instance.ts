@@ -41,12 +41,7 @@ export function checkInstance(
   claimed: Instance,
 ): string | null {
   if (known === null) return null;
-  if (known.identity !== claimed.identity) {
-    return (
-      'has lost its store: its data directory was emptied or replaced ' +
-      `(it had store ${known.identity}, now it has ${claimed.identity})`
-    );
-  }
+  if (known.identity !== claimed.identity) return lostStore(known.identity, claimed.identity);
   if (known.clone === claimed.boot)
     return `runs on a copy of a running node's data (store ${claimed.identity})`;
   const isSame = known.incarnation === claimed.incarnation && known.boot === claimed.boot;
@@ -55,4 +50,8 @@ export function checkInstance(
     'runs on an old copy of its data, or another node runs on a copy ' +
     `(store ${claimed.identity} is at incarnation ${claimed.incarnation}, but the cluster has already seen incarnation ${known.incarnation})`
   );
+}
+
+export function lostStore(had: string, has: string): string {
+  return `has lost its store: its data directory was emptied or replaced (it had store ${had}, now it has ${has})`;
 }

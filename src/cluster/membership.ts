@@ -12,7 +12,7 @@ import {
   withStore,
 } from './configuration.ts';
 import type { ConfigurationTypes } from './configuration-register.ts';
-import type { Instance } from './instance.ts';
+import { type Instance, lostStore } from './instance.ts';
 
 /** What this node remembers about a peer. */
 export interface PeerMemory extends Instance {
@@ -41,20 +41,8 @@ export interface Membership extends GossipState {
 
 /** The membership of a node that has just been bootstrapped. */
 export function firstMembership(self: NodeId, address: Address, addresses: readonly Address[]): Membership {
-  const configuration = firstConfiguration(addresses);
-  return {
-    self,
-    address,
-    initialAddress: address,
-    cluster: addresses,
-    configuration,
-    ...NO_GOSSIP,
-    stores: { [address]: [self] },
-    next: EMPTY_REGISTER,
-    cursor: null,
-    peers: {},
-    hasLeft: false,
-  };
+  const state = { ...NO_GOSSIP, cluster: addresses, configuration: firstConfiguration(addresses) };
+  return invited(self, address, { ...state, stores: { [address]: [self] } });
 }
 
 /** What the members send to a joining node. */
@@ -205,7 +193,7 @@ export function checkMembership(
   const { configuration, stores } = membership;
   if (configuration.epoch === 1) {
     const others = (stores[initialAddress] ?? []).filter((store) => store !== id);
-    return others.length === 0 ? null : lost(others.join(' and '), id);
+    return others.length === 0 ? null : lostStore(others.join(' and '), id);
   }
   const { voters, leavers, before } = membersOf(membership);
   if ([...voters, ...leavers, ...before].some(({ name }) => name === id)) return null;
@@ -213,12 +201,5 @@ export function checkMembership(
   // forgotten.
   if (configuration.gone.includes(id)) return REMOVED;
   const known = voters.find(({ address, listed }) => address === from || listed === from);
-  return known === undefined ? null : lost(known.name, id);
-}
-
-function lost(had: string, has: NodeId): string {
-  return (
-    'has lost its store: its data directory was emptied or replaced ' +
-    `(it had store ${had}, now it has ${has})`
-  );
+  return known === undefined ? null : lostStore(known.name, id);
 }

@@ -101,3 +101,12 @@ export function parseJson<T>(schema: z.ZodType<T>, what: string, text: string): 
   const [issue] = parsed.error.issues;
   throw new MalformedError(what, `a valid value (${issue?.path.join('.')}: ${issue?.message})`, text);
 }
+
+/** Like `parseJson`, but returns null if `text` is missing or invalid. */
+export function tryParseJson<T>(schema: z.ZodType<T>, text = ''): T | null {
+  try {
+    return schema.safeParse(JSON.parse(text)).data ?? null;
+  } catch {
+    return null;
+  }
+}

@@ -2,15 +2,15 @@
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
 import type { ClockMessage } from '../cluster/clocks.ts';
 import type { CounterAnswer, CounterMessage, PeerMessage, TransferredCounter } from '../cluster/messages.ts';
-import type { CounterState } from '../counter/state.ts';
 import { MAX_NAME_BYTES, MAX_TIME_MS } from '../limits.ts';
-import { type Ballot, compareVotes, type Vote } from '../paxos/ballot.ts';
+import { type Ballot, compareVotes, type VoteId } from '../paxos/ballot.ts';
 import { memberMessageSchema, parseJson } from './configuration.ts';
 import { fillHeader, HEADER_BYTES } from './frame.ts';
 import { byName, decodeNumber, encodeNumber, type NodeCodec } from './identifiers.ts';
 import type { ReceivedNames, SentNames } from './name-table.ts';
 import {
   decodeBallot,
+  decodeChosen,
   decodeCommand,
   decodeCounter,
   decodeOutcome,
@@ -18,6 +18,7 @@ import {
   decodeVote,
   decodeVoteId,
   encodeBallot,
+  encodeChosen,
   encodeCommand,
   encodeOutcome,
   encodeState,
@@ -80,6 +81,17 @@ type Codecs<M extends { readonly type: string }> = {
   readonly [T in M['type']]: Codec<Extract<M, { readonly type: T }>>;
 };
 
+/** For messages that only identify a vote. */
+function voteIdCodec<T extends string>(type: T): Codec<VoteId & { readonly type: T }> {
+  return {
+    encode: encodeVoteId,
+    decode(from, nodes) {
+      const { ballot, slot } = decodeVoteId(from, nodes);
+      return { type, ballot, slot };
+    },
+  };
+}
+
 const counterCodecs: Codecs<CounterMessage> = {
   prepare: {
     encode: (to, { ballot }, nodes) => encodeBallot(to, ballot, nodes),
@@ -101,13 +113,7 @@ const counterCodecs: Codecs<CounterMessage> = {
     encode: (to, { vote }, nodes) => encodeVote(to, vote, nodes),
     decode: (from, nodes) => ({ type: 'accept', vote: decodeVote(from, nodes) }),
   },
-  accepted: {
-    encode: encodeVoteId,
-    decode(from, nodes) {
-      const { ballot, slot } = decodeVoteId(from, nodes);
-      return { type: 'accepted', ballot, slot };
-    },
-  },
+  accepted: voteIdCodec('accepted'),
   nack: {
     encode(to, { ballot, promised }, nodes) {
       encodeBallot(to, ballot, nodes);
@@ -119,17 +125,8 @@ const counterCodecs: Codecs<CounterMessage> = {
       promised: decodeBallot(from, nodes),
     }),
   },
-  chosen: {
-    encode: encodeVoteId,
-    decode(from, nodes) {
-      const { ballot, slot } = decodeVoteId(from, nodes);
-      return { type: 'chosen', ballot, slot };
-    },
-  },
-  fetch: {
-    encode: encodeVoteId,
-    decode: (from, nodes) => ({ type: 'fetch', ...decodeVoteId(from, nodes) }),
-  },
+  chosen: voteIdCodec('chosen'),
+  fetch: voteIdCodec('fetch'),
   learn: {
     encode: (to, { chosen }, nodes) => encodeVote(to, chosen, nodes),
     decode: (from, nodes) => ({ type: 'learn', chosen: decodeVote(from, nodes) }),
@@ -520,28 +517,6 @@ function encodeLeader(to: ByteWriter, leader: Ballot | null, nodes: NodeCodec): 
 
 function decodeLeader(from: ByteReader, nodes: NodeCodec): Ballot | null {
   return from.optional('leader', () => decodeBallot(from, nodes));
-}
-
-type Chosen = Vote<CounterState> | null;
-
-/** Tags a chosen vote. SAME means that it equals the message's vote, which is then not sent twice. */
-const [NO_CHOSEN, SAME, OTHER] = [0, 1, 2];
-
-function encodeChosen(to: ByteWriter, chosen: Chosen, vote: Chosen, nodes: NodeCodec): void {
-  if (chosen === null) to.natural(NO_CHOSEN);
-  else if (compareVotes(chosen, vote) === 0) to.natural(SAME);
-  else {
-    to.natural(OTHER);
-    encodeVote(to, chosen, nodes);
-  }
-}
-
-function decodeChosen(from: ByteReader, vote: Chosen, nodes: NodeCodec): Chosen {
-  const what = from.choice(3, 'chosen vote');
-  if (what === NO_CHOSEN) return null;
-  if (what === OTHER) return decodeVote(from, nodes);
-  if (vote === null) throw new MalformedError('chosen vote', 'a vote to refer to', vote);
-  return vote;
 }
 
 /** Flags of a transferred counter. */

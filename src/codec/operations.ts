@@ -13,8 +13,7 @@ import { decodeOperation, encodeOperation } from '../counter/operation.ts';
 import type { OperationOutcome, OperationRecords } from '../counter/state.ts';
 import { decodeValue, encodeMetadata } from '../counter/value.ts';
 import { KEYS_PER_BATCH, OPERATIONS_PER_BATCH } from '../limits.ts';
-import type { NodeCodec } from './identifiers.ts';
-import { decodeNumber, encodeNumber } from './identifiers.ts';
+import { decodeNumber, encodeNumber, type NodeCodec } from './identifiers.ts';
 
 export function encodeOperations(to: ByteWriter, operations: readonly BatchedOperation[]): void {
   to.natural(operations.length);

@@ -3,9 +3,8 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { type Command, type Counted, type CounterState, Origins, type Outcome } from '../counter/state.ts';
 import { MAX_NAME_BYTES, MAX_NODES } from '../limits.ts';
-import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';
-import type { NodeCodec } from './identifiers.ts';
-import { decodeNumber, encodeNumber } from './identifiers.ts';
+import { type Ballot, compareVotes, type NodeId, type Vote, type VoteId } from '../paxos/ballot.ts';
+import { decodeNumber, encodeNumber, type NodeCodec } from './identifiers.ts';
 import {
   decodeOperationOutcome,
   decodeOperationRecords,
@@ -57,6 +56,32 @@ export function decodeVote(from: ByteReader, nodes: NodeCodec): Vote<CounterStat
     slot: from.natural('vote slot'),
     state: decodeState(from, nodes),
   };
+}
+
+/** Tags an optional field. SAME_AS_VOTE means that it equals the preceding vote, or its ballot, and is not repeated. */
+export const [NONE, SAME_AS_VOTE, OTHER] = [0, 1, 2];
+
+type OptionalVote = Vote<CounterState> | null;
+
+export function encodeChosen(to: ByteWriter, chosen: OptionalVote, vote: OptionalVote, nodes: NodeCodec) {
+  if (chosen === null) to.natural(NONE);
+  else if (compareVotes(chosen, vote) === 0) to.natural(SAME_AS_VOTE);
+  else {
+    to.natural(OTHER);
+    encodeVote(to, chosen, nodes);
+  }
+}
+
+export function decodeChosen(from: ByteReader, vote: OptionalVote, nodes: NodeCodec): OptionalVote {
+  return decodeOrSame(from, 'chosen vote', vote, () => decodeVote(from, nodes));
+}
+
+export function decodeOrSame<T>(from: ByteReader, what: string, same: T | null, decode: () => T): T | null {
+  const tag = from.choice(3, what);
+  if (tag === NONE) return null;
+  if (tag === OTHER) return decode();
+  if (same === null) throw new MalformedError(what, 'a vote to refer to', null);
+  return same;
 }
 
 /** Added to the number of origins if the operation records follow them. */

@@ -8,8 +8,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import * as z from 'zod';
 import { SEE_RECOVERY, unavailable } from '../api/reasons.ts';
 import type { ConfigRequest, ConfigResult } from '../api/service.ts';
-import type { Address, Member, NodeChange } from '../cluster/configuration.ts';
+import { type Address, isListedIn, type Member, type NodeChange } from '../cluster/configuration.ts';
 import { type KnownNode, type Membership, membersOf } from '../cluster/membership.ts';
+import { tryParseJson } from '../codec/configuration.ts';
 import { isErrorCode } from '../error-codes.ts';
 import {
   CLONE_CHECK_TIMEOUT_MS,
@@ -22,8 +23,7 @@ import {
 } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
-import type { HelloResult } from '../transport/hello.ts';
-import { FORBIDDEN } from '../transport/hello.ts';
+import { FORBIDDEN, type HelloResult } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import type { RequestPeer } from '../transport/peer-client.ts';
 import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/peer-routes.ts';
@@ -71,8 +71,7 @@ export class Reconfiguration {
     const found = await probe(this.#options, core, request.addresses);
     if ('type' in found) return found;
     const { forget } = request;
-    const isListed = ({ id, address }: KnownNode) =>
-      found.members.some((member) => (id === null ? member.address === address : member.id === id));
+    const isListed = (node: KnownNode) => isListedIn(found.members, node);
     const forgotten = [...leavers, ...voters.filter((voter) => !isListed(voter))].filter(
       ({ name, address }) => forget.includes(name) || forget.includes(address),
     );
@@ -261,22 +260,13 @@ async function probe(
     if (handshake === 'admitted' && (isVoter || voter?.id === null)) continue;
     if (!isVoter) joining.push(address);
     if (handshake === 'unconfigured' || (isSameList && voter?.id === null)) continue;
-    const status = await queryPeer(
-      links.requestPeer,
-      address,
-      { type: 'joinStatus', reservedBy: null },
-      joinStatusSchema,
-    );
+    const status = await joinStatusOf(links, address, null);
     const rejection = isVoter ? checkVoter(address, status) : checkJoiningNode(address, status);
     if (rejection !== null) return rejection;
   }
   const awaited = others.filter((address) => ids.has(address));
   const responded = addresses.length - others.length + awaited.length;
-  const isUnchanged =
-    members.length === voters.length &&
-    voters.every(({ id, address }) =>
-      members.some((member) => (id === null ? member.address === address : member.id === id)),
-    );
+  const isUnchanged = members.length === voters.length && voters.every((voter) => isListedIn(members, voter));
   return { members, responded, awaited, joining, isUnchanged, hasMoved: !isSameList };
 }
 
@@ -314,17 +304,17 @@ async function reserve(
   reservedBy: Address,
 ): Promise<ConfigResult | null> {
   const rejections = await Promise.all(
-    joining.map(async (address) => {
-      const status = await queryPeer(
-        links.requestPeer,
-        address,
-        { type: 'joinStatus', reservedBy },
-        joinStatusSchema,
-      );
-      return checkJoiningNode(address, status);
-    }),
+    joining.map(async (address) => checkJoiningNode(address, await joinStatusOf(links, address, reservedBy))),
   );
   return rejections.find((rejection) => rejection !== null) ?? null;
+}
+
+function joinStatusOf(
+  { requestPeer }: Pick<Links, 'requestPeer'>,
+  node: Address,
+  reservedBy: Address | null,
+) {
+  return queryPeer(requestPeer, node, { type: 'joinStatus', reservedBy }, joinStatusSchema);
 }
 
 function isRemoved(membership: Membership, id: NodeId): boolean {
@@ -389,10 +379,8 @@ export async function relay(
   const { addresses, authorization } = request;
   // Send the operator's token only to a node that the operator has listed.
   if (!addresses.includes(to)) return rejection;
-  const current = parse(report, (await requestPeer(to, '/config', { authorization }))?.body);
-  const isCurrent =
-    current?.actors.length === addresses.length && current.actors.every((one) => addresses.includes(one));
-  if (current === null || !isCurrent) return rejection;
+  const current = tryParseJson(report, (await requestPeer(to, '/config', { authorization }))?.body);
+  if (current === null || !isSame(current.actors, addresses)) return rejection;
   return forward(requestPeer, to, { ...request, epoch: request.epoch ?? current.epoch });
 }
 
@@ -418,7 +406,7 @@ export async function forward(
     code,
     detail,
     reason = detail ?? response.body.trim(),
-  } = parse(result, response.body) ?? {};
+  } = tryParseJson(result, response.body) ?? {};
   if (response.status === 200) return { type: 'configured', self: to, changed, note };
   if (response.status === 202) return { type: 'changing', reason };
   switch (code) {
@@ -434,13 +422,5 @@ export async function forward(
       return { type: 'undecided', reason };
     default:
       return unavailable(reason);
-  }
-}
-
-function parse<T>(schema: z.ZodType<T>, body = ''): T | null {
-  try {
-    return schema.safeParse(JSON.parse(body)).data ?? null;
-  } catch {
-    return null;
   }
 }

@@ -13,17 +13,14 @@ export class Reachability {
   readonly #since = new Map<NodeId, Date>();
   readonly #redis = new Map<NodeId, Address | undefined>();
 
-  up(node: NodeId): void {
+  /** Call this when the link to `node` comes up or goes down. */
+  changed(node: NodeId): void {
     this.#since.set(node, new Date());
   }
 
   /** Records the node's Redis address, if it has one. */
   servesRedis(node: NodeId, address: Address | undefined): void {
     this.#redis.set(node, address);
-  }
-
-  down(node: NodeId): void {
-    this.#since.set(node, new Date());
   }
 
   since(node: NodeId): Date {

@@ -2,11 +2,11 @@ import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
-import { networkInterfaces } from 'node:os';
 import { nodeEndpoint, normalizeNode } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { Instance } from '../cluster/instance.ts';
 import { addressesOf, type Membership } from '../cluster/membership.ts';
+import { isLocalHost } from '../net/sockets.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
 import type { LinkSettings } from '../transport/hello.ts';
 
@@ -51,14 +51,7 @@ export function isHere(node: Address, listen: ListenAddress): boolean {
   if (port !== listen.port) return false;
   const isOnAll = listen.host === '::' || (listen.host === '0.0.0.0' && !host.includes(':'));
   if (!isOnAll) return host === listen.host;
-  // All of 127.0.0.0/8 is local, but the loopback interface lists only one of those addresses.
-  return host.startsWith('127.') || interfaceAddresses().includes(host);
-}
-
-function interfaceAddresses(): string[] {
-  return Object.values(networkInterfaces()).flatMap((interfaces) =>
-    (interfaces ?? []).map(({ address }) => address),
-  );
+  return isLocalHost(host);
 }
 
 /** Returns the current address of a configured node, which may have moved since its last run. */

@@ -3,6 +3,7 @@
  * about as much as parsing the request in it, and as much again in garbage collection.
  */
 import { connect as connectSocket, Socket, type TcpNetConnectOpts } from 'node:net';
+import { networkInterfaces } from 'node:os';
 import type { Duplex } from 'node:stream';
 
 /** The maximum size of one read, as suggested by libuv. */
@@ -75,4 +76,10 @@ function reading(socketOf: () => Socket) {
       return true;
     },
   };
+}
+
+/** Whether an interface of this machine has the address. All of 127.0.0.0/8 is local, although only one is listed. */
+export function isLocalHost(host: string): boolean {
+  if (host.startsWith('127.')) return true;
+  return Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === host));
 }

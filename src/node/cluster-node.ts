@@ -103,14 +103,14 @@ export class ClusterNode {
     this.clock = this.#createClock();
     this.links = options.createLinks({
       up: (peer, hello) => {
-        this.reachability.up(peer);
+        this.reachability.changed(peer);
         this.reachability.servesRedis(peer, hello.redis);
         this.clock.peersChanged();
         this.#core?.linkUp(peer, hello, hello.initialAddress);
         this.cloneDetector.linkUp(hello);
       },
       down: (peer) => {
-        this.reachability.down(peer);
+        this.reachability.changed(peer);
         this.clock.peersChanged();
         this.#core?.linkDown(peer);
       },

@@ -105,13 +105,13 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
   credentials.peers = peersOf(service);
   const { server, redis } = createServers({ settings, service, access, security, metrics, throttledLog });
   try {
-    await service.resume();
+    await service.node.resume();
     const bound = await server.listen(listen.port, hostOf(listen));
     listen = { host: bound.address, port: bound.port };
-    await service.listens();
+    await service.node.bootstrap.locate();
     if (settings.redis !== undefined) await redis?.listen(settings.redis.port, hostOf(settings.redis));
   } catch (error) {
-    await service.stop();
+    await service.node.stop();
     await store.close();
     throw error;
   }
@@ -131,7 +131,7 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
         server.stop(SHUTDOWN_TIMEOUT_MS),
         redis?.stop(SHUTDOWN_TIMEOUT_MS),
       ]);
-      await service.stop();
+      await service.node.stop();
       for (const timer of timers) clearInterval(timer);
       await store.close();
       if (hasLeft && settings.removedData === 'archive') await archiveDirectory(directory);
@@ -174,7 +174,7 @@ function createServers({ settings, service, access, security, metrics, throttled
     const stack = error instanceof Error ? error.stack : undefined;
     throttledLog('error', 'unexpected error', { reason: explain(error), stack, advice: BUG_ADVICE });
   };
-  const { addRoutes, isLinkRequest, accept } = service.links;
+  const { addRoutes, isLinkRequest, accept } = service.node.links;
   const handler = createHandler({
     service,
     execute: metered(service.execute, metrics.http),

@@ -40,7 +40,6 @@ import { reportOf, stalenessOf } from '../membership/report.ts';
 import { explain } from '../observe/explain.ts';
 import type { NodeStore } from '../store/store.ts';
 import { storedPage, valuesAlone } from '../store/stored-page.ts';
-import type { Links } from '../transport/links.ts';
 import { ClusterNode, type ClusterNodeOptions } from './cluster-node.ts';
 import type { Core } from './core.ts';
 import { HealthLog } from './health.ts';
@@ -49,7 +48,7 @@ import { Watches } from './watches.ts';
 const UNCONFIGURED = 'this node is not configured yet: POST /config {"actors": ["10.0.0.1", …]} first';
 
 export class Service implements NodeService {
-  readonly #node: ClusterNode;
+  readonly node: ClusterNode;
   readonly #store: NodeStore;
   readonly #reasons: Reasons;
   readonly #watches = new Watches((counter, done) => {
@@ -68,52 +67,38 @@ export class Service implements NodeService {
 
   constructor(options: ClusterNodeOptions) {
     this.#store = options.store;
-    this.#node = new ClusterNode(options);
+    this.node = new ClusterNode(options);
     this.#health = new HealthLog(options.log, () => this.readiness());
     this.#reasons = {
-      addressOf: (node) => this.#node.addressOf(node),
-      doubts: () => this.#node.admissionWarnings,
-      rejection: () => this.#node.admission.rejection?.reason ?? null,
+      addressOf: (node) => this.node.addressOf(node),
+      doubts: () => this.node.admissionWarnings,
+      rejection: () => this.node.admission.rejection?.reason ?? null,
     };
   }
 
-  get links(): Links {
-    return this.#node.links;
-  }
-
   get self(): Address | null {
-    return this.#node.membership?.address ?? null;
-  }
-
-  /** Rejoins the cluster if the store holds a configuration. Rejects if another process is running as this node. */
-  resume(): Promise<void> {
-    return this.#node.resume();
-  }
-
-  /** Call this once the server is listening. */
-  listens(): Promise<void> {
-    return this.#node.bootstrap.locate();
+    return this.node.membership?.address ?? null;
   }
 
   /** Call this every TICK_MS. */
   tick(): void {
-    this.#node.core?.tick();
-    this.#isolatedFor = this.#node.core?.hasMajority ? 0 : this.#isolatedFor + 1;
+    this.node.core?.tick();
+    this.#isolatedFor = this.node.core?.hasMajority ? 0 : this.#isolatedFor + 1;
     this.#watches.tick();
-    this.links.tick();
-    this.#node.clock.tick();
-    this.#node.admission.claims.tick();
+    this.node.links.tick();
+    this.node.clock.tick();
+    this.node.admission.claims.tick();
     this.#health?.tick();
   }
 
   get now(): number {
-    return this.#node.clock.now;
+    return this.node.clock.now;
   }
 
   readonly execute: Execute = (request, done) => {
     // The compiler can't see that each branch produces the result type of its own request.
     const respond = done as (result: Result) => void;
-    const { core } = this.#node;
+    const { core } = this.node;
     if (request.type === 'page' && request.isLocal) respond(this.#storedPage(request));
     else if (core === null) respond(isolated(this.#unavailableReason));
     else if (request.type !== 'page') submit(core, request, this.#reasons, respond);
@@ -128,13 +113,13 @@ export class Service implements NodeService {
   }
 
   list(after: string | null, limit: number, prefix = '', allowsStale = false): Listing | Unavailable {
-    const { core } = this.#node;
+    const { core } = this.node;
     if (core === null) return isolated(this.#unavailableReason);
     const staleness = allowsStale ? null : stalenessOf(core);
     if (staleness !== null) return core.hasMajority ? unavailable(staleness) : isolated(staleness);
     return scanned(() => {
       const registers = core.registers(after, limit, prefix);
-      const { now, isSet } = this.#node.clock;
+      const { now, isSet } = this.node.clock;
       if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(register.chosen?.state)))
         return unavailable(NO_TIME);
       const values = registers.flatMap(({ counter, register: { chosen } }) => {
@@ -150,42 +135,42 @@ export class Service implements NodeService {
   #storedPage({ after, limit }: PageRequest): Result<'page'> {
     return scanned(() => {
       const { until, counters } = storedPage(this.#store, after, limit);
-      const values = valuesAlone(counters, this.#node.id, this.#node.clock);
+      const values = valuesAlone(counters, this.node.id, this.node.clock);
       return { type: 'page', values, next: until, size: this.#store.size(), unresponsive: [] };
     });
   }
 
   configure(request: ConfigRequest): Promise<ConfigResult> {
-    return this.#node.bootstrap.configure(request);
+    return this.node.bootstrap.configure(request);
   }
 
   configuration(): ConfigReport {
-    const { membership, core, reachability } = this.#node;
+    const { membership, core, reachability } = this.node;
     return reportOf(membership, core, reachability);
   }
 
   readiness(): Readiness {
-    const { failure, readiness } = this.#node;
+    const { failure, readiness } = this.node;
     if (failure !== null) return { ready: false, reason: storeFailed(failure) };
     if (readiness === null) {
       const absent = { ready: false, reason: this.#unavailableReason };
-      const { rejection } = this.#node.admission;
+      const { rejection } = this.node.admission;
       if (rejection !== null) return { ...absent, code: 'node-rejected', rejectedBy: rejection.by };
-      return this.#node.bootstrap.inactiveReason === null ? { ...absent, code: 'not-configured' } : absent;
+      return this.node.bootstrap.inactiveReason === null ? { ...absent, code: 'not-configured' } : absent;
     }
-    const claimedBy = this.#node.admission.claims.claimant;
+    const claimedBy = this.node.admission.claims.claimant;
     if (claimedBy === null) return readiness;
     const warning = `${claimedBy} belongs to another cluster that lists this node as a member`;
     return { ...readiness, reason: `${readiness.reason}; warning: ${warning}`, claimedBy };
   }
 
   clockStatus(): ClockStatus {
-    const { isSynchronized, wallOffset } = this.#node.clock;
+    const { isSynchronized, wallOffset } = this.node.clock;
     return { isSynchronized, wallOffset };
   }
 
   isolation(): Isolation | null {
-    if (this.#node.core?.hasMajority) return null;
+    if (this.node.core?.hasMajority) return null;
     return { reason: this.readiness().reason, isLasting: this.#isolatedFor >= ISOLATION_GRACE_TICKS };
   }
 
@@ -194,7 +179,7 @@ export class Service implements NodeService {
     if (now - this.#statsAt >= STATS_MAX_AGE_MS) {
       this.#statsAt = now;
       this.#stats = {
-        led: this.#node.core?.cache.led ?? 0,
+        led: this.node.core?.cache.led ?? 0,
         pending: this.#store.allPending(null, MAX_PENDING_SCAN).length,
       };
     }
@@ -203,19 +188,14 @@ export class Service implements NodeService {
 
   /** Why this node has no core. */
   get #unavailableReason(): string {
-    return this.#node.admission.rejection?.reason ?? this.#node.bootstrap.inactiveReason ?? UNCONFIGURED;
+    return this.node.admission.rejection?.reason ?? this.node.bootstrap.inactiveReason ?? UNCONFIGURED;
   }
 
   /** Fails the readiness check, so that load balancers stop sending requests. */
   announceStop(): void {
     this.#health = null;
     this.#watches.end();
-    this.#node.announceStop();
-  }
-
-  /** Closes the links, so that no new work arrives, and makes everything durable. */
-  stop(): Promise<void> {
-    return this.#node.stop();
+    this.node.announceStop();
   }
 }
 

@@ -142,10 +142,7 @@ export async function checkStore(path: string): Promise<Checked> {
   };
 }
 
-function scan(
-  database: Database,
-  onDamage: (error: StoreError) => void,
-): Omit<StoreContents, 'format' | 'identification'> {
+function scan(database: Database, onDamage: OnDamage): Omit<StoreContents, 'format' | 'identification'> {
   const { registers, allPending, changes, nodes, meta, progress } = database;
   const pending = [...allPending.intact(onDamage)].map(([, { sealed, open }]) =>
     [sealed, open].reduce((sum, batch) => sum + (batch?.amount ?? 0n), 0n),

@@ -54,25 +54,18 @@ export function valuesAlone(
   self: NodeId,
   { now, isSet }: Pick<ClusterTime, 'now' | 'isSet'>,
 ): (readonly [counter: string, value: Value])[] {
-  return [...counters].flatMap(
-    ([
-      name,
-      {
-        register: { vote, chosen },
-        pending,
-      },
-    ]) => {
-      const state = (compareVotes(vote, chosen) > 0 ? vote : chosen)?.state ?? zero;
-      let value = isSet ? valueAt(valueIn(state), now) : valueIn(state);
-      for (const batch of [pending?.sealed, pending?.open]) {
-        if (batch == null || counts(state, self, batch.number)) continue;
-        // An increment of an expired counter starts a new one. Only the local clock can decide that here.
-        if (!valueAt(value, now).exists) value = NOTHING;
-        value = { ...value, total: value.total + batch.amount, exists: true };
-      }
-      return value.exists ? [[name, value]] : [];
-    },
-  );
+  return [...counters].flatMap(([name, { register, pending }]) => {
+    const { vote, chosen } = register;
+    const state = (compareVotes(vote, chosen) > 0 ? vote : chosen)?.state ?? zero;
+    let value = isSet ? valueAt(valueIn(state), now) : valueIn(state);
+    for (const batch of [pending?.sealed, pending?.open]) {
+      if (batch == null || counts(state, self, batch.number)) continue;
+      // An increment of an expired counter starts a new one. Only the local clock can decide that here.
+      if (!valueAt(value, now).exists) value = NOTHING;
+      value = { ...value, total: value.total + batch.amount, exists: true };
+    }
+    return value.exists ? [[name, value]] : [];
+  });
 }
 
 /** The earliest of several pages' ends (`until`), up to which all of them are complete. Null if none is bounded. */

@@ -25,16 +25,7 @@ export class Watchdog {
     return new Promise((resolve, reject) => {
       const wait = { checks: 0, expire: () => reject(this.#timeoutError()) };
       this.#waits.add(wait);
-      work.then(
-        (value) => {
-          this.#waits.delete(wait);
-          resolve(value);
-        },
-        (error: unknown) => {
-          this.#waits.delete(wait);
-          reject(error);
-        },
-      );
+      void work.then(resolve, reject).then(() => this.#waits.delete(wait));
     });
   }
 

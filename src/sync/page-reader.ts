@@ -188,14 +188,8 @@ export class PageReader {
   #settle(round: Round, own: Page<Stored>): void {
     const { answers, done, time } = round;
     const until = earliest([...answers.values()].map((page) => page.until));
-    const received = new Map<string, NodeAnswer[]>();
-    for (const [node, { counters }] of answers) {
-      for (const answer of counters) {
-        const others = received.get(answer.counter);
-        if (others === undefined) received.set(answer.counter, [{ node, answer }]);
-        else others.push({ node, answer });
-      }
-    }
+    const all = [...answers].flatMap(([node, { counters }]) => counters.map((answer) => ({ node, answer })));
+    const received = Map.groupBy(all, ({ answer }) => answer.counter);
     // A backup must work even if cluster time has failed. It then contains the stored expiry times, and the restore
     // applies them.
     const keepsExpired = this.#options.clock.hasFailed;
@@ -212,14 +206,8 @@ export class PageReader {
     const unresponsive = this.#unresponsive(round);
     this.#readEach(open, values, keepsExpired, (failure, more) => {
       const existing = [...values].filter(([, value]) => value.exists);
-      done(
-        failure ?? {
-          type: 'page',
-          values: existing,
-          until,
-          unresponsive: [...new Set([...unresponsive, ...more])],
-        },
-      );
+      const silent = [...new Set([...unresponsive, ...more])];
+      done(failure ?? { type: 'page', values: existing, until, unresponsive: silent });
     });
   }
 

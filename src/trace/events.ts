@@ -12,7 +12,7 @@
  *
  * Amounts are decimal, or hexadecimal with `0x` if they are large. Operations are JSON, with big integers like `5n`.
  */
-import type { Address } from '../cluster/configuration.ts';
+import type { Address, View } from '../cluster/configuration.ts';
 import type { BatchedOperation } from '../counter/keys.ts';
 import type { BatchNumber, CounterState, SumBatch } from '../counter/state.ts';
 import { type Ballot, epochOf, type NodeId, roundInEpoch, type Vote, type VoteId } from '../paxos/ballot.ts';
@@ -46,14 +46,7 @@ export type TraceEvent =
   | CounterEvent;
 
 /** The nodes of an epoch. A node whose ID is not known yet is represented by its address. */
-export interface EpochText {
-  readonly epoch: number;
-  readonly nodes: readonly NodeId[];
-  readonly leavers: readonly NodeId[];
-  readonly drained: readonly NodeId[];
-  readonly before: readonly NodeId[];
-  readonly gone: readonly NodeId[];
-}
+export type EpochText = Required<Omit<View, 'self'>>;
 
 export type CounterEvent =
   /** The counter as it was read from disk. */

@@ -86,11 +86,8 @@ export class LinkAcceptor {
     const { host, hello: theirs } = verdict;
     const { self } = host.settings;
     if (!dials(theirs.from, self)) {
-      reject(
-        socket,
-        { status: 409, reason: `${self} dials ${theirs.from}, not the other way around` },
-        headers,
-      );
+      const reason = `${self} dials ${theirs.from}, not the other way around`;
+      reject(socket, { status: 409, reason }, headers);
       return;
     }
     socket.write(responseHead(101, { Connection: 'Upgrade', Upgrade: LINK_PROTOCOL, ...headers }));
@@ -125,18 +122,16 @@ export class LinkAcceptor {
   }
 }
 
+type Fields = Readonly<Record<string, string>>;
+
 const NO_CONFIG: Rejection = { status: UNCONFIGURED, reason: 'not configured' };
 
-function responseHead(status: number, fields: Readonly<Record<string, string>>): string {
+function responseHead(status: number, fields: Fields): string {
   const lines = Object.entries(fields).map(([name, value]) => `${name}: ${value}\r\n`);
   return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}\r\n`;
 }
 
-function reject(
-  socket: Duplex,
-  { status, reason }: Rejection,
-  headers: Readonly<Record<string, string>>,
-): void {
+function reject(socket: Duplex, { status, reason }: Rejection, headers: Fields): void {
   const text = `${reason}\n`;
   const fields = {
     Connection: 'close',

@@ -1,13 +1,13 @@
 /** The dialing side of a link. A link starts as an HTTP upgrade whose request and response each carry a hello. */
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import { networkInterfaces } from 'node:os';
 import got, { type Request, type Response } from 'got';
 import { nodeEndpoint } from '../cluster/addresses.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { HEARTBEAT } from '../codec/frame.ts';
 import { PeerAuthError } from '../net/challenge-response.ts';
 import type { Security } from '../net/security.ts';
+import { isLocalHost } from '../net/sockets.ts';
 import { Channel } from './channel.ts';
 import {
   checkHello,
@@ -136,9 +136,10 @@ class Attempt {
     const { settings, peer, registry, security, progressed } = options;
     this.#hello = hello(settings, peer, registry.known(peer, null));
     const { host, port } = nodeEndpoint(peer);
-    const localAddress = bindAddress(settings.self);
+    // Dial from this node's own address, so that peers recognize it on a multihomed machine. Behind NAT, it isn't local.
+    const { host: localAddress } = nodeEndpoint(settings.self);
     // Nagle's algorithm could hold a frame back until the peer's delayed ACK, about 40 ms later.
-    const to = { host, port, noDelay: true, ...(localAddress === null ? {} : { localAddress }) };
+    const to = { host, port, noDelay: true, ...(isLocalHost(localAddress) ? { localAddress } : {}) };
     // Connect first: most attempts go to a peer that is down, and a failed connect is far cheaper than a failed request.
     security.open(to, { connected: progressed, signal: this.#connecting.signal }).then(
       (socket) => {
@@ -223,17 +224,4 @@ function readReason(response: Request, done: (reason: string) => void): void {
   });
   response.on('end', () => done(text.trim()));
   response.on('close', () => done(text.trim()));
-}
-
-/**
- * The source address for outgoing links, so that peers recognize a node on a multihomed machine. Null if the node's
- * address doesn't belong to a local interface, for example behind NAT.
- */
-function bindAddress(self: Address): string | null {
-  const { host } = nodeEndpoint(self);
-  if (host.startsWith('127.')) return host;
-  const isLocal = Object.values(networkInterfaces()).some((list) =>
-    list?.some(({ address }) => address === host),
-  );
-  return isLocal ? host : null;
 }

@@ -13,6 +13,7 @@ import {
   gossipSchema,
   idSchema,
   parseJson,
+  tryParseJson,
 } from '../codec/configuration.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
@@ -82,12 +83,7 @@ export async function queryPeer<T>(
   timeoutMs = PEER_REQUEST_TIMEOUT_MS,
 ): Promise<T | null> {
   const response = await requestPeer(node, QUERY_PATH, { json: query, timeoutMs });
-  try {
-    return response?.status === 200 ? parseJson(schema, 'response', response.body) : null;
-  } catch (error) {
-    if (error instanceof MalformedError) return null;
-    throw error;
-  }
+  return response?.status === 200 ? tryParseJson(schema, response.body) : null;
 }
 
 export interface PeerHandlers {
