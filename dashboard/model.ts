@@ -1,4 +1,4 @@
-/** Derives the dashboard's view from the nodes' status. It doesn't use the DOM, so the CLI and the tests can q it. */
+/** Derives the dashboard's view from the nodes' status. It doesn't use the DOM, so the CLI and the tests can use it. */
 import type { Status } from '../src/http/status-routes.ts';
 
 /** The response of `GET /dashboard/nodes`: the serving node's status, and each peer's, or null if it didn't respond. */

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the files in this directory for real. It needs root on Debian 12, and changes nothing outside its own namespaces
+# Tests the files in this directory end to end. It needs root on Debian 12, and changes nothing outside its own namespaces
 # and temporary directories.
 #
 #     deploy/check.sh               the systemd unit, the image and compose.yaml, after `npm run release`

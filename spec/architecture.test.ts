@@ -75,7 +75,7 @@ function importedLayer({ path }: Source, name: string): string | null {
   return name.startsWith('.') && !target.startsWith('..') ? layerOf(target) : null;
 }
 
-test('the sources and their imports are found', (t) => {
+test('the import scanner finds the source files and their imports', (t) => {
   t.true(sources.length > 40);
   t.true(sources.flatMap(({ imports }) => imports).length > 150);
 });

@@ -118,7 +118,7 @@ test('quorate explains the requirements if it cannot load LMDB', async (t) => {
   );
 });
 
-test('the packaged node counts, and keeps its data across a restart', async (t) => {
+test('the packaged node serves increments, and keeps its data across a restart', async (t) => {
   const [port = 0] = await freePorts(1);
   const node = new NodeProcess('1', port, join(directory, 'data'), [], program);
   t.teardown(() => node.stop('SIGKILL'));

@@ -103,13 +103,13 @@ export const settingOptions = (data?: string): readonly Option[] => [
     .argParser(parsePath('directory')),
   setting(
     '--removed-data <action>',
-    'what to do with the data directory after removal from the cluster: archive renames it, so the node restarts empty',
+    'what to do with the data directory after removal from the cluster: "archive" renames it, so the node restarts empty',
   )
     .choices(['keep', 'archive'])
     .default('keep'),
   setting(
     '--durability <kind>',
-    'disk survives power loss; process is faster but only survives a process crash',
+    '"disk" survives power loss; "process" is faster but only survives a process crash',
   )
     .choices(['disk', 'process'])
     .default('disk'),
@@ -171,7 +171,7 @@ const securityOptions = (): Option[] => [
   ),
   setting(
     '--unsecured <kind>',
-    'whether to allow connections without TLS or the secret; use accept only while securing a running cluster',
+    'whether to allow connections without TLS or the secret; use "accept" only while securing a running cluster',
   )
     .choices(['accept', 'reject'])
     .default('reject'),

@@ -98,7 +98,7 @@ test('merging measurements adds them up', (t) => {
   t.true(durations.at(50) < 1.1 && durations.at(100) > 8.9);
 });
 
-test('a gap is the longest time between two successful increments, and is open while it lasts', (t) => {
+test('a gap is the longest time between two successful increments, and is marked as open until it ends', (t) => {
   const gaps = new Gaps();
   for (const time of [0, 10, 500, 510]) gaps.served('a', time);
   for (const time of [0, 100]) gaps.served('b', time);

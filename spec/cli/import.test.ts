@@ -105,7 +105,7 @@ function anyRecord(now: number): fc.Arbitrary<CounterRecord> {
   );
 }
 
-test.serial('any names and states survive import at one node and export at another', async (t) => {
+test.serial('arbitrary names and states survive import at one node and export at another', async (t) => {
   const [a, b] = await machines(t, 3);
   const file = await fileWith(t, '');
   const expected = new Map<string, CounterRecord>([['a', { name: 'a', value: '5' }]]);

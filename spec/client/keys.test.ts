@@ -41,7 +41,7 @@ test('keys are unique UUIDv7s', async (t) => {
   t.is(new Set(sent.map(({ id }) => id)).size, 100);
 });
 
-test('a write in doubt keeps its key, and its outcome is unknown if the key becomes too old', async (t) => {
+test('a write that may have been applied keeps its key, and its outcome is unknown if the key becomes too old', async (t) => {
   const { quorate, sent } = respondingWith(failed('ECONNRESET'), rejected('key-too-old', 409, 'unknown', 0));
   await t.throwsAsync(quorate.add('seats', 1), { instanceOf: Unknown, message: /key-too-old/ });
   t.is(sent.length, 2);

@@ -181,7 +181,7 @@ test('a watch fails if the response is not an event stream', async (t) => {
   await t.throwsAsync(quorate.watch('seats').next(), { instanceOf: QuorateError, message });
 });
 
-test('a watch reports an expired window once, although it has no slot of its own', async (t) => {
+test('a watch reports an expired window once, even though the expiry does not advance the slot', async (t) => {
   const events = ['1\ndata: 5', '1\ndata: 0', '1\ndata: 5', '1\ndata: 0', '2\ndata: 1'];
   const stream = streaming('stays', ...events.map((event) => `id: ${event}\n\n`));
   const quorate = await clientOf(t, scripted([stream], [{ slot: 1, value: '0' }]));

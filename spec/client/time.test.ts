@@ -70,7 +70,7 @@ for (const [what, first] of [
   });
 }
 
-test.serial('a key that is rejected on the first attempt does not put the write in doubt', async (t) => {
+test.serial('a key that is rejected on the first attempt does not make the outcome unknown', async (t) => {
   const tooOld = () =>
     Response.json(
       { time: new Date().toISOString() },

@@ -22,7 +22,7 @@ test('the client sends its token with every request', async (t) => {
   await t.throwsAsync(anonymous.value('shop/a'), { instanceOf: QuorateError, code: 'token-needed' });
 });
 
-test('a write is in doubt if the token is revoked before the retry', async (t) => {
+test('the outcome of a write is unknown if the token is revoked before the retry', async (t) => {
   const tokens = tokensOf(RIGHTS);
   const cluster = await FakeCluster.start(t, 2, new Authenticator(tokens));
   cluster.fault = () => {
@@ -37,7 +37,7 @@ test('a write is in doubt if the token is revoked before the retry', async (t) =
   t.is(cluster.received.length, 1);
 });
 
-test('a write is not in doubt if no connection was made or the certificate was rejected', async (t) => {
+test('a write is known not to be applied if no connection was made or the certificate was rejected', async (t) => {
   const unreachable = { code: 'ENETUNREACH', syscall: 'connect' };
   const cases = [
     [unreachable, false],

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { eventually, ProcessCluster } from './processes.ts';
 
-test('counters can be added to in bulk, listed, summed, deleted and watched', async (t) => {
+test('counters can be incremented in bulk, listed, summed, deleted and watched', async (t) => {
   const cluster = await ProcessCluster.start(1);
   t.teardown(() => cluster.dispose());
   const [node] = cluster.nodes;

@@ -40,7 +40,7 @@ export const integer = fc.oneof(
   fc.bigInt({ min: 0n, max: digits }),
 );
 
-/** The same, including negative values. */
+/** Like the generator above, but including negative values. */
 export const signed = fc
   .tuple(integer, fc.boolean())
   .map(([size, isNegative]) => (isNegative ? -size : size));

@@ -91,7 +91,7 @@ test('a chosen vote from before a restart settles the recorded batches as soon a
   t.is(own.pending, null);
 });
 
-test('a counter is pinned in memory while it has work that no other node would restart', (t) => {
+test('a counter stays in memory while it has work that would otherwise be lost', (t) => {
   const idle = counter();
   t.false(idle.counter.isBusy || idle.counter.isPinned);
 

@@ -58,7 +58,7 @@ test('a retry gets the whole original result and its time, even if it was a reje
   }
 });
 
-test('a key rejects an earlier number, and a different operation under the same number', (t) => {
+test('reusing a key with a lower sequence number, or for a different operation, is rejected', (t) => {
   const { state } = run(zero, NOW, keyed(add(8n), 0, 2));
   const { results } = run(state, NOW, keyed(add(8n), 0, 1), keyed(add(9n), 0, 2), keyed(add(8n), 1, 2));
   t.like(results, [{ type: 'superseded' }, { type: 'reused' }, { type: 'counted', value: { total: 16n } }]);
@@ -93,7 +93,7 @@ test('bytes inside a stored result are not mistaken for a key', (t) => {
   t.is(verdictOn(ops.keys, { id, number: 1 }, operation), null);
 });
 
-test('a full key table rejects new keys until the oldest one is idle, then evicts it and rejects keys as old', (t) => {
+test('a full key table rejects new keys until the oldest one is idle, then evicts it and rejects unknown keys that are at least as old', (t) => {
   const full = withKeys(1_000);
   t.log(`${keysIn(full)} keys`);
   t.true(keysIn(full) > 400 && keysIn(full) < 480);
@@ -216,7 +216,7 @@ test('a batch whose saved value was dropped has no outcome, and is not applied a
   for (const batch of deletes) t.is(apply(state, batch, 0), state);
 });
 
-test('a key that was evicted to make space for long totals is not applied again', (t) => {
+test('a retry is not applied again after very large totals have evicted its key', (t) => {
   let state = withKeys(400);
   t.is(state.total, 400n);
   for (const origin of 'abcdefgh') state = apply(state, sumBatch(origin, 1, LONG), NOW);
@@ -226,7 +226,7 @@ test('a key that was evicted to make space for long totals is not applied again'
   t.is(withKeys(400, NOW, state).total, 0n);
 });
 
-test('keys are also evicted to make space for a long total that is set rather than added', (t) => {
+test('setting a very large value evicts keys to keep the state within its size limit', (t) => {
   const full = withKeys(500);
   const { state } = run(full, NOW, { type: 'set', total: LONG, expiry: null, only: [] });
   t.true(keysIn(state) < keysIn(full));

@@ -158,7 +158,7 @@ test(`${REJECT}: unsent increments are withdrawn when the majority is lost`, (t)
   t.false(driver.origin.busy);
 });
 
-test(`${REJECT}: an increment that times out unsent is removed from the batch that it shares with later ones`, (t) => {
+test(`${REJECT}: an increment that times out before it is sent is removed from its batch, and later ones stay`, (t) => {
   const driver = new SumBatcherDriver({ minority: 'reject' });
   driver.increments(5);
   driver.increments(7);
@@ -178,7 +178,7 @@ test(`${REJECT}: increments recorded under the accept setting are kept, and new 
   t.is(driver.records, 'sealed #1.5 +5, open #1.6 +6');
 });
 
-test('a node without a majority sends a flushed batch to the reader, which may have one', (t) => {
+test('a node without a majority sends its pending batch to a reader that requests it, since the reader may reach one', (t) => {
   const driver = new SumBatcherDriver();
   driver.world.alive = new Set(['a']);
   driver.increments(5);

@@ -65,7 +65,7 @@ test('a rejection by min or max starts the window of an existing counter that ha
   }
 });
 
-test('a rejection starts no window if waiting would not help, or if the expiry is a Redis TTL', (t) => {
+test('a rejection does not start a window if waiting would not help, or if the expiry is a Redis TTL', (t) => {
   const operation = { ...PLAIN, max: 5n, expiry: window(100) };
   for (const other of [
     { amount: 6n },
@@ -112,7 +112,7 @@ test('an addition must fit in all of its rate limits, and a negative amount free
   t.is(add(-9n, third.value, 21).value.spent[1]?.amount, 0n, 'never below 0');
 });
 
-test('a counter holds a limited number of window lengths, and the rejection says when one ends', (t) => {
+test('a counter holds a limited number of rate limit windows, and a rejection reports when one expires', (t) => {
   let value = NOTHING;
   for (let window = 1; window <= MAX_WINDOWS; window += 1)
     ({ value } = applyOperation(value, { ...PLAIN, limits: [{ max: 9n, window: 1_000 * window }] }, 0));

@@ -124,7 +124,7 @@ export function changingLeaders(seed: number): void {
       one.inFlight = null;
     }
   }
-  // Clocks are up to three windows apart, so a leader change may end a window early. Nothing else may.
+  // Clocks are up to three windows apart, so a leader change may end a window early. No other event may.
   const most = 5n * BigInt(Math.floor(now / WINDOW_MS) + 2 + changes);
   if (isLimited && admitted > most)
     throw new Violation('limits', `${admitted} were admitted, but at most ${most} may be`);

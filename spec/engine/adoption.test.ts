@@ -48,7 +48,7 @@ function holding(...names: string[]) {
   return { disk, cache, groupCommit, adopt, flush };
 }
 
-test('a counter beyond the scanned names is never reported as unknown', (t) => {
+test('a counter outside the scanned name range is never reported as missing', (t) => {
   const { cache } = holding('b', 'd', 'f', 'h');
   const unknown = (until: string | null) =>
     [...'abcdefgh'].filter(cache.unknownBetween(null, until, 3)).join('');

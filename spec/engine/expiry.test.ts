@@ -40,7 +40,7 @@ function expiring() {
   return { cluster, at, step, delay };
 }
 
-/** Each begins a read of `k` at node `c`, and reports whether the counter exists. */
+/** Each function starts a read of `k` at node `c`, and reports whether the counter exists. */
 const READS: Record<string, (cluster: TestCluster, report: (exists: boolean) => void) => void> = {
   'a read': (cluster, report) =>
     cluster.testNode('c').core.read('k', false, (reply) => {

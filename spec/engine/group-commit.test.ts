@@ -24,7 +24,7 @@ function after(...counters: string[]): TestNode {
   return testNode;
 }
 
-test('after a full flush, the next one waits until it is full too, and holds back its messages', (t) => {
+test('after a full group commit, the next one waits to fill up too, and delays its messages', (t) => {
   const testNode = after('a', 'b', 'c');
   ask(testNode, 'd');
   ask(testNode, 'e');
@@ -48,7 +48,7 @@ test('a flush waits no longer than the group commit delay, and the next one does
   t.deepEqual(written(testNode), [['d'], ['e']]);
 });
 
-test('a counter counts once toward a full flush, however often it changes', (t) => {
+test('repeated changes to one counter count once toward the group commit size', (t) => {
   const testNode = after('a', 'b', 'c');
   for (const round of ['2', '3', '4']) {
     testNode.core.receive('b', [prepare('d', `${round}.b`)]);
@@ -62,13 +62,13 @@ test('a counter counts once toward a full flush, however often it changes', (t) 
   t.deepEqual(written(testNode), [['d'], ['e']], 'the previous flush was not full');
 });
 
-test('after a flush that was not full, the next one starts immediately', (t) => {
+test('after a group commit that was not full, the next one starts immediately', (t) => {
   const testNode = after('a', 'b');
   ask(testNode, 'd');
   t.deepEqual(written(testNode), [['d']]);
 });
 
-test('changes that arrive during a full flush are flushed next if they fill one, and otherwise wait', (t) => {
+test('changes that arrive during a full group commit are flushed right after it only if they fill another one', (t) => {
   const testNode = new TestNode({ flushGroup: 3 }).connect();
   ask(testNode, 'a', 'b', 'c');
   ask(testNode, 'd', 'e', 'f');

@@ -12,7 +12,7 @@ function testCluster() {
   return { outgoing: new Outgoing(transport), sent: () => frames.splice(0) };
 }
 
-test('lazy messages are sent in order with the next urgent one, or when everything is sent', (t) => {
+test('lazy messages are sent in order, along with the next urgent message or an explicit flush', (t) => {
   const { outgoing, sent } = testCluster();
   outgoing.put('b', chosen('x', '1.a/1'), true);
   outgoing.put('c', chosen('x', '1.a/1'), true);

@@ -93,7 +93,7 @@ test('a counter whose leader is unreachable goes to the preferred leader', (t) =
   t.deepEqual(testNode.sent(), ['a: x submit b#1.1 +12, leader 3.c']);
 });
 
-/** Everything that is sent until a frame matches `isThere`, for at most one second. */
+/** Collects the frames sent until one matches `isThere`, for at most one second. */
 function sentUntil(testNode: TestNode, isThere: (line: string) => boolean): string[] {
   const sent: string[] = [];
   for (let i = 0; i < ticks(1_000) && !sent.some(isThere); i += 1) {
@@ -118,7 +118,7 @@ test('if the preferred leader does not respond, the node proposes locally and av
     'b: x prepare 1.c; y prepare 1.c',
   ]);
   t.deepEqual(ask('s', 't'), ['b: s submit c#1.3 +5, leader none; t submit c#1.4 +5, leader none']);
-  // Then b doesn't respond either.
+  // Now b stops responding too.
   testNode.tick(PREFERRED_LEADER_COOLDOWN_TICKS - 1);
   testNode.quiet();
   testNode.sent();

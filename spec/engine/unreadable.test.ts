@@ -39,7 +39,7 @@ test('a read error in the change log after a flush fails the store, not the proc
   t.is(testNode.failures.length, 1);
 });
 
-test('a read error on a chosen vote fails the store, whether a peer requests changes or reports them', (t) => {
+test('failing to read a chosen vote during catch-up fails the store, on either side of the exchange', (t) => {
   const before = new TestNode().connect();
   before.core.receive('b', [learn('hits', '2.b/1', 3)]);
   before.tick(CHOSEN_FLUSH_DELAY_TICKS + 1);

@@ -224,7 +224,7 @@ test('repeated local reads without a majority do not exhaust the request limit',
   t.notRegex(testNode.answers.join(), /overloaded/);
 });
 
-test('a recent vote is not in doubt, because its chosen notice may still arrive', (t) => {
+test('a recent vote triggers no read repair, because its chosen notice may still arrive', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [accept('hits', '1.b/1', 3)]);
   testNode.quiet();

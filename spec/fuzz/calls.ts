@@ -86,7 +86,7 @@ export function callOf(random: SeededRandom, target: Target): Call {
     'replayed link': () => link,
     'truncated link': () => cut(link),
     'link of random bytes': () => Buffer.concat([hello, Buffer.alloc(4), noise(256)]),
-    // An open node would rightly execute these, since anyone may write its counters or pose as a peer.
+    // An unsecured node is expected to execute these, since anyone may write its counters or pose as a peer.
     ...(token !== undefined && {
       'write without a token': () => Buffer.from(random.pick(writes()[port])),
       'garbled write': () => garbled(random.pick(writes()[port])),

@@ -4,7 +4,7 @@ import { Load } from './load.ts';
 import { examine } from './verdict.ts';
 
 const CAUGHT: Readonly<Record<Exclude<Flaw, 'none'>, RegExp>> = {
-  'loses a 200': /is lost|do not follow|go back in time/,
+  'loses a 200': /is lost|inconsistent|go back in time/,
   'loses a 202': /recorded, is lost/,
   'applies an increment twice': /counts an increment twice/,
   'applies a rejected increment': /rejected, is counted/,
@@ -12,7 +12,7 @@ const CAUGHT: Readonly<Record<Exclude<Flaw, 'none'>, RegExp>> = {
   'serves stale reads on one node': /consistent_value of stock-\d is \d+ and \d+/,
   'omits its own 202s from reads': /misses increment .* recorded/,
   'returns an old result': /does not include its own/,
-  'lets local reads go backward': /goes down after/,
+  'lets local reads go backward': /is lower than the earlier/,
   'lets local reads diverge': /value of stock-\d at 127.0.0.1:\d+ is not \d+ within/,
   'invents an increment': /no client sent/,
 };

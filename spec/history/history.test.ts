@@ -32,16 +32,16 @@ for (const [title, wrong, message] of [
   [
     'two results that each lack part of the other',
     observed('read', [25, 50], 'read', 0o101n),
-    /do not follow/,
+    /inconsistent/,
   ],
 ] as const) {
-  test(`linearizable: detects ${title}`, (t) => {
+  test(`the "linearizable" check detects ${title}`, (t) => {
     t.notThrows(() => linearizable(historyOf(first, second, observed('read', [25, 50], 'read', 0o1n))));
     t.throws(() => linearizable(historyOf(first, second, wrong)), violation(message));
   });
 }
 
-test('recorded: detects a read that misses a 202 from a node that it reached', (t) => {
+test('the "recorded" check detects a read that misses a 202 from a node that it reached', (t) => {
   const promised = observed('increment', [0, 10], 'recorded', 0n, { amount: 0o1n });
   const others = { node: 'c', unresponsive: ['a'] };
   t.notThrows(() => recorded(historyOf(promised, observed('read', [20, 30], 'read', 0n, others))));
@@ -52,15 +52,18 @@ test('recorded: detects a read that misses a 202 from a node that it reached', (
   );
 });
 
-test('monotone: detects a local read that goes backward', (t) => {
+test('the "monotone" check detects a local read that goes backward', (t) => {
   const values = [observed('value', [11, 20], 'read', 0o1n), observed('value', [5, 10], 'read', 0o11n)];
-  t.throws(() => monotone(historyOf(...values)), violation(/from 11 to 20 ms: read = 0o1 goes down after/));
+  t.throws(
+    () => monotone(historyOf(...values)),
+    violation(/from 11 to 20 ms: read = 0o1 is lower than the earlier/),
+  );
   t.notThrows(() => monotone(historyOf(...values.map((value) => ({ ...value, start: 0 })))), 'they overlap');
   const elsewhere = values.map((value, i) => ({ ...value, node: `${i}` }));
   t.notThrows(() => monotone(historyOf(...elsewhere)));
 });
 
-test('kept: detects a lost 200 or 202, and a rejected increment that was applied', (t) => {
+test('the "kept" check detects a lost 200 or 202, and a rejected increment that was applied', (t) => {
   for (const outcome of ['counted', 'recorded'] as const) {
     const history = historyOf(observed('increment', [0, 10], outcome, 0n, { amount: 0o1n }));
     t.notThrows(() => kept(history, new Map([['hits', 0o1n]])));

@@ -24,7 +24,7 @@ function checkChain(results: readonly Operation[]): void {
   }
   results.reduce<Operation | null>((lower, higher) => {
     if (lower !== null && !isWithin(lower.value, higher.value))
-      fail([lower, higher], 'do not follow from each other');
+      fail([lower, higher], 'are inconsistent with each other');
     const isSame = lower !== null && lower.value === higher.value;
     if (isSame && lower.outcome === 'counted' && higher.outcome === 'counted')
       fail([lower, higher], 'have the same result');

@@ -10,7 +10,7 @@ export function monotone({ operations }: Operations): void {
     const decrease = firstDecrease(ofOne);
     if (decrease !== null)
       throw new InvariantViolation(
-        `${describe(decrease.later)} goes down after ${describe(decrease.earlier)}`,
+        `${describe(decrease.later)} is lower than the earlier ${describe(decrease.earlier)}`,
       );
   }
 }

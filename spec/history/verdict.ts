@@ -12,7 +12,7 @@ export interface Verdict {
   readonly violations: readonly string[];
   /** Counts by kind and outcome, with keys such as `increment counted`. */
   readonly counts: ReadonlyMap<string, number>;
-  /** Milliseconds until local reads last disagreed with consistent reads, or 0 if they never did. */
+  /** How long local reads kept disagreeing with consistent reads, in milliseconds. */
   readonly agreedWithin: number;
 }
 

@@ -259,7 +259,7 @@ test('a long pipeline on the fast path yields to the event loop', async (t) => {
   const client = await connectRaw(t, port);
   client.write(get('/counter/c').repeat(3_000) + CLOSE);
   t.is(responsesIn(await client.closed()).length, 3_001);
-  // Our turn and the connection's can be offset, so two of its shares can fall into one.
+  // Our turns may not line up with the connection's, so one of ours can include two of its budgets.
   t.true(counts.max <= 2 * MAX_PIPELINED, `${counts.max} requests in one turn`);
 });
 

@@ -141,21 +141,24 @@ test.serial('a clone is rejected even by a node that is partitioned from the ori
   t.is(await c.ask('/counter/a', '1'), '200 6');
 });
 
-test.serial('once a clone has taken over, even a node that never met it rejects the original', async (t) => {
-  const [a, b, c, copy] = await machines(t, 3);
-  await recordAlone(c, a, b, copy);
-  cut(a, copy);
-  await copy.startOn(c.copyOfDisk());
-  await copy.says('/readyz', /^200/);
-  for (const [one, other] of [
-    [a, c],
-    [c, a],
-  ] as const)
-    one.cables.cut.delete(other.port);
-  await c.says('/readyz', /another node runs on a copy/);
-  t.regex(c.log, /"increments abandoned"/);
-  await b.says(VALUE, /^200 12$/);
-});
+test.serial(
+  'once a clone has taken over, even a node that never connected to it rejects the original',
+  async (t) => {
+    const [a, b, c, copy] = await machines(t, 3);
+    await recordAlone(c, a, b, copy);
+    cut(a, copy);
+    await copy.startOn(c.copyOfDisk());
+    await copy.says('/readyz', /^200/);
+    for (const [one, other] of [
+      [a, c],
+      [c, a],
+    ] as const)
+      one.cables.cut.delete(other.port);
+    await c.says('/readyz', /another node runs on a copy/);
+    t.regex(c.log, /"increments abandoned"/);
+    await b.says(VALUE, /^200 12$/);
+  },
+);
 
 test.serial('a change that keeps less than a majority of the nodes must specify the epoch', async (t) => {
   const [a, b, c, d, e] = await machines(t, 3);
@@ -171,7 +174,7 @@ test.serial('a change that keeps less than a majority of the nodes must specify 
 });
 
 test.serial(
-  'a wiped node that was bootstrapped with another list reports that its old cluster still claims it',
+  'a wiped node that was bootstrapped with another list reports that its old cluster still lists it as a member',
   async (t) => {
     const [a, b, c] = await machines(t, 3);
     cut(c, a, b);
@@ -187,18 +190,21 @@ test.serial(
   },
 );
 
-test.serial('a machine that was removed and reused is not claimed by its old cluster', async (t) => {
-  const [a, b, c] = await machines(t, 3);
-  cut(c, a, b);
-  await c.startOn();
-  await c.configure([c]);
-  await c.ask('/counter/a', '1');
-  t.regex(await a.configure([a, b]), /^200/);
-  await b.says('/config', /"epoch": 2/);
-  heal(a, b, c);
-  await eventually(
-    'the old cluster tries to connect',
-    async () => /counters of another cluster/.test(a.log + b.log) || null,
-  );
-  t.notRegex(await c.ask('/readyz'), /warning/);
-});
+test.serial(
+  'a machine that was removed and reused does not report that its old cluster lists it',
+  async (t) => {
+    const [a, b, c] = await machines(t, 3);
+    cut(c, a, b);
+    await c.startOn();
+    await c.configure([c]);
+    await c.ask('/counter/a', '1');
+    t.regex(await a.configure([a, b]), /^200/);
+    await b.says('/config', /"epoch": 2/);
+    heal(a, b, c);
+    await eventually(
+      'the old cluster tries to connect',
+      async () => /counters of another cluster/.test(a.log + b.log) || null,
+    );
+    t.notRegex(await c.ask('/readyz'), /warning/);
+  },
+);

@@ -19,7 +19,7 @@ const helloFrom = (self: string, voters: readonly string[]) =>
     known,
   );
 
-test('a claim expires after the connection attempts stop', (t) => {
+test('a node stops reporting that another cluster lists it once that cluster stops connecting', (t) => {
   const claims = new Claims(() => {});
   claims.note(helloFrom('10.0.0.1', ['10.0.0.3']));
   for (let tick = 1; tick < CLAIM_TTL_TICKS; tick += 1) claims.tick();
@@ -28,7 +28,7 @@ test('a claim expires after the connection attempts stop', (t) => {
   t.is(claims.claimant, null);
 });
 
-test('a cluster that has removed this address does not claim it, nor does a peer with an invalid address', (t) => {
+test('a handshake is ignored if its cluster no longer lists this node, or if its sender has an invalid address', (t) => {
   const claims = new Claims(() => t.fail());
   claims.note(helloFrom('10.0.0.1', ['10.0.0.1']));
   claims.note(helloFrom('not an\naddress', ['10.0.0.3']));

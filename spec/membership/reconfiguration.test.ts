@@ -82,7 +82,7 @@ test('a node that has missed a change does not confirm the outdated node list', 
   const [a, b, c, d] = await machines(t, 3);
   cut(c, a, b, d);
   t.regex(await a.configure([a, b, c, d]), /^200/);
-  // Its requests get through before its links are back.
+  // The node's HTTP requests get through before its links are back up.
   for (const { server } of [a, b, d])
     server.removeAllListeners('upgrade').on('upgrade', (_, socket) => socket.destroy());
   c.cables.cut.clear();

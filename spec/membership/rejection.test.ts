@@ -173,7 +173,7 @@ test('a removed node is not mistaken for an earlier node at the same address', a
   };
   const { service, listener } = serviceOn(t, disk);
   await service.node.resume();
-  // Either node could be at this address.
+  // The address is ambiguous: either node could be using it.
   t.is(listener()?.known(PEER, null), null);
   t.is(listener()?.known(PEER, 'first')?.identity, 'first');
   t.is(listener()?.known(PEER, 'second')?.identity, 'second');

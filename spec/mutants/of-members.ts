@@ -125,7 +125,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'no exceptions',
   },
   {
-    name: 'a driver proposes its own change despite finding another one',
+    name: 'a coordinator proposes its own change despite finding another one',
     breaks: 'Membership changes: the next configuration',
     file: 'cluster/configuration-register.ts',
     from: 'state ?? configuration',
@@ -225,7 +225,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
     caughtBy: 'recorded',
   },
   {
-    name: 'a member that the driver never contacted keeps its address as its ID',
+    name: 'a member that the coordinator never contacted keeps its address as its ID',
     breaks: 'Admission',
     file: 'cluster/configuration.ts',
     from: '?? [member];',

@@ -141,7 +141,7 @@ for (const { promiseIs, voteIs, cell } of cells) {
   }
 }
 
-test('the unreachable cells are exactly those with a vote above the promise', (t) => {
+test('the only impossible combinations are those with a vote above the promise', (t) => {
   for (const { promiseIs, voteIs, cell } of cells) {
     const isAbove = compareBallots(votes[voteIs]?.ballot ?? null, promises[promiseIs]) > 0;
     t.is(cell === UNREACHABLE, isAbove, `promise ${promiseIs}, vote ${voteIs}`);

@@ -62,7 +62,7 @@ for (const origins of [[], ['c']]) {
   });
 }
 
-test('a node that gets a later accept no longer needs a notification', (t) => {
+test('a pending notification is dropped once its node is sent a later accept', (t) => {
   const { chosen, learner, tickAt } = setUp();
   chosen('1.a/1 a1');
   chosen('1.a/2 a1 a2');

@@ -32,7 +32,7 @@ function inSecondEpoch(isBehindCursor: () => boolean) {
 const later = (round: number, node: string) => ({ round: startOf(2).round + round, node });
 const types = (effects: Effects) => effects.map((effect) => effect.type === 'send' && effect.message.type);
 
-test('a deferred prepare is answered once the bulk transfer passes the register, even if no peer replies', (t) => {
+test('a deferred prepare is answered once the bulk transfer has covered its counter, even if no peer replies', (t) => {
   let isBehindCursor = false;
   const { world, replica, deliverToSelf } = inSecondEpoch(() => isBehindCursor);
   t.deepEqual(types(replica.receive('a', { type: 'prepare', ballot: later(1, 'a') })), ['transfer']);

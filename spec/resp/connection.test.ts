@@ -54,7 +54,7 @@ test('replies stay in order even if a later increment commits first', async (t) 
 });
 
 test('errors distinguish a write that was rejected from one whose outcome is unknown', async (t) => {
-  const reason = 'no majority of the nodes can be reached';
+  const reason = 'cannot reach a majority of the nodes';
   const { client } = await serveResp(t, {
     increment: (name, _amount, done) =>
       done(name === 'a' ? { type: 'unavailable', reason } : { type: 'unknown' }),

@@ -140,7 +140,7 @@ test('an operation that arrives during a read is not answered from it', (t) => {
   t.deepEqual(before, [null, 7n]);
 });
 
-test('a no-op whose read gets no majority is rejected, and later operations proceed', (t) => {
+test('a command that would change nothing is rejected if its read gets no majority, and later operations proceed', (t) => {
   const cluster = connected();
   const { core } = cluster.testNode('a');
   const types: string[] = [];

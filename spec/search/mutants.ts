@@ -60,7 +60,7 @@ export const MUTANTS: readonly Mutant[] = [
         'read a>b',
       ],
     }),
-    broken: /is learned, and was not chosen/,
+    broken: /was learned but never chosen/,
     length: 13,
   },
   {

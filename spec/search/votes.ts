@@ -103,7 +103,9 @@ export function checkResponses(clients: ClientHistory, { observed, chosen, count
   const totals = [0n, ...[...chosen].map((name) => observed.get(name)?.vote.state.total ?? 0n)];
   for (const { kind, node, outcome, amount, value } of operations) {
     if (outcome === 'counted' && !isWithin(amount, counted))
-      throw new InvariantViolation(`an increment at ${node} was answered 200, and is in no chosen state`);
+      throw new InvariantViolation(
+        `an increment at ${node} was acknowledged with 200, but no chosen state includes it`,
+      );
     if (kind === 'read' && outcome === 'read' && !totals.includes(value))
       throw new InvariantViolation(
         `a read at ${node} returned 0o${value.toString(8)}, which was never chosen`,
@@ -121,7 +123,7 @@ export function checkDurability(
 ): void {
   for (const one of clients) {
     if (one?.outcome === 'recorded' && !isWithin(one.amount, counted | recordedAt(one.node)))
-      throw new InvariantViolation(`an increment at ${one.node} was answered 202, and is lost`);
+      throw new InvariantViolation(`an increment at ${one.node} was acknowledged with 202, but was lost`);
     if (one?.outcome !== 'rejected' || one.kind !== 'increment') continue;
     for (const { vote } of observed.values()) {
       if (isWithin(one.amount, vote.state.total))

@@ -236,7 +236,7 @@ export class SearchedWorld {
     );
     for (const chosen of this.#steps.locals.at(state.locals[node] ?? 0).chosen) {
       if (!votes.chosen.has(nameOf(chosen)))
-        throw new InvariantViolation(`${nameOf(chosen)} is learned, and was not chosen`);
+        throw new InvariantViolation(`${nameOf(chosen)} was learned but never chosen`);
     }
   }
 

@@ -11,7 +11,7 @@ const EXPECTED_EVENTS = {
   epoch: 500,
   'epoch without a node': 50,
   rivals: 100,
-  'driver stopped': 50,
+  'coordinator stopped': 50,
   left: 500,
   'disk lost': 10,
   'disk replaced': 5,

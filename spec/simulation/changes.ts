@@ -6,7 +6,7 @@ import { drawFaultRates, FAULTS, named } from './swarm.ts';
 
 const MAX_NODES = 5;
 
-/** Repeated membership changes under client load, with drivers that may fail and disks that may be lost. */
+/** Repeated membership changes under client load, with coordinators that may fail and disks that may be lost. */
 export function drawChanges(random: SeededRandom): Drawn {
   const nodes = named(random.pick([1, 1, 2, 3, 3, 3, 4, 5]), 'node');
   const spares = named(8, 'spare');
@@ -60,16 +60,18 @@ function* changes(
     // The next configuration may include this machine again, with an empty disk.
     if (random.chance(0.15))
       yield { kind: 'wipe', at: at - random.between(0, 50), node: random.pick(wanted) };
-    const drivers = random.chance(0.2) ? [random.pick(wanted), random.pick(wanted)] : [random.pick(wanted)];
-    for (const node of drivers) {
+    const coordinators = random.chance(0.2)
+      ? [random.pick(wanted), random.pick(wanted)]
+      : [random.pick(wanted)];
+    for (const node of coordinators) {
       const stay = wanted.filter(() => random.chance(0.7));
       const more = random.below(3);
       const voters = [...stay, ...spares.slice(used, used + more)].slice(0, MAX_NODES);
       used += more;
       if (voters.length === 0) continue;
-      // Any machine that may be a member by now can drive the change.
-      for (const driver of new Set([node, ...wanted])) {
-        yield { kind: 'change', at, node: driver, voters, forgets };
+      // Any machine that may be a member by now can coordinate the change.
+      for (const coordinator of new Set([node, ...wanted])) {
+        yield { kind: 'change', at, node: coordinator, voters, forgets };
         if (random.chance(0.5)) break;
       }
       wanted = voters;

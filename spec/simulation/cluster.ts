@@ -40,9 +40,9 @@ const INVITE_INTERVAL_MS = 100;
 /** A page size larger than the number of counters in any run. */
 const PAGE = 100;
 
-/** A membership change that a node was asked to drive. */
+/** A membership change that a node was asked to coordinate. */
 interface RequestedChange {
-  readonly driver: NodeId;
+  readonly coordinator: NodeId;
   readonly epoch: number;
   readonly nodes: readonly NodeId[];
 }
@@ -88,8 +88,8 @@ export class Cluster {
         sendClock: (from, to, message) => this.network.carryClock(from.node, to, message),
         ended: (operations) => {
           for (const operation of operations) this.#end(operation, 'lost');
-          if (this.#pendingChanges.some(({ driver }) => driver === node))
-            world.history.count('driver stopped');
+          if (this.#pendingChanges.some(({ coordinator }) => coordinator === node))
+            world.history.count('coordinator stopped');
         },
         inEpoch: (first, configuration) => this.#inEpoch(first, configuration),
         remembered: ({ disk }) => must('caught up', () => caughtUp(node, disk, this.#disks())),
@@ -123,17 +123,17 @@ export class Cluster {
   }
 
   /**
-   * Asks `driver` to change the membership. The result shows up in the history. With `forgets`, removed nodes
+   * Asks `coordinator` to change the membership. The result shows up in the history. With `forgets`, removed nodes
    * that are down are also forgotten.
    */
-  change(driver: NodeId, voters: readonly NodeId[], forgets: boolean): void {
+  change(coordinator: NodeId, voters: readonly NodeId[], forgets: boolean): void {
     const { history } = this.#world;
-    const host = this.host(driver);
-    // The driver probes each machine for its store.
+    const host = this.host(coordinator);
+    // The coordinator probes each machine for its store.
     const hosts = new Set(voters.map((node) => this.#storeAt(this.host(node))).filter((one) => !one.isWiped));
     const members = [...hosts].map(({ node, address }) => ({ address, id: node }));
     if (members.length === 0 || host.proc === null) return;
-    const requested = { driver, epoch: this.epoch, nodes: members.map(({ id }) => id) };
+    const requested = { coordinator, epoch: this.epoch, nodes: members.map(({ id }) => id) };
     if (this.#pendingChanges.some(({ nodes }) => String(nodes) !== String(requested.nodes)))
       history.count('rivals');
     this.#requested.push(requested);
@@ -145,7 +145,7 @@ export class Cluster {
       const change = { voters: members, drained: forgets ? former.filter(isLost) : [] };
       if (formerNode(configuration, change) !== null) return;
       for (const node of change.drained) history.forgotten.add(node);
-      // The driver may know of a later epoch than any node has entered.
+      // The coordinator may know of a later epoch than any node has entered.
       this.#requested.push({ ...requested, epoch: configuration.epoch });
       core.propose(change);
     });
@@ -156,7 +156,7 @@ export class Cluster {
     return members.flatMap(({ id, address }) => id ?? this.#nodesAt(address).slice(0, 1));
   }
 
-  /** The nodes that a read reported as not responding, plus all nodes outside the reader's configuration. */
+  /** The nodes that a read reported as unresponsive, plus all nodes outside the reader's configuration. */
   #unresponsive(reader: NodeId, named: readonly string[]): NodeId[] {
     const { nodes, history } = this.#world;
     const configuration = history.configuration(this.host(reader).epoch);
@@ -412,7 +412,7 @@ export class Cluster {
 
   #onResult(operation: Operation, { type, before, value: { total } }: OperationResult): void {
     if (type === 'too large') {
-      // A key does not keep the total that was too large.
+      // A stored result omits a total that is too large.
       this.#end(operation, 'rejected');
       return;
     }
@@ -447,7 +447,10 @@ export class Cluster {
     // The first attempt may still be applied.
     const outcome = this.#retriedWithKey.has(operation) && !isServed ? 'unknown' : reported;
     if (operation.outcome !== 'pending')
-      throw new Violation('answered once', `${describe(operation)}, and again ${outcome}`);
+      throw new Violation(
+        'answered once',
+        `${describe(operation)}, but completed a second time as ${outcome}`,
+      );
     operation.outcome = outcome === 'recorded' && history.isForgotten(operation.node) ? 'unknown' : outcome;
     operation.end = agenda.now;
     if (operation.value !== null) this.#lastSeen.set(operation.counter, operation.value);

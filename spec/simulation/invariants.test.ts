@@ -40,18 +40,18 @@ test('a vote is chosen when a majority has accepted it, and not before', (t) => 
   );
 });
 
-test('detects two different states with the same ballot and slot', (t) => {
+test('the simulator detects two different states with the same ballot and slot', (t) => {
   const history = new History(NODES);
   propose(history, '1.a', 1, 0o1n);
   propose(history, '1.a', 1, 0o1n);
   t.throws(() => propose(history, '1.a', 1, 0o10n), violation(/carries two different states/));
 });
 
-test('detects a vote that was accepted but never proposed', (t) => {
+test('the simulator detects a vote that was accepted but never proposed', (t) => {
   t.throws(() => accepted(new History(NODES), '1.a', 1, 'a', 'b'), violation(/no node proposed it/));
 });
 
-test('chain: detects a chosen state that does not extend a lower one, in either order', (t) => {
+test('the "chain" invariant detects a chosen state that does not extend a lower one, in either order', (t) => {
   const history = new History(NODES);
   choose(history, '2.b', 1, 0o11n);
   choose(history, '1.a', 1, 0o1n);
@@ -60,7 +60,7 @@ test('chain: detects a chosen state that does not extend a lower one, in either 
   t.throws(() => chain(history), violation(/slot 1 does not extend slot 2/));
 });
 
-test('once: detects an increment that is applied twice', (t) => {
+test('the "once" invariant detects an increment that is applied twice', (t) => {
   const history = new History(NODES);
   choose(history, '1.a', 1, 0o111n);
   t.notThrows(() => once(history));
@@ -68,7 +68,7 @@ test('once: detects an increment that is applied twice', (t) => {
   t.throws(() => once(history), violation(/slot 2 counts an increment twice/));
 });
 
-test('shown: detects a value that was never chosen', (t) => {
+test('the "shown" invariant detects a value that was never chosen', (t) => {
   const history = new History(NODES);
   history.operations.push(observed('value', [0, 10], 'read', 0n), observed('value', [20, 30], 'read', 0o1n));
   t.throws(() => shown(history), violation(/was never chosen/));

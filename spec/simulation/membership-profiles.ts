@@ -5,7 +5,7 @@ import { COUNTER } from './profiles.ts';
 import type { Step } from './steps.ts';
 import { named } from './swarm.ts';
 
-/** Sends a steady stream of requests to `nodes`, so that every fault hits something in flight. */
+/** Sends a steady stream of requests to `nodes`, so that every fault affects a request in flight. */
 function* busy(
   random: SeededRandom,
   nodes: readonly NodeId[],
@@ -21,25 +21,25 @@ function* busy(
 }
 
 /**
- * The driver of a change has slow links to the other nodes. They stay in the previous epoch while the new
- * nodes, or the driver alone, already accept writes. Some crash just as they learn of the change.
+ * The coordinator of a change has slow links to the other nodes. They stay in the previous epoch while the new
+ * nodes, or the coordinator alone, already accept writes. Some crash just as they learn of the change.
  */
 export function drawLaggingVoters(random: SeededRandom): Drawn {
   const nodes = named(random.pick([3, 3, 5]), 'node');
   const spares = named(2, 'spare');
-  const driver = random.pick(nodes);
-  const others = nodes.filter((node) => node !== driver);
+  const coordinator = random.pick(nodes);
+  const others = nodes.filter((node) => node !== coordinator);
   const at = random.between(700, 1_500);
-  const voters = random.pick([[driver], spares, spares.slice(1), [driver, ...spares]]);
+  const voters = random.pick([[coordinator], spares, spares.slice(1), [coordinator, ...spares]]);
   const steps: Step[] = [
     // Writes through a distant leader raise a node's timeout, so it waits longer for read replies.
-    ...busy(random, random.pick([nodes, [driver]]), [100, at], 30, 0.8),
+    ...busy(random, random.pick([nodes, [coordinator]]), [100, at], 30, 0.8),
     ...busy(random, others, [at, at + 2_500], 10, random.pick([0, 0.5])),
     ...busy(random, voters, [at, at + 2_500], 10, 0.8),
-    { kind: 'change', at, node: driver, voters, forgets: false },
+    { kind: 'change', at, node: coordinator, voters, forgets: false },
   ];
   const far = random.pick([[], others.slice(1), others]);
-  const ways = far.map((node) => [driver, node] as const);
+  const ways = far.map((node) => [coordinator, node] as const);
   steps.push({ kind: 'slow link', at: 0, for: FAULT_PHASE_MS, ways, takes: random.pick([100, 400]) });
   if (random.chance(0.5)) steps.push(...others.flatMap((node) => [...crashes(random, node, at)]));
   const faultRates = {
@@ -59,7 +59,7 @@ function* crashes(random: SeededRandom, node: NodeId, at: number): Generator<Ste
   else yield { ...stops, kind: 'ambush', node, moment, with: 'crash' };
 }
 
-/** Two drivers propose different changes, and one crashes when only some voters have its proposal. */
+/** Two coordinators propose different changes, and one crashes when only some voters have its proposal. */
 export function drawRivals(random: SeededRandom): Drawn {
   const nodes = named(random.pick([2, 3, 3, 5]), 'node');
   const spares = named(8, 'spare');
@@ -70,16 +70,16 @@ export function drawRivals(random: SeededRandom): Drawn {
     const [one, other] = [random.pick(wanted), random.pick(wanted)];
     const lists = [one, other].map((node) => [node, ...free.splice(0, random.below(2))]);
     for (const [i, voters] of lists.entries()) {
-      const driver = i === 0 ? one : other;
+      const coordinator = i === 0 ? one : other;
       steps.push({
         kind: 'change',
         at: at + i * random.between(0, 60),
-        node: driver,
+        node: coordinator,
         voters,
         forgets: false,
       });
     }
-    // The driver may crash while flushing the configuration that it just decided.
+    // The coordinator may crash while flushing the configuration that it just decided.
     const moment = random.pick(['begins a flush', 'ends a flush'] as const);
     const stops = {
       kind: 'ambush',

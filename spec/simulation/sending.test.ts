@@ -32,7 +32,7 @@ function chosenLow(): History {
 
 const violation = (message: RegExp) => ({ instanceOf: InvariantViolation, message });
 
-test('durable: detects a promise, vote or read reply that is sent before it is durable', (t) => {
+test('the "durable" invariant detects a promise, vote or read reply that is sent before it is durable', (t) => {
   const { ballot: promise, slot } = high;
   for (const message of [
     { type: 'promise', ballot: promise, vote: null, chosen: null },
@@ -44,7 +44,7 @@ test('durable: detects a promise, vote or read reply that is sent before it is d
   }
 });
 
-test('promised: detects a proposal in a ballot that is not durable or belongs to another node', (t) => {
+test('the "promised" invariant detects a proposal in a ballot that is not durable or belongs to another node', (t) => {
   const prepare = { type: 'prepare', ballot: high.ballot } as const;
   t.throws(() => promised(sending(prepare)), violation(/not promised durably/));
   t.notThrows(() => promised(sending(prepare, { promise: high.ballot })));
@@ -54,7 +54,7 @@ test('promised: detects a proposal in a ballot that is not durable or belongs to
   );
 });
 
-test('learned: detects a vote falsely reported as chosen, in a message or on disk', (t) => {
+test('the "learned" invariant detects a vote falsely reported as chosen, in a message or on disk', (t) => {
   const { ballot: promise, slot } = high;
   t.notThrows(() => learned(sending({ type: 'learn', chosen: low })));
   for (const message of [
@@ -68,7 +68,7 @@ test('learned: detects a vote falsely reported as chosen, in a message or on dis
   });
 });
 
-test('covered: detects a 202 that neither the watermark nor the chosen vote covers', (t) => {
+test('the "covered" invariant detects a read reply that omits an increment acknowledged with 202', (t) => {
   const answer = { type: 'readReply', round, promised: null, vote: null, watermark: null } as const;
   const hidden = sending({ ...answer, chosen: null });
   hidden.history.recorded.push(observed('increment', [0, 10], 'recorded', 0n, { amount: 0o1n }));

@@ -68,11 +68,11 @@ function* clockFaults(random: SeededRandom, nodes: readonly NodeId[], isSubtle: 
       else if (suspends && random.chance(0.5)) yield { ...fault, kind: 'suspend' };
       else {
         yield { ...fault, kind: 'wall clock', by: sign * random.pick(errors) };
-        // A restarted node has only its faulty clock to go by.
+        // A restarted node has no time source but its faulty clock.
         if (random.chance(0.5))
           yield { kind: 'crash', at: at + random.between(0, 500), for: 100, nodes: [fault.node] };
       }
-      // Clocks that are wrong during the same probe count as wrong together.
+      // Clocks that are wrong during the same probe count as simultaneous faults.
       at += fault.for + CLOCK_PROBE_INTERVAL_MS;
     }
   }
@@ -183,7 +183,9 @@ function neverEarly(observed: readonly Observed[], tolerance: number): void {
         end < first.start + WINDOW - tolerance,
     );
     if (early !== undefined)
-      throw new Error(`${first.counter}: ${first.kind} at ${first.start} or later, over by ${early.end}`);
+      throw new Error(
+        `${first.counter}: the window started at ${first.start} or later, but ended by ${early.end}`,
+      );
   }
 }
 
@@ -194,7 +196,7 @@ function expiryIsFinal(observed: readonly Observed[]): void {
     const former = new Set(held.filter(({ end }) => end < miss.start).map(({ holder }) => holder));
     const back = held.find(({ start, holder }) => start > miss.end && former.has(holder));
     if (back !== undefined)
-      throw new Error(`lock ${back.holder} was gone by ${miss.end}, and back at ${back.start}`);
+      throw new Error(`lock ${back.holder} had expired by ${miss.end}, but reappeared at ${back.start}`);
   }
 }
 

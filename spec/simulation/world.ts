@@ -27,7 +27,7 @@ export interface World {
   readonly knowsOnlyAddresses: boolean;
   /** Whether some increments have a bound. */
   readonly areBounded: boolean;
-  /** The nodes derive cluster time from wall clocks that can be wrong. Otherwise each just trusts its own. */
+  /** The nodes derive cluster time from wall clocks that can be wrong. Otherwise, each uses its own clock. */
   readonly hasWallClocks?: boolean;
   readonly agenda: EventQueue;
   readonly history: History;

@@ -38,7 +38,7 @@ const counted = observed('increment', [0, 10], 'counted', 3n, { amount: 3n });
 const recorded = observed('increment', [20, 30], 'recorded', 0n, { amount: 4n });
 const read = observed('read', [40, 50], 'read', 3n);
 
-test('accepts responses that match the trace, and responses that never reached a client', (t) => {
+test('the checker accepts responses that match the trace, and responses that never reached a client', (t) => {
   t.deepEqual(contradictions(counted, recorded, read, observed('value', [60, 70], 'read', 3n)), []);
   t.deepEqual(
     contradictions(counted, recorded, observed('increment', [0, 10], 'lost', 0n, { amount: 9n })),
@@ -53,29 +53,32 @@ for (const [title, operation, pattern] of [
   ['a read of another value', { ...read, value: 7n }, /never sent/],
   ['a response from another node', { ...read, node: 'b' }, /never sent/],
 ] as const) {
-  test(`contradicts the trace: ${title}`, (t) => {
+  test(`the checker detects ${title}`, (t) => {
     t.regex(contradictions(operation).join(), pattern);
   });
 }
 
-test('contradicts the trace: a response to an increment that no client sent', (t) => {
-  t.regex(contradictions(counted, read).join(), /0x4 of hits at a: 1 acknowledged that no client sent/);
+test('the checker detects a response to an increment that no client sent', (t) => {
+  t.regex(
+    contradictions(counted, read).join(),
+    /0x4 of hits at a: 1 acknowledged increments were never sent/,
+  );
   t.deepEqual(contradictions(counted, { ...recorded, outcome: 'lost', end: Infinity }), []);
   t.is(contradictions(counted, { ...recorded, outcome: 'rejected' }).length, 1);
 });
 
-test('contradicts real time: an increment that starts after its result was read', (t) => {
+test('the checker detects an increment that starts after its result was read', (t) => {
   t.deepEqual(contradictions(counted, recorded, read), []);
   const late = { ...counted, start: 60, end: 70 };
   t.regex(contradictions(late, recorded, read).join(), /go back in time/);
   t.regex(contradictions({ ...counted, start: 11 }, recorded).join(), /it ended before it began/);
 });
 
-test('contradicts the trace: one response received twice', (t) => {
+test('the checker detects a response that was received twice', (t) => {
   t.is(contradictions(counted, { ...counted }, recorded).length, 1);
 });
 
-test('detects a real-time violation even if every response is in the trace', (t) => {
+test('the checker detects a real-time violation even if every response is in the trace', (t) => {
   const late = observed('increment', [60, 70], 'counted', 3n, { amount: 3n });
   const early = observed('read', [0, 5], 'read', 7n);
   const client = new Client([late, early]);

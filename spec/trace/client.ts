@@ -85,7 +85,7 @@ export class Client {
       if (kind === 'increment' && mayBeAnswered) decrement(this.#answered, increment(node, counter, amount));
     }
     for (const [key, left] of this.#answered) {
-      if (left > 0) found.push(`${key}: ${left} acknowledged that no client sent`);
+      if (left > 0) found.push(`${key}: ${left} acknowledged increments were never sent by a client`);
     }
     for (const ofOne of Map.groupBy(operations, ({ counter }) => counter).values()) {
       const decrease = firstAnachronism(ofOne);

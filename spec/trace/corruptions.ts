@@ -86,7 +86,7 @@ export const corruptions: readonly Case[] = [
         batches: (line.batches as string[]).map((batch) => batch.replace(/\+.*/, '+999')),
       }),
     ),
-    /a batch is as its origin sealed it/,
+    /a batch matches what its origin sealed/,
   ],
   [
     'an operation is answered with a wrong value',

@@ -84,6 +84,6 @@ test('a recorded batch may be resealed after a crash, however many batches were 
   t.is(
     guardOf(() => ({ batch: '1.2+64' })),
     'batch numbers increase',
-    'one that is not on record',
+    'a batch that was never recorded',
   );
 });

@@ -161,7 +161,7 @@ export function instanceAt(node: NodeId): Instance {
 
 export function portOf(server: { address(): AddressInfo | string | null }): number {
   const address = server.address();
-  if (address === null || typeof address === 'string') throw new Error('the server does not listen');
+  if (address === null || typeof address === 'string') throw new Error('the server is not listening');
   return address.port;
 }
 

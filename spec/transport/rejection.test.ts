@@ -124,7 +124,7 @@ test('a link from a peer that this node should dial is rejected', async (t) => {
   await node.kill();
 });
 
-test('admit receives the whole hello, and can reject the peer', async (t) => {
+test('the admit callback receives the full handshake, and can reject the peer', async (t) => {
   const { node, nodes } = await accepting();
   const calls: Hello[] = [];
   node.admit = (hello) => {

@@ -58,7 +58,7 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
   } catch (error) {
     if (!restore.mayHaveWritten) throw error;
     const advice =
-      'Part of the backup may have been restored. It is safe to run the command again, at any node.';
+      'Part of the backup may have been restored. It is safe to run the command again, on any node.';
     throw new Failure(`${explain(error)}. ${advice}`, 'unknown');
   } finally {
     progress.end();

@@ -99,7 +99,7 @@ const NAME = 'counter name, such as shop/apples';
 
 function addCounterCommands(program: Command): void {
   withRetryOptions(program.command('add'))
-    .description('Add to a counter and print the new value. Automatic retries never add twice.')
+    .description('Add to a counter and print the new value. Retries are automatic and never double count.')
     .argument('<name>', NAME)
     // Commander prints an undescribed default as JSON, which can't represent a BigInt.
     .addArgument(
@@ -201,7 +201,7 @@ old nodes, start a new cluster on empty data directories, and run \`quorate impo
 docs/backup.md#recover-from-a-lost-majority`;
 
 const CLIENTS_HELP = `
-Keep clients away until the restore has finished. A counter that a client creates first is skipped, and --overwrite
+Block client traffic until the restore has finished. A counter that a client creates first is skipped, and --overwrite
 discards what the client wrote.`;
 
 function addMemberCommands(program: Command): void {
@@ -250,7 +250,7 @@ function addBackupCommands(program: Command): void {
     .addHelpText('after', RECOVERY_HELP)
     .action(lazy(() => import('./export.ts'), 'exportCounters'));
   withNodeOptions(program.command('import'))
-    .description('Restore a backup. Existing counters are skipped, so it is safe to retry at any node.')
+    .description('Restore a backup. Existing counters are skipped, so it is safe to retry on any node.')
     .argument('<file>', 'a backup written by `quorate export`, or - for stdin')
     .option('--overwrite', 'replace existing counters instead of skipping them')
     .option('--list-skipped', 'print each skipped counter to stdout, as a line of JSON')
@@ -266,7 +266,7 @@ function addCertsCommand(program: Command): void {
     .description('Create a CA for the cluster and a TLS certificate for each node. Never overwrites a key.')
     .argument(
       '<address...>',
-      'node addresses; separate several names of one node with commas, as in 10.0.0.1,db1',
+      'node addresses; if a node has several, separate them with commas, as in 10.0.0.1,db1',
       parseNodes,
     )
     .option('--dir <directory>', 'directory for the certificates and keys', 'certs')

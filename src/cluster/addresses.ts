@@ -14,7 +14,7 @@ interface Endpoint {
 
 type ParsedNode =
   | { readonly kind: 'node'; readonly node: Address; readonly endpoint: Endpoint }
-  /** `reason` is a predicate whose subject is the address, as in "1.2.3 is not an IP address …". */
+  /** `reason` completes a sentence that starts with the address, as in "1.2.3 is not an IP address …". */
   | { readonly kind: 'invalid'; readonly reason: string };
 
 const FORMS = 'such as 10.0.0.1, 10.0.0.1:7778, [::1]:7778 or node-1.example.com';

@@ -286,7 +286,7 @@ export class ClusterClock {
       this.#samplesOf(round).filter(agrees).length >= round.quorum;
     const sharesTime = ({ wall, time }: Sample) => {
       if (time !== null) return isClose(time);
-      // A starting peer has no objection, since it is about to adopt this node's time. But it can't rule out a suspend.
+      // A starting peer counts as agreeing, since it is about to adopt this node's time. But it can't rule out a suspend.
       return wall === round.ownWall || !this.#isSuspect || isClose(wall);
     };
     return isMajority(({ wall }) => isClose(wall)) || isMajority(sharesTime);

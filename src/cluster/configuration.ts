@@ -96,7 +96,7 @@ export function formerNode(current: Configuration, { voters }: NodeChange): Memb
 
 /**
  * The configuration that follows `current`. Voters that are no longer listed become departing nodes (`leavers`),
- * unless they have drained. A voter that the coordinator has never met has no ID yet, and the first node to connect
+ * unless they have drained. A voter that the coordinator never reached has no ID yet, and the first node to connect
  * from its address fills that slot. In `before`, the first epoch's voters keep their null IDs, because other nodes
  * may know of a second node at the same address.
  */

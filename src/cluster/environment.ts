@@ -23,7 +23,7 @@ export interface NodeEnvironmentOptions extends Minority {
   readonly random: Random;
   readonly clock: ClusterTime;
   readonly isTraced: boolean;
-  /** Returns false if the cluster may never commit what this node accepts alone. That forces `minority` to `reject`. */
+  /** False if increments accepted without a majority might never commit. That forces `minority` to `reject`. */
   readonly isAdmitted?: () => boolean;
   /** Whether more than one client request is in flight at this node. */
   readonly hasConcurrentRequests: () => boolean;

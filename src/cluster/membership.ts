@@ -138,7 +138,7 @@ export function isOwnCluster({ self, initialAddress, cluster }: Membership, stat
   return [...names, ...state.configuration.gone].some((name) => name === self || isAwaited(name));
 }
 
-/** Whether this node has never seen a majority of its bootstrap list, so that nothing was committed with its help. */
+/** Whether this node has never seen a majority of its bootstrap list, so it can't have helped commit anything. */
 export function neverHadMajority({ configuration, stores }: Membership): boolean {
   const met = Object.values(stores).filter((ids) => ids.length > 0).length;
   return configuration.epoch === 1 && 2 * met <= configuration.voters.length;

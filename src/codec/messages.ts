@@ -240,7 +240,7 @@ function json<M extends NodeMessage>(): Codec<M> {
 /** Flags of `changed`. */
 const [HAS_MORE, IS_BEHIND] = [1, 2];
 
-/** Pages spell out the names of their counters. Numbering them would evict the busy counters from the name table. */
+/** Pages send counter names in full. Numbering them would evict the busy counters from the name table. */
 const nodeCodecs: Codecs<NodeMessage> = {
   changes: {
     encode(to, { identity, since }) {

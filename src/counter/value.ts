@@ -35,7 +35,7 @@ export type Metadata = Omit<Value, 'total'>;
 
 export const NOTHING: Value = { total: 0n, exists: false, period: null, spent: [] };
 
-/** The smallest magnitude that only plain increments can add to. Operations can still read, replace or delete it. */
+/** From this magnitude on, only plain increments can add to a total. Operations can still read, replace or delete it. */
 export const TOO_LARGE = 10n ** BigInt(MAX_OPERATION_DIGITS);
 const TOO_SMALL = -TOO_LARGE;
 

@@ -26,7 +26,7 @@ export const BROWSER_HEADERS = [
 
 /**
  * Whether a browser may have sent the request. A same-origin GET over plain HTTP has neither Origin nor Sec-Fetch-*,
- * so this has to go by headers that a page can't remove.
+ * so this must rely on headers that a page can't remove.
  */
 export function isFromBrowser(headers: IncomingHttpHeaders): boolean {
   if ((headers.origin ?? headers.referer ?? headers['sec-fetch-site']) !== undefined) return true;

@@ -1,5 +1,5 @@
 /**
- * Passes single requests to node:http. Left alone with a socket, node:http parses everything that arrives and runs
+ * Passes single requests to node:http. Given a socket, node:http parses everything that arrives and runs
  * all pipelined requests concurrently. Here it gets the bytes of one request and no more, so the connection decides
  * when the next one starts, and whether the fast path serves it.
  */
@@ -14,7 +14,7 @@ export interface HttpInput {
   end(): void;
 }
 
-/** Calls `connect`, which introduces `socket` to node:http, and takes over the listeners that would read from it. */
+/** Calls `connect`, which hands `socket` to node:http, and takes over the listeners that would read from it. */
 export function interceptInput(socket: Socket, connect: (socket: Socket) => void): HttpInput {
   connect(socket);
   const parse = socket.listeners('data').at(-1) as HttpInput['parse'];

@@ -28,7 +28,7 @@ export function headProblem(error: Error): Answer {
 }
 
 /**
- * Detectable only if the request started in the packet that overflowed. Otherwise the headers get the blame.
+ * Detectable only if the request started in the packet that overflowed. Otherwise the error blames the headers.
  */
 function requestLineIsTooLong(error: Error): boolean {
   if (!('rawPacket' in error) || !Buffer.isBuffer(error.rawPacket)) return false;

@@ -348,7 +348,7 @@ class ProposalQueue<T extends TypeConfig> {
   readonly #machine: Machine<T>;
   /** One per lane. A command stays queued until a chosen state includes it, even if an accept fails. */
   #commands: T['command'][] = [];
-  /** One per reader. */
+  /** The latest read round of each node that is waiting. */
   #reads: readonly PiggybackedRead[] = [];
 
   constructor(machine: Machine<T>) {

@@ -91,7 +91,7 @@ export class Connection implements Consumer {
   #actionsInFlight = 0;
   /** Estimated memory of `#waiting`. It includes all input since the oldest command, which arguments keep alive. */
   #inFlightBytes = 0;
-  /** The reader's position after the last command that was started. */
+  /** The parser's position after the last command that was started. */
   #position = 0;
   /** Whether the commands in flight are reads or writes. */
   #isReading = true;
@@ -325,7 +325,7 @@ export class Connection implements Consumer {
     else if (typeof value === 'number') this.#quota.spend(value);
     else if (typeof value === 'object') this.#workBytes = value.holds;
     else {
-      // A command with work runs alone, so no earlier reply is outstanding.
+      // A multi-turn command runs alone, so no earlier reply is outstanding.
       this.#replies += value;
       this.#quota.spend(1 + Math.floor(value.length / BYTES_PER_UNIT));
     }

@@ -33,7 +33,7 @@ export class Increments {
   readonly #api: Api;
   readonly #onError: (error: unknown) => void;
   #runs: Run[] = [];
-  /** Only a counter's last run may grow, or an increment would overtake a different one. */
+  /** Merge only into a counter's latest group, or an increment would overtake a different one. */
   #last = new Map<string, Run>();
   #isScheduled = false;
 
@@ -91,7 +91,7 @@ export class Increments {
   };
 }
 
-/** Gives each increment of a run the total right after it. */
+/** Gives each merged increment the total right after it. */
 function reply({ action, times, callers }: Run, result: Result<'operations'>): void {
   const { amount } = action;
   const first = result.type === 'applied' ? result.replies[0] : undefined;

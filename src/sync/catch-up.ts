@@ -35,7 +35,7 @@ interface CatchUpOptions {
  */
 export type Freshness = 'current' | 'behind' | 'recovering';
 
-/** What this node has found out since it started or lost its majority. */
+/** What this node has learned since it started or lost its majority. */
 interface Gap {
   /** The number of chosen votes that it was missing. */
   missed: number;
@@ -96,7 +96,7 @@ export class CatchUp {
   get freshness(): Freshness {
     const gap = this.#gap;
     if (gap === null) return 'current';
-    // A crash loses the last few chosen notices at every node, so a handful of missed votes means nothing.
+    // A crash loses the last few chosen notices at every node, so a few missed votes are normal.
     const isShared = 1 + gap.peersBehind.size >= this.#majority && gap.missed < CHANGES_PER_PAGE;
     return isShared ? 'recovering' : 'behind';
   }
@@ -223,7 +223,7 @@ export class CatchUp {
     const { store } = this.#engine;
     const page = store.changes(since, CHANGES_PER_PAGE);
     const until = page.at(-1)?.number ?? since;
-    // Later changes reach the peer over its link. Without this limit it could chase a busy node forever.
+    // Later changes reach the peer over its link. Without this limit, it might never catch up with a busy node.
     const horizon = this.#horizons.get(to) ?? 0;
     const more = until < (since < horizon ? horizon : store.lastChange());
     // These votes may be newer than the change log and not yet durable. That is safe, because they are chosen.

@@ -249,7 +249,7 @@ export class StateTransfer {
       const former = hasNothing ? EMPTY : hot === null ? cache.load(counter) : null;
       const own = hot ?? (former as StoredCounter).register;
       if (compareBallots(own.promise, start) >= 0 || compareVotes(own.vote, vote) >= 0) continue;
-      // A node that was not asked to vote has usually learned the state.
+      // A node outside the quorum has usually learned the state.
       const known = compareVotes(own.chosen, vote) === 0 ? own.chosen?.state : undefined;
       const state = known ?? sent;
       this.#lacksStates ||= known === undefined;

@@ -59,7 +59,7 @@ export type PeerQuery = z.infer<typeof querySchema>;
 export const joinStatusSchema = z.object({
   /** The node's address in its cluster, or null if it is not in one. */
   address: addressSchema.nullable(),
-  /** Why the store cannot join, phrased as a predicate of the node: "runs on an old copy of its data". */
+  /** Why the store cannot join, phrased to follow the node's address: "runs on an old copy of its data". */
   obstacle: z.string().nullable(),
   isOldCopy: z.boolean(),
   /** 0 if the node is not in a cluster. */

@@ -254,7 +254,7 @@ async function killCoordinator(
 }
 
 const coordinator: Scenario = {
-  name: 'kill-driver',
+  name: 'kill-coordinator',
   goal: 'The coordinator of a membership change is killed at each stage: probe, decide, close and transfer. The same change is then requested from another node, and is applied exactly once.',
   nodes: 4,
   spare: 1,

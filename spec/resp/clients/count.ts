@@ -31,7 +31,7 @@ export async function count(client: Client): Promise<void> {
   const increment = async () => {
     while (left > 0) {
       left -= 1;
-      // A client that queues commands while it reconnects replies late. Any other fails immediately.
+      // While reconnecting, a client either queues commands and replies late, or fails them immediately.
       await client.increment(key).then(
         (value) => {
           answers.push(value);

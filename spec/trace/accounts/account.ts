@@ -1,5 +1,5 @@
 /**
- * Bookkeeping on top of the specification: the earlier events for one counter on one node, which later events
+ * Extra state beyond the specification: the earlier events for one counter on one node, which later events
  * on any node must be consistent with.
  */
 import { type BatchNumber, compareNumbers } from '../../../src/counter/state.ts';
@@ -95,7 +95,7 @@ export class Recent<N, V> {
     return this.#known.findLast((one) => this.#compare(one.number, number) === 0)?.value;
   }
 
-  /** Also true if the number may have been evicted. */
+  /** Whether `number` is stored, or is old enough to have been evicted. */
   has(number: N): boolean {
     return this.isForgotten(number) || this.find(number) !== undefined;
   }

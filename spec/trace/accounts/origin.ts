@@ -89,7 +89,7 @@ export const originAccounts: Accounts = {
     agree(
       line.status !== 202 || record === null || answered.sum <= record.amount,
       'a record covers every acknowledged increment',
-      () => `${answered.sum} is answered, the record has ${record?.amount}`,
+      () => `${answered.sum} was acknowledged, but the record has ${record?.amount}`,
     );
   },
 
@@ -147,7 +147,7 @@ function checkCommitLearned(
 }
 
 /**
- * A recorded batch is either the one in flight, with its sealed amount, or a later one that is still open.
+ * Checks that a batch on disk is either the one in flight, with the amount it was sent with, or a later, unsent one.
  */
 function isOpen({ account, seals, disk }: Site, { number, amount }: Part, run: number): void {
   const seal = seals.find((one) => compareNumbers(one.number, number) === 0);

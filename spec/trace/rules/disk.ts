@@ -51,7 +51,7 @@ export const diskRules: Rules<'loaded' | 'writing' | 'flushed'> = {
       );
       demand(
         compareBallots(vote.ballot, promise) <= 0,
-        'a vote promises its ballot',
+        'a vote implies a promise for its ballot',
         () => `${vote.name} is above the promise ${line.promise}`,
       );
     } else if (vote !== null && vote.digest !== disk.vote?.digest) spec.proposal(vote);

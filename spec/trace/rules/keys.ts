@@ -26,7 +26,7 @@ export function keyAnswered(
   );
 }
 
-/** The verdict of the highest chosen state, which must have one. Null without a key, or if the checker lacks that state. */
+/** Looks up the key in the highest chosen state. Null without a key, or if the checker lacks that state. */
 export function chosenVerdict({ chosen }: CounterSpec, operation: BatchedOperation): KeyVerdict | null {
   const state = chosen?.state ?? null;
   if (state === null || operation.key === undefined) return null;

@@ -137,7 +137,7 @@ export function operationsSealed(
     operationSeals.length === BATCHES && first !== undefined && compareNumbers(number, first.number) < 0;
   demand(
     seal !== undefined || isForgotten,
-    'a batch is as its origin sealed it',
+    'a batch matches what its origin sealed',
     () => `${origin} never sealed batch ${number.incarnation}.${number.sequence}`,
   );
   return seal ?? null;

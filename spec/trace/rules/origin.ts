@@ -52,7 +52,7 @@ export const originRules: Rules<'sealed' | 'submit' | 'answered'> = {
     demand(
       seal.answered <= seal.amount,
       'responses do not exceed the batch',
-      () => `${seal.answered} of ${numberText(number)} is answered, it has ${seal.amount}`,
+      () => `${seal.answered} of ${numberText(number)} was acknowledged, but the batch has ${seal.amount}`,
     );
   },
 };

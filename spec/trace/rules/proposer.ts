@@ -166,7 +166,7 @@ function leadingOf({ leading }: Site, ballot: string): Leading {
   return leading;
 }
 
-/** Demands a majority of the voters of the ballot's epoch. */
+/** Requires a majority of the voters of the ballot's epoch. */
 function isMajority({ epochs }: CounterSpec, nodes: readonly NodeId[], ballot: Ballot): void {
   const distinct = new Set(nodes.filter((node) => epochs.isVoter(node, { ballot })));
   demand(
@@ -211,7 +211,7 @@ export function isSealed(spec: CounterSpec, origin: NodeId, { number, amount }: 
   const seal = site.seals.find((one) => compareNumbers(one.number, number) === 0);
   demand(
     seal !== undefined && seal.amount === amount,
-    'a batch is as its origin sealed it',
+    'a batch matches what its origin sealed',
     () => `${origin} ${numberText(number)} is ${seal === undefined ? 'not sealed' : `+${seal.amount}`}`,
   );
 }

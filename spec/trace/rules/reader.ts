@@ -38,7 +38,8 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     demand(
       isBelow || state == null || counts(state, line.node, recorded),
       'a read reply covers every 202',
-      () => `${numberText(recorded)} was answered 202, the watermark is ${line.watermark ?? 'none'}`,
+      () =>
+        `${numberText(recorded)} was acknowledged with 202, but the watermark is ${line.watermark ?? 'none'}`,
     );
   },
 
@@ -88,7 +89,7 @@ export const readerRules: Rules<'read begun' | 'read answered' | 'read finished'
     demand(
       compareVotes(vote, site.shown) >= 0,
       'value never decreases',
-      () => `it has shown ${site.shown?.name}`,
+      () => `it has already returned ${site.shown?.name}`,
     );
     demand(
       compareVotes(vote, site.disk.chosen) === 0,

@@ -118,7 +118,7 @@ const WRITE_ERRORS = {
     'unavailable',
     'The node cannot serve the request right now, and nothing was changed. With an Idempotency-Key the ' +
       'outcome is `unknown`, because an earlier attempt may have been applied.',
-    'no majority of the nodes can be reached, and this operation requires one',
+    'cannot reach a majority of the nodes, and this operation requires one',
     { headers: ['Counter-Outcome', 'Counter-Node?', 'Retry-After'] },
   ),
   520: errorResponse(
