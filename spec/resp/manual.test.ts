@@ -45,3 +45,12 @@ test('every example command in the Redis guide gets the reply shown there', asyn
     }
   }
 });
+
+test('a real node lists its own address in CLUSTER SLOTS', async (t) => {
+  const cluster = await ProcessCluster.start(1, (port) => ['--redis', `127.0.0.2:${port}`]);
+  t.teardown(() => cluster.dispose());
+  const { port } = new URL(cluster.nodes[0]?.url ?? '');
+  const client = await connectRaw(t, Number(port), '127.0.0.2');
+  client.write(command('CLUSTER SLOTS') + command('QUIT'));
+  t.regex(await client.closed(), new RegExp(`:16383\r\n.*127\\.0\\.0\\.2\r\n:${port}\r\n`, 's'));
+});

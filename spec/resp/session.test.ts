@@ -228,3 +228,12 @@ test('CLUSTER reports this node as the owner of all slots, and the others as its
   t.regex(text, / 10\.0\.0\.2:6380@6380 myself,master - .* 0-16383\n\w{40} 10\.0\.0\.1:6379@6379 slave /);
   t.false(text.includes('10.0.0.3'));
 });
+
+test('a command that hits a bug gets an error, and its connection is closed', async (t) => {
+  const configuration = () => {
+    throw new TypeError('a bug');
+  };
+  const { client } = await serveResp(t, { configuration });
+  client.write(command('PING') + command('CLUSTER INFO') + command('PING'));
+  t.is(await client.closed(), '+PONG\r\n-ERR internal error\r\n');
+});

@@ -18,8 +18,10 @@ interface Node {
 }
 
 /** The reachable nodes that serve the Redis protocol, starting with this one. */
-function nodesOf({ self, configuration }: NodeService): readonly Node[] {
-  return configuration()
+function nodesOf(service: NodeService): readonly Node[] {
+  const { self } = service;
+  return service
+    .configuration()
     .nodes.toSorted((a, b) => Number(b.address === self) - Number(a.address === self))
     .flatMap(({ id, redis }) =>
       redis === undefined

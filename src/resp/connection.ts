@@ -260,12 +260,13 @@ export class Connection implements Consumer {
       this.#add(first);
       return;
     }
-    const waiting = this.#expect(key);
     // EXEC takes over the memory of its transaction.
     const queued = this.#session.transaction === null ? transaction?.bytes : undefined;
+    // If this throws, no empty reply may be queued yet, or the connection would wait for it forever.
+    const reply = first === undefined && prepared.work === undefined ? replyTo(prepared, []) : null;
+    const waiting = this.#expect(key);
     this.#hold(waiting, queued ?? OVERHEAD_BYTES * prepared.actions.length + STRING_BYTES * args.length);
-    if (first === undefined && prepared.work === undefined)
-      this.#replyImmediately(waiting, replyTo(prepared, []));
+    if (reply !== null) this.#replyImmediately(waiting, reply);
     else this.#job = this.#execute(prepared, waiting);
     if (this.#session.isOver) this.#stopReading();
   }
