@@ -1,3 +1,4 @@
+import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
@@ -208,3 +209,20 @@ test.serial('trusting an intermediate CA does not trust its root or its siblings
     t.regex(String(await rejectionAt(member)), /^TLS handshake failed: /);
   }
 });
+
+test.serial(
+  'a 0.3.0 node with the same secret authenticates, so that it can learn of a version mismatch',
+  async (t) => {
+    const { node, kill } = await startNode('127.0.0.1', 'called', securityOf({ secret }));
+    t.teardown(kill);
+    const { host, port } = nodeEndpoint(node);
+    const nonce = Buffer.alloc(32);
+    const socket = connect(port, host);
+    socket.write(Buffer.concat([Buffer.of(1), nonce]));
+    const [challenge] = await once(socket, 'data');
+    const sign = (role: string) =>
+      createHmac('sha256', secret).update(role).update(nonce).update(challenge.subarray(1)).digest();
+    socket.end(sign('caller'));
+    t.deepEqual((await buffer(socket)).subarray(0, 32), sign('called'));
+  },
+);

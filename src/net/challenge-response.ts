@@ -3,11 +3,12 @@
  *
  *   client → server   CHALLENGE, nonce
  *   server → client   CHALLENGE, nonce
- *   client → server   HMAC(secret, "client", both nonces, channel)
- *   server → client   HMAC(secret, "server", both nonces, channel)
+ *   client → server   HMAC(secret, "caller", both nonces, channel)
+ *   server → client   HMAC(secret, "called", both nonces, channel)
  *
  * The client responds first, so that an attacker who connects to a node gets nothing to brute-force offline. `channel`
  * is keying material exported from the TLS session (channel binding), so a man in the middle cannot relay a response.
+ * This exchange precedes version negotiation, so it must never change: an old peer would seem to have the wrong secret.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -31,9 +32,9 @@ export async function authenticateAsClient(socket: Socket, secret: Buffer): Prom
   const [first] = await readExactly(socket, 1);
   if (first !== CHALLENGE) throw new PeerAuthError('it has no secret, or it requires TLS');
   const sign = signer(socket, secret, nonce, await readExactly(socket, LENGTH));
-  socket.write(sign('client'));
+  socket.write(sign('caller'));
   const response = await readExactly(socket, LENGTH);
-  if (!timingSafeEqual(response, sign('server'))) throw new PeerAuthError('it has a different secret');
+  if (!timingSafeEqual(response, sign('called'))) throw new PeerAuthError('it has a different secret');
 }
 
 /** The server's side, called when the next byte is CHALLENGE. Resolves with whether the client knows the secret. */
@@ -42,9 +43,9 @@ export async function authenticateAsServer(socket: Socket, secret: Buffer): Prom
   const nonce = randomBytes(LENGTH);
   socket.write(Buffer.concat([Buffer.of(CHALLENGE), nonce]));
   const sign = signer(socket, secret, challenge.subarray(1), nonce);
-  const isValid = timingSafeEqual(await readExactly(socket, LENGTH), sign('client'));
+  const isValid = timingSafeEqual(await readExactly(socket, LENGTH), sign('caller'));
   // Respond even on failure, or the client could not distinguish a wrong secret from a lost connection.
-  socket.write(isValid ? sign('server') : Buffer.alloc(LENGTH));
+  socket.write(isValid ? sign('called') : Buffer.alloc(LENGTH));
   return isValid;
 }
 
@@ -53,7 +54,7 @@ function signer(socket: Socket, secret: Buffer, ...nonces: readonly Buffer[]) {
     socket instanceof TLSSocket
       ? socket.exportKeyingMaterial(LENGTH, 'EXPORTER-quorate', Buffer.alloc(0))
       : Buffer.alloc(0);
-  return (role: 'client' | 'server'): Buffer =>
+  return (role: 'caller' | 'called'): Buffer =>
     createHmac('sha256', secret)
       .update(Buffer.concat([Buffer.from(role), ...nonces, channel]))
       .digest();
