@@ -191,7 +191,7 @@ test('two starting nodes whose clocks disagree stay unsynchronized until a third
   t.false(clocks.at(0).clock?.hasFailed);
 });
 
-test('a node whose monotonic clock stopped distrusts its time at once, and catches up', (t) => {
+test('a node whose monotonic clock stopped immediately becomes unsynchronized, and then catches up', (t) => {
   const clocks = new Clocks([0, 0, 0]);
   clocks.run(1_000);
   clocks.at(0).missed = HOUR;
@@ -200,7 +200,7 @@ test('a node whose monotonic clock stopped distrusts its time at once, and catch
   t.deepEqual(clocks.errors, [0, 0, 0]);
 });
 
-test('a node whose clocks jump together distrusts its time at once, and catches up', (t) => {
+test('a node whose clocks jump together immediately becomes unsynchronized, and then catches up', (t) => {
   for (const jump of [HOUR, 3_000, -HOUR]) {
     const clocks = new Clocks([0, 0, 0]);
     clocks.run(1_000);
@@ -211,7 +211,7 @@ test('a node whose clocks jump together distrusts its time at once, and catches 
   }
 });
 
-test('a node that was paused with both of its clocks distrusts its time once its links close', (t) => {
+test('a node that was paused with both of its clocks becomes unsynchronized once its links close', (t) => {
   const clocks = new Clocks([0, 0, 0]);
   clocks.run(1_000);
   const { clock } = clocks.at(0);

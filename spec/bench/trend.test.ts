@@ -35,7 +35,7 @@ test('noise is rarely mistaken for growth', (t) => {
   t.true(wrong.length <= 2, `${wrong.length} of ${seeds.length}`);
 });
 
-test('a short series has no trend', (t) => {
+test('no trend is reported for a series that is too short', (t) => {
   t.is(trendOf(series(() => 1).slice(0, 30)), null);
   t.is(trendOf([]), null);
 });

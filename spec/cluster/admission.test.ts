@@ -97,7 +97,7 @@ slowTest('a node that runs on an old copy of its data is rejected', async (t) =>
 });
 
 test.serial(
-  'an old copy stays rejected even though the configuration that it receives lists it',
+  'a node on an old copy of its data stays rejected even though the configuration that it receives lists it',
   async (t) => {
     const cluster = await ProcessCluster.start(3, ['--log-level', 'debug']);
     t.teardown(() => cluster.dispose());
@@ -126,31 +126,34 @@ test.serial(
   },
 );
 
-test.serial('an old copy is rejected even if it was started more often than the original', async (t) => {
-  const [cluster, a, b, c] = await three(t);
-  const copy = `${cluster.home(c)}.copy`;
-  await c.stop('SIGTERM');
-  await cp(cluster.home(c), copy, { recursive: true });
-  await c.start();
-  await c.ready();
-  t.is((await c.request('POST', '/counter/a', '5')).body, '5');
-  // Restart the peers, because a new link makes them request all of the node's changes.
-  for (const peer of [a, b]) {
-    await peer.stop('SIGTERM');
-    await peer.start();
-    await peer.ready();
-  }
-  await Promise.all([a, b, c].map((node) => node.stop('SIGTERM')));
-  await rm(cluster.home(c), { recursive: true });
-  await cp(copy, cluster.home(c), { recursive: true });
-  for (let times = 0; times < 3; times += 1) {
-    await c.start();
+test.serial(
+  'a node on an old copy of its data is rejected even if the copy was started more often than the original',
+  async (t) => {
+    const [cluster, a, b, c] = await three(t);
+    const copy = `${cluster.home(c)}.copy`;
     await c.stop('SIGTERM');
-  }
-  await Promise.all([a, b, c].map((node) => node.start()));
-  await expectRejected(t, c, /runs on an old copy of its data/);
-  t.is((await a.request('GET', '/counter/a/consistent_value')).body, '5');
-});
+    await cp(cluster.home(c), copy, { recursive: true });
+    await c.start();
+    await c.ready();
+    t.is((await c.request('POST', '/counter/a', '5')).body, '5');
+    // Restart the peers, because a new link makes them request all of the node's changes.
+    for (const peer of [a, b]) {
+      await peer.stop('SIGTERM');
+      await peer.start();
+      await peer.ready();
+    }
+    await Promise.all([a, b, c].map((node) => node.stop('SIGTERM')));
+    await rm(cluster.home(c), { recursive: true });
+    await cp(copy, cluster.home(c), { recursive: true });
+    for (let times = 0; times < 3; times += 1) {
+      await c.start();
+      await c.stop('SIGTERM');
+    }
+    await Promise.all([a, b, c].map((node) => node.start()));
+    await expectRejected(t, c, /runs on an old copy of its data/);
+    t.is((await a.request('GET', '/counter/a/consistent_value')).body, '5');
+  },
+);
 
 slowTest('a clone that is started next to the original does not replace it', async (t) => {
   const [cluster, a, b, c] = await three(t);

@@ -90,7 +90,7 @@ test('a field that crosses the end of the buffer is written in full', (t) => {
   }
 });
 
-test('a writer shrinks back after a large output', (t) => {
+test("a writer's buffer shrinks back after a large output", (t) => {
   const to = new ByteWriter().begin();
   to.bytes('\0'.repeat(1_000_000));
   to.begin().natural(1);

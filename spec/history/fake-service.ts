@@ -26,7 +26,7 @@ const RECORDED_ONE_IN = 5;
 const REJECTED_ONE_IN = 7;
 
 /**
- * A fake cluster with several ports and one shared state. It is correct except for its flaw, which tests the checkers.
+ * A fake cluster with several ports and one shared state. It has one deliberate bug for the checkers to find.
  */
 export class FakeService {
   readonly #flaw: Flaw;

@@ -38,7 +38,7 @@ test('cross-origin writes are rejected on every route', async (t) => {
   t.deepEqual(service.calls, []);
 });
 
-test('an allowed origin may write to counters under any host name, but may not administer', async (t) => {
+test('an allowed origin may write to counters under any host name, but may not use admin routes', async (t) => {
   const { port } = await serve(t, { origins: [SHOP] });
   const headers = { Origin: SHOP, 'Sec-Fetch-Site': 'cross-site', Host: 'counters.example' };
   t.is(await resultOf(port, 'POST /counter/a', headers), 200);

@@ -49,7 +49,7 @@ test.serial(
   },
 );
 
-test.serial('a rejected store that holds votes cannot join another cluster', async (t) => {
+test.serial('a rejected node that has voted cannot join another cluster', async (t) => {
   const [a, b, c, d] = await machines(t, 3);
   await d.configure([d]);
   cut(a, b, c);
@@ -119,16 +119,19 @@ test.serial('a listed node that never started can be removed and forgotten', asy
   t.regex(await a.ask('/config'), /"leavers": \[\]/);
 });
 
-test.serial('a node running on an old copy cannot be listed, and cannot start its own cluster', async (t) => {
-  const [a, b] = await machines(t, 2);
-  const copy = b.copyOfDisk();
-  await b.startOn(b.disk);
-  await b.says(VALUE, /^200/);
-  await b.startOn(copy);
-  await b.says('/readyz', /old copy/);
-  t.regex(await a.configure([a, b]), /^409 .*old copy/);
-  t.regex(await b.configure([b]), /^409 .*old copy/);
-});
+test.serial(
+  'a node on an old copy of its data cannot be listed, and cannot start its own cluster',
+  async (t) => {
+    const [a, b] = await machines(t, 2);
+    const copy = b.copyOfDisk();
+    await b.startOn(b.disk);
+    await b.says(VALUE, /^200/);
+    await b.startOn(copy);
+    await b.says('/readyz', /old copy/);
+    t.regex(await a.configure([a, b]), /^409 .*old copy/);
+    t.regex(await b.configure([b]), /^409 .*old copy/);
+  },
+);
 
 test.serial('a clone is rejected even by a node that is partitioned from the original', async (t) => {
   const [a, b, c, copy] = await machines(t, 3);

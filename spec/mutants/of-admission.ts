@@ -37,7 +37,10 @@ export const ADMISSION_MUTANTS: readonly TestedMutant[] = [
     file: 'cluster/instance.ts',
     from: 'if (since <= changes)',
     to: 'if (true)',
-    test: ['cluster/admission.test.ts', 'an old copy is rejected even if it was started more often'],
+    test: [
+      'cluster/admission.test.ts',
+      'a node on an old copy of its data is rejected even if the copy was started more often',
+    ],
   },
   {
     name: 'admission: a rejected node participates',
@@ -51,7 +54,7 @@ export const ADMISSION_MUTANTS: readonly TestedMutant[] = [
     file: 'cluster/instance.ts',
     from: 'return lostStore(known.identity, claimed.identity);',
     to: 'return null;',
-    test: ['membership/changes.test.ts', 'a rejected store that holds votes'],
+    test: ['membership/changes.test.ts', 'a rejected node that has voted'],
   },
   {
     name: 'admission: only a listed peer can reject a store',
@@ -72,7 +75,7 @@ export const ADMISSION_MUTANTS: readonly TestedMutant[] = [
     file: 'membership/bootstrap.ts',
     from: 'return holdsVotes(this.#store) ?',
     to: 'return false ?',
-    test: ['membership/changes.test.ts', 'a rejected store that holds votes'],
+    test: ['membership/changes.test.ts', 'a rejected node that has voted'],
   },
   {
     name: 'admission: a new node accepts a configuration that includes a node from another cluster',

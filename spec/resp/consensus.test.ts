@@ -76,7 +76,7 @@ test('more operations on one key than fit in a batch are rejected, and change no
   t.is(await send('GET k'), '$-1');
 });
 
-test('commands that leave a missing key missing write nothing on any node', async (t) => {
+test('commands that do not create a missing key write nothing on any node', async (t) => {
   const cluster = connected();
   const send = await clientOf(t, cluster, 'b');
   const noOps = {

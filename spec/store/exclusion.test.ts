@@ -81,7 +81,7 @@ test('deleting the manifest does not bypass the lock, and fails the running stor
   await store.close();
 });
 
-test('a store whose directory is removed fails', async (t) => {
+test('removing the data directory fails the running store', async (t) => {
   const directory = join(await temporaryDirectory(t), 'data');
   const store = await openLmdbStore({ directory, durability: 'disk' });
   await rm(directory, { recursive: true });

@@ -117,7 +117,7 @@ test('the catch-up position is not persisted early if it advances while an older
   t.is(testNode.disk.counters.get('hits')?.register.chosen?.slot, 1);
 });
 
-test('on a busy disk, the catch-up position waits for lazily written chosen votes without forcing them out', (t) => {
+test('on a busy disk, the catch-up position waits for lazily written chosen votes without forcing a flush', (t) => {
   const testNode = new TestNode().connect();
   const identity = 'disk of b';
   // Keep the disk busy with urgent writes.

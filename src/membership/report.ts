@@ -7,7 +7,7 @@ import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import type { LocalNode } from './members.ts';
 
-/** Tracks since when each node has been reachable or unreachable. */
+/** Tracks when each node last became reachable or unreachable. */
 export class Reachability {
   readonly #startedAt = new Date();
   readonly #since = new Map<NodeId, Date>();

@@ -89,7 +89,7 @@ export class Connection implements Consumer {
   /** How many entries of `#waiting` have been moved to `#replies`. */
   #collected = 0;
   #actionsInFlight = 0;
-  /** Estimated memory of `#waiting`. It includes all input since the oldest command, which arguments keep alive. */
+  /** Estimated memory of `#waiting`. It includes all input since the oldest command, since arguments reference it. */
   #inFlightBytes = 0;
   /** The parser's position after the last command that was started. */
   #position = 0;

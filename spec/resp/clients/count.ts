@@ -2,7 +2,7 @@
 export interface Client {
   readonly name: string;
   increment(key: string): Promise<number>;
-  /** Two increments in one write. */
+  /** Sends two increments in one pipeline. */
   pipeline(key: string): Promise<unknown>;
   transaction(key: string): Promise<unknown>;
   /** Increments by 10 with an upper bound of 9. Omitted if the client lacks the command. */
