@@ -14,6 +14,8 @@ const ROUNDS = 4;
 /** Every database gets the same workloads. */
 const WORKLOADS = [
   { name: '64 clients, 100 counters', clients: 64, counters: 100 },
+  // Several times more than a node keeps in memory.
+  { name: '64 clients, 50,000 counters', clients: 64, counters: 50_000 },
   { name: '64 clients, one counter', clients: 64, counters: 1 },
   { name: 'one client, one counter', clients: 1, counters: 1 },
 ] as const;
@@ -25,7 +27,7 @@ const FASTER: readonly (readonly [peer: RegExp, times: number])[] = [
   [/^etcd/, 10],
   [/^NATS/, 2.5],
   [/^PostgreSQL/, 2],
-  [/^Valkey.*WAITAOF 1 1/, 0.7],
+  [/WAITAOF 1 1/, 0.7],
 ];
 /** The peers whose single-client median latency Quorate should beat. */
 const SLOWER = /^(etcd|NATS|PostgreSQL)/;
@@ -42,10 +44,13 @@ export const compare: Bench = {
       report.peer(own, (await own.version()).version);
       await burnIn('Quorate', running, settings, report.progress);
       const inProcess = quorate({ nodes: settings.nodes, durability: 'process' });
-      for (const peer of [bareKoa(settings.nodes), inProcess, ...peers]) {
+      const all = [bareKoa(settings.nodes), inProcess, ...peers];
+      const withTargets = peers.filter(({ name }) => FASTER.some(([peer]) => peer.test(name)));
+      const workloads = WORKLOADS.filter(({ counters }) => counters > 1 || !settings.isBrief);
+      for (const peer of settings.isBrief ? withTargets : all) {
         // Run one peer at a time, alternating with Quorate, so that both sides of a ratio see the same conditions.
         await withPeer(peer, settings, report, async (started) => {
-          for (const work of WORKLOADS) await sideBySide(work, { running, started }, peer, settings, report);
+          for (const work of workloads) await sideBySide(work, { running, started }, peer, settings, report);
         });
       }
     }),
