@@ -169,7 +169,7 @@ test(`${REJECT}: an increment that times out before it is sent is removed from i
   t.deepEqual(driver.counted('1.2', 8, 2), ['reply 3: counted 6, slot 2', 'reply 4: counted 8, slot 2']);
 });
 
-test(`${REJECT}: increments recorded under the accept setting are kept, and new ones in their batch can be withdrawn`, (t) => {
+test(`${REJECT}: increments recorded earlier with --minority accept are kept when new ones in their batch are rejected`, (t) => {
   const pending = { sealed: recorded('1.5 +5'), open: recorded('1.6 +6') };
   const driver = new SumBatcherDriver({ minority: 'reject', pending, incarnation: 2 });
   driver.increments(4);

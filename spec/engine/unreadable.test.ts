@@ -27,7 +27,7 @@ test('a read error on another counter still completes a waiting local read, and 
   t.true(isSettled);
 });
 
-test('a read error in the change log after a flush fails the store, not the process', (t) => {
+test('a read error in the change log after a flush fails the store without crashing the process', (t) => {
   const testNode = new TestNode().connect();
   testNode.core.receive('b', [accept('hits', '2.b/1', 3)]);
   testNode.turn();
@@ -104,7 +104,7 @@ function storingPage(): TestNode {
   return testNode;
 }
 
-test('a read error in a local read while a page is being written fails the store, not the process', (t) => {
+test('a disk error in a local read during a state transfer fails the store without crashing the process', (t) => {
   const testNode = storingPage();
   t.true(testNode.isWriting);
   testNode.store.load = damaged;
@@ -114,7 +114,7 @@ test('a read error in a local read while a page is being written fails the store
   t.regex(JSON.stringify(testNode.answers), /failed/);
 });
 
-test('a read error on a counter of a page that has just been written fails the store, not the process', (t) => {
+test('a read error on a counter of a page that has just been written fails the store without crashing the process', (t) => {
   const testNode = storingPage();
   // Without a majority, the counter does not stay in memory.
   for (const peer of ['a', 'b']) testNode.core.linkDown(peer);

@@ -18,7 +18,7 @@ export interface ExpiringRead {
  *
  * A read round can't conclude that a counter has expired: a renewal that was applied in time may still be in flight, and
  * the next proposer's clock may be slightly behind. So the first read that finds it expired commits the expiry, and
- * reads again if the proposer finds the counter alive. A read whose own clock is not synchronized does the same.
+ * reads again if the proposer finds the counter alive. A read on a node whose clock is not synchronized does the same.
  */
 export function readExpiring(read: ExpiringRead, done: Done): void {
   read.round((reply) => {

@@ -20,7 +20,7 @@ export interface ReadRound {
   isOver: boolean;
 }
 
-/** A settled batch with responses that are still waiting for a flush. */
+/** A committed batch with responses that are still waiting for a flush. */
 export interface Unanswered extends Part {
   flushes: number;
 }
