@@ -3,193 +3,137 @@
  * `GET /problems/CODE` serves the description, and docs/reference.md lists the codes.
  */
 export const ERRORS = {
-  'bad-request': {
-    status: 400,
-    description: 'The request is malformed. Nothing was changed. The message says what was expected.',
-  },
-  'min-required': {
-    status: 400,
-    description: 'A negative amount requires "min", the lowest value allowed. Nothing was changed.',
-  },
-  'tls-required': {
-    status: 400,
-    description:
+  ...withStatus(400, {
+    'bad-request': 'The request is malformed. Nothing was changed. The message says what was expected.',
+    'min-required': 'A negative amount requires "min", the lowest value allowed. Nothing was changed.',
+    'tls-required':
       'The node accepts only TLS connections. Use https://, or pass --tls-ca to the quorate command.',
-  },
-  'key-ahead': {
-    status: 400,
-    description:
+    'key-ahead':
       "The timestamp in the Idempotency-Key is more than 10 seconds ahead of the node's clock. This request " +
       'changed nothing. Create a new key from the "time" in the response, and fix the client\'s clock.',
-  },
-  'address-mismatch': {
-    status: 400,
-    description:
+    'address-mismatch':
       'The node list must contain exactly one address that belongs to the node that receives it. Nothing was ' +
       'changed.',
-  },
-  'token-needed': {
-    status: 401,
-    description:
+  }),
+  ...withStatus(401, {
+    'token-needed':
       'The token is missing, mistyped or revoked. Nothing was changed. Send "Authorization: Bearer TOKEN" with ' +
       'a token created by `quorate tokens add`.',
-  },
-  'not-allowed': {
-    status: 403,
-    description:
+  }),
+  ...withStatus(403, {
+    'not-allowed':
       'The token lacks permission for this request. Nothing was changed. Basic authentication, which browsers ' +
       'use, only allows reads.',
-  },
-  'cross-origin': {
-    status: 403,
-    description:
+    'cross-origin':
       'A web page from another origin attempted a write. Nothing was changed. To let the page use counters, add' +
       ' its origin to --allow-origins.',
-  },
-  'host-not-allowed': {
-    status: 403,
-    description:
+    'host-not-allowed':
       'A browser used an unknown host name over plain HTTP, as in a DNS rebinding attack. Nothing was changed. ' +
       'If the name is yours, add it to --allow-hosts, or use the IP address or HTTPS.',
-  },
-  'not-found': { status: 404, description: 'The path does not exist.' },
-  'method-not-allowed': {
-    status: 405,
-    description:
+  }),
+  ...withStatus(404, {
+    'not-found': 'The path does not exist.',
+  }),
+  ...withStatus(405, {
+    'method-not-allowed':
       'The path does not support this method. The Allow header lists the methods that it supports.',
-  },
-  'request-timeout': {
-    status: 408,
-    description: 'The request headers or body did not arrive in time. Nothing was changed.',
-  },
-  'out-of-bounds': {
-    status: 409,
-    description:
+  }),
+  ...withStatus(408, {
+    'request-timeout': 'The request headers or body did not arrive in time. Nothing was changed.',
+  }),
+  ...withStatus(409, {
+    'out-of-bounds':
       'The result would have been above max or below min. Nothing was changed. Send a smaller amount, or use ' +
       '"saturate" to add as much as the bound allows.',
-  },
-  'value-mismatch': {
-    status: 409,
-    description:
+    'value-mismatch':
       'The value of the counter did not equal ifeq. Nothing was changed. The response includes the current ' +
       'value, so you can compute a new one and try again.',
-  },
-  'quota-exceeded': {
-    status: 409,
-    description:
+    'quota-exceeded':
       'The write would exceed a rate limit, or the maximum for the current window. Nothing was changed. ' +
       'Retry-After says when the window resets.',
-  },
-  'too-many-windows': {
-    status: 409,
-    description:
+    'too-many-windows':
       'The counter already has the maximum number of rate limit windows. Nothing was changed. Use the same ' +
       'durations in every request to a counter, or wait until a window expires.',
-  },
-  'value-too-large': {
-    status: 409,
-    description:
+    'value-too-large':
       'Plain increments have made the value too large for bounds and idempotency keys. Nothing was changed. Add' +
       ' without them, or reset the counter.',
-  },
-  'key-superseded': {
-    status: 409,
-    description:
+    'key-superseded':
       'A higher sequence number of this Idempotency-Key was already used, so the outcome of this request is ' +
       'unknown. Wait for each response before you use the next number, and continue with a new key.',
-  },
-  'key-too-old': {
-    status: 409,
-    description:
+    'key-too-old':
       'The Idempotency-Key is older than the keys that this counter retains, so the outcome is unknown. On a ' +
       'first attempt, the client\'s clock is slow: create a new key from the "time" in the response. On a retry,' +
       ' read the counter before you write again.',
-  },
-  'config-conflict': {
-    status: 409,
-    description:
+    'config-conflict':
       'The node list conflicts with the current configuration, or with the state of a listed node. Nothing was ' +
       'changed.',
-  },
-  'change-in-progress': {
-    status: 409,
-    description: 'An earlier membership change has not finished yet. Nothing was changed. Retry later.',
-  },
-  'body-too-large': {
-    status: 413,
-    description: 'The request body exceeds the size limit. Nothing was changed.',
-  },
-  'uri-too-long': {
-    status: 414,
-    description: 'The URL or the counter name exceeds the length limit. Nothing was changed.',
-  },
-  'unsupported-encoding': {
-    status: 415,
-    description: 'Compressed request bodies are not supported. Nothing was changed.',
-  },
-  'expectation-failed': {
-    status: 417,
-    description: 'The only supported Expect header is 100-continue. Nothing was changed.',
-  },
-  'key-reused': {
-    status: 422,
-    description:
+    'change-in-progress':
+      'An earlier membership change has not finished yet. Nothing was changed. Retry later.',
+  }),
+  ...withStatus(413, {
+    'body-too-large': 'The request body exceeds the size limit. Nothing was changed.',
+  }),
+  ...withStatus(414, {
+    'uri-too-long': 'The URL or the counter name exceeds the length limit. Nothing was changed.',
+  }),
+  ...withStatus(415, {
+    'unsupported-encoding': 'Compressed request bodies are not supported. Nothing was changed.',
+  }),
+  ...withStatus(417, {
+    'expectation-failed': 'The only supported Expect header is 100-continue. Nothing was changed.',
+  }),
+  ...withStatus(422, {
+    'key-reused':
       'The Idempotency-Key was already used for a request with different parameters. This request changed ' +
       'nothing. Retry with a new key.',
-  },
-  'epoch-required': {
-    status: 428,
-    description:
+  }),
+  ...withStatus(428, {
+    'epoch-required':
       'The new node list keeps less than a majority of the current nodes, which is usually a mistake. Nothing ' +
       'was changed. To confirm, retry with the current "epoch" from GET /config.',
-  },
-  'too-many-keys': {
-    status: 429,
-    description:
+  }),
+  ...withStatus(429, {
+    'too-many-keys':
       'The counter retains each Idempotency-Key for 10 seconds and is at its limit. Retry with the same key. To' +
       ' use fewer keys, reuse one key with increasing sequence numbers, or sum amounts before you send them.',
-  },
-  'headers-too-large': {
-    status: 431,
-    description: 'The request headers exceed the size limit. Nothing was changed.',
-  },
-  'internal-error': {
-    status: 500,
-    description: 'A read failed because of a bug. Nothing was changed. Please report it.',
-  },
-  'not-implemented': { status: 501, description: 'The CONNECT method is not supported.' },
-  unavailable: {
-    status: 503,
-    description:
+  }),
+  ...withStatus(431, {
+    'headers-too-large': 'The request headers exceed the size limit. Nothing was changed.',
+  }),
+  ...withStatus(500, {
+    'internal-error': 'A read failed because of a bug. Nothing was changed. Please report it.',
+  }),
+  ...withStatus(501, {
+    'not-implemented': 'The CONNECT method is not supported.',
+  }),
+  ...withStatus(503, {
+    unavailable:
       'The node cannot serve the request now, for example because it has no majority or is overloaded. This ' +
       'request changed nothing. Retry at any node, with the same Idempotency-Key if there was one.',
-  },
-  'too-many-connections': {
-    status: 503,
-    description: 'The node or the token has reached its connection limit. Nothing was changed. Retry later.',
-  },
-  'not-ready': {
-    status: 503,
-    description: 'From GET /readyz: the node has no majority, is catching up, or is shutting down.',
-  },
-  'not-configured': {
-    status: 503,
-    description:
+    'too-many-connections':
+      'The node or the token has reached its connection limit. Nothing was changed. Retry later.',
+    'not-ready': 'From GET /readyz: the node has no majority, is catching up, or is shutting down.',
+    'not-configured':
       'From GET /readyz: the node does not belong to a cluster yet. Send it a node list with POST /config.',
-  },
-  'node-rejected': {
-    status: 503,
-    description:
+    'node-rejected':
       'From GET /readyz: the cluster rejects this node, usually because it lost its data. "rejectedBy" is the ' +
       'address of a member that can replace it.',
-  },
-  'outcome-unknown': {
-    status: 520,
-    description:
+  }),
+  ...withStatus(520, {
+    'outcome-unknown':
       'The write is applied once or not at all, possibly later. If the request had an Idempotency-Key, retry it' +
       ' to learn the outcome. Without a key, a retry can apply the write twice.',
-  },
-} as const;
+  }),
+};
+
+/** Gives each code its status and its description. */
+function withStatus<Code extends string>(status: number, descriptions: Record<Code, string>) {
+  const errors = Object.entries(descriptions).map(([code, description]) => [code, { status, description }]);
+  return Object.fromEntries(errors) as Record<
+    Code,
+    { readonly status: number; readonly description: string }
+  >;
+}
 
 export type ErrorCode = keyof typeof ERRORS;
 
