@@ -1,7 +1,7 @@
 import test from 'ava';
 import { ByteReader, ByteWriter } from '../../src/bytes.ts';
 import { decodeBallot, encodeBallot } from '../../src/codec/protocol.ts';
-import { NodeDictionary } from '../../src/store/node-dictionary.ts';
+import { NodeDictionary } from '../../src/store/codec.ts';
 
 test('consecutive ballots that differ only in their node or round are decoded correctly', (t) => {
   const nodes = new NodeDictionary();

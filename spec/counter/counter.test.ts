@@ -1,7 +1,6 @@
 import test from 'ava';
 import { Counter } from '../../src/counter/counter.ts';
-import type { CounterTypes } from '../../src/counter/machine.ts';
-import { apply, type SumBatch, zero } from '../../src/counter/state.ts';
+import { apply, type CounterTypes, type SumBatch, zero } from '../../src/counter/state.ts';
 import type { Pending } from '../../src/counter/sum-batcher.ts';
 import type { Register } from '../../src/paxos/message.ts';
 import { ballot, worldOf } from '../paxos/notes.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Counter, type CounterEffect, type CounterReply } from '../../src/counter/counter.ts';
-import type { CounterTypes } from '../../src/counter/machine.ts';
+import type { CounterTypes } from '../../src/counter/state.ts';
 import { KEY_RETENTION_MS, KEYS_PER_BATCH } from '../../src/limits.ts';
 import type { Register } from '../../src/paxos/message.ts';
 import { worldOf } from '../paxos/notes.ts';

@@ -1,9 +1,8 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { counterMachine } from '../../src/counter/machine.ts';
 import { applyOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
-import { lastAppliedBatch, totalAt, zero } from '../../src/counter/state.ts';
+import { counterMachine, lastAppliedBatch, totalAt, zero } from '../../src/counter/state.ts';
 import { NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
 import { MAX_WINDOWS } from '../../src/limits.ts';
 import { opsBatch, run, sumBatch } from './batches.ts';

@@ -2,12 +2,17 @@
 import { deepStrictEqual } from 'node:assert/strict';
 import fc from 'fast-check';
 import { type Key, NO_KEYS, verdictOn, withResult } from '../../src/counter/keys.ts';
-import { counterMachine } from '../../src/counter/machine.ts';
 import { applyOperation, type Operation } from '../../src/counter/operation.ts';
 import type { Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
-import { type CounterState, type OperationBatch, valueIn, zero } from '../../src/counter/state.ts';
+import {
+  type CounterState,
+  counterMachine,
+  type OperationBatch,
+  valueIn,
+  zero,
+} from '../../src/counter/state.ts';
 import { CONDITIONS, type Expiry, NOTHING } from '../../src/counter/value.ts';
 import { SeededRandom } from '../history/random.ts';
 import { must, Violation } from '../simulation/violation.ts';

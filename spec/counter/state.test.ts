@@ -1,10 +1,10 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { counterMachine } from '../../src/counter/machine.ts';
 import {
   apply,
   type CounterState,
   compareNumbers,
+  counterMachine,
   counts,
   Origins,
   type SumBatch,

@@ -1,6 +1,5 @@
 import type { CounterEffect, CounterReply } from '../../src/counter/counter.ts';
-import type { CounterTypes } from '../../src/counter/machine.ts';
-import type { BatchNumber } from '../../src/counter/state.ts';
+import type { BatchNumber, CounterTypes } from '../../src/counter/state.ts';
 import type { Pending, RecordedBatch } from '../../src/counter/sum-batcher.ts';
 import { effectWords, readWords, type Words } from '../paxos/words.ts';
 

@@ -127,7 +127,7 @@ const RULES: readonly Omit<Mutant, 'areNodesChanged'>[] = [
   {
     name: 'a coordinator proposes its own change despite finding another one',
     breaks: 'Membership changes: the next configuration',
-    file: 'cluster/configuration-register.ts',
+    file: 'cluster/configuration.ts',
     from: 'state ?? configuration',
     to: 'configuration',
     seed: 485,

@@ -5,7 +5,7 @@
 
 import type { CounterMessage } from '../../src/cluster/messages.ts';
 import type { CounterEffect, CounterInput, CounterReply } from '../../src/counter/counter.ts';
-import type { CounterTypes } from '../../src/counter/machine.ts';
+import type { CounterTypes } from '../../src/counter/state.ts';
 import type { SumBatcher } from '../../src/counter/sum-batcher.ts';
 import type { AcceptorInput } from '../../src/paxos/acceptor.ts';
 import type { Learner } from '../../src/paxos/learner.ts';

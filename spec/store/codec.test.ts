@@ -12,13 +12,13 @@ import {
   decodeContent,
   encodeContent,
   encodeRecord,
+  NodeDictionary,
   nodeRecords,
   pendingRecords,
   type RecordFormat,
   voteHeads,
 } from '../../src/store/codec.ts';
 import { CorruptStoreError } from '../../src/store/errors.ts';
-import { NodeDictionary } from '../../src/store/node-dictionary.ts';
 import type { CounterRegister } from '../../src/store/store.ts';
 import { ballot, batchNumber, integer, natural, node, vote } from '../codec/arbitraries.ts';
 import { fields } from '../codec/written.ts';

@@ -1,9 +1,9 @@
 import test from 'ava';
 import { open } from 'lmdb';
 import { ByteReader, MalformedError } from '../../src/bytes.ts';
+import { NodeDictionary } from '../../src/store/codec.ts';
 import { CorruptStoreError } from '../../src/store/errors.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
-import { NodeDictionary } from '../../src/store/node-dictionary.ts';
 import { fields, written } from '../codec/written.ts';
 import { chosen, counterWrite, persist, vote, writeOf } from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';

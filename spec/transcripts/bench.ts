@@ -1,6 +1,6 @@
 /** A few nodes with one counter. The test controls time, network and disks, and every event is logged. */
 import { Counter, type CounterEffect, type CounterInput } from '../../src/counter/counter.ts';
-import type { CounterTypes } from '../../src/counter/machine.ts';
+import type { CounterTypes } from '../../src/counter/state.ts';
 import type { Pending } from '../../src/counter/sum-batcher.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import type { Message, Register } from '../../src/paxos/message.ts';

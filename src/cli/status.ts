@@ -70,7 +70,6 @@ function formatStatus(view: View, node: Address): string {
 }
 
 /** `quorate` without a command: suggests the next steps. */
-
 export async function welcome(node: Address, version: string): Promise<void> {
   const response = await requestNode(node, '/config').catch(() => null);
   const next = nextSteps(response, node);

@@ -3,6 +3,7 @@ import { EMPTY_REGISTER, type Register } from '../paxos/message.ts';
 import {
   type Address,
   type Configuration,
+  type ConfigurationTypes,
   firstConfiguration,
   idOf,
   type Member,
@@ -11,7 +12,6 @@ import {
   type Stores,
   withStore,
 } from './configuration.ts';
-import type { ConfigurationTypes } from './configuration-register.ts';
 import { type Instance, lostStore } from './instance.ts';
 
 /** What this node remembers about a peer. */

@@ -1,11 +1,9 @@
 /** The messages that nodes exchange over their links. src/codec defines the wire format. */
 
-import type { CounterTypes } from '../counter/machine.ts';
-import type { BatchNumber, CounterState } from '../counter/state.ts';
+import type { BatchNumber, CounterState, CounterTypes } from '../counter/state.ts';
 import type { NodeId, VoteId } from '../paxos/ballot.ts';
 import type { Message, RoundId } from '../paxos/message.ts';
-import type { Configuration } from './configuration.ts';
-import type { ConfigurationTypes } from './configuration-register.ts';
+import type { Configuration, ConfigurationTypes } from './configuration.ts';
 import type { GossipState } from './membership.ts';
 
 export type CounterMessage = Message<CounterTypes>;

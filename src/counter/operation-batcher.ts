@@ -3,14 +3,14 @@ import { type Effect, observe, reply } from '../paxos/effects.ts';
 import { type Environment, earlier, majorityAlive } from '../paxos/environment.ts';
 import type { ReadReply } from '../paxos/reader.ts';
 import type { Replica } from '../paxos/replica.ts';
-import { type Delivery, submit } from './delivery.ts';
+import { assertOwnBatch, type Delivery, submit } from './delivery.ts';
 import type { BatchedOperation, KeyError } from './keys.ts';
 import type { OperationResult } from './kind.ts';
-import type { CounterTypes } from './machine.ts';
 import { applyOperation, createsNothing, isReadOnly, type Operation, setsExpiry } from './operation.ts';
 import {
   type BatchNumber,
   type CounterState,
+  type CounterTypes,
   compareNumbers,
   dependsOnTime,
   lastAppliedBatch,
@@ -20,7 +20,6 @@ import {
   replay,
   valueIn,
 } from './state.ts';
-import { assertOwnBatch } from './stolen-identity.ts';
 import { NOTHING } from './value.ts';
 
 interface Applied {

@@ -1,10 +1,15 @@
 import type { NodeId } from '../paxos/ballot.ts';
 import { type Effect, joined, observe, persist, reply, send } from '../paxos/effects.ts';
 import { type Environment, earlier, majorityAlive } from '../paxos/environment.ts';
-import { type Delivery, type LocalReplica, submit } from './delivery.ts';
-import type { CounterTypes } from './machine.ts';
-import { type BatchNumber, type Counted, type CounterState, compareNumbers, type SumBatch } from './state.ts';
-import { assertOwnBatch } from './stolen-identity.ts';
+import { assertOwnBatch, type Delivery, type LocalReplica, submit } from './delivery.ts';
+import {
+  type BatchNumber,
+  type Counted,
+  type CounterState,
+  type CounterTypes,
+  compareNumbers,
+  type SumBatch,
+} from './state.ts';
 
 /** The result of one increment. `recorded` is a 202: the increment is durable on this node and will be applied later. */
 export type IncrementReply =

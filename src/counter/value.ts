@@ -158,12 +158,12 @@ export function decodeValue(from: ByteReader, total: bigint): Value {
   return { total, exists: (head & EXISTS) !== 0, period, spent };
 }
 
-export function encodeSpent(to: ByteWriter, spent: Spent): void {
+function encodeSpent(to: ByteWriter, spent: Spent): void {
   encodePeriod(to, spent);
   to.integer(spent.amount);
 }
 
-export function decodeSpent(reader: ByteReader): Spent {
+function decodeSpent(reader: ByteReader): Spent {
   const { from, ends } = decodePeriod(reader);
   return { from, ends, length: ends - from, amount: reader.integer('amount in a window') };
 }

@@ -30,7 +30,7 @@ export type Respond = (answer: Answer) => void;
  * The status for a write that may or may not have been applied, where an automatic retry could apply it
  * twice. wget retries on 504, and `curl --retry` on 500, 502, 503 and 504. Neither retries on 520.
  */
-export const OUTCOME_UNKNOWN = 520;
+const OUTCOME_UNKNOWN = 520;
 
 export function reasonPhrase(status: number): string {
   return status === OUTCOME_UNKNOWN ? 'Outcome Unknown' : (STATUS_CODES[status] ?? 'Error');

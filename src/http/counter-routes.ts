@@ -2,7 +2,7 @@
  * The routes for a single counter. The handlers are independent of Koa, so that the fast path can share them.
  * Each takes a request and either responds or throws an `HttpProblem`.
  */
-import type { IncomingHttpHeaders } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type Router from '@koa/router';
 import type { RouterContext } from '@koa/router';
 import type { CounterRequest, CounterResult } from '../api/execute.ts';
@@ -10,7 +10,8 @@ import { quote } from '../api/quote.ts';
 import type { Api, NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { DELETE } from '../counter/ops/delete.ts';
-import { MAX_DIGITS, MAX_INCREMENT_BODY } from '../limits.ts';
+import { totalAt } from '../counter/state.ts';
+import { MAX_DIGITS, MAX_INCREMENT_BODY, WATCH_HEARTBEAT_INTERVAL_MS } from '../limits.ts';
 import {
   type Answer,
   countedAnswer,
@@ -20,6 +21,7 @@ import {
   readAnswer,
   recordedAnswer,
   respond,
+  sendAnswer,
   toChange,
 } from './answer.ts';
 import { type Authenticator, demand } from './authenticator.ts';
@@ -28,7 +30,6 @@ import { badRequest } from './errors.ts';
 import { keyOf } from './keys.ts';
 import { appliedAnswer, operationOf, setOperationOf } from './operations.ts';
 import { decodeName, rejectParameters, targetOf } from './target.ts';
-import { EVENT_STREAM, watch } from './watch-route.ts';
 
 /** These patterns capture the counter's name, still percent-encoded. */
 export const INCREMENT_PATH = /^\/counter\/([^/]+)$/;
@@ -182,4 +183,65 @@ export function parseAmount(body: string): bigint {
     throw badRequest(`an increment may have at most ${MAX_DIGITS} digits; this one has ${significant}`);
   }
   return BigInt(digits);
+}
+
+const EVENT_STREAM = 'text/event-stream';
+/** `X-Accel-Buffering` tells nginx to forward each event immediately. */
+const STREAM_HEADERS = {
+  'Content-Type': EVENT_STREAM,
+  'Cache-Control': 'no-store',
+  'X-Accel-Buffering': 'no',
+};
+
+/** Streams the current value and each later change as server-sent events (WHATWG HTML). The event ID is the slot. */
+function watch(
+  service: NodeService,
+  client: Client,
+  name: string,
+  request: IncomingMessage,
+  response: ServerResponse,
+): void {
+  let last = '';
+  const beat = setInterval(() => response.write(': keep-alive\n\n'), WATCH_HEARTBEAT_INTERVAL_MS);
+  const finish = () => {
+    clearInterval(beat);
+    response.end();
+  };
+  const end = client.watch(service, name, (result) => {
+    // The watch lasts until the response is flushed, and writing to an ended response is an error.
+    if (response.writableEnded) return;
+    if (result.type !== 'read') {
+      const answer = failureAnswer(service.self, result);
+      if (!response.headersSent) sendAnswer(request, response, answer, 'text');
+      else if (!response.writableEnded) {
+        response.write(`event: error\ndata: ${JSON.stringify(answer.json)}\n\n`);
+        // The headers promised keep-alive, but a reconnect on this connection would reach the same node.
+        response.once('finish', () => request.socket.end());
+      }
+      finish();
+      return;
+    }
+    // The token may have lost its permission since the stream started.
+    if (!client.may('read', name)) {
+      finish();
+      return;
+    }
+    const { vote, time } = result;
+    const value = vote === null ? 0n : totalAt(vote.state, time);
+    const event = `id: ${vote?.slot ?? 0}\ndata: ${value}\n\n`;
+    // Skip updates while a slow client is backed up. It gets the latest value later.
+    if (event === last || response.writableNeedDrain) return;
+    last = event;
+    if (!response.headersSent) response.writeHead(200, STREAM_HEADERS);
+    response.write(event);
+  });
+  const { socket } = request;
+  // Treat a half-close as the end of the stream, because it usually means that the client is gone.
+  socket.once('end', finish);
+  response.once('close', () => {
+    clearInterval(beat);
+    socket.off('end', finish);
+    end();
+  });
+  if (socket.readableEnded) finish();
 }

@@ -1,5 +1,8 @@
-import type { Configuration } from '../cluster/configuration.ts';
-import { type ConfigurationTypes, configurationMachine } from '../cluster/configuration-register.ts';
+import {
+  type Configuration,
+  type ConfigurationTypes,
+  configurationMachine,
+} from '../cluster/configuration.ts';
 import type { NextConfigurationMessage } from '../cluster/messages.ts';
 import { RECONFIGURATION_RETRY_TICKS, RECONFIGURATION_TAKEOVER_TICKS } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';

@@ -2,18 +2,17 @@
 import { setImmediate } from 'node:timers/promises';
 import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../observe/ulimit.ts';
-import { ChangeIndex } from './change-index.ts';
 import {
   changeRecords,
   counterRecords,
   dictionaryRecords,
+  NodeDictionary,
   nodeRecords,
   pendingRecords,
   progressRecords,
 } from './codec.ts';
 import { StoreError } from './errors.ts';
-import { NodeDictionary } from './node-dictionary.ts';
-import { type Mutation, nameKeys, numberKeys, Table } from './table.ts';
+import { type Move, type Mutation, nameKeys, numberKeys, Table } from './table.ts';
 
 /** `disk` survives a power failure. `process` is faster, but survives only a process crash. */
 export type Durability = 'disk' | 'process';
@@ -128,4 +127,40 @@ async function reasonOf(error: unknown): Promise<unknown> {
   if (!(error instanceof Error && 'commitError' in error)) return error;
   const reason = Promise.resolve(error.commitError).catch((commitError: unknown) => commitError);
   return Promise.race([reason, setImmediate(error)]);
+}
+
+/** Applying this many moves takes about a millisecond. */
+const MAX_BUFFERED_MOVES = 1_024;
+
+/**
+ * Indexes counters by the change number of their chosen vote, so that a peer can ask what changed since a given number.
+ * A busy counter gets a new number with every vote, but peers ask only every few seconds, so moves are buffered and
+ * only the latest one is applied before a query or a checkpoint.
+ */
+class ChangeIndex {
+  readonly #table: Table<number, string>;
+  #moves = new Map<string, { readonly from: number; to: number }>();
+
+  constructor(table: Table<number, string>) {
+    this.#table = table;
+  }
+
+  /** Buffers a move that is already durable in the journal. */
+  move(counter: string, { from, to }: Move): void {
+    const earlier = this.#moves.get(counter);
+    if (earlier !== undefined) earlier.to = to;
+    else if (this.#moves.set(counter, { from, to }).size >= MAX_BUFFERED_MOVES) this.update();
+  }
+
+  /** Applies the buffered moves to the table. */
+  update(): void {
+    if (this.#moves.size === 0) return;
+    const table = this.#table;
+    // Inserting keys in ascending order saves the memtable a sort.
+    for (const [counter, { from, to }] of [...this.#moves].sort(([, a], [, b]) => a.to - b.to)) {
+      if (from > 0) table.apply(table.remove(from));
+      if (to > 0) table.apply(table.put(to, counter));
+    }
+    this.#moves = new Map();
+  }
 }

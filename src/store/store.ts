@@ -2,7 +2,7 @@
 
 import type { Address } from '../cluster/configuration.ts';
 import type { Membership } from '../cluster/membership.ts';
-import type { CounterTypes } from '../counter/machine.ts';
+import type { CounterTypes } from '../counter/state.ts';
 import type { Pending } from '../counter/sum-batcher.ts';
 import { MAX_NAME_BYTES } from '../limits.ts';
 import type { VoteId } from '../paxos/ballot.ts';

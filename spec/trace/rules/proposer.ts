@@ -1,9 +1,9 @@
 /** Rules for proposers (protocol.md, "Phase 1" 1 and 3, "Phase 2" 4 and 6). */
-import { counterMachine } from '../../../src/counter/machine.ts';
 import {
   type Command,
   type CounterState,
   compareNumbers,
+  counterMachine,
   without,
   zero,
 } from '../../../src/counter/state.ts';

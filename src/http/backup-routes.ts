@@ -1,4 +1,4 @@
-/** Restores counters from a backup. Each one is an ordinary operation, so a request is safe to retry at any node. */
+/** Exports and imports counters. Each restore is an ordinary operation, so an import is safe to retry at any node. */
 import { isDeepStrictEqual } from 'node:util';
 import type Router from '@koa/router';
 import * as z from 'zod';
@@ -11,19 +11,21 @@ import {
   recordOf,
   restoreOperation,
 } from '../api/backup.ts';
-import type { Result } from '../api/execute.ts';
+import type { PageRequest, Result } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
 import { NO_TIME } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
 import { applyOperation, type Operation } from '../counter/operation.ts';
 import { NOTHING, type Value } from '../counter/value.ts';
-import { COUNTERS_PER_IMPORT, MAX_IMPORT_BODY } from '../limits.ts';
-import { type Answer, problem, respond } from './answer.ts';
+import { COUNTERS_PER_IMPORT, COUNTERS_PER_READ, MAX_IMPORT_BODY, MAX_NAME_BYTES } from '../limits.ts';
+import { type Answer, problem, respond, unavailableAnswer } from './answer.ts';
+import { demand } from './authenticator.ts';
 import { readBody } from './body.ts';
 import { parseBody } from './config-routes.ts';
 import type { RouteOptions } from './counter-routes.ts';
 import { badRequest } from './errors.ts';
 import { RoundRobin } from './round-robin.ts';
+import { pageLimit, targetOf } from './target.ts';
 
 const Import = z.strictObject({
   counters: arrayOfAtMost(COUNTERS_PER_IMPORT).pipe(z.array(CounterRecord)),
@@ -91,13 +93,50 @@ function importAnswer(results: readonly Restored[]): Answer {
   return problem('outcome-unknown', detail, {}, { counters });
 }
 
-/** `admit` restricts this route to admin tokens, which may overwrite any counter. */
-export function mountImport(router: Router, { api, authenticator, bodyTimeoutMs }: RouteOptions): void {
-  const turns = new RoundRobin();
+function parsePage(query: string): PageRequest {
+  const parameters = new URLSearchParams(query);
+  const after = parameters.get('after') ?? '';
+  if (Buffer.byteLength(after) > MAX_NAME_BYTES)
+    throw badRequest(`after must be a counter name of at most ${MAX_NAME_BYTES} bytes`);
+  const limit = pageLimit(parameters, COUNTERS_PER_READ);
+  const consistency = parameters.get('consistency') ?? 'linearizable';
+  if (consistency !== 'linearizable' && consistency !== 'local')
+    throw badRequest(`consistency must be linearizable or local; got ${quote(consistency)}`);
+  return { type: 'page', after: after === '' ? null : after, limit, isLocal: consistency === 'local' };
+}
+
+/** One line per counter. The final line holds the next cursor, which also lets clients detect truncation. */
+function pageAnswer(result: Result<'page'>, isLocal: boolean): Answer {
+  if (result.type === 'unavailable') return unavailableAnswer(result, {});
+  const { values, next, size, unresponsive } = result;
+  const counters = values.map(([name, value]) => recordOf(name, value));
+  return {
+    status: 200,
+    headers: {
+      'Counter-Consistency': isLocal ? 'local' : 'linearizable',
+      ...(unresponsive.length > 0 ? { 'Counter-Unreachable': unresponsive.join(', ') } : {}),
+    },
+    text: [...counters, { next, size }].map(jsonLine).join(''),
+    json: { counters, next, size },
+  };
+}
+
+export function mountBackups(router: Router, { api, authenticator, bodyTimeoutMs }: RouteOptions): void {
+  const [exportTurns, importTurns] = [new RoundRobin(), new RoundRobin()];
+  router.get('/export', async (ctx) => {
+    const request = parsePage(targetOf(ctx.url).query);
+    const client = authenticator.clientFrom(ctx.req);
+    demand(client, 'read', '');
+    // Only local exports need to take turns. Linearizable pages are read in the background.
+    if (request.isLocal) await exportTurns.next(ctx.req.socket);
+    const result = await new Promise<Result<'page'>>((resolve) => client.limit(api)(request, resolve));
+    respond(ctx, pageAnswer(result, request.isLocal));
+  });
+  // `admit` restricts this route to admin tokens, which may overwrite any counter.
   router.post('/import', async (ctx) => {
     const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };
     const body = await readBody(ctx.req, ctx.res, limits);
-    await turns.next(ctx.req.socket);
+    await importTurns.next(ctx.req.socket);
     const { records, overwrite } = parseImport(body);
     const own = { ...api, execute: authenticator.clientFrom(ctx.req).limit(api) };
     respond(ctx, importAnswer(await Promise.all(records.map((record) => restore(own, record, overwrite)))));
