@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Middleware } from 'koa';
 import { quote } from '../api/quote.ts';
 import type { Access, Client } from '../auth/access.ts';
-import { HttpProblem, isRead } from './errors.ts';
+import { HttpProblem, isRead, rejection } from './errors.ts';
 import { targetOf } from './target.ts';
 
 interface Known {
@@ -39,7 +39,7 @@ export class Authenticator {
     const { client, isBasic } = known;
     // Browsers attach Basic credentials automatically, even to requests forged by another site.
     if (isBasic && !reads)
-      throw forbidden('Basic authentication is read-only: send "Authorization: Bearer TOKEN"');
+      throw rejection('not-allowed', 'Basic authentication is read-only: send "Authorization: Bearer TOKEN"');
     return client;
   }
 
@@ -75,10 +75,6 @@ function unknown(isMissing: boolean): HttpProblem {
   });
 }
 
-function forbidden(reason: string): HttpProblem {
-  return new HttpProblem('not-allowed', `${reason}; nothing was changed`);
-}
-
 const VERBS = { read: 'read', add: 'change' };
 
 /** Throws an HttpProblem unless the client has `right` on all counters with the prefix `names`. */
@@ -87,7 +83,7 @@ export function demand(client: Client, right: 'read' | 'add', names: string): vo
   const what = names === '' ? 'all counters' : quote(names);
   const prefixes = client.permissions?.[right].map(quote).join(' or ') ?? '';
   const others = prefixes === '' ? '' : `, only names that start with ${prefixes}`;
-  throw forbidden(`the token ${quote(client.name)} may not ${VERBS[right]} ${what}${others}`);
+  throw rejection('not-allowed', `the token ${quote(client.name)} may not ${VERBS[right]} ${what}${others}`);
 }
 
 /** Paths that need no token: health checks, API documentation, and the node-to-node routes under `/peer/`. */
@@ -102,7 +98,7 @@ export function admit(authenticator: Authenticator): Middleware {
     if (PUBLIC_PATHS.test(path)) return next();
     const client = authenticator.clientFrom(ctx.req);
     if (!isRead(ctx.method) && !COUNTER_PATHS.test(path) && client.permissions?.admin !== true)
-      throw forbidden(`this requires an admin token, which ${quote(client.name)} is not`);
+      throw rejection('not-allowed', `this requires an admin token, which ${quote(client.name)} is not`);
     return next();
   };
 }

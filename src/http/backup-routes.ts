@@ -134,8 +134,7 @@ export function mountBackups(router: Router, { api, authenticator, bodyTimeoutMs
   });
   // `admit` restricts this route to admin tokens, which may overwrite any counter.
   router.post('/import', async (ctx) => {
-    const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };
-    const body = await readBody(ctx.req, ctx.res, limits);
+    const body = await readBody(ctx, MAX_IMPORT_BODY, bodyTimeoutMs);
     await importTurns.next(ctx.req.socket);
     const { records, overwrite } = parseImport(body);
     const own = { ...api, execute: authenticator.clientFrom(ctx.req).limit(api) };

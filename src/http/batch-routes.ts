@@ -100,9 +100,8 @@ function batchAnswer(requests: readonly WriteRequest[], answers: readonly Answer
 export function mountBatches(router: Router, { api, authenticator, bodyTimeoutMs }: RouteOptions): void {
   const turns = new RoundRobin();
   router.post('/counters', async (ctx) => {
-    const limits = { maxBytes: MAX_IMPORT_BODY, timeoutMs: bodyTimeoutMs };
     const key = keyOf(ctx.req.headers, api.service);
-    const body = await readBody(ctx.req, ctx.res, limits);
+    const body = await readBody(ctx, MAX_IMPORT_BODY, bodyTimeoutMs);
     await turns.next(ctx.req.socket);
     const additions = additionsOf(textOf(body, `${EXPECTED}; nothing was changed`));
     const client = authenticator.clientFrom(ctx.req);

@@ -1,18 +1,10 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage } from 'node:http';
+import type { Context } from 'koa';
 import { badRequest, HttpProblem } from './errors.ts';
 
-export interface BodyLimits {
-  readonly maxBytes: number;
-  readonly timeoutMs: number;
-}
-
 /** Reads a request's raw body, regardless of its Content-Type. */
-export async function readBody(
-  request: IncomingMessage,
-  response: ServerResponse,
-  { maxBytes, timeoutMs }: BodyLimits,
-): Promise<Buffer> {
-  const { headers, httpVersion } = request;
+export async function readBody(ctx: Context, maxBytes: number, timeoutMs: number): Promise<Buffer> {
+  const { headers, httpVersion } = ctx.req;
   const encoding = headers['content-encoding'];
   if (encoding !== undefined && encoding.toLowerCase() !== 'identity') {
     throw new HttpProblem(
@@ -22,8 +14,8 @@ export async function readBody(
   }
   if (Number(headers['content-length'] ?? 0) > maxBytes) throw tooLarge(maxBytes);
   // Send 100 Continue only after the checks, so that the client doesn't upload a body that would be rejected.
-  if (headers.expect !== undefined && httpVersion === '1.1') response.writeContinue();
-  return collect(request, maxBytes, timeoutMs);
+  if (headers.expect !== undefined && httpVersion === '1.1') ctx.res.writeContinue();
+  return collect(ctx.req, maxBytes, timeoutMs);
 }
 
 /** Throws an HttpProblem that ends with `expected` if `body` is not UTF-8. */

@@ -9,8 +9,7 @@ import type { Middleware } from 'koa';
 import { quote } from '../api/quote.ts';
 import type { NodeService } from '../api/service.ts';
 import { nodeEndpoint } from '../cluster/addresses.ts';
-import type { ErrorCode } from '../error-codes.ts';
-import { COUNTER_PATHS, HttpProblem, isRead } from './errors.ts';
+import { COUNTER_PATHS, isRead, rejection } from './errors.ts';
 
 /** The headers that `isFromBrowser` reads. */
 export const BROWSER_HEADERS = [
@@ -118,10 +117,6 @@ function isOverHttps({ socket, headers }: IncomingMessage): boolean {
 /** In lowercase, without a port, brackets or a trailing dot. */
 function hostNameOf(url: string): string {
   return (URL.parse(url)?.hostname ?? url).replace(/^\[|[\].]$/g, '');
-}
-
-function rejection(code: ErrorCode, detail: string): HttpProblem {
-  return new HttpProblem(code, `${detail}; nothing was changed`);
 }
 
 /**

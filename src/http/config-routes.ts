@@ -22,12 +22,7 @@ const Config = z.object(
         error: ({ input }) =>
           input === undefined ? 'is missing' : `must be a list of addresses, not ${kindOf(input)}`,
       })
-      .transform((entries, context): readonly Address[] => {
-        const { nodes, faults } = readNodes(entries);
-        for (const { path, message } of faults)
-          context.issues.push({ code: 'custom', input: entries, path, message });
-        return nodes;
-      }),
+      .transform(readNodes),
     forget: z
       .array(z.string().max(MAX_FORGOTTEN_NAME), { error: 'must be a list of node IDs or addresses' })
       .max(MAX_NODES)
@@ -37,23 +32,15 @@ const Config = z.object(
   { error: ({ input }) => `the body is ${kindOf(input)}` },
 );
 
-interface Fault {
-  readonly path: number[];
-  readonly message: string;
-}
-
-function readNodes(entries: readonly unknown[]): { readonly nodes: Address[]; readonly faults: Fault[] } {
-  const faults: Fault[] = [];
+function readNodes(entries: readonly unknown[], context: z.RefinementCtx): readonly Address[] {
+  const report = (path: number[], message: string) =>
+    context.issues.push({ code: 'custom', input: entries, path, message });
   const first = new Map<Address, { readonly index: number; readonly entry: string }>();
-  if (entries.length === 0) faults.push({ path: [], message: 'is empty; a cluster has at least one node' });
-  if (entries.length > MAX_NODES) {
-    faults.push({
-      path: [],
-      message: `has ${entries.length} entries; a cluster has at most ${MAX_NODES} nodes`,
-    });
-  }
+  if (entries.length === 0) report([], 'is empty; a cluster has at least one node');
+  if (entries.length > MAX_NODES)
+    report([], `has ${entries.length} entries; a cluster has at most ${MAX_NODES} nodes`);
   for (const [index, entry] of entries.slice(0, MAX_NODES).entries()) {
-    const fault = (message: string) => faults.push({ path: [index], message });
+    const fault = (message: string) => report([index], message);
     if (typeof entry !== 'string') {
       fault(`must be a string, not ${kindOf(entry)}`);
       continue;
@@ -67,7 +54,7 @@ function readNodes(entries: readonly unknown[]): { readonly nodes: Address[]; re
     if (same === undefined) first.set(parsed.node, { index, entry });
     else fault(`${quote(entry)} is the same node as actors[${same.index}] ${quote(same.entry)}`);
   }
-  return { nodes: [...first.keys()], faults };
+  return [...first.keys()];
 }
 
 function parseConfig(body: Buffer): ConfigRequest {
@@ -114,7 +101,7 @@ function kindOf(input: unknown): string {
 
 export function mountConfig(router: Router, service: NodeService, bodyTimeoutMs: number): void {
   router.post('/config', async (ctx) => {
-    const body = await readBody(ctx.req, ctx.res, { maxBytes: MAX_CONFIG_BODY, timeoutMs: bodyTimeoutMs });
+    const body = await readBody(ctx, MAX_CONFIG_BODY, bodyTimeoutMs);
     const { authorization } = ctx.req.headers;
     const request = { ...parseConfig(body), ...(authorization === undefined ? {} : { authorization }) };
     respond(ctx, configAnswer(request.addresses, await service.configure(request)));

@@ -125,7 +125,6 @@ export interface RouteOptions {
 }
 
 export function mountCounters(router: Router, { api, authenticator, bodyTimeoutMs }: RouteOptions): void {
-  const limits = { maxBytes: MAX_INCREMENT_BODY, timeoutMs: bodyTimeoutMs };
   const serve = async (ctx: RouterContext, type: CounterCall['type'], body = '') => {
     const { query } = targetOf(ctx.url);
     const call = { type, segment: segmentOf(ctx.captures), query, fields: ctx.req, body };
@@ -135,7 +134,7 @@ export function mountCounters(router: Router, { api, authenticator, bodyTimeoutM
   const serveWithBody = async (ctx: RouterContext, type: CounterCall['type']) => {
     decodeName(segmentOf(ctx.captures));
     rejectPreconditions(ctx.req.headers);
-    await serve(ctx, type, (await readBody(ctx.req, ctx.res, limits)).toString('latin1'));
+    await serve(ctx, type, (await readBody(ctx, MAX_INCREMENT_BODY, bodyTimeoutMs)).toString('latin1'));
   };
   router.post(INCREMENT_PATH, (ctx) => serveWithBody(ctx, 'increment'));
   router.put(INCREMENT_PATH, (ctx) => serveWithBody(ctx, 'set'));

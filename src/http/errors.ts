@@ -77,3 +77,8 @@ export function isDisconnect(error: unknown): boolean {
 export function badRequest(detail: string, cause?: unknown): HttpProblem {
   return new HttpProblem('bad-request', detail, { cause });
 }
+
+/** For requests that may be writes. The message assures the client that there was no effect. */
+export function rejection(code: ErrorCode, detail: string): HttpProblem {
+  return new HttpProblem(code, `${detail}; nothing was changed`);
+}

@@ -4,16 +4,11 @@ import { ownString } from '../api/names.ts';
 import { MAX_HEADER_BYTES, MAX_INCREMENT_BODY, MAX_URL_BYTES } from '../limits.ts';
 import { type Form, formOf } from './answer.ts';
 import { BROWSER_HEADERS, needsGuard } from './browsers.ts';
+import type { CounterCall } from './counter-routes.ts';
 
-export interface FastRequest {
-  readonly type: 'increment' | 'set' | 'value' | 'consistent_value';
-  /** The counter's name, still percent-encoded. */
-  readonly segment: string;
-  /** The raw query string, without the question mark. */
-  readonly query: string;
+export interface FastRequest extends CounterCall {
+  readonly type: Exclude<CounterCall['type'], 'delete'>;
   readonly fields: Fields;
-  /** One character per byte. */
-  readonly body: string;
   /** Whether the client wants the connection closed after the response. */
   readonly isLast: boolean;
   /** The size of the whole request in bytes. */

@@ -11,17 +11,11 @@ import { badRequest } from './errors.ts';
 import { RoundRobin } from './round-robin.ts';
 import { pageLimit, targetOf } from './target.ts';
 
-interface ListRequest {
-  readonly prefix: string;
-  readonly after: string;
-  readonly limit: number;
-  readonly isSum: boolean;
-  readonly allowsStale: boolean;
-}
+type ListRequest = ReturnType<typeof listRequest>;
 
 const PARAMETERS = ['prefix', 'after', 'limit', 'sum', 'stale'];
 
-function listRequest(query: string): ListRequest {
+function listRequest(query: string) {
   const parameters = new URLSearchParams(query);
   const unknown = [...parameters.keys()].find((name) => !PARAMETERS.includes(name));
   if (unknown !== undefined)

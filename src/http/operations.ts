@@ -20,7 +20,7 @@ import {
   problem,
   ttlHeader,
 } from './answer.ts';
-import { HttpProblem } from './errors.ts';
+import { type HttpProblem, rejection } from './errors.ts';
 import { keyProblem } from './keys.ts';
 
 type Applied = Extract<AppliedReply, { readonly type: 'applied' }>;
@@ -147,7 +147,7 @@ function limitsOf(texts: readonly string[]): Add['limits'] {
 }
 
 function bad(detail: string, code: ErrorCode = 'bad-request'): HttpProblem {
-  return new HttpProblem(code, `${detail}; nothing was changed`);
+  return rejection(code, detail);
 }
 
 const NO_HEADERS: Headers = {};

@@ -283,6 +283,11 @@ const read = (operationId: string) => ({
   },
 });
 
+function noMajority(headers: readonly Header[]) {
+  const detail = 'too few nodes responded in time; no response from 10.0.0.2, 10.0.0.3';
+  return errorResponse('unavailable', 'Too few nodes replied in time.', detail, { headers });
+}
+
 const consistentRead = {
   operationId: 'readConsistently',
   summary: 'Read a counter linearizably',
@@ -302,12 +307,7 @@ const consistentRead = {
       headers: ['Counter-Slot', 'Counter-Consistency', 'Counter-Node?', 'Counter-Unreachable?', ...STATE],
     }),
     400: BAD_READ,
-    503: errorResponse(
-      'unavailable',
-      'Too few nodes replied in time.',
-      'too few nodes responded in time; no response from 10.0.0.2, 10.0.0.3',
-      { headers: ['Counter-Node?', 'Retry-After'] },
-    ),
+    503: noMajority(['Counter-Node?', 'Retry-After']),
   },
 };
 
@@ -468,12 +468,7 @@ const exportPage = {
       'A parameter is malformed.',
       `limit must be a number from 1 to ${COUNTERS_PER_READ}; got "0"`,
     ),
-    503: errorResponse(
-      'unavailable',
-      'Too few nodes replied in time.',
-      'too few nodes responded in time; no response from 10.0.0.2, 10.0.0.3',
-      { headers: ['Retry-After'] },
-    ),
+    503: noMajority(['Retry-After']),
   },
 };
 

@@ -18,85 +18,75 @@ export const NAME = { type: 'string', minLength: 1, maxLength: MAX_NAME_BYTES };
 
 const CODES = Object.keys(ERRORS) as ErrorCode[];
 
+function header(description: string, schema: Json, example?: unknown) {
+  return example === undefined ? { description, schema } : { description, schema, example };
+}
+
 const HEADERS = {
-  [ERROR_HEADER]: {
-    description: 'The stable error code. Match on it, not on the message.',
-    schema: { enum: CODES },
-  },
-  'Counter-Outcome': {
-    description: `The outcome of a write.
+  [ERROR_HEADER]: header('The stable error code. Match on it, not on the message.', { enum: CODES }),
+  'Counter-Outcome': header(
+    `The outcome of a write.
 
 - \`counted\`: committed on a majority of the nodes.
 - \`recorded\`: durable on this node, and applied once a majority is reachable.
 - \`refused\`: rejected by a bound or limit. Nothing was changed.
 - \`not-counted\`: failed. Nothing was changed.
 - \`unknown\`: may or may not have been applied, but never more than once.`,
-    schema: { enum: ['counted', 'recorded', 'refused', 'not-counted', 'unknown'] },
-  },
-  'Counter-Slot': {
-    description:
-      'The version of the counter, which increases with each committed batch of writes. 0 if there was none.',
-    schema: { type: 'integer', minimum: 0 },
-  },
-  'Counter-Consistency': {
-    description:
-      "`linearizable` if a majority confirmed the value, or `local` if it is this node's copy, which may be stale.",
-    schema: { enum: ['linearizable', 'local'] },
-  },
-  'Counter-Node': {
-    description: 'The address of the responding node. Absent until the node is configured.',
-    schema: TEXT,
-    example: '10.0.0.1',
-  },
-  'Counter-Stale': {
-    description: 'The node cannot reach a majority, so another node may have a newer value.',
-    schema: { const: 'true' },
-    example: 'true',
-  },
-  'Counter-Unreachable': {
-    description: 'The nodes that did not reply to a linearizable read.',
-    schema: TEXT,
-    example: '10.0.0.2, 10.0.0.3',
-  },
-  'Counter-Applied': {
-    description: 'With `saturate`, the amount that was actually added.',
-    schema: INTEGER,
-    example: '5',
-  },
-  'Counter-TTL-Ms': {
-    description:
-      'Milliseconds until the counter expires. Absent if it has no TTL, and for an increment without parameters or an idempotency key.',
-    schema: { type: 'integer', minimum: 0 },
-    example: 59_874,
-  },
-  'Counter-Exists': {
-    description: 'Sent only if the counter does not exist or, for `DELETE`, did not exist.',
-    schema: { const: 'false' },
-  },
-  'Retry-After': {
-    description: 'Seconds to wait before retrying.',
-    schema: { type: 'integer', minimum: 1 },
-  },
-  'RateLimit-Policy': {
-    description: 'With `window` or `limit`, each quota (`q`) and its window in seconds (`w`).',
-    schema: TEXT,
-    example: '"1m";q=100;w=60',
-  },
-  RateLimit: {
-    description: 'With `window` or `limit`, the remaining quota (`r`) and the seconds until it resets (`t`).',
-    schema: TEXT,
-    example: '"1m";r=99;t=60',
-  },
-  'WWW-Authenticate': {
-    description: 'The supported authentication schemes.',
-    schema: TEXT,
-    example: 'Basic realm="Quorate", charset="UTF-8", Bearer realm="Quorate"',
-  },
-  Link: {
-    description: 'The URL of the next page. Absent on the last page.',
-    schema: { type: 'string', pattern: '^<[^>]+>; rel="next"$' },
-    example: '</counters?prefix=shop%2F&after=shop%2Fpears&limit=2>; rel="next"',
-  },
+    { enum: ['counted', 'recorded', 'refused', 'not-counted', 'unknown'] },
+  ),
+  'Counter-Slot': header(
+    'The version of the counter, which increases with each committed batch of writes. 0 if there was none.',
+    { type: 'integer', minimum: 0 },
+  ),
+  'Counter-Consistency': header(
+    "`linearizable` if a majority confirmed the value, or `local` if it is this node's copy, which may be stale.",
+    { enum: ['linearizable', 'local'] },
+  ),
+  'Counter-Node': header(
+    'The address of the responding node. Absent until the node is configured.',
+    TEXT,
+    '10.0.0.1',
+  ),
+  'Counter-Stale': header(
+    'The node cannot reach a majority, so another node may have a newer value.',
+    { const: 'true' },
+    'true',
+  ),
+  'Counter-Unreachable': header(
+    'The nodes that did not reply to a linearizable read.',
+    TEXT,
+    '10.0.0.2, 10.0.0.3',
+  ),
+  'Counter-Applied': header('With `saturate`, the amount that was actually added.', INTEGER, '5'),
+  'Counter-TTL-Ms': header(
+    'Milliseconds until the counter expires. Absent if it has no TTL, and for an increment without parameters or an idempotency key.',
+    { type: 'integer', minimum: 0 },
+    59_874,
+  ),
+  'Counter-Exists': header('Sent only if the counter does not exist or, for `DELETE`, did not exist.', {
+    const: 'false',
+  }),
+  'Retry-After': header('Seconds to wait before retrying.', { type: 'integer', minimum: 1 }),
+  'RateLimit-Policy': header(
+    'With `window` or `limit`, each quota (`q`) and its window in seconds (`w`).',
+    TEXT,
+    '"1m";q=100;w=60',
+  ),
+  RateLimit: header(
+    'With `window` or `limit`, the remaining quota (`r`) and the seconds until it resets (`t`).',
+    TEXT,
+    '"1m";r=99;t=60',
+  ),
+  'WWW-Authenticate': header(
+    'The supported authentication schemes.',
+    TEXT,
+    'Basic realm="Quorate", charset="UTF-8", Bearer realm="Quorate"',
+  ),
+  Link: header(
+    'The URL of the next page. Absent on the last page.',
+    { type: 'string', pattern: '^<[^>]+>; rel="next"$' },
+    '</counters?prefix=shop%2F&after=shop%2Fpears&limit=2>; rel="next"',
+  ),
 };
 
 type HeaderName = keyof typeof HEADERS;
