@@ -46,7 +46,7 @@ test('after a partition heals, a node is ready only once it has every counter th
   for (let tick = 0; tick < CATCH_UP_TIMEOUT_TICKS && !stateOf(cluster, 'b').ready; tick += 1)
     cluster.tick(1);
   t.deepEqual(stateOf(cluster, 'b'), { ready: true, lists: true });
-  t.is(cluster.testNode('b').core.registers(null, 2 * MANY).length, MANY);
+  t.is(cluster.testNode('b').core.cache.page(null, 2 * MANY).length, MANY);
 });
 
 test('changes made after a node reconnects do not delay its readiness', (t) => {

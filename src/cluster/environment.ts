@@ -38,6 +38,12 @@ export class NodeEnvironment implements Environment, Minority {
   readonly commitTimeout: number;
   readonly alive = new Set<NodeId>();
   now = 0;
+  epoch = 1;
+  nodes: readonly NodeId[] = [];
+  leavers: readonly NodeId[] = [];
+  drained: readonly NodeId[] = [];
+  before: readonly NodeId[] = [];
+  gone: readonly NodeId[] = [];
   isVoter = false;
   /** The number of counters with work in flight. The engine updates it every turn. */
   inFlight = 0;
@@ -47,7 +53,6 @@ export class NodeEnvironment implements Environment, Minority {
   readonly #lateUntil = new Map<NodeId, number>();
   /** All connected peers, regardless of their role in the current epoch. */
   readonly #linked = new Set<NodeId>();
-  #view: View;
   /** The other voters, rotated to start after this one, so that different leaders use different quorums. */
   #others: readonly NodeId[] = [];
   /** The quorum while no node is late. */
@@ -63,37 +68,17 @@ export class NodeEnvironment implements Environment, Minority {
     this.random = random;
     this.isTraced = isTraced;
     this.commitTimeout = commitTimeout;
-    this.#view = view;
     this.enter(view);
-  }
-
-  get epoch(): number {
-    return this.#view.epoch;
-  }
-
-  get nodes(): readonly NodeId[] {
-    return this.#view.nodes;
-  }
-
-  get leavers(): readonly NodeId[] {
-    return this.#view.leavers;
-  }
-
-  get drained(): readonly NodeId[] {
-    return this.#view.drained ?? [];
-  }
-
-  get before(): readonly NodeId[] {
-    return this.#view.before;
-  }
-
-  get gone(): readonly NodeId[] {
-    return this.#view.gone;
   }
 
   /** Switches to a new epoch's view, or to one in which more IDs are known. */
   enter(view: View): void {
-    this.#view = view;
+    this.epoch = view.epoch;
+    this.nodes = view.nodes;
+    this.leavers = view.leavers;
+    this.drained = view.drained ?? [];
+    this.before = view.before;
+    this.gone = view.gone;
     const index = view.nodes.indexOf(this.self);
     this.isVoter = index >= 0;
     this.#others = [...view.nodes.slice(index + 1), ...view.nodes.slice(0, Math.max(0, index))];

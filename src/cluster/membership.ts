@@ -50,22 +50,9 @@ export type ClusterState = GossipState & Pick<Membership, 'cluster' | 'configura
 
 /** The membership of a node that has been invited to a cluster and has no counters yet. */
 export function invited(self: NodeId, address: Address, state: ClusterState): Membership {
-  const { cluster, configuration, stores, moves, drained } = state;
-  const cursor = configuration.epoch === 1 ? null : '';
-  return {
-    self,
-    address,
-    initialAddress: address,
-    cluster,
-    configuration,
-    stores,
-    moves,
-    drained,
-    next: EMPTY_REGISTER,
-    cursor,
-    peers: {},
-    hasLeft: false,
-  };
+  const cursor = state.configuration.epoch === 1 ? null : '';
+  const own = { self, address, initialAddress: address, cursor };
+  return { ...state, ...own, next: EMPTY_REGISTER, peers: {}, hasLeft: false };
 }
 
 /** Records that this node has been at `address` since it started as `incarnation`. */

@@ -163,7 +163,7 @@ export class Cache {
   }
 
   /** Returns up to `limit` counters that start with `prefix` and sort after `after`, in byte order, cached or not. */
-  page(after: string | null, limit: number, prefix: string): NamedRegister[] {
+  page(after: string | null, limit: number, prefix = ''): NamedRegister[] {
     const isFirst = prefix !== '' && (after === null || compareNames(after, prefix) < 0);
     const found = this.#store.registers(isFirst ? prefix : after, limit, prefix).map((stored) => {
       const { counter } = stored;

@@ -345,9 +345,12 @@ export class Outgoing {
 
   /** Queues a message. If it `canWait`, it is sent along with the next urgent one, or by the next `send('all')`. */
   put(to: NodeId, message: PeerMessage, canWait: boolean): void {
-    const frame = this.#frameTo(to);
-    frame.messages.push(message);
-    frame.canWait &&= canWait;
+    const frame = this.#frames.get(to);
+    if (frame === undefined) this.#frames.set(to, { messages: [message], canWait });
+    else {
+      frame.messages.push(message);
+      frame.canWait &&= canWait;
+    }
   }
 
   send(which: 'urgent' | 'all'): void {
@@ -362,13 +365,5 @@ export class Outgoing {
 
   clear(): void {
     this.#frames.clear();
-  }
-
-  #frameTo(to: NodeId): Frame {
-    const known = this.#frames.get(to);
-    if (known !== undefined) return known;
-    const frame = { messages: [], canWait: true };
-    this.#frames.set(to, frame);
-    return frame;
   }
 }

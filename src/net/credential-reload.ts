@@ -15,13 +15,10 @@ import {
 } from './credentials.ts';
 import { FileReloader } from './file-reloader.ts';
 import { clientContext, handshakeFailure } from './handshake.ts';
-import { Security } from './security.ts';
+import { Security, type SecurityOptions } from './security.ts';
 
-export interface CredentialReloaderOptions {
+export interface CredentialReloaderOptions extends SecurityOptions {
   readonly files: CredentialFiles;
-  readonly acceptsUnsecured: boolean;
-  /** See SecurityOptions. */
-  readonly requiresPeerAuth?: boolean;
   readonly log: Log;
 }
 

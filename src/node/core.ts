@@ -19,7 +19,7 @@ import { MAX_CACHED_COUNTERS, OPERATIONS_PER_BATCH } from '../limits.ts';
 import { type LocalNode, Members } from '../membership/members.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
-import { type NamedRegister, withReadErrors } from '../store/store.ts';
+import { withReadErrors } from '../store/store.ts';
 import { CatchUp, type Freshness } from '../sync/catch-up.ts';
 import { PageReader, type PageReply } from '../sync/page-reader.ts';
 import type { TraceRecorder } from '../trace/recorder.ts';
@@ -161,7 +161,7 @@ export class Core implements LocalNode {
     this.#engine.schedule();
   }
 
-  get cache(): Pick<Cache, 'size' | 'led' | 'chosen'> {
+  get cache(): Pick<Cache, 'size' | 'led' | 'chosen' | 'page'> {
     return this.#cache;
   }
 
@@ -224,11 +224,6 @@ export class Core implements LocalNode {
     const rejection = this.#rejection();
     if (rejection === null) this.#pages.read(after, limit, done);
     else done(rejection);
-  }
-
-  /** Returns up to `limit` counters that start with `prefix` and sort after `after`, in byte order, cached or not. */
-  registers(after: string | null, limit: number, prefix = ''): NamedRegister[] {
-    return this.#cache.page(after, limit, prefix);
   }
 
   value(counter: string, done: Done): void {

@@ -118,7 +118,7 @@ export class Service implements NodeService {
     const staleness = allowsStale ? null : stalenessOf(core);
     if (staleness !== null) return core.hasMajority ? unavailable(staleness) : isolated(staleness);
     return scanned(() => {
-      const registers = core.registers(after, limit, prefix);
+      const registers = core.cache.page(after, limit, prefix);
       const { now, isSet } = this.node.clock;
       if (!isSet && !allowsStale && registers.some(({ register }) => hasTtl(register.chosen?.state)))
         return unavailable(NO_TIME);

@@ -32,30 +32,27 @@ export class Glob {
     return Math.floor((this.#length * text.length) / COMPARISONS_PER_UNIT);
   }
 
+  /** Takes time proportional to the product of both lengths. A regular expression could take exponential time. */
   matches(text: string): boolean {
-    return matches(this.#parts, text);
+    const parts = this.#parts;
+    let [part, at] = [0, 0];
+    /** The position of the last `*`, and how far it has matched the text. */
+    let [star, starEnd] = [-1, 0];
+    while (at < text.length) {
+      const wanted = parts[part];
+      if (wanted === '*') {
+        [star, starEnd] = [part, at];
+        part += 1;
+      } else if (wanted?.(text.charAt(at)) === true) {
+        part += 1;
+        at += 1;
+      } else if (star >= 0) {
+        starEnd += 1;
+        [part, at] = [star + 1, starEnd];
+      } else return false;
+    }
+    return parts.slice(part).every((rest) => rest === '*');
   }
-}
-
-/** Takes time proportional to the product of both lengths. A regular expression could take exponential time. */
-function matches(parts: readonly Part[], text: string): boolean {
-  let [part, at] = [0, 0];
-  /** The position of the last `*`, and how far it has matched the text. */
-  let [star, starEnd] = [-1, 0];
-  while (at < text.length) {
-    const wanted = parts[part];
-    if (wanted === '*') {
-      [star, starEnd] = [part, at];
-      part += 1;
-    } else if (wanted?.(text.charAt(at)) === true) {
-      part += 1;
-      at += 1;
-    } else if (star >= 0) {
-      starEnd += 1;
-      [part, at] = [star + 1, starEnd];
-    } else return false;
-  }
-  return parts.slice(part).every((rest) => rest === '*');
 }
 
 type Part = '*' | ((character: string) => boolean);

@@ -27,19 +27,7 @@ interface DataFile {
   readonly bytes: number;
 }
 
-interface Tree {
-  readonly depth: number;
-  readonly entries: bigint;
-  readonly root: bigint;
-}
-
-interface Meta {
-  readonly pageSize: number;
-  readonly freePages: Tree;
-  readonly main: Tree;
-  readonly lastPage: bigint;
-  readonly transaction: bigint;
-}
+type Tree = ReturnType<typeof tree>;
 
 interface Pages {
   readonly file: DataFile;
@@ -85,7 +73,7 @@ function verify(file: DataFile): void {
   });
 }
 
-function readMeta(file: DataFile, offset: number): Meta {
+function readMeta(file: DataFile, offset: number) {
   const page = readBytes(file, offset, PAGE_HEADER_BYTES + META_BYTES);
   const meta = page.subarray(PAGE_HEADER_BYTES);
   if ((page.readUInt16LE(18) & META) === 0 || meta.readUInt32LE(0) !== MAGIC) {
@@ -153,7 +141,7 @@ function assertInBounds({ file, count }: Pages, number: bigint): void {
   throw corruption(file.name, `it has ${count} pages and refers to page ${number}: it was truncated`);
 }
 
-function tree(bytes: Buffer, offset: number): Tree {
+function tree(bytes: Buffer, offset: number) {
   return {
     depth: bytes.readUInt16LE(offset + 6),
     entries: bytes.readBigUInt64LE(offset + 32),

@@ -313,11 +313,7 @@ function damaged(
   return new StoreError(`${file}: the journal is damaged: ${what}`, options);
 }
 
-interface Preamble {
-  readonly identity: string;
-  readonly fileBytes: number;
-  readonly previousEntries: number;
-}
+type Preamble = ReturnType<typeof decodePreamble>;
 
 function encodePreamble(to: ByteWriter, { identity, fileBytes, previousEntries }: Preamble): void {
   to.text(identity);
@@ -325,7 +321,7 @@ function encodePreamble(to: ByteWriter, { identity, fileBytes, previousEntries }
   to.natural(previousEntries);
 }
 
-function decodePreamble(from: ByteReader): Preamble {
+function decodePreamble(from: ByteReader) {
   return {
     identity: from.text('store identity'),
     fileBytes: from.natural('journal size'),

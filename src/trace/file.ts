@@ -6,14 +6,6 @@ const BUFFER_BYTES = 65_536;
 /** How far from the end of the file to search for the last complete line. */
 const TAIL_BYTES = 1_048_576;
 
-type Fields = object;
-
-/** The last event before this start. */
-interface Last {
-  readonly name: string | null;
-  readonly clock: number;
-}
-
 export interface TraceFileOptions {
   readonly file: string;
   readonly incarnation: number;
@@ -67,7 +59,7 @@ export class TraceFile {
   begin(node: string, address: string, nodes: readonly string[], store: string) {
     const head = `{"node":${JSON.stringify(node)},"incarnation":${this.#options.incarnation},"number":`;
     const tracer = {
-      note: (counter: string | null, event: Fields) => this.#note(head, counter, event),
+      note: (counter: string | null, event: object) => this.#note(head, counter, event),
       flush: () => this.#flush(),
     };
     tracer.note(null, { event: 'started', address, nodes, store, after: this.#after });
@@ -88,7 +80,7 @@ export class TraceFile {
   }
 
   /** Builds the line by hand, which takes half the time of one JSON.stringify. */
-  #note(head: string, counter: string | null, event: Fields): void {
+  #note(head: string, counter: string | null, event: object): void {
     if (counter !== null && !isSampled(counter, this.#options.sample)) return;
     this.#clock += 1;
     this.#number += 1;
@@ -121,8 +113,11 @@ function isSampled(counter: string, sample: number): boolean {
   return hash % sample === 0;
 }
 
-/** Removes an incomplete last line. No message that depends on its event was ever sent. */
-function cutTornLine(file: string, descriptor: number): Last {
+/** Returns the last event. An incomplete line is removed: no message that depends on its event was ever sent. */
+function cutTornLine(
+  file: string,
+  descriptor: number,
+): { readonly name: string | null; readonly clock: number } {
   const { size } = fstatSync(descriptor);
   const tail = Buffer.alloc(Math.min(size, TAIL_BYTES));
   readSync(descriptor, tail, 0, tail.length, size - tail.length);

@@ -14,28 +14,24 @@ export interface ChannelHandler {
 
 export class Channel {
   readonly #socket: Duplex;
-  #handler: ChannelHandler;
+  handler: ChannelHandler;
   readonly #decoder = new FrameDecoder();
-  #open = true;
-  #ticksSinceRead = 0;
-  #ticksSinceWrite = 0;
+  open = true;
+  ticksSinceRead = 0;
+  ticksSinceWrite = 0;
 
   constructor(socket: Duplex, handler: ChannelHandler) {
     this.#socket = socket;
-    this.#handler = handler;
+    this.handler = handler;
     // Never remove this listener: a broken connection can emit several errors, and an unhandled one crashes the
     // process.
     socket.on('error', (error: Error) => this.close(describe(error)));
     socket.on('end', () => this.close('the peer closed the connection'));
     socket.on('close', () => this.close('connection lost'));
     socket.on('drain', () => {
-      if (this.#open) this.#handler.drained();
+      if (this.open) this.handler.drained();
     });
     receive(socket, (bytes) => this.#receive(bytes));
-  }
-
-  get open(): boolean {
-    return this.#open;
   }
 
   /** Bytes that are written but not yet handed to the operating system. */
@@ -43,42 +39,30 @@ export class Channel {
     return this.#socket.writableLength;
   }
 
-  get ticksSinceRead(): number {
-    return this.#ticksSinceRead;
-  }
-
-  get ticksSinceWrite(): number {
-    return this.#ticksSinceWrite;
-  }
-
-  setHandler(handler: ChannelHandler): void {
-    this.#handler = handler;
-  }
-
   write(frame: Buffer): void {
-    if (!this.#open) return;
-    this.#ticksSinceWrite = 0;
+    if (!this.open) return;
+    this.ticksSinceWrite = 0;
     this.#socket.write(frame);
   }
 
   tick(): void {
-    this.#ticksSinceRead += 1;
-    this.#ticksSinceWrite += 1;
+    this.ticksSinceRead += 1;
+    this.ticksSinceWrite += 1;
   }
 
   close(reason: string): void {
-    if (!this.#open) return;
-    this.#open = false;
+    if (!this.open) return;
+    this.open = false;
     this.#socket.destroy();
-    this.#handler.closed(reason);
+    this.handler.closed(reason);
   }
 
   #receive(bytes: Buffer): void {
-    if (!this.#open) return;
-    this.#ticksSinceRead = 0;
+    if (!this.open) return;
+    this.ticksSinceRead = 0;
     for (const payload of this.#decode(bytes)) {
-      if (!this.#open) return;
-      this.#handler.frame(payload);
+      if (!this.open) return;
+      this.handler.frame(payload);
     }
   }
 

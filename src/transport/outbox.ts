@@ -16,8 +16,9 @@ export class Outbox {
   /** Encoded messages. The oldest is at `#first`. */
   #messages: Buffer[] = [];
   #first = 0;
-  #bytes = 0;
-  #dropped = 0;
+  bytes = 0;
+  /** Messages dropped since the outbox was last empty. */
+  dropped = 0;
 
   constructor(limits: OutboxLimits = defaults) {
     this.#limits = limits;
@@ -27,21 +28,12 @@ export class Outbox {
     return this.#messages.length - this.#first;
   }
 
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  /** Messages dropped since the outbox was last empty. */
-  get dropped(): number {
-    return this.#dropped;
-  }
-
   put(message: Buffer): void {
     this.#messages.push(message);
-    this.#bytes += message.length;
-    while (this.length > this.#limits.messages || this.#bytes > this.#limits.bytes) {
+    this.bytes += message.length;
+    while (this.length > this.#limits.messages || this.bytes > this.#limits.bytes) {
       this.#shift();
-      this.#dropped += 1;
+      this.dropped += 1;
     }
   }
 
@@ -55,12 +47,12 @@ export class Outbox {
       taken.push(next);
       this.#shift();
     }
-    if (this.length === 0) this.#dropped = 0;
+    if (this.length === 0) this.dropped = 0;
     return taken;
   }
 
   #shift(): void {
-    this.#bytes -= this.#messages[this.#first]?.length ?? 0;
+    this.bytes -= this.#messages[this.#first]?.length ?? 0;
     this.#messages[this.#first] = nothing;
     this.#first += 1;
     // Compacting occasionally is cheaper than calling Array.shift for every message.

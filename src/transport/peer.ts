@@ -34,7 +34,7 @@ export class Peer {
   readonly #options: PeerOptions;
   /** Null if the peer is the side that dials. */
   readonly #dialer: Dialer | null;
-  #link: Link | null = null;
+  link: Link | null = null;
   /** Logs each reason for a failure once per outage. */
   #throttledLog: Log;
   /** A peer that once had a link has the configuration, and needs it again only if it loses its disk. */
@@ -54,17 +54,13 @@ export class Peer {
     this.#dialer = dials(options.settings.self, options.peer) ? new Dialer({ ...options, failed }) : null;
   }
 
-  get link(): Link | null {
-    return this.#link;
-  }
-
   linkUp(link: Link): void {
-    this.#link = link;
+    this.link = link;
     this.#throttledLog = failureLog(this.#options.log);
   }
 
   linkDown(): void {
-    this.#link = null;
+    this.link = null;
     this.#dialer?.lost();
   }
 
@@ -79,8 +75,8 @@ export class Peer {
   }
 
   tick(): void {
-    const isLinked = this.#link !== null;
-    this.#link?.tick();
+    const isLinked = this.link !== null;
+    this.link?.tick();
     this.#dialer?.tick();
     if (isLinked) {
       this.#wasLinked = true;
