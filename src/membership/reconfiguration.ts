@@ -338,7 +338,7 @@ function checkVoter(address: Address, status: JoinStatus | null): ConfigResult |
 
 function checkJoiningNode(address: Address, status: JoinStatus | null): ConfigResult | null {
   if (status !== null) return status.obstacle === null ? null : needsEmptyStore(address, status.obstacle);
-  return unavailable(`${address} did not respond; nothing was changed`);
+  return unavailable(`${address} did not respond, or runs an incompatible version; nothing was changed`);
 }
 
 function needsEmptyStore(address: Address, reason: string): ConfigResult {
