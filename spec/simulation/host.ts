@@ -78,7 +78,7 @@ export class Host {
   diskSlowness = 1;
   readonly #flushGroup: number;
   readonly #inputsPerTurn: number;
-  #ambush: { readonly moment: Moment; readonly onTrigger: () => void } | null = null;
+  #failpoint: { readonly moment: Moment; readonly onTrigger: () => void } | null = null;
   readonly #world: World;
   readonly #options: HostOptions;
   readonly #rngs: { readonly disk: SeededRandom; readonly core: SeededRandom };
@@ -242,22 +242,22 @@ export class Host {
   }
 
   /** Runs `onTrigger` once, the next time the node reaches `moment`. */
-  ambush(moment: Moment, onTrigger: () => void): void {
-    this.#ambush = { moment, onTrigger };
+  setFailpoint(moment: Moment, onTrigger: () => void): void {
+    this.#failpoint = { moment, onTrigger };
   }
 
   reach(moment: Moment): void {
-    const ambush = this.#ambush;
-    if (ambush === null || ambush.moment !== moment) return;
-    this.#ambush = null;
-    this.#world.history.count('ambushed');
+    const failpoint = this.#failpoint;
+    if (failpoint === null || failpoint.moment !== moment) return;
+    this.#failpoint = null;
+    this.#world.history.count('failpoint hit');
     this.#world.journal?.note(`${this.node} ${moment}, which triggers a fault:`);
-    ambush.onTrigger();
+    failpoint.onTrigger();
   }
 
   /** Stops all faults. */
   heal(): void {
-    this.#ambush = null;
+    this.#failpoint = null;
     this.diskFault = null;
     this.diskSlowness = 1;
     this.slowness = 0;
@@ -306,7 +306,7 @@ export class Host {
   #flush(current: () => Process | null, finish: () => void, fail: (error: Error) => void): void {
     const { disk: rng } = this.#rngs;
     const takes = rng.next() * this.#world.faultRates.flush * this.diskSlowness;
-    if (this.#ambush !== null) this.#world.agenda.after(0, () => this.reach('begins a flush'));
+    if (this.#failpoint !== null) this.#world.agenda.after(0, () => this.reach('begins a flush'));
     this.#world.agenda.after(takes, () => {
       const proc = current();
       // After a crash, the flush in progress may or may not have completed.

@@ -56,7 +56,7 @@ function* crashes(random: SeededRandom, node: NodeId, at: number): Generator<Ste
   const moment = random.pick(['begins a flush', 'ends a flush', null] as const);
   const stops = { at: at + random.between(5, 900), for: random.pick([5, 50, 500]) };
   if (moment === null) yield { ...stops, kind: 'crash', nodes: [node] };
-  else yield { ...stops, kind: 'ambush', node, moment, with: 'crash' };
+  else yield { ...stops, kind: 'failpoint', node, moment, with: 'crash' };
 }
 
 /** Two coordinators propose different changes, and one crashes when only some voters have its proposal. */
@@ -82,7 +82,7 @@ export function drawRivals(random: SeededRandom): Drawn {
     // The coordinator may crash while flushing the configuration that it just decided.
     const moment = random.pick(['begins a flush', 'ends a flush'] as const);
     const stops = {
-      kind: 'ambush',
+      kind: 'failpoint',
       at: at + random.between(0, 100),
       for: 1_000,
       node: one,

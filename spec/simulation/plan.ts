@@ -3,7 +3,7 @@ import type { SeededRandom } from '../history/random.ts';
 import { drawChanges } from './changes.ts';
 import type { ClusterOptions } from './cluster.ts';
 import { drawLaggingVoters, drawRemovedOrigins, drawRivals } from './membership-profiles.ts';
-import { drawAmbushes, drawLostDisks, drawRecoveries, drawSlowPromises } from './profiles.ts';
+import { drawFailpoints, drawLostDisks, drawRecoveries, drawSlowPromises } from './profiles.ts';
 import {
   drawAbandonedVotes,
   drawReconnects,
@@ -40,7 +40,7 @@ export type Drawn = Pick<
 
 /** The swarm profile injects random faults. The others target known weak spots. */
 const PROFILES = [
-  ...[drawSwarm, drawSwarm, drawSwarm, drawSwarm, drawRestartedLearners, drawAmbushes, drawAmbushes],
+  ...[drawSwarm, drawSwarm, drawSwarm, drawSwarm, drawRestartedLearners, drawFailpoints, drawFailpoints],
   ...[
     drawSlowPromises,
     drawRecoveries,

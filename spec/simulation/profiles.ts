@@ -1,7 +1,7 @@
 import type { SeededRandom } from '../history/random.ts';
 import { type Drawn, FAULT_PHASE_MS } from './plan.ts';
 import type { Step } from './steps.ts';
-import { drawAmbush, named } from './swarm.ts';
+import { drawFailpoint, named } from './swarm.ts';
 
 export const COUNTER = 'counter-1';
 
@@ -64,7 +64,7 @@ export function drawSlowPromises(random: SeededRandom): Drawn {
   for (let at = random.between(100, 400); at < FAULT_PHASE_MS; at += random.between(100, 500)) {
     const node = random.pick(nodes);
     const moment = random.pick(['sends accept', 'sends prepare', 'sends promise', 'begins a flush'] as const);
-    steps.push({ kind: 'ambush', at, for: random.pick([5, 30, 200]), node, moment, with: 'crash' });
+    steps.push({ kind: 'failpoint', at, for: random.pick([5, 30, 200]), node, moment, with: 'crash' });
     for (let i = 0; i < 4; i += 1) {
       const time = at + random.between(0, 300);
       steps.push({ kind: 'increment', at: time, node, counter: COUNTER, again: random.pick(nodes) });
@@ -81,13 +81,13 @@ export function drawSlowPromises(random: SeededRandom): Drawn {
 }
 
 /** Leaders fail when only some acceptors have their vote, while all nodes serve reads. */
-export function drawAmbushes(random: SeededRandom): Drawn {
+export function drawFailpoints(random: SeededRandom): Drawn {
   const nodes = named(random.pick([3, 3, 5]), 'node');
   const steps: Step[] = [];
   for (let at = random.between(50, 200); at < FAULT_PHASE_MS; at += random.between(20, 400)) {
-    const ambush = drawAmbush(random, nodes, at);
+    const failpoint = drawFailpoint(random, nodes, at);
     // Most bugs involve votes that reached only a few acceptors.
-    steps.push(random.chance(0.5) ? { ...ambush, moment: 'sends accept' } : ambush);
+    steps.push(random.chance(0.5) ? { ...failpoint, moment: 'sends accept' } : failpoint);
     for (let i = 0; i < 3; i += 1) {
       const time = at + random.between(0, 200);
       steps.push({ kind: 'increment', at: time, node: random.pick(nodes), counter: COUNTER, again: null });

@@ -32,7 +32,7 @@ const EXPECTED_EVENTS = [
   'cut',
   'slow link',
   'fault rates',
-  'ambushed',
+  'failpoint hit',
   'configure',
 ];
 

@@ -51,7 +51,7 @@ type Fault = { readonly for: number } & (
    * At its next `moment`, the node crashes, pauses, or loses all outgoing (`silence`) or incoming messages.
    */
   | {
-      readonly kind: 'ambush';
+      readonly kind: 'failpoint';
       readonly node: NodeId;
       readonly moment: Moment;
       readonly with: 'crash' | 'silence' | 'deafness' | 'pause';
@@ -87,9 +87,9 @@ export function perform(step: Step, cluster: Cluster, world: World): void {
       cluster.wipe(step.node);
       cluster.host(step.node).start();
       break;
-    case 'ambush':
-      cluster.host(step.node).ambush(step.moment, () => {
-        until(step.for, strike(step, cluster), cluster, agenda);
+    case 'failpoint':
+      cluster.host(step.node).setFailpoint(step.moment, () => {
+        until(step.for, injectAtFailpoint(step, cluster), cluster, agenda);
       });
       break;
     default:
@@ -101,7 +101,7 @@ function until(time: number, end: () => void, cluster: Cluster, agenda: EventQue
   agenda.after(time, () => !cluster.isHealed && end());
 }
 
-function strike(step: Step & { kind: 'ambush' }, cluster: Cluster): () => void {
+function injectAtFailpoint(step: Step & { kind: 'failpoint' }, cluster: Cluster): () => void {
   const host = cluster.host(step.node);
   switch (step.with) {
     case 'crash':
@@ -126,7 +126,11 @@ function strike(step: Step & { kind: 'ambush' }, cluster: Cluster): () => void {
 }
 
 /** Begins the fault, and returns a function that ends it. */
-function begin(step: Step & Exclude<Fault, { kind: 'ambush' }>, cluster: Cluster, world: World): () => void {
+function begin(
+  step: Step & Exclude<Fault, { kind: 'failpoint' }>,
+  cluster: Cluster,
+  world: World,
+): () => void {
   const { network } = cluster;
   switch (step.kind) {
     case 'crash':

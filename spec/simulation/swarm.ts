@@ -105,7 +105,7 @@ export const FAULTS: readonly DrawFault[] = [
       takes: random.pick([20, 100, 400]),
     },
   ],
-  (random, nodes, at) => [drawAmbush(random, nodes, at)],
+  (random, nodes, at) => [drawFailpoint(random, nodes, at)],
 ];
 
 /** Picks the links between one node and the rest, two halves, or two nodes, in one or both directions. */
@@ -123,13 +123,13 @@ function drawDirections(random: SeededRandom, nodes: readonly NodeId[]): (readon
 }
 
 /** A fault triggered at a moment when a node's memory, messages and disk disagree. */
-export function drawAmbush(
+export function drawFailpoint(
   random: SeededRandom,
   nodes: readonly NodeId[],
   at: number,
-): Step & { kind: 'ambush' } {
+): Step & { kind: 'failpoint' } {
   return {
-    kind: 'ambush',
+    kind: 'failpoint',
     at,
     for: random.pick([30, 200, 1_000]),
     node: random.pick(nodes),

@@ -162,7 +162,7 @@ export class GroupCommit {
   }
 
   /**
-   * Writes the membership once the chosen votes that it depends on have been written. It doesn't force them out
+   * Writes the membership once the chosen votes that it depends on have been written. It doesn't flush them
    * early, because that could put thousands of counters into one flush.
    */
   #flushDeferredMembership(due: number): void {
