@@ -222,7 +222,7 @@ export class ByteReader {
   integer(what: string): bigint {
     const natural = this.natural(what);
     if ((natural & 1) === 0) return toBigInt(natural / 2);
-    const bytes = this.#take((natural - 1) / 2, what);
+    const bytes = this.#bytes.subarray(this.skip((natural - 1) / 2, what), this.#at);
     const isNegative = bytes[0] === 0;
     const value = bytes.length === 0 ? 0n : BigInt(`0x${bytes.toString('hex')}`);
     if (isNegative ? !(bytes[1] ?? 0) : value < SMALL_INTEGERS)
@@ -281,10 +281,6 @@ export class ByteReader {
       throw new MalformedError(what, 'an integer from 0 to 2^53 - 1, minimally encoded', value);
     }
     return value;
-  }
-
-  #take(length: number, what: string): Buffer {
-    return this.#bytes.subarray(this.skip(length, what), this.#at);
   }
 
   /** Returns the offset of the first skipped byte. */

@@ -1,5 +1,6 @@
 import { MalformedError } from '../../src/bytes.ts';
-import { byName, type NodeCodec } from '../../src/codec/identifiers.ts';
+import { byName } from '../../src/codec/name-table.ts';
+import type { NodeCodec } from '../../src/codec/protocol.ts';
 import { MAX_NAME_BYTES } from '../../src/limits.ts';
 
 /** A fixed table in which each of `nodes` has a small number, as on a warmed-up link. Other nodes are sent by name. */

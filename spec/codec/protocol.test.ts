@@ -1,8 +1,9 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { ByteReader, type ByteWriter, MalformedError } from '../../src/bytes.ts';
-import { byName, decodeNumber, encodeNumber } from '../../src/codec/identifiers.ts';
+import { byName } from '../../src/codec/name-table.ts';
 import * as codec from '../../src/codec/protocol.ts';
+import { decodeNumber, encodeNumber } from '../../src/codec/protocol.ts';
 import { digest } from '../../src/trace/events.ts';
 import * as arbitrary from './arbitraries.ts';
 import { fields, written } from './written.ts';

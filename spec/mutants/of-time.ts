@@ -67,7 +67,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: 'a read reports an expiry without committing it',
     breaks: 'Time, 7',
-    file: 'engine/expiring-read.ts',
+    file: 'node/core.ts',
     from: 'if (reply.isSynchronized && reply.time < ends)',
     to: 'if (reply.isSynchronized)',
     isOfTime,

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import test from 'ava';
 import fc from 'fast-check';
 import type { Membership } from '../../src/cluster/membership.ts';
-import { byName } from '../../src/codec/identifiers.ts';
+import { byName } from '../../src/codec/name-table.ts';
 import {
   bytesOf,
   changeRecords,

@@ -3,9 +3,8 @@ import { connect, type Socket } from 'node:net';
 import test from 'ava';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
 import { HEARTBEAT } from '../../src/codec/frame.ts';
-import { byName } from '../../src/codec/identifiers.ts';
 import { encodeFrame } from '../../src/codec/messages.ts';
-import { SentNames } from '../../src/codec/name-table.ts';
+import { byName, SentNames } from '../../src/codec/name-table.ts';
 import { HEARTBEAT_TIMEOUT_MS, MAX_DIAL_BACKOFF_MS, ticks, UNSCALED_NODES } from '../../src/limits.ts';
 import { HELLO_HEADER, LINK_PROTOCOL } from '../../src/transport/hello.ts';
 import {

@@ -2,9 +2,9 @@
 
 import fc from 'fast-check';
 import type { CounterMessage, PageMessage, PeerMessage } from '../../src/cluster/messages.ts';
-import type { NodeCodec } from '../../src/codec/identifiers.ts';
 import { decodeFrame } from '../../src/codec/messages.ts';
 import { ReceivedNames } from '../../src/codec/name-table.ts';
+import type { NodeCodec } from '../../src/codec/protocol.ts';
 import type { BatchNumber, Counted, CounterState } from '../../src/counter/state.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
 import type { RoundId } from '../../src/paxos/message.ts';

@@ -11,7 +11,7 @@ import { syncDirectory } from '../store/directory.ts';
 import { writeBackup } from './backup-file.ts';
 import { waitForTransfer } from './members.ts';
 import { formatCounters, Progress } from './output.ts';
-import { type NodeResponse, requestOk, requestWithRetries, UnavailableError } from './request.ts';
+import { type NodeResponse, requestOk, UnavailableError, withRetries } from './request.ts';
 
 export interface ExportOptions {
   readonly node: Address;
@@ -106,19 +106,20 @@ async function* pagesOf({ node, local }: ExportOptions): AsyncGenerator<Page> {
   const path = (after: string) =>
     `/export?${new URLSearchParams({ after, ...(local ? { consistency: 'local' } : {}) })}`;
   // Nodes can't serve pages while a state transfer is in progress.
-  const pageAfter = (after: string, request: typeof requestOk) =>
-    request(node, path(after)).catch(async (error: unknown) => {
-      if (error instanceof UnavailableError && (await waitForTransfer(node)))
-        return requestWithRetries(node, path(after));
+  const pageAfter = (after: string, retries: boolean) => {
+    const request = () => requestOk(node, path(after));
+    return (retries ? withRetries(request) : request()).catch(async (error: unknown) => {
+      if (error instanceof UnavailableError && (await waitForTransfer(node))) return withRetries(request);
       throw error;
     });
-  let response = await pageAfter('', requestOk);
+  };
+  let response = await pageAfter('', false);
   for (;;) {
     const { page, next } = parsePage(response);
     yield page;
     if (next === null) return;
     // Once the export has started, it rides out failovers, restarts and membership changes.
-    response = await pageAfter(next, requestWithRetries);
+    response = await pageAfter(next, true);
   }
 }
 

@@ -139,11 +139,6 @@ function reasonIn({ body, headers }: NodeResponse): string {
 const MAX_ATTEMPTS = 30;
 const RETRY_DELAY_MS = 1_000;
 
-/** Like `requestOk`, for idempotent requests. Waits for a node that is restarting or has no majority. */
-export function requestWithRetries(node: Address, path: string): Promise<NodeResponse> {
-  return withRetries(() => requestOk(node, path));
-}
-
 /** Retries `attempt` while it rejects with a NoResponseError or an UnavailableError, and prints each new reason. */
 export async function withRetries<T>(attempt: () => Promise<T>): Promise<T> {
   let lastMessage = '';

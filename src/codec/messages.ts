@@ -6,13 +6,13 @@ import { MAX_NAME_BYTES, MAX_TIME_MS } from '../limits.ts';
 import { type Ballot, compareVotes, type VoteId } from '../paxos/ballot.ts';
 import { memberMessageSchema, parseJson } from './configuration.ts';
 import { fillHeader, HEADER_BYTES } from './frame.ts';
-import { byName, decodeNumber, encodeNumber, type NodeCodec } from './identifiers.ts';
-import type { ReceivedNames, SentNames } from './name-table.ts';
+import { byName, type ReceivedNames, type SentNames } from './name-table.ts';
 import {
   decodeBallot,
   decodeChosen,
   decodeCommand,
   decodeCounter,
+  decodeNumber,
   decodeOutcome,
   decodeState,
   decodeVote,
@@ -20,10 +20,12 @@ import {
   encodeBallot,
   encodeChosen,
   encodeCommand,
+  encodeNumber,
   encodeOutcome,
   encodeState,
   encodeVote,
   encodeVoteId,
+  type NodeCodec,
 } from './protocol.ts';
 
 type NodeMessage = Exclude<PeerMessage, { readonly type: 'counter' }>;

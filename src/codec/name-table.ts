@@ -7,7 +7,7 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import { COUNTER_TABLE_SIZE, MAX_INTERNED_NAME_LENGTH, MAX_NAME_BYTES, NODE_TABLE_SIZE } from '../limits.ts';
 import { interned, type NodeId } from '../paxos/ballot.ts';
-import type { NodeCodec } from './identifiers.ts';
+import type { NodeCodec } from './protocol.ts';
 
 /** The numbers that this side has assigned. */
 export class SentNames {
@@ -71,6 +71,18 @@ export class ReceivedNames {
  * A node is written as FIRST plus its number, as NEW followed by a number and its ID, or as BY_NAME followed by its ID.
  */
 const [BY_NAME, NEW, FIRST] = [0, 1, 2];
+
+/** Spells out every ID, for messages that are encoded before their position on a link is known. */
+export const byName: NodeCodec = {
+  encode(to, node) {
+    to.natural(BY_NAME);
+    to.text(node);
+  },
+  decode(from, what) {
+    from.choice(BY_NAME + 1, what);
+    return from.text(what, MAX_NAME_BYTES);
+  },
+};
 
 /** The node IDs of one link, in both directions. A known node usually takes one byte. */
 export class NodeTable implements NodeCodec {

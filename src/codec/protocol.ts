@@ -12,6 +12,7 @@ import {
 import { decodeResult, encodeResult } from '../counter/kind.ts';
 import { decodeOperation, encodeOperation } from '../counter/operation.ts';
 import {
+  type BatchNumber,
   type Command,
   type Counted,
   type CounterState,
@@ -23,7 +24,6 @@ import {
 import { decodeValue, encodeMetadata } from '../counter/value.ts';
 import { KEYS_PER_BATCH, MAX_NAME_BYTES, MAX_NODES, OPERATIONS_PER_BATCH } from '../limits.ts';
 import { type Ballot, compareVotes, type NodeId, type Vote, type VoteId } from '../paxos/ballot.ts';
-import { decodeNumber, encodeNumber, type NodeCodec } from './identifiers.ts';
 
 /** Decodes a counter name. It must not be empty, because the store has no empty keys. */
 export function decodeCounter(from: ByteReader): string {
@@ -268,4 +268,20 @@ function decodeVerdict(from: ByteReader): KeyVerdict {
   return type === 'duplicate'
     ? { type, result: decodeResult(from), time: from.natural('time of a result') }
     : { type };
+}
+
+/** How node IDs are encoded. Links and the store each replace them with small numbers. */
+export interface NodeCodec {
+  encode(to: ByteWriter, node: NodeId): void;
+  decode(from: ByteReader, what: string): NodeId;
+}
+
+/** The number of a batch or of a read round. */
+export function encodeNumber(to: ByteWriter, { incarnation, sequence }: BatchNumber): void {
+  to.natural(incarnation);
+  to.natural(sequence);
+}
+
+export function decodeNumber(from: ByteReader): BatchNumber {
+  return { incarnation: from.natural('incarnation'), sequence: from.natural('sequence') };
 }

@@ -6,10 +6,10 @@ import type { PeerMessage, Transport } from '../cluster/messages.ts';
 import type { CounterInput } from '../counter/counter.ts';
 import type { BatchedOperation } from '../counter/keys.ts';
 import { type Operation, setsExpiry } from '../counter/operation.ts';
+import { GET } from '../counter/ops/get.ts';
 import { dependsOnTime } from '../counter/state.ts';
 import { Cache } from '../engine/cache.ts';
 import { Engine, type Schedule } from '../engine/engine.ts';
-import { readExpiring } from '../engine/expiring-read.ts';
 import type { GroupCommitOptions } from '../engine/group-commit.ts';
 import { Overload } from '../engine/overload.ts';
 import { type CoreReply, type Done, Requests } from '../engine/requests.ts';
@@ -212,11 +212,7 @@ export class Core implements LocalNode {
   }
 
   read(counter: string, all: boolean, done: Done): void {
-    const environment = this.#environment;
-    const deadline = environment.now + this.#options.readTimeout;
-    const round = (next: Done) => this.#readRound(counter, all, deadline, next);
-    const apply = (check: Operation, next: Done) => this.apply(counter, check, next);
-    readExpiring({ environment, deadline, round, apply }, done);
+    this.#readExpiring(counter, all, this.#environment.now + this.#options.readTimeout, done);
   }
 
   /** Reads up to `limit` counters that sort after `after`, each with the same guarantees as `read`. */
@@ -306,6 +302,31 @@ export class Core implements LocalNode {
     groupCommit.flushAllNow();
     this.#engine.finish();
     groupCommit.whenIdle(done);
+  }
+
+  /**
+   * A linearizable read of a counter that may have a TTL (docs/protocol.md, "Time").
+   *
+   * A read round can't conclude that a counter has expired: a renewal that was applied in time may still be in flight, and
+   * the next proposer's clock may be slightly behind. So the first read that finds it expired commits the expiry, and
+   * reads again if the proposer finds the counter alive. A read on a node whose clock is not synchronized does the same.
+   */
+  #readExpiring(counter: string, all: boolean, deadline: number, done: Done): void {
+    this.#readRound(counter, all, deadline, (reply) => {
+      if (reply.type !== 'read' || !dependsOnTime(reply.vote?.state)) return done(reply);
+      const { from = 0, ends = Infinity } = reply.vote?.state.ops?.period ?? {};
+      // The TTL may have been set after the round began.
+      if (reply.isSynchronized && reply.time < ends)
+        return done({ ...reply, time: Math.max(reply.time, from) });
+      // Like any operation, a get removes an expired value from the state.
+      this.apply(counter, GET, (checked) => {
+        const isGone = checked.type === 'applied' && !checked.result.value.exists;
+        if (isGone && ends !== Infinity) done({ ...reply, time: ends });
+        else if (checked.type === 'no time') done(checked);
+        else if (this.#environment.now < deadline) this.#readExpiring(counter, all, deadline, done);
+        else done({ type: 'no majority', unresponsive: [], began: null });
+      });
+    });
   }
 
   #readRound(counter: string, all: boolean, deadline: number, done: Done): void {

@@ -189,14 +189,6 @@ const add = {
   },
 };
 
-/** The only conflict that an unconditional write can have. */
-const KEY_CONFLICT = errorResponse(
-  'key-superseded',
-  `The write may or may not have been applied: ${LOST_KEY}.`,
-  'this Idempotency-Key was superseded by a higher sequence number: it is unknown whether this request was applied',
-  { headers: ['Counter-Outcome'], fields: KEY_FIELDS },
-);
-
 const set = {
   operationId: 'set',
   summary: 'Set a counter',
@@ -249,7 +241,12 @@ const reset = {
       ...VALUE,
       headers: [...COUNTED, 'Counter-Exists?'],
     }),
-    409: KEY_CONFLICT,
+    409: errorResponse(
+      'key-superseded',
+      `The write may or may not have been applied: ${LOST_KEY}.`,
+      'this Idempotency-Key was superseded by a higher sequence number: it is unknown whether this request was applied',
+      { headers: ['Counter-Outcome'], fields: KEY_FIELDS },
+    ),
   },
 };
 
@@ -324,13 +321,6 @@ function pageLimit(maximum: number) {
   return query('limit', 'The maximum number of counters per page.', range, 100);
 }
 
-const INTERNAL_WRITE_ERROR = errorResponse(
-  'outcome-unknown',
-  'An internal error; please report it. The request may or may not have taken effect.',
-  'internal error; it is unknown whether the request took effect',
-  { headers: ['Counter-Outcome?'] },
-);
-
 const addMany = {
   operationId: 'addMany',
   summary: 'Add to many counters',
@@ -363,7 +353,12 @@ const addMany = {
       'line 2: expected a name and a number, like "apples 5"; got "pears"; nothing was changed',
       { headers: ['Counter-Outcome'] },
     ),
-    520: INTERNAL_WRITE_ERROR,
+    520: errorResponse(
+      'outcome-unknown',
+      'An internal error; please report it. The request may or may not have taken effect.',
+      'internal error; it is unknown whether the request took effect',
+      { headers: ['Counter-Outcome?'] },
+    ),
   },
 };
 
