@@ -71,7 +71,7 @@ test('a node exits with a clear error when its disk is full, and recovers withou
     const { message, reason = '', advice = '' } = lastLine(victim);
     t.is(message, 'exiting after a failure');
     t.true(reason.startsWith(`${disk}: a write failed`), reason);
-    t.regex(advice, /has free space, then start this node again/);
+    t.regex(advice, /has free space, then restart the node/);
 
     t.is((await other.request('POST', '/counter/after', '1')).status, 200);
     const read = async (counter: string) =>
