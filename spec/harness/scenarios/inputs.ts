@@ -64,7 +64,7 @@ const BAD_CONFIGS = [
   '{"actors": "1.2.3.4"}',
   '{"actors": [1]}',
   '{"actors": ["1.2.3.4", "1.2.3.4"]}',
-  '{"actors": ["nowhere"]}',
+  '{"actors": ["not an address"]}',
   `{"actors": ["${'1'.repeat(100_000)}"]}`,
 ];
 const BAD_PATHS = [
@@ -83,7 +83,7 @@ const BAD_PATHS = [
 
 const badInput: Scenario = {
   name: 'bad-input',
-  goal: 'Under load, every instance receives invalid bodies, names, methods and configs. All are rejected with a 4xx, nothing changes, and other clients are unaffected.',
+  goal: 'Under load, every instance receives invalid bodies, names, methods and configs. All are rejected, nothing changes, and other clients are unaffected.',
   nodes: 3,
   async run(stage) {
     stage.phase('steady');
@@ -97,7 +97,9 @@ const badInput: Scenario = {
         await expectRejected(node, path, null);
         await expectRejected(node, path, '1');
       }
-      await expectRejected(node, '/config', '{"actors": ["1.2.3.4", "1.2.3.5"]}');
+      // This list is well formed, so it is a membership change, which fails because its nodes are unreachable.
+      const { status } = await node.request('/config', '{"actors": ["1.2.3.4", "1.2.3.5"]}');
+      expect(status === 503, `${node.node} returned ${status} for a list of unreachable nodes`);
       await expectRejected(node, '/counter/precious/value', '1');
       await expectRejected(node, '/counter/precious/consistent_value', '1');
     }
