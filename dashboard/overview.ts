@@ -234,7 +234,7 @@ export function membership({ cluster: { own }, nodes }: View): Child {
 export function footer({ cluster: { own } }: View): Child {
   const { version, epoch, node } = own;
   return [
-    `Quorate ${version}, as seen from ${node ?? 'an unconfigured node'}. Epoch ${epoch}, ${counters(own.counters)}. `,
+    `Quorate ${version}, as seen from ${node ?? 'an unconfigured node'}. Epoch ${epoch}, ${count(own.records)} ${own.records === 1 ? 'record' : 'records'} on disk. `,
     ['/status', '/metrics', '/openapi.json'].map((path) => [h('a', { href: path }, path), ' ']),
   ];
 }

@@ -16,6 +16,11 @@ export interface AddOptions {
   readonly saturate?: boolean | undefined;
   /** Resets the counter to 0 this long after the first write. */
   readonly window?: Duration | undefined;
+  /**
+   * Resets the counter's TTL to this duration, so that it disappears once it is idle, or removes the TTL with `'never'`.
+   * The counter also stays until the windows of its limits have ended. Cannot be combined with `window`.
+   */
+  readonly expire?: Duration | undefined;
   /** Rate limits. Each caps the total added per window, and the write must fit within all of them. */
   readonly limits?: readonly { readonly max: Integer; readonly window: Duration }[] | undefined;
 }
@@ -25,17 +30,18 @@ export interface SetOptions {
   readonly ttl?: Duration | undefined;
 }
 
-const OPTIONS = ['min', 'max', 'saturate', 'window', 'limits'];
+const OPTIONS = ['min', 'max', 'saturate', 'window', 'expire', 'limits'];
 
 /** The query string, including `?`, or an empty string without options. The node validates the values. */
 export function queryOf(options: AddOptions): string {
   checkOptions(options, OPTIONS);
-  const { min, max, saturate = false, window, limits = [] } = options;
+  const { min, max, saturate = false, window, expire, limits = [] } = options;
   const parts = [
     ...(min === undefined ? [] : [`min=${integerOf('min', min)}`]),
     ...(max === undefined ? [] : [`max=${integerOf('max', max)}`]),
     ...(saturate ? ['saturate'] : []),
     ...(window === undefined ? [] : [`window=${durationOf(window)}`]),
+    ...(expire === undefined ? [] : [`expire=${durationOf(expire)}`]),
     ...limits.map((limit) => `limit=${integerOf("a limit's max", limit.max)}/${durationOf(limit.window)}`),
   ];
   return parts.length === 0 ? '' : `?${parts.join('&')}`;

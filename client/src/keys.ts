@@ -3,28 +3,38 @@
  * sequence number. A counter retains only a few hundred keys, each with its latest number. The client therefore reuses
  * a key with the next number, but only once the outcome of the previous number is known.
  */
-import { MAX_COUNTERS } from './limits.ts';
+import { MAX_COUNTERS, MAX_KEY_IDLE_MS } from './limits.ts';
 
 export interface Key {
   readonly id: string;
   readonly number: number;
 }
 
+interface IdleKey {
+  readonly key: Key;
+  /** When the key was released, by `Date.now()`, which also advances while the machine is suspended. */
+  readonly since: number;
+}
+
 export class Keys {
   /** Idle keys by counter name, with the least recently used counter first. */
-  readonly #idle = new Map<string, Key[]>();
+  readonly #idle = new Map<string, IdleKey[]>();
   /** How far the cluster's clock is ahead of the local one, in milliseconds. */
   #clockOffset = 0;
 
   /** Returns a key that is not in use, with a fresh sequence number. */
   acquire(name: string): Key {
-    return this.#idle.get(name)?.pop() ?? { id: uuid(Date.now() + this.#clockOffset), number: 1 };
+    const latest = this.#idle.get(name)?.pop();
+    if (latest !== undefined && Date.now() - latest.since < MAX_KEY_IDLE_MS) return latest.key;
+    // The counter's other keys have been idle for even longer.
+    this.#idle.delete(name);
+    return { id: uuid(Date.now() + this.#clockOffset), number: 1 };
   }
 
   /** Makes a key available again. The outcome of its latest number must be known. */
   release(name: string, { id, number }: Key): void {
     const keys = this.#idle.get(name) ?? [];
-    keys.push({ id, number: number + 1 });
+    keys.push({ key: { id, number: number + 1 }, since: Date.now() });
     this.#idle.delete(name);
     this.#idle.set(name, keys);
     const [oldest] = this.#idle.keys();

@@ -85,7 +85,7 @@ export class Quorate {
     const path = pathOf(name);
     const integer = integerOf('the amount', amount);
     const query = queryOf(options);
-    const { window: _, ...bounds } = options;
+    const { window: _window, expire: _expire, ...bounds } = options;
     // Send a negative amount on its own. Inside a sum, the node couldn't reject it for lacking `min`.
     if (queryOf(bounds) === '' && integer >= 0n) return this.#writes.sum(name, path, query, integer);
     return this.#writes.one(name, path, 'POST', query, integer);

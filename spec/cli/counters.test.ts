@@ -36,11 +36,15 @@ test.serial('add, get, ls and reset work on counters', async (t) => {
   t.deepEqual(await run('get', 'shop/pears'), ['0', 0]);
 });
 
-test.serial('set replaces the value and the TTL', async (t) => {
+test.serial('set and add --expire replace the TTL', async (t) => {
   t.deepEqual(await run('set', 'lock', '-7', '--ttl', '1h'), ['-7', 0]);
   const ttl = async () => (await fetch(`${url}/counter/lock/consistent_value`)).headers.get('Counter-TTL-Ms');
   t.true(Number(await ttl()) > 0);
   t.deepEqual(await run('set', 'lock', '3', '--json'), ['{"name":"lock","value":"3"}', 0]);
+  t.is(await ttl(), null);
+  t.deepEqual(await run('add', 'lock', '0', '--expire', '1h'), ['3', 0]);
+  t.true(Number(await ttl()) > 0);
+  t.deepEqual(await run('add', 'lock', '0', '--expire', 'never'), ['3', 0]);
   t.is(await ttl(), null);
   t.is((await run('set', 'lock', '4', '--ttl', 'soon'))[1], 1);
   t.deepEqual(await run('reset', 'lock'), ['3', 0]);
@@ -102,6 +106,8 @@ test.serial('status lists the nodes, and exits with 1 if the node is not ready',
   const [status, code] = await run('status');
   t.is(code, 0, status);
   t.regex(status, new RegExp(`^One node, ready\\..*\n\nNODE +STATE .*\n${node} +up `));
+  const [sum] = await run('ls', '--sum', '--json');
+  t.regex(status, new RegExp(`Counters: ${JSON.parse(sum).counters}\\. Records on disk: \\d+\\.`));
   const [port = 0] = await freePorts(1);
   const fresh = cluster.another('2', port);
   t.teardown(() => fresh.stop('SIGKILL'));

@@ -120,6 +120,23 @@ test('rate-limiter-flexible: concurrent attempts cannot slip through while a key
   t.true(Number((await limiters[0]?.get('me'))?.msBeforeNext) > 60_000);
 });
 
+test("the adapters' counters expire, and so does one that add writes with expire", async (t) => {
+  const { urls } = await FakeCluster.start(t, 1);
+  const quorate = clientOf(urls);
+  const store = new QuorateStore(quorate, { prefix: '' });
+  const limiter = new RateLimiterQuorate({ storeClient: quorate, keyPrefix: '', points: 5, duration: 60 });
+  await store.increment('hit');
+  await store.decrement('hit');
+  await store.decrement('late refund');
+  for (const method of ['consume', 'penalty', 'reward'] as const) await limiter[method](method, 1);
+  await quorate.add('limited', 1, { limits: [{ max: 5, window: '1m' }], expire: '1s' });
+  t.is(await quorate.get('late refund'), null);
+  for (const name of ['hit', 'consume', 'penalty', 'reward', 'limited']) {
+    const ttlMs = (await quorate.get(name))?.ttlMs ?? 0;
+    t.true(ttlMs > 1_000 && ttlMs <= 60_000, `${name}: ${ttlMs}`);
+  }
+});
+
 test('a burst on one key is sent as one request, so it cannot delay the block', async (t) => {
   const cluster = await FakeCluster.start(t, 1);
   const options = { points: 5, duration: 60, blockDuration: 600 };

@@ -1,3 +1,4 @@
+import { mock } from 'node:test';
 import test from 'ava';
 import { Keys } from '../../client/src/keys.ts';
 import { NotCounted, Unknown } from '../../client/src/quorate.ts';
@@ -78,4 +79,17 @@ test('a write to a counter that is too large for keys throws NotCounted', async 
   const { quorate, sent } = respondingWith(tooLarge);
   await t.throwsAsync(quorate.add('seats', 1), { instanceOf: NotCounted, message: /too large$/ });
   t.is(sent.length, 1);
+});
+
+test.serial('a key that has been idle for a minute is discarded', (t) => {
+  mock.timers.enable({ apis: ['Date'], now: 1_000_000 });
+  t.teardown(() => mock.timers.reset());
+  const keys = new Keys();
+  for (const key of [keys.acquire('c'), keys.acquire('c')]) keys.release('c', key);
+  mock.timers.tick(59_999);
+  const reused = keys.acquire('c');
+  t.is(reused.number, 2);
+  keys.release('c', reused);
+  mock.timers.tick(1);
+  t.deepEqual([keys.acquire('c').number, keys.acquire('c').number], [3, 1]);
 });

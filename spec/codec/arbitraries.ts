@@ -75,7 +75,7 @@ const expiry = fc.option(
   fc.oneof(
     fc.constant({ type: 'never' } as const),
     fc.record({ type: fc.constantFrom('in', 'at'), time, keepsFirst: fc.boolean() }),
-    fc.record({ type: fc.constant('window' as const), time }),
+    fc.record({ type: fc.constantFrom('window', 'idle'), time }),
   ),
   { nil: null },
 );

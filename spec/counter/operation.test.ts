@@ -152,9 +152,12 @@ test('bounds and rate limits hold after every successful addition, and a rejecte
         const result = applyOperation(value, one, now);
         ({ value } = result);
         if (result.type !== 'counted') {
-          const mayStartWindow =
-            one.type === 'add' && one.expiry?.type === 'window' && before.exists && before.period === null;
-          t.deepEqual(mayStartWindow ? { ...value, period: null } : value, before);
+          const maySetTtl =
+            one.type === 'add' && (one.expiry?.type === 'window' || one.expiry?.type === 'idle');
+          t.deepEqual(
+            maySetTtl && before.exists && before.period === null ? { ...value, period: null } : value,
+            before,
+          );
           continue;
         }
         t.is(value.total, before.total + result.applied);
@@ -164,6 +167,8 @@ test('bounds and rate limits hold after every successful addition, and a rejecte
         t.true(
           (one.max ?? value.total) >= value.total || (one.saturates && (one.min ?? 0n) > (one.max ?? 0n)),
         );
+        if (one.expiry?.type === 'idle')
+          t.is(value.period?.ends, Math.max(now + one.expiry.time, ...value.spent.map(({ ends }) => ends)));
         if (!one.saturates) t.is(result.applied, one.amount);
         for (const { max, window } of one.limits) {
           const spent = value.spent.find(({ length }) => length === window);

@@ -44,6 +44,7 @@ const expiry: fc.Arbitrary<Expiry> = fc.oneof(
   fc.record({ type: fc.constant('in'), time: fc.constantFrom(10, 40), keepsFirst: fc.boolean() }),
   fc.record({ type: fc.constant('at'), time: fc.nat(400), keepsFirst: fc.boolean() }),
   fc.constantFrom(10, 40).map(window),
+  fc.record({ type: fc.constant('idle'), time: fc.constantFrom(10, 40) }),
 );
 const always = {
   expiry: fc.option(expiry, { nil: null }),

@@ -143,7 +143,7 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOC
     readiness: () => ({ ready: true, reason: 'a majority is reachable' }),
     clockStatus: () => ({ isSynchronized: true, wallOffset: 0 }),
     isolation: () => null,
-    stats: () => ({ counters: counters.size, led: 0, pending: 0 }),
+    stats: () => ({ records: counters.size, led: 0, pending: 0 }),
     ...overrides,
   };
   return {

@@ -279,7 +279,7 @@ const DAMAGED_BODY: readonly Sent[] = [
 function exampleOf({ path, parameters, json }: Operation, isFull: boolean): Sent & { readonly path: string } {
   const given = (location: string) =>
     parameters.filter((one) => one.in === location && (isFull || one.required));
-  const query = given('query').flatMap(({ name, example }) =>
+  const query = given('query').flatMap(({ name, example = [] }) =>
     [example].flat().map((value) => [name, String(value)]),
   );
   const [body] = Object.values<Json>(json.requestBody?.content ?? {}).map(({ example }) =>

@@ -1,4 +1,4 @@
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { operationsText } from '../../src/trace/events.ts';
 import { ask, serve } from './harness.ts';
@@ -158,7 +158,14 @@ for (const [query, body, says] of [
     /^limit may be given at most 4 times; got 5/,
   ],
   ['max=9&window=1m&limit=5/1d', '1', /^a limit must not be longer than window/],
-  ['maximum=1', '1', /^unknown query parameter "maximum"; expected min, max, saturate, window, limit/],
+  [
+    'maximum=1',
+    '1',
+    /^unknown query parameter "maximum"; expected min, max, saturate, window, limit, expire/,
+  ],
+  ['window=1m&expire=1m', '1', /^window and expire cannot be combined/],
+  ['window=1m&expire=never', '1', /^window and expire cannot be combined/],
+  ['expire=0s', '1', /^expire must be a duration/],
 ] as const) {
   test(`?${query.slice(0, 60)} with ${JSON.stringify(body)} returns 400 and changes nothing`, async (t) => {
     const { port, service } = await serve(t);
@@ -264,4 +271,67 @@ test('a rejected request starts the window of a counter that was filled without 
   t.like(await add(), { status: 409, headers: { 'retry-after': '1' } });
   clock.now += 1_000;
   t.like(await add(), { status: 200, text: '1' });
+});
+
+/** A node with a manual clock. `add` resolves with the status, the value or Retry-After, and the TTL afterward. */
+async function serveExpiring(t: ExecutionContext) {
+  const clock = { now: 1_000_000 };
+  const { port } = await serve(t, { clock });
+  const ttl = async (name = 'c') => (await ask(port, 'GET', `/counter/${name}`)).headers['counter-ttl-ms'];
+  const add = async (query: string, body = '1') => {
+    const { status, text, headers } = await ask(port, 'POST', `/counter/c?${query}`, { body });
+    return [status, status === 200 ? text : headers['retry-after'], await ttl()];
+  };
+  return { clock, port, add, ttl };
+}
+
+test('expire resets the TTL with each admitted request, and expire=never removes it', async (t) => {
+  const { clock, add } = await serveExpiring(t);
+  t.deepEqual(await add('max=2&expire=10s'), [200, '1', '10000']);
+  clock.now += 9_000;
+  t.deepEqual(await add('max=2&expire=10s'), [200, '2', '10000']);
+  clock.now += 9_000;
+  t.deepEqual(await add('max=2&expire=10s'), [409, '1', '1000'], 'a rejection does not extend the TTL');
+  t.deepEqual(await add('max=2&expire=never'), [409, '1', '1000'], 'nor does it remove it');
+  clock.now += 1_000;
+  t.deepEqual(await add('expire=10s'), [200, '1', '10000']);
+  t.deepEqual(await add('expire=2s'), [200, '2', '2000']);
+  t.deepEqual(await add('expire=never'), [200, '3', undefined]);
+});
+
+test('expire never cuts a limit short, even one that the request does not mention', async (t) => {
+  const { clock, add } = await serveExpiring(t);
+  t.deepEqual(await add('limit=1/1m&expire=1s'), [200, '1', '60000']);
+  clock.now += 30_000;
+  t.deepEqual(await add('expire=1s'), [200, '2', '30000']);
+  clock.now += 29_000;
+  t.deepEqual(await add('limit=1/1m&expire=1s'), [409, '1', '1000']);
+  clock.now += 1_000;
+  t.deepEqual(await add('limit=1/1m&expire=1h'), [200, '1', '3600000']);
+});
+
+test('a request that a bound rejects sets a missing TTL, unless an empty counter would reject it too', async (t) => {
+  const { add } = await serveExpiring(t);
+  await add('max=5', '5');
+  t.deepEqual(await add('max=5&expire=10s', '6'), [409, undefined, undefined]);
+  t.deepEqual(await add('max=5&expire=10s'), [409, '10', '10000']);
+});
+
+test('a request that a limit rejects sets a missing TTL that outlasts the limit', async (t) => {
+  const { add } = await serveExpiring(t);
+  await add('limit=1/1m');
+  t.deepEqual(await add('limit=1/1m&expire=10s'), [409, '60', '60000']);
+});
+
+test('a batch with expire resets the TTL of each counter, with or without a key', async (t) => {
+  const { clock, port, ttl } = await serveExpiring(t);
+  const body = 'a 1\nb 2\na 3\n';
+  t.is((await ask(port, 'POST', '/counters?expire=10s', { body })).text, 'a 1\nb 2\na 4\n');
+  t.deepEqual([await ttl('a'), await ttl('b')], ['10000', '10000']);
+  const time = clock.now.toString(16).padStart(12, '0');
+  const headers = { 'Idempotency-Key': `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000` };
+  t.is((await ask(port, 'POST', '/counters?expire=1m', { body, headers })).text, 'a 8\nb 4\n');
+  for (const query of ['expire=soon', 'window=1s', 'expire=1s&max=1'])
+    t.is((await ask(port, 'POST', `/counters?${query}`, { body })).status, 400, query);
+  t.deepEqual([await ttl('a'), await ttl('b')], ['60000', '60000']);
 });

@@ -1,7 +1,7 @@
 /** SCAN and DBSIZE: permissions, order and cursors. */
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { CACHED_CURSORS } from '../../src/limits.ts';
+import { CACHED_CURSORS, COUNTERS_PER_LIST } from '../../src/limits.ts';
 import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { tokensOf } from '../auth/access.ts';
@@ -74,10 +74,11 @@ test("SCAN, DBSIZE and INFO read no record outside the token's prefixes", async 
   t.regex(await (await as('ops'))('INFO keyspace'), /keys=15,/);
 });
 
-test("a cursor at another tenant's name is invalid", async (t) => {
+test("a cursor at another tenant's name starts the scan over, like any unknown cursor", async (t) => {
   const { as } = await serveCounters(t, [...OWN, ...FOREIGN]);
   const { cursor } = pageIn(await (await as('ops'))('SCAN 0 COUNT 2'));
-  t.regex(await (await as('shop'))(`SCAN ${cursor}`), /^-ERR invalid cursor/);
+  const send = await as('shop');
+  for (const one of [cursor, '12']) t.deepEqual(pageIn(await send(`SCAN ${one}`)).names, OWN);
 });
 
 test('SCAN and DBSIZE in a transaction or pipeline see all earlier commands and no later one', async (t) => {
@@ -136,4 +137,40 @@ test('a cursor survives any number of other scans, and works on any connection',
   recordsRead = 0;
   t.deepEqual(pageIn(await send(`SCAN ${cursor} COUNT 2`)).names, all.slice(2, 4));
   t.true(recordsRead > 2, 'the cursor was evicted, and found again');
+});
+
+/** A node whose records are `records`, in order. Those in `dead` are deleted but not purged yet. */
+async function serveRecords(
+  t: ExecutionContext,
+  records: ReadonlySet<string>,
+  dead: ReadonlySet<string> = new Set(),
+) {
+  const { client } = await serveResp(t, {
+    stats: () => ({ ...stubService().stats(), records: records.size }),
+    list(after, limit) {
+      const page = [...records].filter((name) => name > (after ?? '')).slice(0, limit);
+      const values = page.filter((name) => !dead.has(name)).map((name) => [name, plain(1n)] as const);
+      return { type: 'page', values, records: page, next: page[limit - 1] ?? null };
+    },
+  });
+  return pipelines(client);
+}
+
+test('a scan misses no key on any node, even if the record at its cursor is purged', async (t) => {
+  const records = new Set('abcdef');
+  const [first, second] = [await serveRecords(t, records), await serveRecords(t, records)];
+  const { cursor } = pageIn(await first('SCAN 0 COUNT 2'));
+  const rest = async (send: typeof first) => pageIn(await send(`SCAN ${cursor}`)).names.join('');
+  t.is(await rest(second), 'cdef');
+  records.delete('b');
+  t.is(await rest(first), 'cdef', 'the node that issued the cursor has cached its position');
+  t.is(await rest(second), 'acdef', 'any other node starts over');
+});
+
+test('DBSIZE and INFO keyspace count only live keys on a large node, and a plain INFO does not scan', async (t) => {
+  const names = Array.from({ length: 2 * COUNTERS_PER_LIST }, (_, index) => `${10_000 + index}`);
+  const send = await serveRecords(t, new Set(names), new Set(names.slice(3)));
+  t.is(await send('DBSIZE'), ':3');
+  t.regex(await send('INFO keyspace'), /keys=3,/);
+  t.regex(await send('INFO'), new RegExp(`keys=${names.length},`));
 });

@@ -183,7 +183,7 @@ const SESSIONS: Readonly<Record<string, readonly (readonly [sent: string, reply:
     ['DEL other', ':1'],
     ['DBSIZE', ':2'],
     ['SCAN 0 TYPE list', '*2 $1 0 *0'],
-    ['SCAN 12', '-ERR invalid cursor: restart the scan at 0'],
+    ['SCAN x', '-ERR invalid cursor'],
     ['COMMAND INFO incrby nope', '*2 *10 $6 incrby :3 *3 +write +denyoom +fast :1 :1 :1 *0 *0 *0 *0 $-1'],
   ],
 };

@@ -20,6 +20,7 @@ export interface AddOptions extends RequestOptions {
   readonly max?: bigint;
   readonly saturate?: true;
   readonly window?: string;
+  readonly expire?: string;
 }
 
 export interface SetOptions extends RequestOptions {
@@ -36,8 +37,8 @@ const SHOW_WAITING_AFTER_MS = 500;
 
 export function add(name: string, amount: bigint, options: AddOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const { min, max, saturate, window } = options;
-    const { value, applied } = await quorate.add(name, amount, { min, max, saturate, window });
+    const { min, max, saturate, window, expire } = options;
+    const { value, applied } = await quorate.add(name, amount, { min, max, saturate, window, expire });
     print(`${value}`, { name, value: `${value}`, applied: `${applied}` });
   });
 }

@@ -111,6 +111,7 @@ function addCounterCommands(program: Command): void {
     .option('--max <value>', 'reject the write if the result would be above this value', parseInteger)
     .option('--saturate', 'add as much as --min and --max allow instead of rejecting the write')
     .option('--window <duration>', 'reset the counter to 0 this long after the first write, such as 60s')
+    .option('--expire <duration>', "reset the counter's TTL to this duration, or remove it with 'never'")
     .action(lazy(() => import('./counters.ts'), 'add'));
   withRetryOptions(program.command('set'))
     .description("Atomically set a counter's value and TTL, and print the new value.")

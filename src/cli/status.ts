@@ -17,6 +17,8 @@ export interface StatusOptions {
 /** Rates are computed over one second, from the first and the last of three polls. */
 const POLL_INTERVAL_MS = 500;
 const POLLS = 3;
+/** The node has to read every record to count the live counters. */
+const MAX_COUNTED_RECORDS = 100_000;
 
 /** Resolves with the exit code, which is 1 if the node is not ready. */
 export async function showStatus({ node, json, watch }: StatusOptions): Promise<number> {
@@ -34,12 +36,14 @@ export async function showStatus({ node, json, watch }: StatusOptions): Promise<
     });
     const isLast = json || view?.nodes.length === 0 || polls >= POLLS;
     if (view !== null && !watch && isLast) {
-      console.log(json ? JSON.stringify(view.cluster) : formatStatus(view, node));
+      console.log(
+        json ? JSON.stringify(view.cluster) : formatStatus(view, node, await countLive(view, node)),
+      );
       return view.cluster.own.ready ? 0 : 1;
     }
     if (json) console.log(JSON.stringify(view?.cluster ?? { error: `${node} did not respond` }));
     else if (watch && polls >= POLLS)
-      redraw(view === null ? `${node} did not respond.` : formatStatus(view, node));
+      redraw(view === null ? `${node} did not respond.` : formatStatus(view, node, null));
     await pause(POLL_INTERVAL_MS);
   }
 }
@@ -49,7 +53,14 @@ function redraw(text: string): void {
   console.log(process.stdout.isTTY ? `\x1b[H\x1b[J${text}` : `${text}\n`);
 }
 
-function formatStatus(view: View, node: Address): string {
+/** Null if the node can't list its counters, the token may not read all of them, or counting would take too long. */
+async function countLive({ cluster: { own } }: View, node: Address): Promise<number | null> {
+  if (!own.ready || own.records > MAX_COUNTED_RECORDS) return null;
+  const response = await requestNode(node, '/counters?sum', undefined, 'application/json').catch(() => null);
+  return response?.status === 200 ? Number(jsonOf(response).counters) : null;
+}
+
+function formatStatus(view: View, node: Address, live: number | null): string {
   const { headline, detail } = healthOf(view);
   if (view.nodes.length === 0)
     return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}`;
@@ -65,7 +76,7 @@ function formatStatus(view: View, node: Address): string {
     '',
     table([['NODE', 'STATE', 'LEADS', 'INCREMENTS/S', 'READS/S', 'P99'], ...rows]),
     '',
-    `Counters: ${count(view.cluster.own.counters)}. Dashboard: ${urlOf(node, '/')}`,
+    `${live === null ? '' : `Counters: ${count(live)}. `}Records on disk: ${count(view.cluster.own.records)}. Dashboard: ${urlOf(node, '/')}`,
   ].join('\n');
 }
 

@@ -43,7 +43,7 @@ export type OperationResult = {
   readonly value: Value;
 } & (
   | { readonly type: 'counted'; readonly applied: bigint }
-  /** Nothing changed, except that a `window` may have started. `retryAt` is when the window that caused the rejection ends. */
+  /** Nothing changed, except that a missing TTL may have been set. `retryAt` is when the window that caused the rejection ends. */
   | { readonly type: Rejection; readonly retryAt: number | null }
 );
 

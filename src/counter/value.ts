@@ -69,7 +69,12 @@ export type Expiry =
    * HTTP's `window`: expires after the duration `time`, unless the counter already has a TTL. Unlike a Redis TTL, it also
    * starts if the operation is rejected because the counter is full.
    */
-  | { readonly type: 'window'; readonly time: number };
+  | { readonly type: 'window'; readonly time: number }
+  /**
+   * HTTP's `expire`: resets the TTL to the duration `time`, or to the end of the last rate limit window if that is later.
+   * Like a `window`, it also sets a missing TTL if the operation is rejected.
+   */
+  | { readonly type: 'idle'; readonly time: number };
 
 export function setsTtl(expiry: Expiry | null): boolean {
   return expiry !== null && expiry.type !== 'never';
@@ -79,6 +84,7 @@ export function setsTtl(expiry: Expiry | null): boolean {
 export function periodAfter(period: Period | null, expiry: Expiry | null, now: number): Period | null {
   if (expiry === null) return period;
   if (expiry.type === 'never') return null;
+  if (expiry.type === 'idle') return { from: now, ends: now + expiry.time };
   if (period !== null && (expiry.type === 'window' || expiry.keepsFirst)) return period;
   const from = expiry.type === 'at' ? 0 : now;
   return { from, ends: from + expiry.time };
@@ -123,13 +129,13 @@ export function decodeConditions(from: ByteReader): Condition[] {
   return from.list('conditions', () => from.oneOf(CONDITIONS, 'condition'));
 }
 
-const EXPIRIES = [null, 'never', 'in', 'at', 'window'] as const;
+const EXPIRIES = [null, 'never', 'in', 'at', 'window', 'idle'] as const;
 
 export function encodeExpiry(to: ByteWriter, expiry: Expiry | null): void {
   to.natural(EXPIRIES.indexOf(expiry?.type ?? null));
   if (expiry === null || expiry.type === 'never') return;
   to.natural(expiry.time);
-  if (expiry.type !== 'window') to.natural(expiry.keepsFirst ? 1 : 0);
+  if (expiry.type === 'in' || expiry.type === 'at') to.natural(expiry.keepsFirst ? 1 : 0);
 }
 
 export function decodeExpiry(from: ByteReader): Expiry | null {
@@ -137,7 +143,8 @@ export function decodeExpiry(from: ByteReader): Expiry | null {
   if (type === null) return null;
   if (type === 'never') return { type };
   const time = from.choice(MAX_TIME_MS, 'expiry time');
-  return type === 'window' ? { type, time } : { type, time, keepsFirst: from.choice(2, 'expiry flag') === 1 };
+  if (type === 'window' || type === 'idle') return { type, time };
+  return { type, time, keepsFirst: from.choice(2, 'expiry flag') === 1 };
 }
 
 /** Encoded metadata starts with one byte: these two flags, plus ONE_WINDOW times the number of windows. */

@@ -93,7 +93,7 @@ export function createApp({
 
 const rejectUnknownParameters: Middleware = (ctx, next) => {
   const { path, query } = targetOf(ctx.url);
-  if (!isRead(ctx.method) && !INCREMENT_PATH.test(path)) rejectParameters(query);
+  if (!isRead(ctx.method) && !INCREMENT_PATH.test(path) && path !== '/counters') rejectParameters(query);
   return next();
 };
 

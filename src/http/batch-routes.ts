@@ -3,6 +3,7 @@ import type Router from '@koa/router';
 import type { WriteRequest } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
 import type { Key } from '../counter/keys.ts';
+import type { Expiry } from '../counter/value.ts';
 import { COUNTERS_PER_BATCH, MAX_BATCH_LINE, MAX_IMPORT_BODY } from '../limits.ts';
 import { type Answer, respond } from './answer.ts';
 import { demand } from './authenticator.ts';
@@ -10,9 +11,9 @@ import { readBody, textOf } from './body.ts';
 import { answerOf, parseAmount, type RouteOptions } from './counter-routes.ts';
 import { badRequest, HttpProblem } from './errors.ts';
 import { keyOf } from './keys.ts';
-import { operationOf } from './operations.ts';
+import { batchExpiryOf, operationOf } from './operations.ts';
 import { RoundRobin } from './round-robin.ts';
-import { decodeName } from './target.ts';
+import { decodeName, targetOf } from './target.ts';
 
 interface Addition {
   readonly name: string;
@@ -69,15 +70,23 @@ function fromJson(line: string): Addition {
 }
 
 /** A key covers one operation per counter, so with a key the lines of each counter are merged. */
-function requestsOf(additions: readonly Addition[], key: Key | null): WriteRequest[] {
-  if (key === null) return additions.map(({ name, amount }) => ({ type: 'sum', counter: name, amount }));
+function requestsOf(additions: readonly Addition[], key: Key | null, expiry: Expiry | null): WriteRequest[] {
+  if (key === null && expiry === null)
+    return additions.map(({ name, amount }) => ({ type: 'sum', counter: name, amount }));
+  return (key === null ? additions : merged(additions)).map(({ name, amount }) => {
+    const operation = { ...operationOf('', `${amount}`), expiry };
+    return {
+      type: 'operations',
+      counter: name,
+      operations: [key === null ? operation : { ...operation, key }],
+    };
+  });
+}
+
+function merged(additions: readonly Addition[]): Addition[] {
   const sums = new Map<string, bigint>();
   for (const { name, amount } of additions) sums.set(name, (sums.get(name) ?? 0n) + amount);
-  return [...sums].map(([counter, amount]) => ({
-    type: 'operations',
-    counter,
-    operations: [{ ...operationOf('', `${amount}`), key }],
-  }));
+  return [...sums].map(([name, amount]) => ({ name, amount }));
 }
 
 function batchAnswer(requests: readonly WriteRequest[], answers: readonly Answer[]): Answer {
@@ -100,6 +109,7 @@ function batchAnswer(requests: readonly WriteRequest[], answers: readonly Answer
 export function mountBatches(router: Router, { api, authenticator, bodyTimeoutMs }: RouteOptions): void {
   const turns = new RoundRobin();
   router.post('/counters', async (ctx) => {
+    const expiry = batchExpiryOf(targetOf(ctx.url).query);
     const key = keyOf(ctx.req.headers, api.service);
     const body = await readBody(ctx, MAX_IMPORT_BODY, bodyTimeoutMs);
     await turns.next(ctx.req.socket);
@@ -107,7 +117,7 @@ export function mountBatches(router: Router, { api, authenticator, bodyTimeoutMs
     const client = authenticator.clientFrom(ctx.req);
     for (const { name } of additions) demand(client, 'add', name);
     const execute = client.limit(api);
-    const requests = requestsOf(additions, key);
+    const requests = requestsOf(additions, key, expiry);
     const answer = (request: WriteRequest) =>
       new Promise<Answer>((resolve) =>
         execute(request, (result) => resolve(answerOf(request, result, api.service))),

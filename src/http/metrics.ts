@@ -51,7 +51,7 @@ function requestMetrics({ http, redis }: Metrics): readonly Metric[] {
 function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] {
   const { epoch, nodes, leavers } = service.configuration();
   const { ready, claimedBy } = service.readiness();
-  const { counters, led, pending } = service.stats();
+  const { records, led, pending } = service.stats();
   const { isSynchronized, wallOffset } = service.clockStatus();
   const peers = nodes.filter(({ address }) => address !== service.self);
   const seconds = (time = '') => Date.parse(time) / 1_000;
@@ -68,7 +68,11 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
       Number(isSynchronized),
     ),
     gauge('quorate_clock_offset_seconds', 'The local wall clock minus cluster time.', wallOffset / 1_000),
-    gauge('quorate_counters', 'Approximate number of counters stored on the node.', counters),
+    gauge(
+      'quorate_store_records',
+      'Number of records on the node, including deleted and expired counters.',
+      records,
+    ),
     gauge('quorate_led_counters', 'Number of cached counters that the node leads.', led),
     gauge(
       'quorate_pending_counters',

@@ -8,7 +8,7 @@ import type { Operation } from '../counter/operation.ts';
 import type { Add } from '../counter/ops/add.ts';
 import type { CompareAndSet } from '../counter/ops/compare-and-set.ts';
 import type { SetValue } from '../counter/ops/set.ts';
-import type { Value } from '../counter/value.ts';
+import type { Expiry, Value } from '../counter/value.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { MAX_LIMITS, MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS } from '../limits.ts';
 import {
@@ -29,7 +29,7 @@ const SHORT_INTEGER = /^-?[0-9]{1,15}$/;
 const INTEGER = /^[\t-\r ]*([+-]?[0-9]+)[\t-\r ]*$/;
 const DURATION = /^([1-9][0-9]{0,11})(ms|s|m|h|d)$/;
 const MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-const PARAMETERS = ['min', 'max', 'saturate', 'window', 'limit'];
+const PARAMETERS = ['min', 'max', 'saturate', 'window', 'limit', 'expire'];
 
 /** Caches parsed queries, because most clients send the same few. */
 const cache = new Map<string, Bounds>();
@@ -78,22 +78,27 @@ function boundsOf(query: string): Bounds {
   const saturates = only(parameters, 'saturate') !== null;
   if (saturates && parameters.get('saturate') !== '') throw bad('saturate takes no value');
   if (saturates && min === null && max === null) throw bad('saturate requires min or max');
-  const window = only(parameters, 'window');
-  const time = window === null ? null : duration('window', window);
+  const expiry = expiryOf(parameters);
   const limits = limitsOf(parameters.getAll('limit'));
-  if (time !== null && limits.some((limit) => limit.window > time))
+  if (expiry?.type === 'window' && limits.some((limit) => limit.window > expiry.time))
     throw bad(
       'a limit must not be longer than window, which resets all limits when it ends; use two limits instead',
     );
-  return {
-    type: 'add',
-    min,
-    max,
-    saturates,
-    limits,
-    expiry: time === null ? null : { type: 'window', time },
-    only: [],
-  };
+  return { type: 'add', min, max, saturates, limits, expiry, only: [] };
+}
+
+function expiryOf(parameters: URLSearchParams): Expiry | null {
+  const [window, expire] = [only(parameters, 'window'), only(parameters, 'expire')];
+  if (window !== null && expire !== null)
+    throw bad('window and expire cannot be combined, because both set the TTL');
+  if (window !== null) return { type: 'window', time: duration('window', window) };
+  if (expire === null) return null;
+  return expire === 'never' ? { type: 'never' } : { type: 'idle', time: duration('expire', expire) };
+}
+
+/** Parses the query of a batch, which supports only `expire`. */
+export function batchExpiryOf(query: string): Expiry | null {
+  return expiryOf(parametersOf(query, ['expire']));
 }
 
 function only(parameters: URLSearchParams, name: string): string | null {

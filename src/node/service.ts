@@ -183,7 +183,7 @@ export class Service implements NodeService {
         pending: this.#store.allPending(null, MAX_PENDING_SCAN).length,
       };
     }
-    return { counters: this.#store.size(), ...this.#stats };
+    return { records: this.#store.size(), ...this.#stats };
   }
 
   /** Why this node has no core. */

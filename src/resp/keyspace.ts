@@ -1,6 +1,7 @@
 /** SCAN and DBSIZE. They page through only the name ranges that the client may read. */
 
-import { hash, randomBytes } from 'node:crypto';
+import { hash } from 'node:crypto';
+import { ownString } from '../api/names.ts';
 import type { Listing, NodeService } from '../api/service.ts';
 import type { Client } from '../auth/access.ts';
 import { compareNames } from '../counter/name-order.ts';
@@ -55,7 +56,8 @@ export function* scan(args: readonly string[], keyspace: Keyspace): Work {
   let holds = glob.bytes;
   yield { holds };
   yield glob.compileCost;
-  const after = yield* positionOf(args[1] ?? '', keyspace);
+  const cursorOf = cursorFunction(keyspace.service);
+  const after = yield* positionOf(args[1] ?? '', keyspace, cursorOf);
   const rewound = keyspace.rewind();
   const found: string[] = [];
   let [read, last] = [0, ''];
@@ -73,7 +75,7 @@ export function* scan(args: readonly string[], keyspace: Keyspace): Work {
       yield glob.matchCost(name);
     }
   }
-  yield array([bulk(read < limit ? '0' : cursors.issue(last)), array(found)]);
+  yield array([bulk(read < limit ? '0' : cursors.issue(cursorOf(last), last)), array(found)]);
 }
 
 function scanOptions(args: readonly string[]) {
@@ -90,43 +92,64 @@ function scanOptions(args: readonly string[]) {
   return { glob: new Glob(pattern), limit: Math.min(count, COUNTERS_PER_LIST), wantsStrings };
 }
 
-const CURSOR = /^[1-9][0-9]{0,15}$/;
+const CURSOR = /^[0-9]{1,20}$/;
 
-/** The name after which the scan continues, or null for the start. Throws a CommandError. */
-function* positionOf(cursor: string, keyspace: Keyspace): Generator<number, string | null, void> {
+/**
+ * A scan continues after a name, but clients need a number, so a cursor is a hash of that name: never 0, and below 2^53,
+ * because some JavaScript clients parse it as a number. The hash is salted with the members' random IDs. All nodes
+ * therefore agree on it, and names that collide in one cluster don't collide in another.
+ */
+function cursorFunction(service: NodeService): (name: string) => string {
+  const ids = service.configuration().nodes.map(({ id }) => id);
+  const salt = hash('sha256', ids.join()).slice(0, 32);
+  return (name) => `${1 + Number.parseInt(hash('sha256', salt + name).slice(0, 13), 16)}`;
+}
+
+/**
+ * The name after which the scan continues, or null for the start. A cursor that isn't cached is found by searching the
+ * records. If its record has been purged, the scan starts over: Redis allows a scan to repeat keys, but not to miss any.
+ * Throws a CommandError.
+ */
+function* positionOf(
+  cursor: string,
+  keyspace: Keyspace,
+  cursorOf: (name: string) => string,
+): Generator<number, string | null, void> {
   if (cursor === '0') return null;
+  if (!CURSOR.test(cursor)) throw new CommandError('ERR invalid cursor');
   const { cursors, client } = keyspace;
   const cached = cursors.use(cursor);
   if (cached !== undefined && client?.may('read', cached)) return cached;
-  for (const page of CURSOR.test(cursor) ? pagesOf(keyspace, null, Infinity) : []) {
-    const name = page.records.find((record) => cursors.cursorOf(record) === cursor);
+  for (const page of pagesOf(keyspace, null, Infinity)) {
+    const name = page.records.find((record) => cursorOf(record) === cursor);
     yield costOf(page);
     if (name !== undefined) return name;
   }
-  throw new CommandError('ERR invalid cursor: restart the scan at 0');
+  return null;
 }
 
 /** https://redis.io/docs/latest/commands/dbsize/ */
 export function* dbsize(_: readonly string[], keyspace: Keyspace): Work {
-  // Throws if this node may be missing counters, which the store's estimate would hide.
-  pagesOf(keyspace, null, 1).next();
   yield integer(yield* countKeys(keyspace));
 }
 
 /**
- * The number of counters that the client may read. For a large store, a client that may read them all gets the store's
- * estimate, which includes deleted counters. Throws a CommandError.
+ * The number of keys for INFO, whose client may read all of them. Clients send INFO whenever they connect, so it must be
+ * fast and work on a node that can't list counters. Such a node reports its number of records instead, which includes
+ * dead counters until they are purged. So does a large one, unless `isExact` is set.
  */
-export function* countKeys(keyspace: Keyspace): Generator<number, number, void> {
-  const { service, client } = keyspace;
+export function* keysForInfo(keyspace: Keyspace, isExact: boolean): Generator<number, number, void> {
+  const { service } = keyspace;
+  const createdLater = [...keyspace.rewind().values()].filter((existed) => !existed).length;
+  const records = Math.max(0, service.stats().records - createdLater);
+  yield SEEK_COST;
+  const isCountable = (isExact || records < COUNTERS_PER_LIST) && service.list(null, 1).type === 'page';
+  return isCountable ? yield* countKeys(keyspace) : records;
+}
+
+/** The number of live counters that the client may read. Throws a CommandError. */
+function* countKeys(keyspace: Keyspace): Generator<number, number, void> {
   const rewound = keyspace.rewind();
-  if (client?.may('read', '')) {
-    const createdLater = [...rewound.values()].filter((existed) => !existed).length;
-    const estimate = service.stats().counters - createdLater;
-    yield SEEK_COST;
-    // A node that has not joined a cluster can't list counters, but clients need its INFO to connect.
-    if (estimate >= COUNTERS_PER_LIST || service.list(null, 1).type !== 'page') return estimate;
-  }
   let count = 0;
   for (const page of pagesOf(keyspace, null, Infinity)) {
     count += page.values.filter(([name]) => !rewound.has(name)).length;
@@ -136,25 +159,14 @@ export function* countKeys(keyspace: Keyspace): Generator<number, number, void> 
   return count;
 }
 
-/**
- * SCAN cursors. A scan continues after a name, but clients need a number, so a cursor is a hash of that name. It belongs
- * to no connection and never expires: the node caches recent names, and finds any other by searching its records,
- * which outlive their counters. The hash is keyed, so that clients can't choose names that collide.
- */
+/** The names behind recent SCAN cursors. A cached cursor belongs to no connection, and outlives the record of its name. */
 export class Cursors {
-  readonly #key = randomBytes(16).toString('hex');
   /** Names by cursor, oldest first. Used cursors are kept apart, so that a long scan doesn't evict a paused one. */
   readonly #unused = new Map<string, string>();
   readonly #used = new Map<string, string>();
 
-  /** Never 0, and below 2^53, because some JavaScript clients parse it as a number. */
-  cursorOf(name: string): string {
-    return `${1 + Number.parseInt(hash('sha256', this.#key + name).slice(0, 13), 16)}`;
-  }
-
-  /** Returns the cursor that continues after `name`. */
-  issue(name: string): string {
-    const cursor = this.cursorOf(name);
+  /** Records that `cursor` continues after `name`, and returns it. */
+  issue(cursor: string, name: string): string {
     remember(this.#unused, cursor, name);
     return cursor;
   }
@@ -164,8 +176,8 @@ export class Cursors {
     const name = this.#unused.get(cursor) ?? this.#used.get(cursor);
     if (name === undefined) return undefined;
     this.#unused.delete(cursor);
-    // Not `cursor`, which keeps the client's whole packet alive.
-    remember(this.#used, this.cursorOf(name), name);
+    // `cursor` itself would keep the client's whole packet alive.
+    remember(this.#used, ownString(cursor), name);
     return name;
   }
 }

@@ -7,7 +7,7 @@ import { MAX_CLIENT_NAME } from '../limits.ts';
 import { CommandError, integerIn, Options, SYNTAX } from './arguments.ts';
 import { CLUSTER_COMMANDS } from './cluster-commands.ts';
 import { Glob } from './glob.ts';
-import { type Cursors, countKeys, dbsize, type Keyspace, scan } from './keyspace.ts';
+import { type Cursors, dbsize, type Keyspace, keysForInfo, scan } from './keyspace.ts';
 import { array, bulk, integer, map, nil, OK, simple, type Work } from './reply.ts';
 import { DEFAULTS, type Session } from './session.ts';
 import { COMMANDS, type CommandInfo } from './table.ts';
@@ -169,7 +169,7 @@ function* info(
   const isAll = wanted.length === 0 || wanted.some((one) => ['all', 'default', 'everything'].includes(one));
   // Counting a token's own counters could take seconds, and clients send INFO whenever they connect.
   const showsKeys = (isAll || wanted.includes('keyspace')) && keyspace.client?.may('read', '');
-  const keys = showsKeys ? yield* countKeys(keyspace) : null;
+  const keys = showsKeys ? yield* keysForInfo(keyspace, wanted.includes('keyspace')) : null;
   const { nodes } = service.configuration();
   const texts = {
     server: {

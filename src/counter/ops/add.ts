@@ -10,6 +10,7 @@ import {
   encodeExpiry,
   isTooLarge,
   meets,
+  type Period,
   periodAfter,
   type Spent,
   setsTtl,
@@ -78,22 +79,55 @@ function apply(value: Value, operation: Add, now: number): OperationResult {
   const requested = value.total + repeatedAmount(operation, value.total);
   const total = saturates ? clamp(requested, min, max) : requested;
   if (clamp(total, min, max) !== total) {
-    // A counter that was filled without a window would otherwise reject this operation forever.
-    const startsWindow = expiry?.type === 'window' && value.exists && fitsEmptyCounter(operation);
-    const after = startsWindow ? { ...value, period } : value;
+    const after = afterRejection(value, operation, period);
     return rejected('out of bounds', after, after.period?.ends ?? null);
   }
-  if (limits.length === 0) return succeeded(value, { total, exists: true, period, spent: value.spent });
+  if (limits.length === 0) return succeeded(value, valueWith(total, period, value.spent, expiry));
 
   const applied = total - value.total;
   const windows = limits.map((limit) => currentWindow(value, limit, now));
   const full = windows.filter(({ amount }, at) => applied > 0n && amount + applied > (limits[at]?.max ?? 0n));
-  if (full.length > 0) return rejected('out of bounds', value, Math.max(...full.map(({ ends }) => ends)));
+  if (full.length > 0) {
+    // A limit resets by itself, so it needs no `window`. But a counter that is only ever rejected must expire too.
+    const after = expiry?.type === 'idle' ? afterRejection(value, operation, period) : value;
+    return rejected('out of bounds', after, lastEnd(full));
+  }
   const others = value.spent.filter(({ length }) => !windows.some((window) => window.length === length));
   if (others.length + windows.length > MAX_WINDOWS)
     return rejected('too many windows', value, Math.min(...others.map(({ ends }) => ends)));
   const charged = windows.map((window) => ({ ...window, amount: clamp(window.amount + applied, 0n, null) }));
-  return succeeded(value, { total, exists: true, period, spent: [...others, ...charged] });
+  return succeeded(value, valueWith(total, period, [...others, ...charged], expiry));
+}
+
+/** With `expire`, the counter outlives its rate limit windows, because expiring would reset them early. */
+function valueWith(
+  total: bigint,
+  period: Period | null,
+  spent: readonly Spent[],
+  expiry: Expiry | null,
+): Value {
+  if (expiry?.type !== 'idle' || period === null || spent.length === 0)
+    return { total, exists: true, period, spent };
+  return {
+    total,
+    exists: true,
+    period: { from: period.from, ends: Math.max(period.ends, lastEnd(spent)) },
+    spent,
+  };
+}
+
+/** Gives `period` to a counter that was filled without a TTL, and could otherwise reject this operation forever. */
+function afterRejection(value: Value, operation: Add, period: Period | null): Value {
+  const { expiry } = operation;
+  const setsMissingTtl =
+    (expiry?.type === 'window' || expiry?.type === 'idle') && value.exists && value.period === null;
+  return setsMissingTtl && fitsEmptyCounter(operation)
+    ? valueWith(value.total, period, value.spent, expiry)
+    : value;
+}
+
+function lastEnd(windows: readonly Spent[]): number {
+  return Math.max(...windows.map(({ ends }) => ends));
 }
 
 /** The sum of the repetitions that fit. If not even the first one does, returns its amount for the caller to reject. */

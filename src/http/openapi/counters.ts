@@ -61,6 +61,15 @@ const BOUND = { type: 'string', pattern: `^[+-]?[0-9]{1,${MAX_OPERATION_DIGITS}}
 const DURATION = '[1-9][0-9]{0,11}(ms|s|m|h|d)';
 const MAX_DURATION = `${MAX_WINDOW_MS / 86_400_000}d`;
 
+const expire = query(
+  'expire',
+  `Resets the TTL to this duration, at most \`${MAX_DURATION}\`, or removes it with \`never\`. The counter also ` +
+    'stays until the windows of its limits have ended. A rejected request sets the TTL only if the ' +
+    'counter has none. Cannot be combined with `window`.',
+  { type: 'string', pattern: `^(${DURATION}|never)$` },
+  '10m',
+);
+
 const bounds = [
   query(
     'min',
@@ -148,7 +157,8 @@ const add = {
     'Returns the value immediately after this increment. A plain increment, with no parameters and no ' +
     `idempotency key, must not be negative and may have up to ${MAX_DIGITS} digits. Any other may have ` +
     `up to ${MAX_OPERATION_DIGITS}.`,
-  parameters: [...bounds, idempotencyKey],
+  // API explorers fill in every example, and `expire` can't be combined with `window`.
+  parameters: [...bounds, { ...expire, example: undefined }, idempotencyKey],
   requestBody: {
     required: true,
     description: 'A decimal integer. The `Content-Type` is ignored.',
@@ -328,7 +338,7 @@ const addMany = {
     'The batch is not a transaction: each counter has its own outcome. An Idempotency-Key applies to ' +
     'each counter separately, and lines for the same counter are then summed first. `Counter-Outcome` is ' +
     'the outcome shared by all lines, or `unknown` if they differ.',
-  parameters: [idempotencyKey],
+  parameters: [expire, idempotencyKey],
   requestBody: {
     required: true,
     description:

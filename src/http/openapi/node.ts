@@ -136,7 +136,7 @@ const STATUS = {
   ready: true,
   reason: 'ready, 1 of 1 nodes can be reached',
   ...CONFIG,
-  counters: 100,
+  records: 100,
   led: 100,
   pending: 0,
   waiting: 1,
@@ -172,7 +172,10 @@ const status = {
           ready: { type: 'boolean' },
           reason: TEXT,
           ...CONFIG_FIELDS,
-          counters: { ...COUNT, description: 'The approximate number of counters stored on the node.' },
+          records: {
+            ...COUNT,
+            description: 'The number of records on the node, including deleted and expired counters.',
+          },
           led: { ...COUNT, description: 'The number of cached counters that the node leads.' },
           pending: {
             ...COUNT,
