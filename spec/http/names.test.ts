@@ -1,6 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { decodeName } from '../../src/http/target.ts';
+import { MAX_NAME_BYTES } from '../../src/limits.ts';
 import { ask, serve } from './harness.ts';
 
 test('a counter name is one raw path segment, decoded exactly once', async (t) => {
@@ -67,4 +68,10 @@ test('name decoding stays correct across many distinct names', (t) => {
   }
   t.is(decodeName('counter%2d0'), 'counter-0');
   t.is(decodeName('%31'), '1');
+});
+
+test('names of every length are decoded, whether or not they are ASCII', (t) => {
+  const stems = Array.from({ length: MAX_NAME_BYTES - 1 }, (_, length) => 'a'.repeat(length));
+  const names = stems.flatMap((stem) => [`${stem}é`, `${stem}bc`]);
+  t.deepEqual(names.map(encodeURIComponent).map(decodeName), names);
 });

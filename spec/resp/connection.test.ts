@@ -53,6 +53,16 @@ test('replies stay in order even if a later increment commits first', async (t) 
   t.is(replies(await client.received(':2\r\n')), ':1 :2');
 });
 
+test('a reply is sent even if a later command is still in flight', async (t) => {
+  const { client } = await serveResp(t, {
+    increment: (name, _amount, done) => {
+      if (name === 'fast') done({ type: 'counted', value: 1n, slot: 1 });
+    },
+  });
+  client.write(command('INCR fast') + command('INCR stuck'));
+  t.is(replies(await client.received('\r\n')), ':1');
+});
+
 test('errors distinguish a write that was rejected from one whose outcome is unknown', async (t) => {
   const reason = 'cannot reach a majority of the nodes';
   const { client } = await serveResp(t, {

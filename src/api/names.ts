@@ -13,27 +13,25 @@ export class InvalidName extends Error {
   }
 }
 
-/** A cache of recent names, indexed by their hash. */
-const cache = new Array<string>(65_536).fill('');
-/** Longer names are not cached. */
-const MAX_CACHED_LENGTH = 64;
-const ASCII = /^[\0-\x7f]*$/;
+/** One reusable array of character codes for each length of a short name. */
+const CODES = Array.from({ length: 129 }, (_, length) => new Array<number>(length).fill(0));
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * Decodes a counter name from `text`, which has one character per byte. Throws an InvalidName.
- *
- * A short ASCII name usually comes back as the same string object as last time. That makes later Map lookups cheaper,
- * because V8 has already hashed it and can compare it by identity.
+ * Decodes a counter name from `text`, which has one character per byte. The result is a flat string that doesn't keep
+ * `text` alive. Throws an InvalidName.
  */
 export function nameFromBytes(text: string): string {
-  if (text.length > MAX_CACHED_LENGTH) return decoded(text);
-  const index = hash(text) % cache.length;
-  const cached = cache[index];
-  if (cached === text && text !== '') return cached;
-  const name = decoded(text);
-  if (name === text) cache[index] = name;
-  return name;
+  if (text === '') throw new InvalidName("a counter's name must have at least one character", false);
+  if (text.length > MAX_NAME_BYTES) {
+    const limit = `a counter's name may have at most ${MAX_NAME_BYTES} bytes`;
+    throw new InvalidName(`${limit}; this one has ${text.length}`, true);
+  }
+  try {
+    return copyOfShortAscii(text) ?? utf8.decode(Buffer.from(text, 'latin1'));
+  } catch (cause) {
+    throw new InvalidName(`a counter's name must be UTF-8; got ${quote(text)}`, false, cause);
+  }
 }
 
 /** Copies a string. V8 keeps the whole received text alive as long as a slice of it is in use. */
@@ -41,25 +39,14 @@ export function ownString(text: string): string {
   return Buffer.from(text, 'latin1').toString('latin1');
 }
 
-/** FNV-1a over the character codes. */
-function hash(text: string): number {
-  let value = 0x811c_9dc5;
-  for (let index = 0; index < text.length; index += 1) {
-    value = Math.imul(value ^ text.charCodeAt(index), 0x0100_0193);
+/** Null if `text` is long or not ASCII. For a typical name, this is several times as fast as going through a Buffer. */
+function copyOfShortAscii(text: string): string | null {
+  const codes = CODES[text.length];
+  if (codes === undefined) return null;
+  for (let at = 0; at < codes.length; at += 1) {
+    const code = text.charCodeAt(at);
+    if (code > 0x7f) return null;
+    codes[at] = code;
   }
-  return value >>> 0;
-}
-
-function decoded(text: string): string {
-  if (text === '') throw new InvalidName("a counter's name must have at least one character", false);
-  if (text.length > MAX_NAME_BYTES) {
-    const limit = `a counter's name may have at most ${MAX_NAME_BYTES} bytes`;
-    throw new InvalidName(`${limit}; this one has ${text.length}`, true);
-  }
-  if (ASCII.test(text)) return ownString(text);
-  try {
-    return utf8.decode(Buffer.from(text, 'latin1'));
-  } catch (cause) {
-    throw new InvalidName(`a counter's name must be UTF-8; got ${quote(text)}`, false, cause);
-  }
+  return String.fromCharCode(...codes);
 }

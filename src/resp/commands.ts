@@ -21,7 +21,7 @@ import { OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
 import { array, error, OK, QUEUED, simple, type Work } from './reply.ts';
 import { type CommandContext, isAuthenticated, SERVER_COMMANDS, SLOW_COMMANDS } from './server-commands.ts';
 import type { Session, Transaction } from './session.ts';
-import { COMMANDS, SUBCOMMANDS } from './table.ts';
+import { COMMANDS, type CommandInfo, SUBCOMMANDS } from './table.ts';
 
 /** `args` is the command name followed by its arguments. An invalid command becomes an error reply with no actions. */
 export function prepare(args: readonly string[], session: Session, context: CommandContext): Prepared {
@@ -111,9 +111,19 @@ function checkBatchSize(actions: readonly Action[], code = 'ERR'): void {
   }
 }
 
+/** The last valid command name, as the client spelled it. Comparing a new string is much cheaper than a Map lookup. */
+let last: { readonly given: string; readonly info: CommandInfo } | null = null;
+
+function infoOf(given: string): CommandInfo | undefined {
+  if (given === last?.given) return last.info;
+  const info = COMMANDS.get(given) ?? COMMANDS.get(given.toUpperCase());
+  if (info !== undefined) last = { given, info };
+  return info;
+}
+
 function nameOf(args: readonly string[]): string {
   const given = args[0] ?? '';
-  const info = COMMANDS.get(given) ?? COMMANDS.get(given.toUpperCase());
+  const info = infoOf(given);
   if (info === undefined) {
     const shown = args
       .slice(1, 128)

@@ -96,7 +96,7 @@ export class Connection implements Consumer {
   /** Whether the commands in flight are reads or writes. */
   #isReading = true;
   #replies = '';
-  /** Whether `#replies` will be written at the end of this turn. */
+  /** Whether a microtask is about to write `#replies` or to start `#timer`. */
   #isWriteScheduled = false;
   #timer: NodeJS.Timeout | null = null;
   /** The client has half-closed the connection. The commands that it already sent still run. */
@@ -367,15 +367,20 @@ export class Connection implements Consumer {
       next = this.#waiting[this.#collected];
     }
     if ((this.#replies === '' && this.#collected === 0) || this.#isWriteScheduled) return;
-    if (next === undefined) {
-      this.#isWriteScheduled = true;
-      queueMicrotask(this.#write);
-    } else if (this.#timer === null) this.#timer = setTimeout(this.#write, MAX_REPLY_DELAY_MS);
+    if (next !== undefined && this.#timer !== null) return;
+    // The remaining replies usually come in the same batch, and then no timer is needed.
+    this.#isWriteScheduled = true;
+    queueMicrotask(this.#writeOrWait);
+  };
+
+  readonly #writeOrWait = (): void => {
+    this.#isWriteScheduled = false;
+    if (this.#collected === this.#waiting.length) this.#write();
+    else this.#timer ??= setTimeout(this.#write, MAX_REPLY_DELAY_MS);
   };
 
   readonly #write = (): void => {
     const socket = this.#socket;
-    this.#isWriteScheduled = false;
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
     if (this.#replies !== '' && !socket.destroyed) this.#output.write(this.#replies);
