@@ -5,6 +5,8 @@ import { integer, named, number } from '../spec/command-line.ts';
 import { explain } from '../src/observe/explain.ts';
 import type { Bench, Settings } from './benches/bench.ts';
 import { benches } from './benches/index.ts';
+import { MODE_NAMES, PEER_NAMES, SIZES } from './benches/keyspace.ts';
+import type { KeySpaceSize } from './load/key-space.ts';
 import { requireDefaultScheduling } from './report/machine.ts';
 import { Report } from './report/report.ts';
 import { interrupt, stopAll, withTemporaryDirectory } from './resources.ts';
@@ -16,8 +18,10 @@ const USAGE = 2;
  * sent.
  */
 const TOGETHER_MS = 1_000;
+const BURN_IN_SECONDS = 15;
 
-interface Options extends Omit<Settings, 'durabilities' | 'isBrief' | 'isTraced' | 'seconds'> {
+interface Options extends Omit<Settings, 'durabilities' | 'isBrief' | 'isTraced' | 'seconds' | 'burnIn'> {
+  readonly burnIn?: number;
   readonly seconds?: number;
   readonly hours?: number;
   readonly durability: 'disk' | 'process' | 'both';
@@ -29,12 +33,21 @@ interface Options extends Omit<Settings, 'durabilities' | 'isBrief' | 'isTraced'
 const names = benches.map(({ name }) => name);
 const list = benches.map(({ name, description }) => `  ${name.padEnd(12)}${description}`).join('\n');
 
+const keySpaceSize = (text: string): KeySpaceSize => (text === 'new' ? text : integer(1, 100_000_000)(text));
+
+const oneOf = (known: readonly string[]) => (text: string) => named(known)(text).join();
+
+/** A comma-separated list, or "none". */
+function listOf<T>(parse: (text: string) => T) {
+  return (text: string): readonly T[] => (text === 'none' ? [] : [...new Set(text.split(','))].map(parse));
+}
+
 const program = new Command('bench')
   .description('Benchmark a cluster of real processes against baselines measured in the same run.')
   .argument(
     '[command...]',
-    'benchmarks to run; "all" runs everything except soak',
-    named(names, { all: names.filter((name) => name !== 'soak') }),
+    'benchmarks to run; "all" runs everything except churn and soak',
+    named(names, { all: names.filter((name) => name !== 'churn' && name !== 'soak') }),
   )
   .option(
     '--seconds <count>',
@@ -44,9 +57,8 @@ const program = new Command('bench')
   .option('--hours <count>', 'the same in hours, for soak', number(0.001, 10_000))
   .option(
     '--burn-in <seconds>',
-    'load applied to each freshly started server before measuring',
+    'load applied to each freshly started server before measuring (default: 15; keyspace: 20)',
     number(0, 3_600),
-    15,
   )
   .option('--warm-up <seconds>', 'warm-up before each measurement', number(0, 3_600), 1)
   .option('--seed <number>', 'seed for choosing counters', integer(0, 1_000_000), 1)
@@ -59,12 +71,20 @@ const program = new Command('bench')
   .option('--brief', 'run only what the targets need', false)
   .option(
     '--limit <counters>',
-    'maximum number of counters for scale and join',
-    integer(10, 10_000_000),
+    'number of counters for capacity and join',
+    integer(10, 100_000_000),
     1_000_000,
   )
   .option('--rate <count>', 'operations per second for soak, 10% of them reads', integer(1, 100_000), 500)
-  .option('--against <commit>', 'commit that pairs compares this code against', 'HEAD')
+  .option(
+    '--against <commit>',
+    'commit, or directory of a checkout, for keyspace, failover and pairs to compare with (pairs: HEAD)',
+  )
+  .option('--counters <list>', 'rows of keyspace: numbers of counters, or "new"', listOf(keySpaceSize), SIZES)
+  .option('--modes <list>', 'columns of keyspace', listOf(oneOf(MODE_NAMES)), MODE_NAMES)
+  .option('--peers <list>', 'other databases in keyspace, or "none"', listOf(oneOf(PEER_NAMES)), PEER_NAMES)
+  .option('--keyed', 'send an idempotency key with each increment of churn', false)
+  .option('--outage', 'keep one node down until the load of churn ends', false)
   .option('--traced', 'check traces and responses against the specification (slow)', false)
   .addOption(
     new Option('--results <directory>', 'where to write the results').default(
@@ -128,7 +148,8 @@ async function runBench(bench: Bench, options: Options): Promise<void> {
   const { hours, durability, results, brief, traced, ...others } = options;
   const seconds = options.seconds ?? (hours === undefined ? bench.seconds : hours * 3_600);
   const durabilities = durability === 'both' ? (['disk', 'process'] as const) : [durability];
-  const settings = { ...others, seconds, durabilities, isBrief: brief, isTraced: traced };
+  const burnIn = options.burnIn ?? bench.burnIn ?? BURN_IN_SECONDS;
+  const settings = { ...others, seconds, burnIn, durabilities, isBrief: brief, isTraced: traced };
   const report = await Report.create({ command: bench.name, directory: results, settings });
   try {
     await bench.run(settings, report);

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { explain } from '../../src/observe/explain.ts';
 import type { ExternalLoad, Load, Verifiable } from '../load/alternate.ts';
 import { burnIn } from '../load/burn-in.ts';
+import type { KeySpaceSize } from '../load/key-space.ts';
 import type { Measured } from '../load/measured.ts';
 import { type QuorateOptions, quorate, type RunningQuorate } from '../load/quorate.ts';
 import type { Peer, RunningPeer } from '../peers/peer.ts';
@@ -25,12 +26,20 @@ export interface Settings {
   readonly durabilities: readonly QuorateOptions['durability'][];
   /** Whether to run only the parameter values that the targets need. */
   readonly isBrief: boolean;
-  /** The largest number of counters in `scale`. */
+  /** The number of counters in `capacity` and `join`. */
   readonly limit: number;
   /** Operations per second in `soak`. */
   readonly rate: number;
-  /** The commit that `pairs` compares against. */
-  readonly against: string;
+  /** The commit or checkout that `pairs`, `keyspace` and `failover` compare against. */
+  readonly against?: string;
+  /** The rows, columns and other databases of `keyspace`. */
+  readonly counters: readonly KeySpaceSize[];
+  readonly modes: readonly string[];
+  readonly peers: readonly string[];
+  /** Whether `churn` sends idempotency keys. */
+  readonly keyed: boolean;
+  /** Whether `churn` keeps one node down until the load ends. */
+  readonly outage: boolean;
 }
 
 export interface Bench {
@@ -38,6 +47,8 @@ export interface Bench {
   readonly description: string;
   /** The default duration of a measurement, in seconds. */
   readonly seconds: number;
+  /** The default burn-in in seconds, if it differs from that of the other benchmarks. */
+  readonly burnIn?: number;
   /** Set if the benchmark supports only this cluster size. */
   readonly nodes?: number;
   run(settings: Settings, report: Report): Promise<void>;
@@ -50,7 +61,7 @@ export class Violated extends Error {
 /** Runs `use` with a fresh cluster, then checks the traces if tracing is on. */
 export async function withQuorate<T>(
   { isTraced }: Settings,
-  options: Pick<QuorateOptions, 'nodes' | 'durability' | 'extraFlags' | 'tokens'>,
+  options: Pick<QuorateOptions, 'nodes' | 'durability' | 'extraFlags' | 'tokens' | 'program'>,
   use: (running: RunningQuorate) => Promise<T>,
 ): Promise<T> {
   if (options.durability === 'disk') requireDisk();
@@ -126,7 +137,7 @@ export function reportAll(
 
 /** Closes a load, which reads its counters back and verifies their sums unless the server is stateless. */
 export async function verify(load: Verifiable, report: Report): Promise<void> {
-  report.progress.show(`reading back ${load.counters.length} counters`);
+  report.progress.show(`reading back ${load.sums.size} counters`);
   await load.close();
   if (load.isVerifiable) report.sums(load.name, load.sums);
 }

@@ -2,7 +2,7 @@ import { bareKoa } from '../bounds/koa.ts';
 import { alternate } from '../load/alternate.ts';
 import { burnIn } from '../load/burn-in.ts';
 import { Increments } from '../load/increments.ts';
-import { type Merged, median, perSecond, ratioOf } from '../load/measured.ts';
+import { type Merged, median, perSecond, ratioOf, serverCpu } from '../load/measured.ts';
 import { quorate } from '../load/quorate.ts';
 import { peers } from '../peers/all.ts';
 import type { Peer, RunningPeer } from '../peers/peer.ts';
@@ -14,7 +14,6 @@ const ROUNDS = 4;
 /** Every database gets the same workloads. */
 const WORKLOADS = [
   { name: '64 clients, 100 counters', clients: 64, counters: 100 },
-  // Several times more than a node keeps in memory.
   { name: '64 clients, 50,000 counters', clients: 64, counters: 50_000 },
   { name: '64 clients, one counter', clients: 64, counters: 1 },
   { name: 'one client, one counter', clients: 1, counters: 1 },
@@ -85,11 +84,7 @@ function judge(work: Workload, { name }: Peer, [own, other]: readonly Merged[], 
   else report.figure(rates, faster, 'x');
   // Throughput also depends on the load generator, and some peers need heavy client libraries.
   const cpu = `server CPU per increment, Quorate vs. ${name}, ${work.name}`;
-  report.figure(
-    cpu,
-    ratioOf(({ cpu, operations }) => cpu.servers / operations, own, other),
-    'x',
-  );
+  report.figure(cpu, ratioOf(serverCpu, own, other), 'x');
   if (work.clients > 1) return;
   const medians = `p50, Quorate vs. ${name}, ${work.name}`;
   if (SLOWER.test(name)) report.atMost(1, medians, quicker);

@@ -1,7 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { missing } from '../../spec/harness/network.ts';
 import { meanwhile } from '../load/closed-loop.ts';
+import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { type Gap, Gaps, sorted } from '../load/gaps.ts';
+import { leaderAmong } from '../load/metrics.ts';
 import { PartitionedCluster } from '../load/partitioned.ts';
 import { QuorateClient, type RunningQuorate } from '../load/quorate.ts';
 import { Sums } from '../load/sums.ts';
@@ -16,82 +18,125 @@ const PACE_MS = 5;
 /** Milliseconds of fault-free load, as a baseline. */
 const STEADY_MS = 1_000;
 const ROUNDS = 5;
+/** The target for the ratio of two versions' gaps, which leaves room for noise. */
+const NOISE = 1.1;
 
 export const failover: Bench = {
   name: 'failover',
   description: 'how long counters are unavailable after their leader is killed, paused or partitioned',
   seconds: 3,
   async run(settings, report) {
-    await withQuorate(settings, { nodes: settings.nodes, durability: 'disk' }, async (running) => {
-      await measure(killing(running), settings, report);
-      await measure(stopping(running), settings, report);
-    });
-    const reason = missing();
-    if (reason !== null) {
-      report.skipped('partition', reason);
-      return;
+    const own = await measureCode(THIS_CODE, settings, report);
+    if (settings.against === undefined) return;
+    const code = otherCode(settings.against);
+    for (const [fault, other] of await measureCode(code, settings, report)) {
+      const gap = own.get(fault);
+      if (gap === undefined) continue;
+      const ratio: Unfinished = { value: gap.ms / other.ms, isAtLeast: gap.isOpen };
+      report.atMost(NOISE, `${fault}: median gap, this code vs. ${code.name}`, ratio);
     }
-    report.progress.show('creating network namespaces');
-    const starting = PartitionedCluster.start(settings.nodes, ['--log-level', 'error']);
-    await withResource(
-      starting,
-      (cluster) => cluster.stop(),
-      (cluster) => measure(partitioning(cluster), settings, report),
-    );
   },
 };
 
+/** Returns the median gap of each fault. */
+async function measureCode(code: Code, settings: Settings, report: Report): Promise<Map<string, Gap>> {
+  const medians = new Map<string, Gap>();
+  const record = async (fault: Fault) => {
+    const title = settings.against === undefined ? fault.name : `${code.name}, ${fault.name}`;
+    medians.set(fault.name, await measure(title, fault, settings, report));
+  };
+  const { nodes } = settings;
+  const isTraced = settings.isTraced && code === THIS_CODE;
+  await withQuorate(
+    { ...settings, isTraced },
+    { nodes, durability: 'disk', program: code.program },
+    async (running) => {
+      await record(killing(running));
+      await record(stopping(running));
+    },
+  );
+  const reason = missing();
+  if (reason !== null) {
+    report.skipped('partition', reason);
+    return medians;
+  }
+  report.progress.show('creating network namespaces');
+  await withResource(
+    PartitionedCluster.start(nodes, ['--log-level', 'error'], code.program),
+    (cluster) => cluster.stop(),
+    (cluster) => record(partitioning(cluster)),
+  );
+  return medians;
+}
+
 interface Fault {
   readonly name: string;
+  readonly urls: readonly string[];
   connect(node: number): Promise<QuorateClient>;
   inject(node: number): Promise<unknown> | undefined;
   /** Undoes the fault. Resolves once every node is ready again. */
   heal(node: number): Promise<void>;
 }
 
-async function measure(fault: Fault, settings: Settings, report: Report): Promise<void> {
-  const gaps: Gap[] = [];
-  const steady: Gap[] = [];
+/** Each counter's longest gap, in ascending order. */
+interface Injected {
+  readonly before: readonly Gap[];
+  readonly after: readonly Gap[];
+}
+
+/** Returns the median gap. */
+async function measure(title: string, fault: Fault, settings: Settings, report: Report): Promise<Gap> {
+  const all: Injected[] = [];
   const sums = new Sums();
   const rounds = settings.isBrief ? 1 : ROUNDS;
   for (let round = 1; round <= rounds; round += 1) {
-    report.progress.show(`${fault.name}, round ${round} of ${rounds}`);
-    const [before, after] = await inject(fault, round, sums, settings);
-    steady.push(...before);
-    gaps.push(...after);
-    const longest = after.at(-1);
-    if (longest !== undefined) {
-      const params = { series: fault.name, round };
-      report.figure(`${fault.name}: longest gap in round ${round}`, toFigure(longest), 'ms', params);
-    }
+    report.progress.show(`${title}, round ${round} of ${rounds}`);
+    const one = await inject(fault, round, sums, settings);
+    all.push(one);
+    const longest = one.after.at(-1);
+    if (longest !== undefined)
+      report.figure(`${title}: longest gap in round ${round}`, toFigure(longest), 'ms', {
+        fault: title,
+        round,
+      });
   }
-  const summarize = (what: string, all: readonly Gap[]) => {
-    const inOrder = sorted(all);
-    const middle = inOrder[Math.floor(inOrder.length / 2)];
-    const figure = (which: string, gap: Gap | undefined) => {
-      if (gap === undefined) throw new RangeError(`${fault.name}: no counter was served`);
-      report.figure(`${fault.name}: ${what}, ${which}`, toFigure(gap), 'ms', { fault: fault.name });
-    };
-    figure('median across counters', middle);
-    figure('longest', inOrder.at(-1));
+  const summarize = (what: string, gaps: readonly Gap[]) => {
+    const median = medianOf(gaps);
+    const params = { fault: title };
+    report.figure(`${title}: ${what}, median across counters`, toFigure(median), 'ms', params);
+    report.figure(`${title}: ${what}, longest`, toFigure(sorted(gaps).at(-1) ?? median), 'ms', params);
+    return median;
   };
-  summarize('gap without a fault', steady);
-  summarize('gap', gaps);
-  report.sums(fault.name, sums);
+  summarize(
+    'gap without a fault',
+    all.flatMap(({ before }) => before),
+  );
+  const median = summarize(
+    'gap',
+    all.flatMap(({ after }) => after),
+  );
+  report.sums(title, sums);
+  return median;
+}
+
+function medianOf(gaps: readonly Gap[]): Gap {
+  const middle = sorted(gaps)[Math.floor(gaps.length / 2)];
+  if (middle === undefined) throw new RangeError('no counter was served');
+  return middle;
 }
 
 function toFigure({ ms, isOpen }: Gap): Unfinished {
   return { value: ms, isAtLeast: isOpen };
 }
 
-/** Injects the fault, and returns the longest gap of each counter that the victim leads, before and after it. */
+/** Injects the fault into the leader, and measures the gaps that the clients of the other nodes see. */
 async function inject(
   fault: Fault,
   round: number,
   sums: Sums,
   { seconds, nodes }: Settings,
-): Promise<readonly [readonly Gap[], readonly Gap[]]> {
-  const victim = round % nodes;
+): Promise<Injected> {
+  const victim = (await leaderAmong(fault.urls)) ?? round % nodes;
   const others = Array.from({ length: nodes }, (_, index) => index).filter((index) => index !== victim);
   const names = Array.from(
     { length: COUNTERS },
@@ -101,7 +146,7 @@ async function inject(
     fault.connect(victim),
     ...names.map((_, index) => fault.connect(others[index % others.length] ?? 0)),
   ]);
-  // The first node to receive a write leads the counter.
+  // In versions with a leader per counter, the first node to receive a write leads it.
   for (const name of names) await sums.add(leader, name);
   const gaps = new Gaps();
   const workers = clients.map((client, index) => async () => {
@@ -118,7 +163,7 @@ async function inject(
     gaps.restart();
     await fault.inject(victim);
     await pause(seconds * 1_000);
-    return [before, gaps.longest(performance.now())] as const;
+    return { before, after: gaps.longest(performance.now()) };
   });
   await fault.heal(victim);
   await sums.verify(clients);
@@ -129,6 +174,7 @@ async function inject(
 function killing(running: RunningQuorate): Fault {
   return {
     name: 'kill -9',
+    urls: running.cluster.nodes.map(({ url }) => url),
     connect: (index) => running.connect(index),
     inject: (index) => running.node(index).stop('SIGKILL'),
     async heal(index) {
@@ -141,6 +187,7 @@ function killing(running: RunningQuorate): Fault {
 function stopping(running: RunningQuorate): Fault {
   return {
     name: 'SIGSTOP',
+    urls: running.cluster.nodes.map(({ url }) => url),
     connect: (index) => running.connect(index),
     inject: async (index) => running.node(index).signal('SIGSTOP'),
     async heal(index) {
@@ -153,6 +200,7 @@ function stopping(running: RunningQuorate): Fault {
 function partitioning(cluster: PartitionedCluster): Fault {
   return {
     name: 'partition',
+    urls: Array.from({ length: cluster.size }, (_, index) => cluster.url(index)),
     connect: (index) => QuorateClient.open({ url: cluster.url(index), node: '' }),
     inject: (index) => cluster.isolate(index),
     async heal() {

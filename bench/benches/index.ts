@@ -1,11 +1,14 @@
 import type { Bench } from './bench.ts';
+import { capacity } from './capacity.ts';
 import { changes } from './changes.ts';
 import { check } from './check.ts';
+import { churn } from './churn.ts';
 import { compare } from './compare.ts';
 import { dashboard } from './dashboard.ts';
 import { failover } from './failover.ts';
 import { hot } from './hot.ts';
 import { join } from './join.ts';
+import { keyspace } from './keyspace.ts';
 import { latency } from './latency.ts';
 import { pairs } from './pairs.ts';
 import { reads } from './reads.ts';
@@ -18,17 +21,20 @@ import { throughput } from './throughput.ts';
 export const benches: readonly Bench[] = [
   latency,
   throughput,
+  keyspace,
   reads,
   hot,
   changes,
   secured,
   failover,
   scale,
+  capacity,
   join,
   compare,
   redis,
   pairs,
   dashboard,
   check,
+  churn,
   soak,
 ];

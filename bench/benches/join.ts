@@ -1,15 +1,15 @@
 import { quorate } from '../../spec/cli/quorate.ts';
 import { configOf, eventually, type NodeProcess } from '../../spec/cluster/processes.ts';
-import { closedLoop } from '../load/closed-loop.ts';
+import { closedLoop, closedLoopDuring } from '../load/closed-loop.ts';
 import { Increments } from '../load/increments.ts';
+import { CLIENTS, formatCounters, KeySpace } from '../load/key-space.ts';
 import { type Measured, merge, perSecond } from '../load/measured.ts';
-import { cpuOf, peakRssOf } from '../load/process-stats.ts';
-import type { RunningQuorate } from '../load/quorate.ts';
+import { anonymousOf, cpuOf } from '../load/process-stats.ts';
+import { caughtUp, localSum, type RunningQuorate } from '../load/quorate.ts';
 import type { RunningPeer } from '../peers/peer.ts';
 import type { Report } from '../report/report.ts';
 import { type Bench, type Settings, Violated, verify, withQuorate } from './bench.ts';
 
-const CLIENTS = 64;
 /** The number of counters that clients write throughout the run. */
 const SOME = 100;
 const MILLION = 1_000_000;
@@ -31,9 +31,9 @@ export const join: Bench = {
   nodes: 3,
   async run(settings, report) {
     const { nodes, seed, isBrief, limit } = settings;
-    const counters = Math.min(isBrief ? MILLION / 10 : MILLION, limit);
+    const counters = isBrief ? Math.min(MILLION / 10, limit) : limit;
     await withQuorate({ ...settings, isTraced: false }, { nodes, durability: 'disk' }, async (running) => {
-      const name = `${counters.toLocaleString('en')} counters`;
+      const name = formatCounters(counters);
       const staying = running.cluster.nodes.slice(0, -1);
       const atStaying: RunningPeer = {
         pids: [],
@@ -42,7 +42,8 @@ export const join: Bench = {
       };
       const common = { running: atStaying, clients: CLIENTS, seed };
       report.progress.show(`creating ${name}`);
-      const all = await Increments.open({ ...common, name, counters });
+      const all = new KeySpace(counters);
+      await all.fill(await running.respAtLeader());
       const load = await Increments.open({ ...common, name: `${SOME} active counters`, counters: SOME });
       const run = { running, load, settings, report };
 
@@ -56,11 +57,15 @@ export const join: Bench = {
       const four = await change(three.nodes, { ...run, name: grown });
       rate(grown, { during: four.during, before: after, usual: await usualRate(run) }, report);
 
-      const memory = Math.max(...four.nodes.map(({ pid }) => peakRssOf(pid))) / MB;
-      report.atMost(400, `${name}: peak memory of the largest node, MB`, memory);
+      const memory = Math.max(...four.nodes.map(({ pid }) => anonymousOf(pid))) / MB;
+      report.atMost(400, `${name}: anonymous memory of the largest node, MB`, memory);
       report.progress.show(`${name}: export`);
       report.atMost(60, `${name}: quorate export, s`, await exportSeconds(running, counters + SOME));
-      for (const one of [load, all]) await verify(one, report);
+      await verify(load, report);
+      // Each new node must hold all counters itself.
+      for (const node of four.nodes.slice(staying.length))
+        await all.verify({ sum: (prefix) => localSum(node, prefix) });
+      report.sums(name, all);
     });
   },
 };
@@ -77,25 +82,20 @@ async function change(staying: readonly NodeProcess[], { name, running, load, re
   const added = await running.cluster.add(1);
   const nodes = [...staying, ...added];
   report.progress.show(name);
-  const since = performance.now();
   let elapsed = 0;
-  const joining = running
-    .node(0)
-    .request('POST', '/config', configOf(nodes))
-    .then(() => added[0]?.ready())
-    .finally(() => {
-      elapsed = (performance.now() - since) / 1_000;
-    });
-  const parts: Measured[] = [];
-  const second = { seconds: 1, warmUp: 0, cpu: () => cpuOf(running.pids) };
-  while (elapsed === 0) parts.push(await closedLoop(load.workers, second));
-  await joining;
-  report.atMost(30, `${name}: time until the new node has caught up, s`, elapsed);
+  const join = async () => {
+    const since = performance.now();
+    await running.node(0).request('POST', '/config', configOf(nodes));
+    await Promise.all(added.map(caughtUp));
+    elapsed = (performance.now() - since) / 1_000;
+  };
+  const during = await closedLoopDuring(load.workers, () => cpuOf(running.pids), join);
+  report.atMost(20, `${name}: time until the new node has caught up, s`, elapsed);
   await eventually('all nodes have caught up', async () => {
     const { status } = await running.node(0).request('POST', '/config', configOf(nodes));
     return status === 200 || null;
   });
-  return { nodes, during: merge(parts) };
+  return { nodes, during };
 }
 
 /** `usual` is the steady state at the new cluster size, since every node adds load to the shared CPUs. */

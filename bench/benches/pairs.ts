@@ -1,10 +1,6 @@
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { SOURCE_LAUNCHER } from '../../spec/built.ts';
-import { checkOut, hasCommit } from '../../spec/check-out.ts';
 import { ProcessCluster } from '../../spec/cluster/processes.ts';
 import { alternate } from '../load/alternate.ts';
+import { type Code, otherCode, THIS_CODE } from '../load/code.ts';
 import { Increments } from '../load/increments.ts';
 import { type Measured, merge, perSecond, ratioOf } from '../load/measured.ts';
 import { RunningQuorate } from '../load/quorate.ts';
@@ -18,9 +14,7 @@ const COUNTERS = 100;
 const PAIRS = 6;
 const ROUNDS = 12;
 
-interface Code {
-  readonly name: string;
-  readonly program: string;
+interface Competitor extends Code {
   /** One measurement per pair. */
   readonly measured: Measured[];
 }
@@ -30,24 +24,21 @@ export const pairs: Bench = {
   description: `throughput of this code vs. another commit, over ${PAIRS} pairs of fresh clusters`,
   seconds: 6,
   async run(settings, report) {
-    const { against } = settings;
-    if (!hasCommit(against)) throw new Error(`--against needs a commit of this repository; got ${against}`);
     requireDisk();
-    const former = checkOut(against, mkdtempSync(join(tmpdir(), 'former-')));
-    const own: Code = { name: 'this code', program: SOURCE_LAUNCHER, measured: [] };
-    const other: Code = { name: against, program: join(former, 'src/quorate.mjs'), measured: [] };
+    const own: Competitor = { ...THIS_CODE, measured: [] };
+    const other: Competitor = { ...otherCode(settings.against ?? 'HEAD'), measured: [] };
     for (let pair = 0; pair < PAIRS; pair += 1)
       await measure(pair % 2 === 0 ? [own, other] : [other, own], settings, report);
     for (const { name, measured } of [own, other])
       report.measurement(name, merge(measured), { clients: CLIENTS });
     const ratio = ratioOf(perSecond, merge(own.measured), merge(other.measured));
-    report.atLeast(0.97, `throughput, this code vs. ${against}`, ratio);
+    report.atLeast(0.97, `throughput, this code vs. ${other.name}`, ratio);
   },
 };
 
 /** Starts one cluster per version, in the given order, and alternates the load between them. */
 function measure(
-  [first, second]: readonly [Code, Code],
+  [first, second]: readonly [Competitor, Competitor],
   settings: Settings,
   { progress }: Report,
 ): Promise<void> {

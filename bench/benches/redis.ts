@@ -1,7 +1,8 @@
 import { alternate, type ExternalLoad, type Load, type Verifiable } from '../load/alternate.ts';
 import { burnIn } from '../load/burn-in.ts';
 import { Increments } from '../load/increments.ts';
-import { type Measured, type Merged, perSecond, ratioOf } from '../load/measured.ts';
+import { CLIENTS, formatCounters, KeySpace, PIPELINE } from '../load/key-space.ts';
+import { type Merged, p99, perSecond, ratioOf } from '../load/measured.ts';
 import type { RunningQuorate } from '../load/quorate.ts';
 import { RedisBenchmark } from '../load/redis-benchmark.ts';
 import type { Peer, RunningPeer } from '../peers/peer.ts';
@@ -11,10 +12,7 @@ import { findProgram, NOT_INSTALLED } from '../peers/servers.ts';
 import type { Report } from '../report/report.ts';
 import { type Bench, reportAll, type Settings, verify, withPeer, withQuorate } from './bench.ts';
 
-const CLIENTS = 64;
-const PIPELINE = 16;
 const SOME = 100;
-const MANY = 10_000;
 const ROUNDS = 4;
 
 /** The targets for pipelined load: throughput relative to a standalone Redis. */
@@ -28,8 +26,6 @@ interface Run {
   readonly settings: Settings;
   readonly report: Report;
 }
-
-const p99 = ({ durations }: Measured) => durations.at(99);
 
 export const redis: Bench = {
   name: 'redis',
@@ -52,16 +48,14 @@ export const redis: Bench = {
       }
       for (const peer of redisPeers)
         await withPeer(peer, settings, report, (started) => versusReplicated(peer, started, run));
-      await manyCounters(run);
     }),
 };
 
 async function versusHttp(program: string, run: Run): Promise<void> {
   const { running, settings, report } = run;
   const http = await open('HTTP', running, SOME, settings);
-  const pipelined = [1, SOME].map((counters) =>
-    pipelines(program, 'Quorate (vs. HTTP)', running.resp, counters),
-  );
+  const atLeader = await running.respAtLeader();
+  const pipelined = [1, SOME].map((counters) => pipelines(program, 'Quorate (vs. HTTP)', atLeader, counters));
   const measured = await measureAll('pipelines', [http, ...pipelined], run);
   for (const own of pipelined) {
     const ratio = ratioOf(perSecond, measured(own), measured(http));
@@ -72,7 +66,7 @@ async function versusHttp(program: string, run: Run): Promise<void> {
 async function versusStandalone(program: string, started: RunningResp, run: Run): Promise<void> {
   const { name } = standaloneRedis;
   for (const { counters, least } of STANDALONE_TARGETS) {
-    const own = pipelines(program, `Quorate (vs. ${name})`, run.running.resp, counters);
+    const own = pipelines(program, `Quorate (vs. ${name})`, await run.running.respAtLeader(), counters);
     const other = pipelines(program, name, started, counters);
     const measured = await measureAll('pipelines', [own, other], run);
     const ratio = ratioOf(perSecond, measured(own), measured(other));
@@ -90,23 +84,6 @@ async function versusReplicated({ name }: Peer, started: RunningPeer, run: Run):
     const ratio = ratioOf(perSecond, measured(own), measured(other));
     report.atLeast(1, `throughput ratio, ${own.name}`, ratio);
     report.atMost(1, `p99 ratio, ${own.name}`, ratioOf(p99, measured(own), measured(other)));
-  }
-}
-
-async function manyCounters(run: Run): Promise<void> {
-  const { running, settings, report } = run;
-  const protocols = [
-    { name: 'Redis protocol', on: running.resp },
-    { name: 'HTTP', on: running },
-  ];
-  // Run one protocol at a time, or their counters would evict each other from the cache.
-  for (const { name, on } of protocols) {
-    const some = await open(name, on, SOME, settings);
-    const many = await open(name, on, MANY, settings);
-    const measured = await measureAll('many counters', [some, many], run);
-    const ratio = ratioOf(perSecond, measured(many), measured(some));
-    report.atLeast(0.9, `throughput, ${many.name} vs. ${formatCounters(SOME)}`, ratio);
-    report.atMost(10, `p99 in ms, ${many.name}`, p99(measured(many)));
   }
 }
 
@@ -128,7 +105,7 @@ function pipelines(program: string, name: string, running: RunningResp, counters
     name: title,
     running,
     clients: CLIENTS,
-    counters,
+    keys: new KeySpace(counters),
     pipeline: PIPELINE,
   });
 }
@@ -147,8 +124,4 @@ async function measureAll<L extends (Load | ExternalLoad) & Verifiable>(
     if (one === undefined) throw new RangeError(`${load.name} was not measured`);
     return one;
   };
-}
-
-function formatCounters(counters: number): string {
-  return counters === 1 ? 'one counter' : `${counters.toLocaleString('en')} counters`;
 }

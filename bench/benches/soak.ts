@@ -1,8 +1,7 @@
-import { readdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/observe/explain.ts';
-import { rssOf } from '../load/process-stats.ts';
+import { descriptorsOf, diskOf, rssOf } from '../load/process-stats.ts';
 import type { LineOf } from '../report/line.ts';
 import type { Report } from '../report/report.ts';
 import { interruptible } from '../resources.ts';
@@ -11,7 +10,6 @@ import { faults, type Stage } from '../soak/faults.ts';
 import { Traffic } from '../soak/traffic.ts';
 import { trendOf } from '../soak/trend.ts';
 import { type Bench, type Settings, Violated, withQuorate } from './bench.ts';
-import { diskOf } from './scale.ts';
 
 /** The number of intervals that a soak reports, and their minimum length in seconds. */
 const PARTS = 360;
@@ -123,7 +121,7 @@ async function revive(nodes: readonly NodeProcess[]): Promise<void> {
 /** Returns null while the node is down or its data directory is missing. */
 function sampleOf(node: NodeProcess, home: string): Part['nodes'][number] | null {
   try {
-    const descriptors = readdirSync(`/proc/${node.pid}/fd`).length;
+    const descriptors = descriptorsOf(node.pid);
     return { name: node.id, memory: rssOf(node.pid) / MB, disk: diskOf(home) / MB, descriptors };
   } catch {
     return null;
@@ -152,7 +150,8 @@ function trendsOf(parts: readonly Part[], survivor: string): LineOf<'flatness'>[
   });
 }
 
-function eventsOf(nodes: readonly NodeProcess[]): Record<string, number> {
+/** How often the nodes logged each event. */
+export function eventsOf(nodes: readonly NodeProcess[]): Record<string, number> {
   const events = nodes.flatMap(({ log }) =>
     [...log.matchAll(/"message":"([^"]+)"/g)].map(([, event = '']) => event),
   );

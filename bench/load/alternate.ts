@@ -2,7 +2,7 @@ import type { Progress } from '../report/progress.ts';
 import { closedLoop } from './closed-loop.ts';
 import { type LoadTime, type Measured, type Merged, merge, type Worker } from './measured.ts';
 import { cpuOf } from './process-stats.ts';
-import type { Sums } from './sums.ts';
+import type { Totals } from './sums.ts';
 
 export interface Load {
   readonly name: string;
@@ -21,8 +21,7 @@ export interface ExternalLoad extends Pick<Load, 'name' | 'pids'> {
 /** A load whose increments can be verified by reading the counters back. */
 export interface Verifiable {
   readonly name: string;
-  readonly counters: readonly string[];
-  readonly sums: Pick<Sums, 'counters' | 'total' | 'recorded'>;
+  readonly sums: Totals;
   /** False if the server is stateless, so there is nothing to read back. */
   readonly isVerifiable: boolean;
   /** Throws if the counters are not the sum of the acknowledged increments. */

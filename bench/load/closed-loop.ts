@@ -5,10 +5,36 @@ import { type LoadTime, type Measured, Meter, type Worker } from './measured.ts'
  * Runs each worker back to back for `seconds`, and records throughput and latency. Background operations are only
  * counted.
  */
-export async function closedLoop(
+export function closedLoop(
   workers: readonly Worker[],
   { seconds, warmUp, cpu }: LoadTime,
   background: readonly Worker[] = [],
+): Promise<Measured> {
+  return metered(workers, background, cpu, async (meter, signal) => {
+    await pause(warmUp * 1_000, undefined, { signal });
+    meter.start();
+    await pause(seconds * 1_000, undefined, { signal });
+  });
+}
+
+/** A closed loop that lasts until `event` resolves, and for at least a second so that its rate is meaningful. */
+export function closedLoopDuring(
+  workers: readonly Worker[],
+  cpu: LoadTime['cpu'],
+  event: () => Promise<unknown>,
+): Promise<Measured> {
+  return metered(workers, [], cpu, async (meter, signal) => {
+    meter.start();
+    await Promise.all([event(), pause(1_000, undefined, { signal })]);
+  });
+}
+
+/** `control` starts the meter, and resolves when the measurement is over. */
+function metered(
+  workers: readonly Worker[],
+  background: readonly Worker[],
+  cpu: LoadTime['cpu'],
+  control: (meter: Meter, signal: AbortSignal) => Promise<void>,
 ): Promise<Measured> {
   const meter = new Meter(cpu, () => performance.now());
   const timed = workers.map((operate) => async () => {
@@ -21,9 +47,7 @@ export async function closedLoop(
     meter.countBackground();
   });
   return meanwhile([...timed, ...counted], async (signal) => {
-    await pause(warmUp * 1_000, undefined, { signal });
-    meter.start();
-    await pause(seconds * 1_000, undefined, { signal });
+    await control(meter, signal);
     return meter.stop();
   });
 }

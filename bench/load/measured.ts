@@ -37,6 +37,16 @@ export const perSecond = ({ operations, seconds }: Measured): number => operatio
 
 export const median = ({ durations }: Measured): number => durations.at(50);
 
+export const p99 = ({ durations }: Measured): number => durations.at(99);
+
+/** Microseconds of CPU per operation, summed over the servers. */
+export const serverCpu = ({ cpu, operations }: Measured): number => cpu.servers / operations;
+
+/** Converts a measurement of pipelines into one of their commands, each of which waits as long as its pipeline. */
+export function perCommand(measured: Measured, pipeline: number): Measured {
+  return { ...measured, operations: measured.operations * pipeline };
+}
+
 /** The ratio of two loads that ran in alternating rounds. The spread compares their rounds pairwise. */
 export function ratioOf(of: (measured: Measured) => number, one: Merged, other: Merged): Compared {
   const rounds = one.parts

@@ -3,12 +3,10 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { eventually } from '../../spec/cluster/processes.ts';
 import { Network } from '../../spec/harness/network.ts';
 import { NODE_FLAGS } from '../../src/limits.ts';
 
-const LAUNCHER = fileURLToPath(new URL('../../src/quorate.mjs', import.meta.url));
 const PORT = 7777;
 
 /** Nodes in separate network namespaces, so that packets between them can be dropped. Requires root. */
@@ -22,10 +20,10 @@ export class PartitionedCluster {
     this.#directory = directory;
   }
 
-  static async start(size: number, flags: readonly string[]): Promise<PartitionedCluster> {
+  static async start(size: number, flags: readonly string[], program: string): Promise<PartitionedCluster> {
     const cluster = new PartitionedCluster(new Network(size), await mkdtemp(join(tmpdir(), 'partitioned-')));
     try {
-      await cluster.#start(flags);
+      await cluster.#start(flags, program);
     } catch (error) {
       await cluster.stop();
       throw error;
@@ -79,13 +77,13 @@ export class PartitionedCluster {
     await rm(this.#directory, { recursive: true, force: true });
   }
 
-  async #start(flags: readonly string[]): Promise<void> {
+  async #start(flags: readonly string[], program: string): Promise<void> {
     await this.#network.create();
     const addresses = Array.from({ length: this.size }, (_, index) => this.#network.address(index + 1));
     this.#children = addresses.map((address, index) => {
       const namespace = `--net=${this.#network.namespace(index + 1)}`;
       const own = ['--data', this.#directory, '--listen', `${address}:${PORT}`];
-      const node = [process.execPath, ...NODE_FLAGS, LAUNCHER, 'start', String(index + 1), ...own, ...flags];
+      const node = [process.execPath, ...NODE_FLAGS, program, 'start', String(index + 1), ...own, ...flags];
       return spawn('nsenter', [namespace, ...node], { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     });
     const body = JSON.stringify({ actors: addresses });

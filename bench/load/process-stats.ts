@@ -1,5 +1,6 @@
 /** Resource usage of the servers (including their children) and of this process, the load generator. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 
 /** Microseconds of CPU. */
 export interface Cpu {
@@ -27,6 +28,26 @@ export function cpuOf(pids: readonly number[]): Cpu {
 /** The resident set size, in bytes. */
 export function rssOf(pid: number): number {
   return readNumber(pid, 'status', /^VmRSS:\s+(\d+) kB/m) * 1_024;
+}
+
+/** The resident memory that no file backs, in bytes. Unlike the store's mapped pages, the kernel cannot reclaim it. */
+export function anonymousOf(pid: number): number {
+  return readNumber(pid, 'status', /^RssAnon:\s+(\d+) kB/m) * 1_024;
+}
+
+/** The number of open file descriptors. */
+export function descriptorsOf(pid: number): number {
+  return readdirSync(`/proc/${pid}/fd`).length;
+}
+
+/** The unit of `stat.blocks`, in bytes. */
+const BLOCK = 512;
+
+/** The disk space that a directory's files occupy, in bytes. A running node may delete one of them at any time. */
+export function diskOf(directory: string): number {
+  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' });
+  const blocksOf = (file: string) => statSync(join(directory, file), { throwIfNoEntry: false })?.blocks ?? 0;
+  return files.reduce((sum, file) => sum + blocksOf(file) * BLOCK, 0);
 }
 
 /** The peak resident set size, in bytes. */

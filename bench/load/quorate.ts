@@ -1,8 +1,9 @@
-import { type NodeProcess, ProcessCluster } from '../../spec/cluster/processes.ts';
+import { eventually, type NodeProcess, ProcessCluster } from '../../spec/cluster/processes.ts';
 import { begin, type Operation } from '../../spec/history/operation.ts';
 import { Client } from '../../src/cli/load-client.ts';
 import type { Peer, PeerClient, RunningPeer } from '../peers/peer.ts';
 import { type Address, openCounting, type RunningResp } from '../peers/resp.ts';
+import { leaderAmong } from './metrics.ts';
 import type { Tokens } from './tokens.ts';
 
 export type Durability = 'disk' | 'process';
@@ -16,10 +17,38 @@ export interface QuorateOptions {
   readonly extraFlags?: readonly string[];
   /** If set, the nodes require these tokens, and HTTP clients send one. */
   readonly tokens?: Tokens;
+  /** The entry point of another checkout to run instead of this code. */
+  readonly program?: string | undefined;
 }
 
 /** Nodes serve the Redis protocol on this address, using the same port number as for HTTP on 127.0.0.1. */
 const REDIS_HOST = '127.0.0.2';
+
+function respAddressOf({ url }: NodeProcess): Address {
+  return { host: REDIS_HOST, port: Number(new URL(url).port) };
+}
+
+/** The sum of one node's local values, or null while it cannot list them, as during a catch-up. */
+export async function localSum(node: NodeProcess, prefix: string): Promise<bigint | null> {
+  const { status, body } = await node.request('GET', `/counters?sum&prefix=${prefix}`);
+  if (status === 200) return BigInt(body);
+  if (status === 503) return null;
+  throw new Error(`the sum of ${prefix} at node ${node.id} returned ${status}: ${body}`);
+}
+
+/** Catching up on millions of counters takes longer than a test would wait. */
+const CATCH_UP_TIMEOUT_MS = 900_000;
+
+/** Waits until the node is ready and serves lists, which it does only after it has caught up. */
+export async function caughtUp(node: NodeProcess): Promise<void> {
+  const isCaughtUp = async () =>
+    (await node.request('GET', '/readyz')).status === 200 && (await localSum(node, 'unused:')) !== null;
+  await eventually(
+    `node ${node.id} has caught up`,
+    async () => (await isCaughtUp()) || null,
+    CATCH_UP_TIMEOUT_MS,
+  );
+}
 
 export class RunningQuorate implements RunningPeer {
   readonly cluster: ProcessCluster;
@@ -47,19 +76,32 @@ export class RunningQuorate implements RunningPeer {
     return QuorateClient.open(this.node(index), this.#operations, this.#token);
   }
 
+  /** Requires all nodes to be up. */
+  async roles(): Promise<{ readonly leader: NodeProcess; readonly follower: NodeProcess }> {
+    // In versions with a leader per counter, the node with the lowest address leads new counters under load.
+    const nodes = this.cluster.nodes.toSorted((a, b) => (a.node < b.node ? -1 : 1));
+    const leader = nodes[(await leaderAmong(nodes.map(({ url }) => url))) ?? 0] ?? this.node(0);
+    return { leader, follower: nodes.findLast((node) => node !== leader) ?? leader };
+  }
+
   /** The same nodes, accessed through the Redis protocol. */
-  get resp(): RunningResp {
-    const address = ({ url }: NodeProcess): Address => ({
-      host: REDIS_HOST,
-      port: Number(new URL(url).port),
-    });
-    // Under load, the node with the lowest address leads new counters.
-    const [leader = this.node(0)] = this.cluster.nodes.toSorted((a, b) => (a.node < b.node ? -1 : 1));
+  get resp(): RunningPeer {
     return {
       pids: this.pids,
-      address: address(leader),
-      connect: (index) => openCounting(address(this.node(index))),
+      connect: (index) => openCounting(respAddressOf(this.node(index))),
       stop: () => this.stop(),
+    };
+  }
+
+  /** Like `resp`, but every client connects to the current leader, as the clients of a primary with replicas do. */
+  async respAtLeader(): Promise<RunningResp> {
+    const { leader } = await this.roles();
+    const address = respAddressOf(leader);
+    return {
+      ...this.resp,
+      address,
+      connect: () => openCounting(address),
+      sum: (prefix) => localSum(leader, prefix),
     };
   }
 
@@ -148,7 +190,8 @@ const GUARANTEES: Readonly<Record<Durability, string>> = {
   process: 'linearizable; written on a majority, but not flushed',
 };
 
-export function quorate({ nodes, durability, isTraced = false, extraFlags = [], tokens }: QuorateOptions) {
+export function quorate(options: QuorateOptions) {
+  const { nodes, durability, isTraced = false, extraFlags = [], tokens, program } = options;
   const flags = (port: number) => [
     ...['--durability', durability, '--log-level', 'warn'],
     ...['--redis', `${REDIS_HOST}:${port}`],
@@ -161,7 +204,7 @@ export function quorate({ nodes, durability, isTraced = false, extraFlags = [], 
     version: async () => ({ version: 'this commit' }),
     // ProcessCluster creates its own temporary directory.
     async start() {
-      const cluster = await ProcessCluster.spawn(nodes, flags, isTraced);
+      const cluster = await ProcessCluster.spawn(nodes, flags, isTraced, program);
       return new RunningQuorate(await cluster.configure(tokens?.admin), isTraced, tokens?.client);
     },
   } satisfies Peer;

@@ -4,8 +4,18 @@ export class WrongSum extends Error {
   override readonly name = 'WrongSum';
 }
 
+/** What a load has written. */
+export interface Totals {
+  /** The number of counters. */
+  readonly size: number;
+  /** The sum of the acknowledged increments. */
+  readonly total: bigint;
+  /** How many of the acknowledged increments got a 202. */
+  readonly recorded: number;
+}
+
 /** Tracks the sum of the acknowledged increments for each counter. */
-export class Sums {
+export class Sums implements Totals {
   readonly #acknowledged = new Map<string, bigint>();
   /** The sums of increments with an unknown outcome. Each may have been applied at most once. */
   readonly #unknown = new Map<string, bigint>();
@@ -15,11 +25,14 @@ export class Sums {
     return [...new Set([...this.#acknowledged.keys(), ...this.#unknown.keys()])];
   }
 
+  get size(): number {
+    return this.counters.length;
+  }
+
   get total(): bigint {
     return [...this.#acknowledged.values()].reduce((sum, amount) => sum + amount, 0n);
   }
 
-  /** How many of the acknowledged increments got a 202. */
   get recorded(): number {
     return this.#recorded;
   }

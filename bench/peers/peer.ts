@@ -25,12 +25,20 @@ export interface RunningPeer {
   stop(): Promise<void>;
 }
 
+/** A database that can add up its counters itself, which is much faster than reading millions of them. */
+export interface SummingPeer extends RunningPeer {
+  /** The sum of the counters whose names begin with `prefix`. It may lag behind, or be null while unavailable. */
+  sum(prefix: string): Promise<bigint | null>;
+}
+
 export interface PeerClient {
   /**
    * Resolves once the increment is acknowledged. Resolves to `recorded` if the node has only promised to apply it,
    * because it could not reach a majority in time.
    */
   add(counter: string, amount: number): Promise<unknown>;
+  /** Adds 1 to each counter in one pipeline. Absent if the client cannot pipeline. */
+  addEach?(counters: readonly string[]): Promise<void>;
   /** The up-to-date value. */
   read(counter: string): Promise<bigint>;
   close(): void | Promise<void>;

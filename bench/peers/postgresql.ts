@@ -2,7 +2,7 @@ import { chown, readdir, readFile, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import postgres from 'postgres';
 import { freePorts } from '../../spec/cluster/processes.ts';
-import type { Peer, PeerClient, RunningPeer } from './peer.ts';
+import type { Peer, PeerClient, SummingPeer } from './peer.ts';
 import { findProgram, run, Servers, type SpawnOptions, startOrStop, versionOf } from './servers.ts';
 
 const DEBIAN = '/usr/lib/postgresql';
@@ -57,7 +57,18 @@ function client(port: number): PeerClient {
   };
 }
 
-async function start(directory: string): Promise<RunningPeer> {
+async function sumAt(port: number, prefix: string): Promise<bigint> {
+  const sql = connection(port);
+  try {
+    const [row] = await sql<{ sum: string | null }[]>`
+      SELECT sum(value) FROM counters WHERE starts_with(name, ${prefix})`;
+    return BigInt(row?.sum ?? 0);
+  } finally {
+    await sql.end();
+  }
+}
+
+async function start(directory: string): Promise<SummingPeer> {
   const path = await program();
   if (path === null) throw new Error('PostgreSQL is not installed');
   // The tools are next to the real binary, not next to a symlink to it.
@@ -125,12 +136,13 @@ async function start(directory: string): Promise<RunningPeer> {
     return {
       pids: servers.pids,
       connect: async () => client(port),
+      sum: (prefix) => sumAt(port, prefix),
       stop: () => servers.stop(),
     };
   });
 }
 
-export const postgresql: Peer = {
+export const postgresql: Peer<SummingPeer> = {
   name: 'PostgreSQL, ANY 1 of 2 standbys',
   guarantees:
     'Flushed to disk on the primary and 1 of 2 standbys; reads go to the primary; if it fails, unavailable until a standby is promoted.',

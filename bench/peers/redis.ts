@@ -2,7 +2,7 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '../../spec/cluster/processes.ts';
 import type { Peer } from './peer.ts';
-import { openCounting, RespClient, type RunningResp } from './resp.ts';
+import { type Address, openCounting, RespClient, type RunningResp } from './resp.ts';
 import { findProgram, Servers, startOrStop, versionOf } from './servers.ts';
 
 interface Program {
@@ -58,6 +58,18 @@ const WAITAOF = {
   guarantees: `Flushed to disk on the primary and 1 of 2 replicas; ${LOSES}.`,
 };
 
+const SUM = `local sum = 0
+for _, name in ipairs(redis.call('KEYS', ARGV[1])) do sum = sum + redis.call('GET', name) end
+return sum`;
+
+async function sumAt(address: Address, prefix: string): Promise<bigint> {
+  const connection = await RespClient.open(address);
+  const [sum = ''] = await connection
+    .send([['EVAL', SUM, '0', `${prefix}*`]])
+    .finally(() => connection.close());
+  return BigInt(sum);
+}
+
 async function start(
   directory: string,
   program: Program,
@@ -103,6 +115,7 @@ async function start(
       pids: servers.pids,
       address,
       connect: () => openCounting(address, commands),
+      sum: (prefix) => sumAt(address, prefix),
       stop: () => servers.stop(),
     };
   });
@@ -123,4 +136,6 @@ export const redisPeers: readonly Peer[] = [REDIS, VALKEY].flatMap((program) =>
   [WAIT, WAITAOF].map((acknowledgement) => peer(program, acknowledgement)),
 );
 
+export const durableRedis = peer(REDIS, WAITAOF);
+export const durableValkey = peer(VALKEY, WAITAOF);
 export const standaloneRedis = peer(REDIS, STANDALONE);

@@ -1,7 +1,10 @@
 import { connect, type Socket } from 'node:net';
-import type { PeerClient, RunningPeer } from './peer.ts';
+import type { PeerClient, SummingPeer } from './peer.ts';
 
 const END = '\r\n';
+
+/** A line whose words are separated by spaces, or the words themselves if one contains a space. */
+type Command = string | readonly string[];
 
 export interface Address {
   readonly host: string;
@@ -9,19 +12,24 @@ export interface Address {
 }
 
 /** A running server that speaks the Redis protocol. */
-export interface RunningResp extends RunningPeer {
+export interface RunningResp extends SummingPeer {
   /** The address of the node that leads the counters. */
   readonly address: Address;
 }
 
-/** Opens a client that uses INCRBY. `waits` are pipelined after each increment, and the last must return at least 1. */
+/**
+ * Opens a client that uses INCRBY. `waits` follow each increment or pipeline of increments, and the last must return at
+ * least 1.
+ */
 export async function openCounting(address: Address, waits: readonly string[] = []): Promise<PeerClient> {
   const connection = await RespClient.open(address);
+  const write = async (commands: readonly string[]) => {
+    const answers = await connection.send([...commands, ...waits]);
+    if (waits.length > 0 && Number(answers.at(-1)) < 1) throw new Error(`${waits} returned ${answers}`);
+  };
   return {
-    async add(counter, amount) {
-      const answers = await connection.send([`INCRBY ${counter} ${amount}`, ...waits]);
-      if (waits.length > 0 && Number(answers.at(-1)) < 1) throw new Error(`${waits} returned ${answers}`);
-    },
+    add: (counter, amount) => write([`INCRBY ${counter} ${amount}`]),
+    addEach: (counters) => write(counters.map((counter) => `INCR ${counter}`)),
     async read(counter) {
       const [value] = await connection.send([`GET ${counter}`]);
       return BigInt(value ?? '');
@@ -66,10 +74,8 @@ export class RespClient {
     });
   }
 
-  /**
-   * Sends commands whose arguments contain no spaces. An array reply yields its last element, and nil an empty string.
-   */
-  send(commands: readonly string[]): Promise<string[]> {
+  /** Sends a pipeline. An array reply yields its last element, and nil an empty string. */
+  send(commands: readonly Command[]): Promise<string[]> {
     if (this.#broken !== null) return Promise.reject(this.#broken);
     return new Promise((resolve, reject) => {
       this.#waiting = { count: commands.length, resolve, reject };
@@ -110,8 +116,8 @@ export class RespClient {
 }
 
 /** Encodes a RESP array, as client libraries do. Servers take longer to parse inline commands. */
-function encode(command: string): string {
-  const words = command.split(' ');
+function encode(command: Command): string {
+  const words = typeof command === 'string' ? command.split(' ') : command;
   return `*${words.length}${END}${words.map((word) => `$${word.length}${END}${word}${END}`).join('')}`;
 }
 

@@ -96,7 +96,7 @@ export const line = z.discriminatedUnion('type', [
     comparedWith: z.string().nullable(),
     reasons: z.array(z.string()),
   }),
-  /** Records that a consistent read of every counter matched the sum of its acknowledged increments. */
+  /** Records that the counters matched the sum of their acknowledged increments. */
   z.object({
     type: z.literal('sums'),
     command: z.string(),
@@ -106,21 +106,30 @@ export const line = z.discriminatedUnion('type', [
     /** How many of the increments got a 202. */
     recorded: z.number().default(0),
   }),
-  /** One reporting interval of a soak. */
+  /** One reporting interval of `soak` or `churn`. */
   z.object({
     type: z.literal('part'),
     command: z.string(),
-    /** Seconds from the start of the soak to the end of this interval. */
+    /** Seconds from the start of the load to the end of this interval. */
     at: z.number(),
     perSecond: z.number(),
     latency,
     /** Memory and disk are in megabytes. */
     nodes: z.array(
-      z.object({ name: z.string(), memory: z.number(), disk: z.number(), descriptors: z.number() }),
+      z.object({
+        name: z.string(),
+        memory: z.number(),
+        disk: z.number(),
+        descriptors: z.number(),
+        /** `churn` only: the records on disk, the records purged so far, and the commit point's lag in seconds. */
+        records: z.number().optional(),
+        purged: z.number().optional(),
+        lag: z.number().optional(),
+      }),
     ),
     faults: z.array(z.string()),
   }),
-  /** The verdict of a soak. */
+  /** The verdict of `soak` or `churn`. */
   z.object({
     type: z.literal('flatness'),
     command: z.string(),
@@ -152,6 +161,8 @@ export const line = z.discriminatedUnion('type', [
 
 export type Line = z.infer<typeof line>;
 export type LineOf<T extends Line['type']> = Extract<Line, { type: T }>;
+/** What is sampled from each node during `soak` and `churn`. */
+export type Sampled = Exclude<keyof LineOf<'part'>['nodes'][number], 'name'>;
 export type Params = Readonly<Record<string, string | number>>;
 
 /** Parses a results file. Throws on an invalid line. */

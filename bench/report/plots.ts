@@ -1,4 +1,4 @@
-import type { Line, LineOf } from './line.ts';
+import type { Line, LineOf, Sampled } from './line.ts';
 import { type Axis, type Chart, chart, charts, type Series } from './svg.ts';
 
 export interface Plot {
@@ -7,14 +7,8 @@ export interface Plot {
 }
 
 type Measurement = LineOf<'measurement'>;
-type Figure = LineOf<'figure'>;
 
 const MS: Axis = { label: 'milliseconds', scale: 'log' };
-/** The x axes against which figures with a `series` are plotted, and the scale of each y axis. */
-const OVER = [
-  { key: 'counters', x: { label: 'counters', scale: 'log' }, y: 'log' },
-  { key: 'round', x: { label: 'round', scale: 'linear' }, y: 'linear' },
-] as const;
 const CLIENTS: Axis = { label: 'clients', scale: 'log' };
 const RATE: Axis = { label: 'operations/s', scale: 'linear' };
 
@@ -27,12 +21,10 @@ const PERCENTILES: Axis = {
 
 /**
  * Builds a run's plots. A measurement with a `series` parameter is a point plotted against the number of clients; any
- * other is a percentile curve, in the plot that its `plot` parameter names. A figure with a `series` is plotted against
- * the number of counters or the round.
+ * other is a percentile curve, in the plot that its `plot` parameter names.
  */
 export function plotsOf(lines: readonly Line[]): Plot[] {
   const measurements = lines.filter((line) => line.type === 'measurement');
-  const figures = lines.filter((line) => line.type === 'figure');
   const command = lines.find((line) => line.type === 'run')?.command ?? '';
   return [
     ...overClients(
@@ -42,13 +34,6 @@ export function plotsOf(lines: readonly Line[]): Plot[] {
     ...overTime(
       command,
       lines.filter((line) => line.type === 'part'),
-    ),
-    ...OVER.flatMap((over) =>
-      overParameter(
-        command,
-        figures.filter(({ params }) => params.series !== undefined && params[over.key] !== undefined),
-        over,
-      ),
     ),
     ...ofPercentiles(
       command,
@@ -86,7 +71,7 @@ function overClients(command: string, measurements: readonly Measurement[]): Plo
   return plot('throughput', `${command}: operations per second`, CLIENTS, RATE, series);
 }
 
-/** Plots a soak's resource usage and latency in a single image. */
+/** Plots resource usage and latency over time in a single image. */
 function overTime(command: string, parts: readonly LineOf<'part'>[]): Plot[] {
   const end = parts.at(-1)?.at ?? 0;
   const [unit, label] = end < 3 * 3_600 ? [60, 'minutes'] : [3_600, 'hours'];
@@ -100,44 +85,23 @@ function overTime(command: string, parts: readonly LineOf<'part'>[]): Plot[] {
   const samples = [...Map.groupBy(all, ({ name }) => name).values()]
     .filter(({ length }) => length > parts.length / 2)
     .flat();
-  const ofNodes = (what: 'memory' | 'disk' | 'descriptors', label: string): Chart => ({
+  const ofNodes = (what: Sampled, label: string): Chart => ({
     title: `${command}: ${what} of each node`,
     x,
     y: { label, scale: 'linear' },
     series: seriesBy(
       samples,
       ({ name }) => `node ${name}`,
-      (one) => [one.at, one[what]],
+      (one) => [one.at, one[what] ?? 0],
     ),
   });
   const drawn = [
     ofNodes('memory', 'MB'),
     ofNodes('disk', 'MB'),
-    ofNodes('descriptors', ''),
+    ofNodes(samples.some(({ records }) => records !== undefined) ? 'records' : 'descriptors', ''),
     { title: `${command}: latency`, x, y: MS, series: latencies },
   ];
   return parts.length === 0 ? [] : [{ name: 'over-time', svg: charts(drawn) }];
-}
-
-function overParameter(
-  command: string,
-  figures: readonly Figure[],
-  { key, x, y }: (typeof OVER)[number],
-): Plot[] {
-  return byUnit(figures, (ones) =>
-    seriesBy(
-      ones,
-      ({ params }) => String(params.series),
-      ({ params, value }) => [Number(params[key]), value],
-    ).filter(({ points }) => points.length > 1),
-  ).flatMap(([unit, series]) => plot(unit, `${command}: by ${key}`, x, { label: unit, scale: y }, series));
-}
-
-function byUnit(
-  figures: readonly Figure[],
-  series: (ones: readonly Figure[]) => readonly Series[],
-): (readonly [unit: string, series: readonly Series[]])[] {
-  return [...Map.groupBy(figures, ({ unit }) => unit)].map(([unit, ones]) => [unit, series(ones)] as const);
 }
 
 function plot(name: string, title: string, x: Axis, y: Axis, series: readonly Series[]): Plot[] {

@@ -2,9 +2,9 @@ import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path';
 import type { Settings } from '../benches/bench.ts';
 import { type Compared, type Measured, perSecond } from '../load/measured.ts';
-import type { Sums } from '../load/sums.ts';
+import type { Totals } from '../load/sums.ts';
 import type { Peer } from '../peers/peer.ts';
-import { type Line, type LineOf, type Params, parseResults } from './line.ts';
+import { type Line, type LineOf, type Params, parseResults, line as schema } from './line.ts';
 import { describeMachine } from './machine.ts';
 import { plotsOf } from './plots.ts';
 import { Progress } from './progress.ts';
@@ -43,7 +43,8 @@ export class Report {
     const time = new Date().toISOString();
     const report = new Report(join(directory, `${time.replaceAll(':', '-')}-${command}.jsonl`), options);
     const machine = await describeMachine();
-    report.#add({ type: 'run', command, time, ...settings, machine });
+    // Parsing drops the settings that the schema lacks, such as the path in `against`.
+    report.#add(schema.parse({ type: 'run', command, time, ...settings, machine }));
     return report;
   }
 
@@ -86,16 +87,9 @@ export class Report {
     this.#add({ type: 'verdict', command: this.#command, passed, comparedWith, reasons: [...reasons] });
   }
 
-  sums(name: string, { counters, total, recorded }: Pick<Sums, 'counters' | 'total' | 'recorded'>): void {
+  sums(name: string, { size, total, recorded }: Totals): void {
     const acknowledged = total.toString();
-    this.#add({
-      type: 'sums',
-      command: this.#command,
-      name,
-      counters: counters.length,
-      acknowledged,
-      recorded,
-    });
+    this.#add({ type: 'sums', command: this.#command, name, counters: size, acknowledged, recorded });
   }
 
   part(part: Omit<LineOf<'part'>, 'type' | 'command'>): void {

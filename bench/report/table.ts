@@ -1,6 +1,6 @@
 /** Formats results for the terminal and as Markdown. */
 import { SETTLED } from '../soak/trend.ts';
-import type { Line, LineOf } from './line.ts';
+import type { Line, LineOf, Sampled } from './line.ts';
 import { formatMachine } from './machine.ts';
 
 const NAME_WIDTH = 57;
@@ -113,12 +113,18 @@ function verdictTexts({ passed, comparedWith, reasons }: LineOf<'verdict'>): str
 }
 
 function partText({ at, perSecond, latency, nodes, faults }: LineOf<'part'>): string {
-  const of = (what: 'memory' | 'disk' | 'descriptors') => nodes.map((node) => number(node[what])).join(' ');
+  const of = (what: Sampled, unit = '') => {
+    const values = nodes.flatMap((node) => node[what] ?? []);
+    return values.length === 0 ? [] : [`${what} ${values.map(number).join(' ')}${unit}`];
+  };
   return [
     `${number(at)} s: ${number(perSecond)}/s, p50 ${number(latency.p50)} ms, p99 ${number(latency.p99)} ms`,
-    `memory ${of('memory')} MB`,
-    `disk ${of('disk')} MB`,
-    `descriptors ${of('descriptors')}`,
+    ...of('memory', ' MB'),
+    ...of('disk', ' MB'),
+    ...of('descriptors'),
+    ...of('records'),
+    ...of('purged'),
+    ...of('lag', ' s'),
     ...faults,
   ].join('; ');
 }

@@ -5,7 +5,7 @@ import { closedLoop, meanwhile } from '../../bench/load/closed-loop.ts';
 import { Gaps } from '../../bench/load/gaps.ts';
 import { Durations } from '../../bench/load/histogram.ts';
 import { merge, perSecond, ratioOf } from '../../bench/load/measured.ts';
-import { cpuOf, peakRssOf, rssOf, writtenBy } from '../../bench/load/process-stats.ts';
+import { anonymousOf, cpuOf, peakRssOf, rssOf, writtenBy } from '../../bench/load/process-stats.ts';
 import { Progress } from '../../bench/report/progress.ts';
 import { NotStarted, requireDisk, withResource } from '../../bench/resources.ts';
 
@@ -123,7 +123,8 @@ test('the CPU time of a process includes its children', (t) => {
 
 test('an unreadable process statistic throws instead of returning 0', (t) => {
   t.true(rssOf(process.pid) > 0 && peakRssOf(process.pid) > 0);
-  for (const read of [rssOf, peakRssOf, writtenBy])
+  t.true(anonymousOf(process.pid) > 0);
+  for (const read of [anonymousOf, rssOf, peakRssOf, writtenBy])
     t.throws(() => read(0), { message: /^\/proc\/0\/.* cannot be read/ });
 });
 

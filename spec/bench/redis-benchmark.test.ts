@@ -1,6 +1,8 @@
 import test from 'ava';
+import { KeySpace } from '../../bench/load/key-space.ts';
 import { parse, RedisBenchmark } from '../../bench/load/redis-benchmark.ts';
 import { WrongSum } from '../../bench/load/sums.ts';
+import { openCounting } from '../../bench/peers/resp.ts';
 import { findProgram } from '../../bench/peers/servers.ts';
 import { serveResp } from '../resp/harness.ts';
 
@@ -42,8 +44,16 @@ test("redis-benchmark's latency tables are parsed into a histogram", (t) => {
 installed('the counters add up to what redis-benchmark sent', async (t) => {
   const { port, service } = await serveResp(t);
   const address = { host: '127.0.0.1', port };
-  const running = { address, pids: [], connect: () => Promise.reject(), stop: async () => {} };
-  const options = { program: program ?? '', name: 'load', running, clients: 4, counters: 3, pipeline: 16 };
+  const keys = new KeySpace(3);
+  const client = await openCounting(address);
+  t.teardown(() => client.close());
+  const sum = async () => {
+    let total = 0n;
+    for (let index = 0; index < keys.size; index += 1) total += await client.read(keys.name(index));
+    return total;
+  };
+  const running = { address, pids: [], sum, connect: () => Promise.reject(), stop: async () => {} };
+  const options = { program: program ?? '', name: 'load', running, clients: 4, keys, pipeline: 16 };
   const load = new RedisBenchmark(options);
   const cpu = () => ({ servers: 0, generator: 0 });
   const { operations } = await load.measure({ seconds: 0.01, warmUp: 0.01, cpu });
@@ -52,6 +62,6 @@ installed('the counters add up to what redis-benchmark sent', async (t) => {
     'the warm-up is included in the sum, but not measured',
   );
   await load.close();
-  service.increment(load.counters[0] ?? '', 1n, () => {});
+  service.increment(keys.name(0), 1n, () => {});
   await t.throwsAsync(load.close(), { instanceOf: WrongSum });
 });

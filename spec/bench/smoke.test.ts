@@ -82,6 +82,7 @@ test.serial('invalid arguments exit with code 2 and an error message', async (t)
     ['--rate', '0'],
     ['--nonsense'],
     ['compare', '--nodes', '5'],
+    ['keyspace', '--counters', '100,old'],
   ]) {
     const { ended, said } = start(t, args);
     t.is(await ended, 2, args.join(' '));
