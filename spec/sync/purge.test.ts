@@ -203,11 +203,8 @@ test('many counters that expire together are purged a bounded number at a time',
     cluster.tick(1);
     steps.push(core.stats.purged - before);
   }
-  t.is(
-    steps.find((step) => step > 0),
-    MIN_PURGES_PER_TICK,
-  );
-  t.true(Math.max(...steps) <= MAX_PURGES_PER_TICK, `${steps}`);
+  // Purges are flushed lazily. A store that hasn't shrunk yet must not be mistaken for one that is growing.
+  t.is(Math.max(...steps), MIN_PURGES_PER_TICK, `${steps}`);
   t.is(core.stats.purged, 2 * MAX_PURGES_PER_TICK);
 });
 

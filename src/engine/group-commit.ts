@@ -2,6 +2,7 @@ import type { Membership } from '../cluster/membership.ts';
 import type { CounterEffect } from '../counter/counter.ts';
 import { LAZY_FLUSH_SIZE, LAZY_FLUSH_TICKS, SLOW_DISK_TICKS } from '../limits.ts';
 import { higherVote, type VoteId } from '../paxos/ballot.ts';
+import { EMPTY_REGISTER } from '../paxos/message.ts';
 import type { PendingWrite, RegisterWrite, SharedState, Store, StoreWrite } from '../store/store.ts';
 import type { EntryRows } from './entry-rows.ts';
 import type { Row, Rows } from './rows.ts';
@@ -54,6 +55,8 @@ export class GroupCommit {
   /** The highest chosen vote that any register has learned since the node started, and the highest that is durable. */
   highestChosen: VoteId | null = null;
   durableChosen: VoteId | null = null;
+  /** How many records and entries have been added to the store since the node started. */
+  readonly created = { records: 0, entries: 0 };
   readonly #options: GroupCommitOptions;
   #now = 0;
   #next = emptyFlush(1);
@@ -184,6 +187,7 @@ export class GroupCommit {
       if (counter.register !== counter.durable) {
         counters.push({ counter: counter.name, register: counter.register, replaces: counter.durable });
         written.push(row);
+        if (counter.durable === EMPTY_REGISTER) this.created.records += 1;
       }
       if (!row.isPendingChanged) continue;
       row.isPendingChanged = false;
@@ -198,6 +202,8 @@ export class GroupCommit {
       shared: shared.snapshot,
       membership: flush.membership,
     } satisfies StoreWrite;
+    for (const { row, replaces } of write.entries)
+      if (row !== null && replaces === null) this.created.entries += 1;
     const { highestChosen } = this;
     store.write(write, (error) => {
       if (error === null) {

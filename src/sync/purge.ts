@@ -29,15 +29,16 @@ interface Heard {
 /** Paces the purging of one table. A busy node misses ticks, so a fixed pace could fall behind the rate at which it grows. */
 class Pace {
   #resumeAt = 0;
-  /** The size that the table would have now if nothing had been added since the last run. */
-  #expectedSize = Infinity;
+  #createdBefore = 0;
 
-  /** `purge` examines up to `budget` candidates, and returns how many it has purged. */
-  run(now: number, size: number, minimum: number, purge: (budget: number) => number): void {
+  /**
+   * @param created The number of rows added to the table so far. Its size won't do, because purges are flushed lazily.
+   * @param purge Examines up to `budget` candidates, and returns how many it has purged.
+   */
+  run(now: number, created: number, minimum: number, purge: (budget: number) => number): void {
     if (now < this.#resumeAt) return;
-    const created = Math.max(0, size - this.#expectedSize);
-    const purged = purge(Math.min(MAX_PURGES_PER_TICK, minimum + 2 * created));
-    this.#expectedSize = size - purged;
+    const purged = purge(Math.min(MAX_PURGES_PER_TICK, minimum + 2 * (created - this.#createdBefore)));
+    this.#createdBefore = created;
     if (purged === 0) this.#resumeAt = now + PURGE_PAUSE_TICKS;
   }
 }
@@ -68,12 +69,13 @@ export class Purge {
   }
 
   tick(): void {
-    const { environment, store, groupCommit } = this.#engine;
+    const { environment, groupCommit } = this.#engine;
     if (!environment.isVoter || groupCommit.backlog >= 2 * LAZY_FLUSH_SIZE) return;
     const { now } = environment;
+    const { created } = groupCommit;
     const minimum = this.#isInUse() ? MIN_PURGES_PER_BUSY_TICK : MIN_PURGES_PER_TICK;
-    this.#paces.records.run(now, store.size(), minimum, (budget) => this.#purgeRecords(budget));
-    this.#paces.entries.run(now, store.entryCount(), minimum, (budget) => this.#purgeEntries(budget));
+    this.#paces.records.run(now, created.records, minimum, (budget) => this.#purgeRecords(budget));
+    this.#paces.entries.run(now, created.entries, minimum, (budget) => this.#purgeEntries(budget));
   }
 
   #purgeRecords(budget: number): number {
