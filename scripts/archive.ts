@@ -77,7 +77,7 @@ export async function skeleton(): Promise<Entry[]> {
 }
 
 /**
- * Bundles the program and its licenses as `npm run build` does, but as CommonJS. That starts with 25% less CPU, because
+ * Bundles the program and its licenses as `npm run build` does, but as CommonJS. That starts with less CPU, because
  * importing node:http from an ES module loads Node's fetch implementation.
  */
 async function program(input: string): Promise<Part> {

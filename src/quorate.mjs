@@ -12,7 +12,7 @@ if (major < 24 || (major === 24 && minor < 9)) {
   process.exit(1);
 }
 const { dirname } = import.meta;
-// Type stripping and compilation take a third of the startup time. The cache is skipped if it isn't writable.
+// Type stripping and compilation take much of the startup time. The cache is skipped if it isn't writable.
 if (basename(dirname) === 'src') {
   module.enableCompileCache(join(dirname, '..', 'node_modules', '.cache', 'quorate'));
 }

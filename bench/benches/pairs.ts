@@ -8,7 +8,7 @@ import type { Report } from '../report/report.ts';
 import { type Bench, type Settings, withQuorate } from './bench.ts';
 
 const COUNTERS = 100;
-/** Two starts of the same code can differ by 10%, so a single pair means little. */
+/** Two starts of the same code can differ by more than most optimizations gain, so a single pair means little. */
 const PAIRS = 6;
 const ROUNDS = 12;
 /** In the order of `withLoads`. */
@@ -50,7 +50,7 @@ function measure(
       const loads = ones.flatMap((one, at) => [one, ...others.slice(at, at + 1)]);
       const measureAll = (seconds: number) =>
         alternate(loads, { seconds, warmUp: settings.warmUp / 10, rounds: ROUNDS }, progress);
-      // Alternate during the burn-in too. Otherwise the cluster that starts first is up to 10% slower.
+      // Alternate during the burn-in too. Otherwise the cluster that starts first is slower.
       await measureAll(settings.burnIn / LOADS.length);
       const measured = await measureAll(settings.seconds);
       for (const [at, part] of measured.entries()) [first, second][at % 2]?.measured[at >> 1]?.push(part);

@@ -32,7 +32,7 @@ const parse = ({ kvs }: Range): Current => ({
 });
 
 /**
- * Uses the JSON gateway. gRPC would be about 15% less work for etcd, but three times as much for a Node.js client, and
+ * Uses the JSON gateway. gRPC would be somewhat less work for etcd, but much more for a Node.js client, and
  * the two share the CPUs.
  */
 async function client(url: string): Promise<PeerClient> {

@@ -37,7 +37,7 @@ export class SchedulingError extends Error {
   override readonly name = 'UnusualScheduling';
 }
 
-/** Under SCHED_BATCH, the bare Koa baseline is about 25% faster than it would be in real use. */
+/** Under SCHED_BATCH, the bare Koa baseline is faster than it would be in real use. */
 export function requireDefaultScheduling(policy = policyOf(process.pid)): void {
   if (policy === DEFAULT_POLICY) return;
   const start = 'use a shell with the default policy, or run `chrt --other 0 npm run bench`';

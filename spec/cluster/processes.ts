@@ -13,7 +13,7 @@ import { examineTraces } from '../trace/examine.ts';
 const POLL_MS = 10;
 /** The pause between attempts, as a share of the time waited so far: the awaited process may need the CPU. */
 const POLL_SHARE = 0.05;
-/** Twenty-one nodes take 20 seconds to start on two busy cores. */
+/** Twenty-one nodes are slow to start on two busy cores. */
 const TIMEOUT_MS = 60_000;
 /** A longer gap between two attempts means that the machine was suspended. It does not count as waiting. */
 const SUSPENDED_MS = 30_000;

@@ -7,7 +7,7 @@ import { loadPatched, patch } from './patched.ts';
 import { search } from './search.ts';
 import * as sources from './sources.ts';
 
-/** The larger configurations take about 15 seconds of CPU time in total. */
+/** The larger configurations take too much CPU time for CI. */
 const MAX_STATES = isFull ? Infinity : 30_000;
 
 for (const { configuration, states, depth } of SEARCHED.filter((one) => one.states <= MAX_STATES)) {

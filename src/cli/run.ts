@@ -19,7 +19,7 @@ const SYSTEMD_ADVICE =
 /** Resolves once the node is listening. The process then runs until it receives a signal or the node fails. */
 export async function runNode(settings: Settings): Promise<Log> {
   for (const flag of V8_FLAGS) setFlagsFromString(flag);
-  // Importing these lazily makes `--help` and `quorate cluster` three times as fast.
+  // Importing these lazily makes `--help` and `quorate cluster` start much faster.
   const [{ createLog }, { startNode }] = await Promise.all([
     import('../observe/log.ts'),
     import('../node/node.ts'),

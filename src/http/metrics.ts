@@ -234,7 +234,7 @@ function processMetrics(): readonly Metric[] {
   ];
 }
 
-/** Cached, because querying the limit takes about 2 ms. */
+/** Cached, because querying the limit takes milliseconds. */
 let descriptorLimit: number | null = null;
 
 /** File descriptor metrics, available only on Linux. */

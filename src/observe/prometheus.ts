@@ -7,7 +7,7 @@ export const BOUNDS: readonly number[] = [
   0.02, 0.03, 0.05, 0.07, 0.1, 0.15, 0.2, 0.3, 0.5, 0.7, 1, 1.5, 2, 3, 5, 10,
 ];
 
-/** A histogram of durations. Recording a sample takes about 10 ns, versus 600 ns in Prometheus client libraries. */
+/** A histogram of durations. Recording a sample is much cheaper than in Prometheus client libraries. */
 export class Histogram {
   /** One count per bound, plus one for longer durations. */
   readonly counts: number[] = new Array(BOUNDS.length + 1).fill(0);

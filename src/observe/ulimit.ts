@@ -1,4 +1,4 @@
-/** The resource limits of this process (`ulimit`). Each call takes about 2 ms. */
+/** The resource limits of this process (`ulimit`). Each call takes milliseconds. */
 import * as z from 'zod';
 
 const report = z.object({

@@ -106,7 +106,7 @@ function reply({ action, times, callers }: Run, result: Result<'operations'>): v
   const failure = counted === null ? resultOf(action, result, 0).reply : OVERFLOW;
   const { value, applied } = counted ?? { value: NOTHING, applied: 0n };
   const succeeded = counted === null ? 0 : times === 1 || amount === 0n ? times : Number(applied / amount);
-  // Numbers are about twice as fast to add and format as bigints.
+  // Numbers are faster to add and format than bigints.
   const [last, step] = [Number(value.total), Number(amount)];
   const isExact = Math.abs(last) + Math.abs(step * succeeded) <= Number.MAX_SAFE_INTEGER;
   let left = succeeded;

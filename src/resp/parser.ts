@@ -93,7 +93,7 @@ export class CommandReader {
     // Most other keys differ in their last character.
     if (text.charCodeAt(end - 3) !== text.charCodeAt(end + length - 3)) return 0;
     const command = text.slice(this.#start, end);
-    // Three times as fast as `startsWith`.
+    // Faster than `startsWith`.
     while (text.slice(this.#at, this.#at + length) === command) this.#at += length;
     this.#start = this.#at - length;
     const skipped = this.#at - end;

@@ -42,8 +42,8 @@ interface Pages {
 }
 
 /**
- * A starting node reads this many leaves, about 400,000 counters' worth. Reading all leaves of 10,000,000 counters took 0.7 s
- * from the page cache and 9 s from the disk. LMDB rejects a leaf of the wrong kind by itself, and records have checksums.
+ * A starting node reads this many leaves, about 400,000 counters' worth. Reading all leaves of a large file would
+ * delay startup by seconds. LMDB rejects a leaf of the wrong kind by itself, and records have checksums.
  */
 export const LEAVES_AT_STARTUP = 8_192;
 

@@ -1,6 +1,6 @@
 import { upperBound } from '../counter/name-order.ts';
 
-/** Sorting this many rows takes about 2 ms. */
+/** Sorting this many rows blocks the event loop only briefly. */
 export const ROWS_PER_RUN = 4_096;
 
 interface Cursor {

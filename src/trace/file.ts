@@ -79,7 +79,7 @@ export class TraceFile {
     this.#isOpen = false;
   }
 
-  /** Builds the line by hand, which takes half the time of one JSON.stringify. */
+  /** Builds the line by hand, which is faster than JSON.stringify. */
   #note(head: string, counter: string | null, event: object): void {
     if (counter !== null && !isSampled(counter, this.#options.sample)) return;
     this.#clock += 1;
