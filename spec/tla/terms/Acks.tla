@@ -196,7 +196,7 @@ AnswerRead ==
 
 ReadersVote == store[read.node].held[read.register]
 
-\* No state may ever show an acknowledged pending sequence again. It was applied, so a new round includes it.
+\* No state may ever show an acknowledged watermark again. It was applied, so a new round includes it.
 RestartRead ==
   /\ read.stage = "answered"
   /\ ReadersVote.state.record < read.pending /\ read.pending < store[read.node].ack

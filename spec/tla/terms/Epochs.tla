@@ -7,7 +7,7 @@ VARIABLE transfers  \* every `transferReply` that was ever sent
 
 CurrentEpoch == Max({disk[a].epoch : a \in Nodes})
 
-\* The next change may start once a majority has durably carried over all registers.
+\* The next change may start once a majority has durably transferred all registers.
 MayChange ==
   LET e == CurrentEpoch
   IN /\ e < Len(Voters)
@@ -31,7 +31,7 @@ SendTransfer(n, r) ==
      /\ transfers' = transfers \cup {reply}
      /\ UNCHANGED <<memory, sent, read, crashes>>
 
-\* A voter carries over one register from a majority of the previous voters, or from one node that already has.
+\* A voter transfers one register from a majority of the previous voters, or from one node that already has.
 \* It keeps the highest vote, but that counts as accepting it only if the vote passes the acceptor's checks.
 CarryOver(n, r) ==
   LET e == store[n].epoch

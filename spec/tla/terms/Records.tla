@@ -91,8 +91,8 @@ CanPurge(s, r) ==
 
 Purged(s, r) == [s EXCEPT !.records[r] = NoRecord, !.purgePoint = Max({@, s.records[r].chosen.id})]
 
-\* Rule 11: a commit point in the node's epoch carries over all registers, and a register's own promise in that
-\* epoch carries over that one. Both always hold in epoch 1.
+\* Rule 11: a commit point in the node's epoch transfers all registers, and a register's own promise in that
+\* epoch transfers that one. Both always hold in epoch 1.
 CarriesAll(commitPoint, inEpoch) == inEpoch = 1 \/ EpochOf(BallotOf(commitPoint)) = inEpoch
 
 IsCarried(s, r) == CarriesAll(s.commitPoint, s.epoch) \/ EpochOf(s.records[r].promise) = s.epoch

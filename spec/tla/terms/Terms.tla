@@ -390,7 +390,7 @@ AnswerRead(n) ==
      /\ UNCHANGED <<store, disk, memory, sent, crashes>>
 
 \* The votes that the read may return now: the highest one in its answers if that is known to be chosen, or any
-\* node's effective chosen vote that is at least as high. Rule 11 excludes the votes that were only carried over.
+\* node's effective chosen vote that is at least as high. Rule 11 excludes the votes that were only transferred.
 ReadResults ==
   LET chosen == Highest({NoVote} \cup {x.chosen : x \in read.answers})
       top == Higher(chosen, Highest({NoVote} \cup {x.vote : x \in read.answers}))

@@ -358,7 +358,7 @@ export const termMutations: readonly Mutation[] = [
     caughtBy: 'NeverStranded',
   },
   {
-    name: '10: a read assumes that an acknowledged pending sequence is included',
+    name: '10: a read assumes that an acknowledged watermark is included',
     replace: [['!.floor = Len(chain[read.register]), !.pending = 0', '!.pending = 0']],
     model: 'terms/acks-reads',
     caughtBy: 'ReadsInclude202',
@@ -370,19 +370,19 @@ export const termMutations: readonly Mutation[] = [
     caughtBy: 'CommitPointInvariant',
   },
   {
-    name: '11: the next change starts before a majority has carried everything over',
+    name: '11: the next change starts before a majority has transferred everything',
     replace: [['disk[a].epoch = e /\\ CarriesAll(disk[a].commitPoint, e)', 'disk[a].epoch = e']],
     model: 'terms/swap-twice',
     caughtBy: 'OneChain',
   },
   {
-    name: '11: a standing promise carries a register over',
+    name: '11: a standing promise transfers a register',
     replace: [['EpochOf(s.records[r].promise) = s.epoch', 'EpochOf(PromiseOf(s, r)) = s.epoch']],
     model: 'terms/swap',
     caughtBy: 'OneChain',
   },
   {
-    name: '11: a register is carried over without the commit point',
+    name: '11: a register is transferred without the commit point',
     replace: [['chosen |-> Effective(s, r), isCarried', 'chosen |-> s.records[r].chosen, isCarried']],
     model: 'terms/narrow',
     caughtBy: 'NoResurrection',
