@@ -135,17 +135,18 @@ const cases: readonly Case[] = [
     request: 'POST /counter/',
     body: '1',
     status: 404,
-    says: /^no such path: "\/counter\/"\nAvailable routes:\n {2}POST \/counter\/NAME /,
+    says: /^no such path: "\/counter\/"/,
   },
   { request: 'POST /counter', body: '1', status: 404, says: /^no such path/ },
   { request: 'POST /counter/c/', body: '1', status: 404, says: /^no such path/ },
-  { request: 'POST /counter/a/b', body: '1', status: 404, says: /encode it as %2F: "\/counter\/a%2Fb"\n/ },
-  { request: 'GET /counter/a/b/c/value', status: 404, says: /%2F: "\/counter\/a%2Fb%2Fc\/value"\n/ },
+  { request: 'POST /counter/a/b', body: '1', status: 404, says: /encode it as %2F: "\/counter\/a%2Fb"$/ },
+  { request: 'GET /counter/a/b/c/value', status: 404, says: /%2F: "\/counter\/a%2Fb%2Fc\/value"$/ },
   {
     request: 'POST /counter/a/b/holds/h/commit',
     status: 404,
-    says: /%2F: "\/counter\/a%2Fb\/holds\/h\/commit"\n/,
+    says: /%2F: "\/counter\/a%2Fb\/holds\/h\/commit"$/,
   },
+  { request: 'GET /counter/a/b/details', status: 404, says: /%2F: "\/counter\/a%2Fb\/details"$/ },
   { request: 'POST /COUNTER/c', body: '1', status: 404, says: /^no such path/ },
   { request: 'POST /Config', body: '{}', status: 404, says: /^no such path/ },
   { request: 'POST /config/', body: '{}', status: 404, says: /^no such path/ },
@@ -255,6 +256,19 @@ test('errors are RFC 9457 problem details if the client asks for JSON', async (t
     t.deepEqual(rest, {});
   }
   t.deepEqual(service.calls, []);
+});
+
+test('a 404 lists the routes only as text, and only if it has no better advice', async (t) => {
+  const { port } = await serve(t);
+  const detail = async (path: string) =>
+    JSON.parse((await ask(port, 'POST', path, { headers: { Accept: 'application/json' } })).text).detail;
+  t.is(
+    await detail('/counter/a/b'),
+    'no such path: "/counter/a/b"; if the counter\'s name contains "/", encode it as %2F: "/counter/a%2Fb"',
+  );
+  t.is(await detail('/count'), 'no such path: "/count"; see /docs for the available routes');
+  const { text } = await ask(port, 'POST', '/counter/');
+  t.regex(text, /^no such path: "\/counter\/"\nAvailable routes:\n {2}POST \/counter\/NAME /);
 });
 
 test('the host in an absolute-form target is ignored, even if it is malformed', async (t) => {

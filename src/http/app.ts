@@ -147,22 +147,28 @@ const PATHS = `Available routes:
   GET  /openapi.json                     the OpenAPI document`;
 
 /** Captures a name with slashes, and the route after it. */
-const NESTED_NAME = /^\/counter\/([^/]+(?:\/[^/]+)+?)(\/(?:value|consistent_value|quota|holds\/.+))?$/;
+const NESTED_NAME =
+  /^\/counter\/([^/]+(?:\/[^/]+)+?)(\/(?:value|consistent_value|quota|details|holds\/.+))?$/;
 
-function slashHint(path: string): string {
+function notFound(path: string): HttpProblem {
+  const what = `no such path: ${quote(path)}`;
   const [, name, route = ''] = NESTED_NAME.exec(path) ?? [];
-  if (name === undefined) return '';
-  const fixed = `/counter/${name.replaceAll('/', '%2F')}${route}`;
-  return `; if the counter's name contains "/", encode it as %2F: ${quote(fixed)}`;
+  if (name === undefined) {
+    // The list suits a terminal. In JSON it would be one long line in the client's log.
+    const members = { detail: `${what}; see /docs for the available routes` };
+    return new HttpProblem('not-found', `${what}\n${PATHS}`, { members });
+  }
+  const fixed = quote(`/counter/${name.replaceAll('/', '%2F')}${route}`);
+  return new HttpProblem(
+    'not-found',
+    `${what}; if the counter's name contains "/", encode it as %2F: ${fixed}`,
+  );
 }
 
 const answerUnrouted: Middleware = (ctx) => {
   const matched: Router['stack'] = ctx.matched ?? [];
   const methods = [...new Set(matched.flatMap((layer) => layer.methods))];
-  if (methods.length === 0) {
-    const { path } = targetOf(ctx.url);
-    throw new HttpProblem('not-found', `no such path: ${quote(path)}${slashHint(path)}\n${PATHS}`);
-  }
+  if (methods.length === 0) throw notFound(targetOf(ctx.url).path);
   const allow = methods.join(', ');
   if (ctx.method === 'OPTIONS') {
     respond(ctx, { status: 200, headers: { Allow: allow }, text: `${allow}\n`, json: { allow: methods } });
