@@ -1,6 +1,12 @@
 /** JSON request bodies. Each is another spelling of a request with query parameters and a plain body. */
 import test from 'ava';
-import { BOUNDS_PER_TURN, COUNTERS_PER_BATCH, JSON_TOKENS_PER_COUNTER } from '../../src/limits.ts';
+import {
+  BOUNDS_PER_TURN,
+  COUNTERS_PER_BATCH,
+  JSON_TOKENS_PER_COUNTER,
+  MAX_DIGITS,
+  MAX_OPERATION_DIGITS,
+} from '../../src/limits.ts';
 import { testBothPaths } from './both-paths.ts';
 import { ask, serve } from './harness.ts';
 
@@ -78,7 +84,29 @@ testBothPaths('the body decides the format, unless Accept has a preference', asy
   }
 });
 
+const TOO_LONG = '9'.repeat(MAX_OPERATION_DIGITS + 1);
+
 const INVALID = [
+  ['POST /counter/c', '{"amount": -0}', /^amount must be a non-negative integer .*; got "-0"/],
+  ['POST /counter/c', '{"amount": "+5"}', /^amount must be a non-negative integer .*; got "\+5"/],
+  ['POST /counter/c', `{"amount": ${'9'.repeat(MAX_DIGITS + 1)}}`, /^amount may have at most/],
+  ['POST /counter/c', `{"amount": ${TOO_LONG}, "min": 0}`, /^amount may have at most/],
+  ['PUT /counter/c', `{"value": ${TOO_LONG}}`, /^value may have at most/],
+  [`PUT ${HOLD}`, `{"amount": ${TOO_LONG}}`, /^amount may have at most/],
+  [`PUT ${HOLD}`, '{"amount": 0}', /^amount must not be 0/],
+  [`POST ${HOLD}/commit`, `{"amount": ${TOO_LONG}}`, /^amount may have at most/],
+  ['POST /counters', '{"counters": [{"name": "a", "amount": -0}]}', /^counters\[0\]: amount must be/],
+  [
+    'POST /counters',
+    `{"counters": [{"name": "a", "amount": ${TOO_LONG}, "min": 0}]}`,
+    /^counters\[0\]: amount may have at most/,
+  ],
+  [
+    'POST /counters?expire=1h',
+    `{"counters": [{"name": "a", "amount": ${TOO_LONG}}]}`,
+    /^amount may have at most/,
+  ],
+  ['POST /counter/c', '{"amount": 1, "max": "\\u00e9"}', /^max must be an integer .*; got "\\u00e9"/],
   ['POST /counter/c', '{}', /^amount is required/],
   ['POST /counter/c', '{"amount": 5', /^expected JSON like \{"amount": 5/],
   ['POST /counter/c', '{"amount": 5, "most": 9}', /^unknown field "most"; expected amount, min, max,/],

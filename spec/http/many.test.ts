@@ -66,7 +66,7 @@ for (const [body, says] of [
   ['a 1\n'.repeat(1_001), /^expected 1 to 1000 lines like "apples 5"; got more/],
   [`a${' '.repeat(8_192)}1`, /^line 1: a line may have at most 8192 characters/],
   ['a 1\nb', /^line 2: expected a name and a number, like "apples 5"; got "b"; nothing was changed/],
-  ['a 1\nb x', /^line 2: the body must be a non-negative integer.*nothing was changed/],
+  ['a 1\nb x', /^line 2: the amount must be a non-negative integer.*nothing was changed/],
   ['{"name": "a"}', /^line 1: amount is required/],
   ['{"name"', /^line 1: expected JSON like/],
   ['%zz 1', /^line 1: in a counter's name %/],

@@ -95,14 +95,14 @@ function fromText(line: string): Addition {
   const [, name, amount] = LINE.exec(Buffer.from(line).toString('latin1')) ?? [];
   if (name === undefined || amount === undefined)
     throw badRequest(`expected a name and a number, like "apples 5"; got ${quote(line)}`);
-  return { name: decodeName(name), amount: parseAmount(amount) };
+  return { name: decodeName(name), amount: parseAmount(amount, 'the amount') };
 }
 
 /** `query` has the parameters of the whole batch. */
 function fromJson(json: unknown, query: string, clock: Clock): Addition {
   const item = batchItemOf(json, ADD_PARAMETERS, query);
-  if (item.query === query) return { name: item.name, amount: parseAmount(item.amount) };
-  const operation = addOperationOf(item.query, item.amount, clock);
+  if (item.query === query) return { name: item.name, amount: parseAmount(item.amount, 'amount') };
+  const operation = addOperationOf(item.query, item.amount, clock, 'amount');
   return { name: item.name, amount: operation.amount, operation };
 }
 
@@ -116,7 +116,7 @@ function requestsOf(
   return (key === null ? additions : merged(additions)).map(({ name, amount, operation }) => {
     if (key === null && query === '' && operation === undefined)
       return { type: 'sum', counter: name, amount };
-    const add = operation ?? addOperationOf(query, `${amount}`, clock);
+    const add = operation ?? addOperationOf(query, `${amount}`, clock, 'amount');
     return { type: 'operations', counter: name, operations: [key === null ? add : withKey(add, key)] };
   });
 }

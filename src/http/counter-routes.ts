@@ -49,7 +49,7 @@ import {
   SET_PARAMETERS,
   setOperationOf,
 } from './operations.ts';
-import { minRequired } from './parameters.ts';
+import { invalid, minRequired } from './parameters.ts';
 import { quotaAnswer } from './quotas.ts';
 import { slotToken } from './slot.ts';
 import { decodeHoldId, decodeName, rejectParameters, targetOf } from './target.ts';
@@ -81,6 +81,8 @@ export interface CounterCall {
   readonly fields: { readonly headers: IncomingHttpHeaders };
   /** The whole body, with one character per byte. */
   readonly body: string;
+  /** The JSON field that `body` was taken from. Error messages name it instead of the body. */
+  readonly field?: string;
 }
 
 export function isReadCall({ type }: CounterCall): boolean {
@@ -129,7 +131,7 @@ function withoutJson(call: CounterCall): CounterCall {
   if (integer === undefined) return { ...call, query: queryWith(call.query, json), body: '' };
   const { [integer]: value, ...fields } = json;
   const body = isOptional && value === undefined ? '' : digitsOf(integer, value);
-  return { ...call, query: queryWith(call.query, fields), body };
+  return { ...call, query: queryWith(call.query, fields), body, field: integer };
 }
 
 /** Throws an HttpProblem if the request is invalid or not allowed. */
@@ -158,7 +160,13 @@ function serveQuota(api: Api, client: Client, counter: string, { query }: Counte
 function serveHold(api: Api, client: Client, counter: string, call: CounterCall, done: Respond): void {
   const { service } = api;
   const id = decodeHoldId(call.hold ?? '');
-  const operation = holdOperationOf(call.type as HoldOperation['type'], call.query, call.body, service);
+  const operation = holdOperationOf(
+    call.type as HoldOperation['type'],
+    call.query,
+    call.body,
+    service,
+    call.field,
+  );
   const keyed = withKey(operation, holdKey(id, retentionOf(call.fields.headers, service)));
   const reads = isReadCall(call);
   client.limit(api)({ type: 'operations', counter, operations: [keyed] }, (result) => {
@@ -178,17 +186,18 @@ function onlyReply([reply]: readonly AppliedReply[]): AppliedReply {
   return reply;
 }
 
-function requestOf(counter: string, { type, query, fields, body }: CounterCall, here: Here): CounterRequest {
+function requestOf(counter: string, call: CounterCall, here: Here): CounterRequest {
+  const { type, query, fields, body, field } = call;
   if (type === 'value') return { type: 'local read', counter };
   if (type === 'consistent_value') return { type: 'linearizable read', counter, all: demandsAll(query) };
   const key = keyOf(fields.headers, here);
   if (type === 'increment' && query === '' && key === null)
-    return { type: 'sum', counter, amount: parseAmount(body) };
+    return { type: 'sum', counter, amount: parseAmount(body, field) };
   const operation =
     type === 'increment'
-      ? addOperationOf(query, body, here)
+      ? addOperationOf(query, body, here, field)
       : type === 'set'
-        ? setOperationOf(query, body)
+        ? setOperationOf(query, body, field)
         : DELETE;
   return { type: 'operations', counter, operations: [key === null ? operation : withKey(operation, key)] };
 }
@@ -298,19 +307,21 @@ const LEADING_ZEROS = /^0+(?=[0-9])/;
 
 /**
  * Parses the amount of an increment: decimal digits with optional ASCII whitespace around them. Leading zeros
- * don't count toward the digit limit. `body` has one character per byte.
+ * don't count toward the digit limit. `body` has one character per byte. `field` names it if it is only a part of the body.
  */
-export function parseAmount(body: string): bigint {
+export function parseAmount(body: string, field?: string): bigint {
   if (SHORT_AMOUNT.test(body)) return BigInt(Number(body));
   const digits = AMOUNT.exec(body)?.[1];
   if (digits === undefined) {
     if (NEGATIVE_AMOUNT.test(body)) throw minRequired(quote(body.trim()));
     const got = body === '' ? 'an empty body' : quote(Buffer.from(body, 'latin1').toString());
-    throw badRequest(`the body must be a non-negative integer in decimal digits, like 42; got ${got}`);
+    const rule = `must be a non-negative integer in decimal digits, like 42; got ${got}`;
+    throw field === undefined ? badRequest(`the body ${rule}`) : invalid(`${field} ${rule}`);
   }
   const significant = digits.replace(LEADING_ZEROS, '').length;
   if (significant > MAX_DIGITS) {
-    throw badRequest(`an increment may have at most ${MAX_DIGITS} digits; this one has ${significant}`);
+    const rule = `may have at most ${MAX_DIGITS} digits; this one has ${significant}`;
+    throw field === undefined ? badRequest(`an increment ${rule}`) : invalid(`${field} ${rule}`);
   }
   return BigInt(digits);
 }

@@ -13,13 +13,13 @@ import { type Answer, type Here, heldOf, NO_HEADERS, operationAnswer, problem } 
 import { keyProblem } from './keys.ts';
 import {
   BOUND_PARAMETERS,
+  bodyInteger,
   boundsOf,
   type Clock,
   cachingParser,
   checkHoldAmount,
   flag,
   holdTtlOf,
-  integer,
   invalid,
   parametersOf,
 } from './parameters.ts';
@@ -37,9 +37,10 @@ export function holdOperationOf(
   query: string,
   body: string,
   clock: Clock,
+  field?: string,
 ): HoldOperation {
-  if (type === 'hold') return placeOf(query, body, clock);
-  if (type === 'commit-hold') return commitOf(query, body);
+  if (type === 'hold') return placeOf(query, body, clock, field);
+  if (type === 'commit-hold') return commitOf(query, body, field);
   // The client may mean a TTL, or an amount to release.
   if (body !== '') throw invalid(`the body must be empty; got ${quote(body)}`);
   if (type === 'extend-hold') return extendOf(query);
@@ -55,17 +56,17 @@ const placeParameters = cachingParser((query, now) => {
   return { ...boundsOf(parameters, now), ttl: holdTtlOf(parameters) };
 });
 
-function placeOf(query: string, body: string, clock: Clock): PlaceHold {
+function placeOf(query: string, body: string, clock: Clock, field?: string): PlaceHold {
   const parameters = placeParameters(query, clock);
-  const amount = integer('the body', body);
-  checkHoldAmount('the amount in the body', amount, parameters);
+  const amount = bodyInteger(body, field);
+  checkHoldAmount(field ?? 'the amount in the body', amount, parameters);
   const { min, max, limits, expiry, ttl } = parameters;
   return { type: 'hold', amount, ttl, scope: 'single', min, max, limits, expiry };
 }
 
-function commitOf(query: string, body: string): CommitHold {
+function commitOf(query: string, body: string, field?: string): CommitHold {
   const force = query !== '' && flag(parametersOf(query, COMMIT_PARAMETERS), 'force');
-  return { type: 'commit-hold', amount: body === '' ? null : integer('the body', body), force };
+  return { type: 'commit-hold', amount: body === '' ? null : bodyInteger(body, field), force };
 }
 
 function extendOf(query: string): ExtendHold {

@@ -10,13 +10,13 @@ import { type Answer, type Here, heldOf, MISSING, NO_HEADERS, operationAnswer, p
 import { keyProblem } from './keys.ts';
 import {
   BOUND_PARAMETERS,
+  bodyInteger,
   boundsOf,
   type Clock,
   cachingParser,
   checkAmount,
   duration,
   flag,
-  integer,
   invalid,
   only,
   optionalInteger,
@@ -40,9 +40,9 @@ const addParameters = cachingParser((query, now) => {
 });
 
 /** The operation that a POST to a counter requests. `body` has one character per byte. */
-export function addOperationOf(query: string, body: string, clock: Clock): Add {
+export function addOperationOf(query: string, body: string, clock: Clock, field?: string): Add {
   const parameters = addParameters(query, clock);
-  const amount = integer('the body', body);
+  const amount = bodyInteger(body, field);
   checkAmount(amount, parameters);
   const { min, max, saturates, limits, expiry } = parameters;
   return { type: 'add', expiry, only: NO_CONDITIONS, saturates, amount, min, max, limits };
@@ -57,12 +57,12 @@ export function quotaBoundsOf(query: string, clock: Clock): Bounds {
 }
 
 /** The operation of a PUT. Like Redis's SET, it replaces the TTL, so a request without `ttl` removes it. */
-export function setOperationOf(query: string, body: string): SetValue {
+export function setOperationOf(query: string, body: string, field?: string): SetValue {
   const parameters = parametersOf(query, SET_PARAMETERS);
   const ttl = only(parameters, 'ttl');
   const expiry: SetValue['expiry'] =
     ttl === null ? { type: 'never' } : { type: 'in', time: duration('ttl', ttl), keepsFirst: false };
-  const total = integer('the body', body);
+  const total = bodyInteger(body, field);
   const expected = optionalInteger(parameters, 'ifeq');
   return {
     type: 'set',

@@ -86,7 +86,7 @@ export function integer(what: string, text: string): bigint {
   if (SHORT_INTEGER.test(text)) return BigInt(Number(text));
   const digits = INTEGER.exec(text)?.[1];
   if (digits === undefined) {
-    const got = text === '' ? 'nothing' : quote(Buffer.from(text, 'latin1').toString());
+    const got = text === '' ? 'nothing' : quote(text);
     throw invalid(`${what} must be an integer in decimal digits, like 42 or -42; got ${got}`);
   }
   const { length } = digits.replace(/^[+-]/, '');
@@ -95,6 +95,12 @@ export function integer(what: string, text: string): bigint {
       `${what} may have at most ${MAX_OPERATION_DIGITS} digits with a bound, a key or PUT; this has ${length}`,
     );
   return BigInt(digits.startsWith('+') ? digits.slice(1) : digits);
+}
+
+/** Like `integer`, for a body with one character per byte, or for the JSON `field` that takes its place. */
+export function bodyInteger(body: string, field: string | undefined): bigint {
+  if (SHORT_INTEGER.test(body)) return BigInt(Number(body));
+  return integer(field ?? 'the body', Buffer.from(body, 'latin1').toString());
 }
 
 /** The milliseconds in a duration like `60s`, or NaN if the text is not a duration. */
