@@ -1,6 +1,6 @@
 /** One error class for each outcome that callers handle differently. */
 import type { Allowance } from './allowance.ts';
-import { serializable } from './json.ts';
+import { jsonFields } from './json.ts';
 
 /** The base class of all client errors. Failed reads throw it directly. */
 export class QuorateError extends Error {
@@ -14,6 +14,11 @@ export class QuorateError extends Error {
   constructor(code: string, message: string) {
     super(message);
     this.code = code;
+  }
+
+  /** `JSON.stringify` would omit `message`, which isn't enumerable, and throw on a bigint. */
+  toJSON(): Record<string, unknown> {
+    return { ...jsonFields(this), message: this.message };
   }
 }
 
@@ -44,7 +49,6 @@ export class OutOfBounds extends QuorateError implements Allowance {
     this.retryAfter = retryAfter;
     this.remaining = remaining;
     this.limits = limits;
-    serializable(this);
   }
 }
 

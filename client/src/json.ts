@@ -14,5 +14,10 @@ export function serializable<T extends object>(result: T): T {
 }
 
 function toJSON(this: object): object {
-  return Object.fromEntries(Object.entries(this).map(([key, value]) => [key, jsonReplacer(key, value)]));
+  return jsonFields(this);
+}
+
+/** The object's own enumerable fields, with each bigint as a string. */
+export function jsonFields(object: object): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(object).map(([key, value]) => [key, jsonReplacer(key, value)]));
 }

@@ -37,7 +37,6 @@ export class CommitFailed extends QuorateError {
     this.cause = cause;
     this.result = result;
     this.pending = pending.map(serializable);
-    serializable(this);
   }
 }
 

@@ -1,5 +1,14 @@
 import test, { type ExecutionContext } from 'ava';
-import { CommitFailed, jsonReplacer, OutOfBounds, Quorate } from '../../client/src/quorate.ts';
+import {
+  CommitFailed,
+  HoldEnded,
+  jsonReplacer,
+  NotCounted,
+  OutOfBounds,
+  Quorate,
+  QuorateError,
+  Unknown,
+} from '../../client/src/quorate.ts';
 import { FakeCluster } from './fake-cluster.ts';
 import { scripted } from './scripted.ts';
 
@@ -41,6 +50,20 @@ test('errors that contain integers can be serialized as JSON', async (t) => {
   const overrun = quorate.withHold('c', 1, { max: 5 }, ({ report }) => report(6));
   const failed = await t.throwsAsync(overrun, { instanceOf: CommitFailed });
   t.like(roundTrip(failed), { code: 'commit-failed', pending: [{ amount: '6' }] });
+});
+
+test('every error keeps its message in JSON', (t) => {
+  for (const error of [
+    new QuorateError('bad-response', 'why'),
+    new NotCounted('no-majority', 'why'),
+    new OutOfBounds('out-of-bounds', 'why', 'c', 1n, null),
+    new HoldEnded('why', 'voided'),
+    new Unknown('why', 'k'),
+  ])
+    t.like(roundTrip(error), { name: error.name, code: error.code, message: 'why' });
+  const { message, cause } = roundTrip(new CommitFailed(new Unknown('why'), null, []));
+  t.regex(message, /failed: why$/);
+  t.is(cause.message, 'why');
 });
 
 test('jsonReplacer serializes a bare bigint', (t) => {
