@@ -2,7 +2,7 @@
 import { createHook } from 'node:async_hooks';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { readdir, writeFile } from 'node:fs/promises';
+import { readdir, symlink, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -111,6 +111,21 @@ test('a failed start releases its ports and its data directory', async (t) => {
     message: /^cannot start Quorate: cannot listen for the Redis protocol on 127\.0\.0\.1, .*EADDRINUSE/,
   });
   t.is(await add((await start(t, { data, port })).url, 'a', 1), '200 1');
+});
+
+test('a data directory that this process is using is reported as such, by any path', async (t) => {
+  const parent = await temporaryDirectory(t);
+  const [data, link] = [join(parent, 'data'), join(parent, 'link')];
+  const first = await start(t, { data });
+  await symlink(data, link);
+  for (const path of [data, link, data])
+    await t.throwsAsync(startNode({ data: path }), {
+      code: 'start-failed',
+      message: `cannot start Quorate: ${path}: this process is already using this data directory. Await stop() of its server first`,
+    });
+  t.is(await add(first.url, 'a', 1), '200 1');
+  await first.stop();
+  t.is(await add((await start(t, { data: link })).url, 'a', 1), '200 2');
 });
 
 test('a damaged cluster.json is reported, and nothing is changed', async (t) => {

@@ -1,5 +1,5 @@
 /** Runs nodes inside an application's process. Signals, V8 flags and the exit code remain the application's. */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -27,7 +27,7 @@ export async function startServer(given: ServerOptions): Promise<Server> {
     const required = await requiredPorts(options);
     // One at a time, so that none is still starting if another fails.
     for (let index = 0; index < options.nodes; index += 1) {
-      const node = await startMember(index, required?.[index], { ...options, data });
+      const node = await startOnce(index, required?.[index], { ...options, data });
       running.push({ ...node, stop: memoized(node.stop) });
     }
     const ports = running.map(({ port }) => port);
@@ -42,6 +42,36 @@ export async function startServer(given: ServerOptions): Promise<Server> {
     const error = new Error(`cannot start Quorate: ${explain(cause)}`, { cause });
     throw Object.assign(error, { code: 'start-failed' });
   }
+}
+
+/** The nodes of this process that have not been told to stop, as the real path of `data` joined with their index. */
+const active = new Set<string>();
+
+/** The store's lock is what keeps a second node out, but it can't tell this process from another one. */
+async function startOnce(
+  ...[index, required, options]: Parameters<typeof startMember>
+): Promise<RunningNode> {
+  const { data } = options;
+  const keyOf = async () => join(await realpath(data).catch(() => data), `${index}`);
+  const rejectIfActive = async () => {
+    if (active.has(await keyOf()))
+      throw new Error(
+        `${data}: this process is already using this data directory. Await stop() of its server first`,
+      );
+  };
+  await rejectIfActive();
+  const node = await startMember(index, required, options).catch(async (error) => {
+    // A concurrent call may have won the lock.
+    await rejectIfActive();
+    throw error;
+  });
+  const key = await keyOf();
+  active.add(key);
+  const stop = () => {
+    active.delete(key);
+    return node.stop();
+  };
+  return { ...node, stop };
 }
 
 /** Without `required`, the node binds port 0, so that parallel tests can't race for a port. */
