@@ -67,6 +67,7 @@ return globals, environment, function(thrown)
     if frame and (frame.what == 'C' or frame.source == '=sandbox') then frame = getinfo(level, 'Sl') end
   end
   local message = type(thrown) ~= 'table' and 'ERR ' .. tostring(thrown) or rawget(thrown, 'err')
+  if type(message) == 'number' then message = tostring(message) end
   return { message = message, position = frame and frame.source .. ':' .. frame.currentline }
 end
 `;

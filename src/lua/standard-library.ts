@@ -2,7 +2,7 @@
  * Replaces the standard functions that would let scripts affect each other, or that behave differently in Redis. Most
  * replacements go on to call the original in the same stack frame, so that error messages stay the same.
  */
-import { GLOBALS, NIL, type Pointer, REGISTRY, STRING, type State, TABLE } from './c-api.ts';
+import { GLOBALS, NIL, NUMBER, type Pointer, REGISTRY, STRING, type State, TABLE } from './c-api.ts';
 import { formatLongIntegers, parseLongInteger } from './long-integers.ts';
 import type { HostFunction, Machine } from './machine.ts';
 import type { Random } from './random.ts';
@@ -44,7 +44,8 @@ const PATCHES: Readonly<Record<string, Patch>> = {
     const { c } = lua;
     const count = original(L);
     if (c.lua_toboolean(L, 1) !== 0 || c.lua_type(L, 2) !== TABLE) return count;
-    if (lua.pushField(L, 2, 'err') === STRING) c.lua_replace(L, 2);
+    const type = lua.pushField(L, 2, 'err');
+    if (type === STRING || type === NUMBER) c.lua_replace(L, 2);
     else lua.pop(L);
     return count;
   },

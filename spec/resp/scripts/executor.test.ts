@@ -98,6 +98,9 @@ const AT = 'script: SHA, on @user_script:1.';
 check('errors have the text of Redis', {
   "error('x')": `-ERR user_script:1: x ${AT}`,
   "error({ err = 'MY thing' })": `-MY thing ${AT}`,
+  'error({ err = 5 })': `-5 ${AT}`,
+  'error({ err = true })': `-ERR unknown error ${AT}`,
+  'return type(select(2, pcall(error, { err = 5 })))': '$6 number',
   'error({})': `-ERR unknown error ${AT}`,
   '\nreturn x': `-ERR user_script:2: Script attempted to access nonexistent global variable 'x' ${AT.replace('1', '2')}`,
   "redis.call('incrby', 'k', 'x')": `-ERR value is not an integer or out of range ${AT}`,
