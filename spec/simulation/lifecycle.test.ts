@@ -1,8 +1,9 @@
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { isFull } from '../extent.ts';
 import { runEntriesSeed, runLifecycleSeed, runScriptsSeed } from './lifecycle/run.ts';
 
 const SEEDS = isFull ? 2_000 : 25;
+const LOST_DISK_SEEDS = isFull ? 300 : 4;
 
 const FAULTS = ['crash', 'leader fails', 'wall clock', 'epoch'];
 
@@ -70,23 +71,36 @@ const SCENARIOS = [
   },
 ];
 
-for (const { option, title, run, covered } of SCENARIOS) {
-  test(`seeds 1 to ${SEEDS}: ${title} under all faults`, (t) => {
-    const happened = new Map<string, number>();
-    for (let seed = 1; seed <= SEEDS; seed += 1) {
-      try {
-        for (const [kind, count] of Object.entries(run(seed).counts))
-          happened.set(kind, (happened.get(kind) ?? 0) + count);
-      } catch (cause) {
-        throw new Error(`seed ${seed} failed; replay it with: npm run sim -- ${option} --seed ${seed}`, {
-          cause,
-        });
-      }
+/** Runs the seeds from 1 on, and returns those of the `expected` events that never happened. */
+function missingFrom(
+  t: ExecutionContext,
+  { option, run }: (typeof SCENARIOS)[number],
+  { seeds, losesDisks }: { readonly seeds: number; readonly losesDisks: boolean },
+  expected: readonly string[],
+): string[] {
+  const happened = new Map<string, number>();
+  for (let seed = 1; seed <= seeds; seed += 1) {
+    try {
+      for (const [kind, count] of Object.entries(run(seed, { losesDisks }).counts))
+        happened.set(kind, (happened.get(kind) ?? 0) + count);
+    } catch (cause) {
+      const command = `npm run sim -- ${option}${losesDisks ? ' --lost-disks' : ''} --seed ${seed}`;
+      throw new Error(`seed ${seed} failed; replay it with: ${command}`, { cause });
     }
-    t.log(Object.fromEntries(happened));
-    t.deepEqual(
-      [...FAULTS, ...covered].filter((kind) => !happened.has(kind)),
-      [],
-    );
+  }
+  t.log(Object.fromEntries(happened));
+  return expected.filter((kind) => !happened.has(kind));
+}
+
+for (const scenario of SCENARIOS) {
+  const { title, covered } = scenario;
+
+  test(`seeds 1 to ${SEEDS}: ${title} under all faults`, (t) => {
+    t.deepEqual(missingFrom(t, scenario, { seeds: SEEDS, losesDisks: false }, [...FAULTS, ...covered]), []);
+  });
+
+  test(`seeds 1 to ${LOST_DISK_SEEDS}: ${title} if disks are lost too`, (t) => {
+    const expected = ['disk lost', 'forgotten', ...(isFull ? ['disk replaced'] : [])];
+    t.deepEqual(missingFrom(t, scenario, { seeds: LOST_DISK_SEEDS, losesDisks: true }, expected), []);
   });
 }

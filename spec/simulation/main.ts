@@ -18,6 +18,7 @@ interface Options {
   readonly lifecycle: boolean;
   readonly entries: boolean;
   readonly scripts: boolean;
+  readonly lostDisks: boolean;
 }
 
 const MAX_SEED = 999_999_999;
@@ -37,6 +38,7 @@ const { seed: only, ...options } = new Command('sim')
   .option('--lifecycle', 'delete, expire, purge and re-create counters (failures are not shrunk)', false)
   .option('--entries', 'the same with keys, holds, limits and all-or-nothing requests', false)
   .option('--scripts', 'the same with scripts, which must also be fair under contention', false)
+  .option('--lost-disks', 'add lost disks to --lifecycle, --entries or --scripts', false)
   .option('--messages', 'print every event and message of the run (with --seed)', false)
   .parse()
   .opts<Options>();
@@ -44,7 +46,8 @@ const { seed: only, ...options } = new Command('sim')
 const draw = options.changes ? drawChangingPlan : drawPlan;
 const scenario = options.scripts ? runScriptsSeed : options.entries ? runEntriesSeed : runLifecycleSeed;
 const isLifecycle = options.lifecycle || options.entries || options.scripts;
-const runLifecycle = (seed: number) => scenario(seed, options.messages ? console.log : null);
+const runLifecycle = (seed: number) =>
+  scenario(seed, { print: options.messages ? console.log : undefined, losesDisks: options.lostDisks });
 /** These scenarios have no plan that could be shrunk or transcribed. */
 const unplanned = options.time ? runTimeSeed : isLifecycle ? runLifecycle : null;
 const isOne = only !== undefined;

@@ -110,11 +110,12 @@ export class Network {
 
   #transmit(way: Direction, arrive: () => void): void {
     const { random } = way;
-    const { loss, duplication, delay } = this.#world.faultRates;
+    const { loss, duplication, delay, isOrdered } = this.#world.faultRates;
     const copies = duplication > 0 && random.chance(duplication) ? 2 : 1;
     for (let i = 0; i < copies; i += 1) {
       if (loss > 0 && random.chance(loss)) continue;
-      this.#world.agenda.after(random.next() * delay + way.slowness, () => way.isCut || arrive());
+      const latency = (isOrdered ? 0.5 : random.next()) * delay;
+      this.#world.agenda.after(latency + way.slowness, () => way.isCut || arrive());
     }
   }
 

@@ -14,6 +14,8 @@ export interface FaultRates {
   readonly duplication: number;
   /** The maximum message delay. Each message gets its own random delay, which reorders them. */
   readonly delay: number;
+  /** Gives all messages the mean delay instead, so that they arrive in order, as over TCP. */
+  readonly isOrdered?: boolean;
   /** The maximum flush latency. */
   readonly flush: number;
 }

@@ -28,21 +28,21 @@ export function record(plan: Plan): Recorded {
 /** A run in which counters are deleted, expire, are purged and come back. */
 export function recordLifecycle(seed: number): Recorded {
   const { lines, tracing } = recording(drawLifecycle(rng(seed, 'lifecycle')).nodes);
-  runLifecycleSeed(seed, null, tracing);
+  runLifecycleSeed(seed, { tracing });
   return lines;
 }
 
 /** The same with keys, sequences, holds, limits and all-or-nothing requests. */
 export function recordEntriesSeed(seed: number): Recorded {
   const { lines, tracing } = recording(drawEntries(rng(seed, 'plan with entries')).nodes);
-  runEntriesSeed(seed, null, tracing);
+  runEntriesSeed(seed, { tracing });
   return lines;
 }
 
 /** The same with scripts. */
 export function recordScriptsSeed(seed: number): Recorded {
   const { lines, tracing } = recording(drawScripts(rng(seed, 'plan with scripts')).nodes);
-  runScriptsSeed(seed, null, tracing);
+  runScriptsSeed(seed, { tracing });
   return lines;
 }
 

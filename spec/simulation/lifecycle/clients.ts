@@ -70,7 +70,7 @@ export class Clients {
   /** Describes a request that has no response or a 202 that doesn't count yet, if there is one. */
   get unfinished(): string | null {
     for (const { what, host, proc } of this.#open) if (host.proc === proc) return `${what} never completes`;
-    const lost = this.#recorded.find(({ counter, write }) => !has(this.#ledger.truth(counter), write));
+    const lost = this.#recorded.find((one) => this.#isMissing(one, this.#ledger.truth(one.counter)));
     return lost === undefined ? null : `${lost.write} was acknowledged with 202, but never counts`;
   }
 
@@ -180,10 +180,15 @@ export class Clients {
           'linearizable',
           `${node} reads ${result.length} of ${least} writes to ${counter}`,
         );
-      const missed = recorded.find((one) => !unresponsive.includes(one.node) && !has(result, one.write));
+      const missed = recorded.find((one) => !unresponsive.includes(one.node) && this.#isMissing(one, result));
       if (missed !== undefined)
         throw new Violation('recorded', `a read of ${counter} at ${node} misses ${missed.write}`);
     };
+  }
+
+  /** A 202 is only on its node's disk, and may be lost with it (docs/guarantees.md). */
+  #isMissing({ node, write }: Recorded, lineage: Lineage): boolean {
+    return !this.#cluster.host(node).isWiped && !lineage.some((entry) => entry.write === write);
   }
 
   #increment(host: Host, counter: string, amount: bigint): void {
@@ -242,7 +247,7 @@ export class Clients {
   }
 
   #anyHost(): Host {
-    return this.#cluster.host(this.#random.pick(this.#cluster.voters));
+    return this.#cluster.host(this.#random.pick(this.#cluster.members));
   }
 
   #ask<Reply extends { readonly type: string }>(
@@ -252,7 +257,8 @@ export class Clients {
     check: (reply: Reply) => void,
   ): void {
     const { proc } = host;
-    if (proc === null) return;
+    // A real node without its data serves no requests.
+    if (proc === null || host.isWiped) return;
     // It is open even while a paused node hasn't seen it.
     const request = { what: `${what} at ${host.node}`, host, proc };
     this.#open.add(request);
@@ -268,8 +274,4 @@ export class Clients {
       });
     });
   }
-}
-
-function has(lineage: Lineage, write: string): boolean {
-  return lineage.some((entry) => entry.write === write);
 }

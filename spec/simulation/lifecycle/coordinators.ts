@@ -23,6 +23,9 @@ interface Request extends AllOrNothing {
   isAnswered: boolean;
 }
 
+/** The most by which an operation arrives after its coordinator has timed out, in milliseconds. */
+export const MAX_LATENESS_MS = 500;
+
 export const REASONS: Reasons = { addressOf: (node) => node, doubts: () => '', rejection: () => null };
 const COMMIT = { type: 'commit-hold', amount: null, force: true } as const;
 
@@ -106,7 +109,7 @@ export class Coordinators {
       const operation = write.operations[0] as BatchedOperation;
       this.#senders.set(operation, request);
       if (!isHealed && random.chance(0.05)) {
-        this.#world.agenda.after(random.between(0, 500), () =>
+        this.#world.agenda.after(random.between(0, MAX_LATENESS_MS), () =>
           this.#clients.apply(host, write.counter, operation),
         );
         done({ type: 'unknown' });

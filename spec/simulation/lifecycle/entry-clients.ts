@@ -210,7 +210,7 @@ export class EntryClients {
   }
 
   #anyHost(): Host {
-    return this.#cluster.host(this.#random.pick(this.#cluster.voters));
+    return this.#cluster.host(this.#random.pick(this.#cluster.members));
   }
 }
 

@@ -61,6 +61,8 @@ export interface LifecyclePlan extends Workload, Mischief {
   readonly entries: EntryWorkload | null;
   readonly scripts: ScriptWorkload | null;
   readonly steps: readonly Step[];
+  /** Whether messages stop being reordered when the other faults stop. */
+  readonly healsOrder?: boolean;
   /** When all clocks step together, and by how many milliseconds. This is how counters get old enough to purge. */
   readonly leaps: readonly { readonly at: number; readonly by: number }[];
 }
@@ -102,7 +104,7 @@ export function drawLifecycle(random: SeededRandom): LifecyclePlan {
     },
     entries: null,
     scripts: null,
-    // Losing a disk and forgetting a node both lose 202s by design.
+    // Losing a disk and forgetting a node both lose 202s by design. `withLostDisks` adds the former.
     steps: steps
       .filter(({ kind }) => kind !== 'wipe')
       .map((step) => (step.kind === 'change' ? { ...step, forgets: false } : step)),
@@ -169,6 +171,23 @@ export function drawScripts(random: SeededRandom): LifecyclePlan {
   const faults = { stalls: chance(), postpones: chance(), rejects: chance() };
   const scripts = { ...faults, counters, pace: random.pick([40, 120]), slow: chance() };
   return { ...plan, counters, entries, scripts };
+}
+
+/**
+ * Adds lost disks: just before membership changes, which may replace them, and at random. The cluster skips those that it
+ * isn't designed to survive.
+ */
+export function withLostDisks(plan: LifecyclePlan, random: SeededRandom): LifecyclePlan {
+  const changeTimes = new Set(plan.steps.filter(({ kind }) => kind === 'change').map(({ at }) => at));
+  const moments = [
+    ...[...changeTimes].filter(() => random.chance(0.5)).map((at) => at - random.between(0, 50)),
+    ...times(random, FAULT_PHASE_MS / 3),
+  ];
+  const machines = [...plan.nodes, ...plan.spares];
+  const losses = moments.map((at): Step => ({ kind: 'wipe', at, node: random.pick(machines) }));
+  // Every reordered advance costs a follower a catch-up. Without a voter to spare, each eviction waits for one, and with
+  // tiny pages and space for one recent entry, the retries would take a minute.
+  return { ...plan, steps: [...plan.steps, ...losses], healsOrder: true };
 }
 
 /** Random moments of the fault phase that are `mean` milliseconds apart on average. */

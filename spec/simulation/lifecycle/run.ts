@@ -17,6 +17,7 @@ import { perform } from '../steps.ts';
 import { must } from '../violation.ts';
 import { rng, type World } from '../world.ts';
 import { Clients, type LifecycleWorld } from './clients.ts';
+import { MAX_LATENESS_MS } from './coordinators.ts';
 import { EntryClients } from './entry-clients.ts';
 import { batchWrite, Ledger, type Proposer } from './ledger.ts';
 import {
@@ -28,6 +29,7 @@ import {
   MAX_ERROR_MS,
   type Mischief,
   times,
+  withLostDisks,
 } from './plan.ts';
 import { ScriptClients } from './script-clients.ts';
 
@@ -41,32 +43,39 @@ const RETRY_INTERVAL_MS = 1_100;
 const ANSWER_TIMEOUT_MS = 20_000;
 
 type Report = Omit<RunReport, 'chosen' | 'slowestIncrement'>;
-type Print = ((log: string) => void) | null;
 
-/** Runs one seed. Throws a Violation. `print` gets a log of all events and messages, even if the run fails. */
-export function runLifecycleSeed(seed: number, print: Print = null, tracing?: World['tracing']): Report {
-  return run(seed, drawLifecycle(rng(seed, 'lifecycle')), print, tracing);
+export interface RunOptions {
+  /** Gets a log of all events and messages, even if the run fails. */
+  readonly print?: ((log: string) => void) | undefined;
+  readonly tracing?: World['tracing'];
+  /** Adds lost disks to the seed's faults. */
+  readonly losesDisks?: boolean;
+}
+
+/** Runs one seed. Throws a Violation. */
+export function runLifecycleSeed(seed: number, options?: RunOptions): Report {
+  return run(seed, drawLifecycle(rng(seed, 'lifecycle')), options);
 }
 
 /** Like `runLifecycleSeed`, with keys, sequences, holds, limits and all-or-nothing requests. */
-export function runEntriesSeed(seed: number, print: Print = null, tracing?: World['tracing']): Report {
-  return run(seed, drawEntries(rng(seed, 'plan with entries')), print, tracing);
+export function runEntriesSeed(seed: number, options?: RunOptions): Report {
+  return run(seed, drawEntries(rng(seed, 'plan with entries')), options);
 }
 
 /** Like `runLifecycleSeed`, with scripts. It ends with all nodes contending for one counter. */
-export function runScriptsSeed(seed: number, print: Print = null, tracing?: World['tracing']): Report {
-  return run(seed, drawScripts(rng(seed, 'plan with scripts')), print, tracing);
+export function runScriptsSeed(seed: number, options?: RunOptions): Report {
+  return run(seed, drawScripts(rng(seed, 'plan with scripts')), options);
 }
 
 export function run(
   seed: number,
-  plan: LifecyclePlan,
-  print: Print = null,
-  tracing?: World['tracing'],
+  drawn: LifecyclePlan,
+  { print, tracing, losesDisks = false }: RunOptions = {},
 ): Report {
+  const plan = losesDisks ? withLostDisks(drawn, rng(seed, 'lost disks')) : drawn;
   const { nodes, spares, faultRates, steps, settings } = plan;
   const agenda = new EventQueue();
-  const journal = print === null ? null : new Journal(agenda, true);
+  const journal = print === undefined ? null : new Journal(agenda, true);
   let [leaped, latest] = [0, 0];
   const clusterTime = () => EPOCH + agenda.now + leaped;
   const leap = (by: number) => {
@@ -128,6 +137,7 @@ function play(
   agenda.runUntil(FAULT_PHASE_MS);
   history.checkChain();
   cluster.heal();
+  if (plan.healsOrder) world.faultRates = { ...world.faultRates, isOrdered: true };
   const eventually = (invariant: string, within: number, problem: () => string | null) =>
     must(invariant, () => {
       if (!waitUntil(world, within, () => problem() === null)) throw new Error(problem() as string);
@@ -148,6 +158,9 @@ function play(
     const { length } = history.truth(counter);
     for (const host of hosts()) clients.value(host, counter, length);
   }
+  must('changed', () => forgetLostNodes(world, cluster));
+  // A hold that arrived after the leap would not have expired.
+  if (entries !== null) agenda.runUntil(Math.max(agenda.now, FAULT_PHASE_MS + MAX_LATENESS_MS));
   leap(LAST_LEAP_MS);
   eventually('purges', PURGE_TIMEOUT_MS, () => unpurged(cluster, world.clusterTime()));
   entryClients?.checkNothingHeld();
@@ -165,6 +178,18 @@ function contend(world: LifecycleWorld, cluster: Cluster, clients: ScriptClients
   clients.contend();
   must('changed', () => finishChanges(world, cluster));
   must('settles', () => settle(world, cluster));
+}
+
+/** Does the operator's part. Until a lost node is gone, no record with one of its last batches can be purged. */
+function forgetLostNodes(world: LifecycleWorld, cluster: Cluster): void {
+  const lost = [...cluster.hosts].filter(({ isWiped }) => isWiped);
+  const isGone = () => lost.every(({ node }) => world.history.latest?.gone.includes(node));
+  if (isGone()) return;
+  for (const host of lost) host.crash();
+  cluster.change(cluster.members[0] as NodeId, cluster.members, true);
+  if (!waitUntil(world, COMMIT_TIMEOUT_MS, isGone)) throw new Error('a lost node is never forgotten');
+  finishChanges(world, cluster);
+  settle(world, cluster);
 }
 
 /** Retries every request that has never been answered, until all have been. */

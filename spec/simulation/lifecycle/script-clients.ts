@@ -75,7 +75,7 @@ export class ScriptClients {
     const random = this.#random;
     const counter = random.pick(this.#workload.counters);
     for (let connections = random.pick([1, 1, 3]); connections > 0; connections -= 1) {
-      const host = this.#cluster.host(random.pick(this.#cluster.voters));
+      const host = this.#cluster.host(random.pick(this.#cluster.members));
       const caller = new ScriptCaller(this.#sent.length, () => {});
       let previous: Sent | null = null;
       for (let left = random.pick([1, 1, 3]); left > 0 && host.proc !== null; left -= 1) {
