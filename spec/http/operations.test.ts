@@ -237,6 +237,18 @@ test('a write with a precondition is rejected instead of being applied unconditi
   t.deepEqual(service.calls, []);
 });
 
+test('a DELETE with a body is rejected, because the client may mean a decrement or a condition', async (t) => {
+  const { port, service } = await serve(t);
+  const send = (body: string) =>
+    ask(port, 'DELETE', '/counter/c', { body, headers: { 'Content-Length': `${body.length}` } });
+  for (const body of ['5', '{"amount": 5}', '{"ifeq": 5}']) {
+    const { status, headers } = await send(body);
+    t.deepEqual([status, headers['counter-outcome']], [400, 'not-counted'], body);
+  }
+  t.deepEqual(service.calls, []);
+  t.like(JSON.parse((await send('{}')).text), { name: 'c', value: '0' });
+});
+
 test('writes and reads report the remaining TTL in milliseconds', async (t) => {
   const clock = { now: 1_000_000 };
   const { port } = await serve(t, { clock });

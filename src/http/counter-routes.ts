@@ -191,6 +191,8 @@ function requestOf(counter: string, call: CounterCall, here: Here): CounterReque
   if (type === 'value') return { type: 'local read', counter };
   if (type === 'consistent_value') return { type: 'linearizable read', counter, all: demandsAll(query) };
   const key = keyOf(fields.headers, here);
+  // The client may mean to subtract the amount, and would lose the whole value.
+  if (type === 'delete' && body !== '') throw invalid(`the body must be empty; got ${quote(body)}`);
   if (type === 'increment' && query === '' && key === null)
     return { type: 'sum', counter, amount: parseAmount(body, field) };
   const operation =
@@ -272,8 +274,7 @@ export function mountCounters(router: Router, { api, authenticator, bodyTimeoutM
   router.put(INCREMENT_PATH, (ctx) => serveWithBody(ctx, 'set'));
   router.delete(INCREMENT_PATH, (ctx) => {
     rejectParameters(targetOf(ctx.url).query);
-    rejectPreconditions(ctx.req.headers);
-    return serve(ctx, 'delete');
+    return serveWithBody(ctx, 'delete');
   });
   router.get(VALUE_PATH, async (ctx) => {
     if (ctx.req.headers.accept?.includes(EVENT_STREAM) !== true || ctx.method !== 'GET')
