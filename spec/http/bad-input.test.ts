@@ -148,6 +148,12 @@ const cases: readonly Case[] = [
   },
   { request: 'GET /counter/a/b/details', status: 404, says: /%2F: "\/counter\/a%2Fb\/details"$/ },
   { request: 'POST /COUNTER/c', body: '1', status: 404, says: /^no such path/ },
+  { request: 'PUT /counter/a/holds/h/1', body: '1', status: 404, says: /%2F: "\/counter\/a\/holds\/h%2F1"/ },
+  {
+    request: 'POST /counter/a/b/holds/h/1/extend',
+    status: 404,
+    says: /%2F: "\/counter\/a%2Fb\/holds\/h%2F1\/extend"/,
+  },
   { request: 'POST /Config', body: '{}', status: 404, says: /^no such path/ },
   { request: 'POST /config/', body: '{}', status: 404, says: /^no such path/ },
   { request: 'GET /counter//value', status: 404, says: /^no such path/ },

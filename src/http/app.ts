@@ -146,23 +146,22 @@ const PATHS = `Available routes:
   GET  /docs                             the API reference, for a browser
   GET  /openapi.json                     the OpenAPI document`;
 
-/** Captures a name with slashes, and the route after it. */
+/** Captures a name and a hold's ID, which may both have slashes, and the route after them. */
 const NESTED_NAME =
-  /^\/counter\/([^/]+(?:\/[^/]+)+?)(\/(?:value|consistent_value|quota|details|holds\/.+))?$/;
+  /^\/counter\/([^/]+(?:\/[^/]+)*?)(?:\/holds\/(.+?)(\/commit|\/extend)?|(\/(?:value|consistent_value|quota|details)))?$/;
 
 function notFound(path: string): HttpProblem {
   const what = `no such path: ${quote(path)}`;
-  const [, name, route = ''] = NESTED_NAME.exec(path) ?? [];
+  const [, name, id, action = '', read = ''] = NESTED_NAME.exec(path) ?? [];
   if (name === undefined) {
     // The list suits a terminal. In JSON it would be one long line in the client's log.
     const members = { detail: `${what}; see /docs for the available routes` };
     return new HttpProblem('not-found', `${what}\n${PATHS}`, { members });
   }
-  const fixed = quote(`/counter/${name.replaceAll('/', '%2F')}${route}`);
-  return new HttpProblem(
-    'not-found',
-    `${what}; if the counter's name contains "/", encode it as %2F: ${fixed}`,
-  );
+  const encoded = (text: string) => text.replaceAll('/', '%2F');
+  const fixed = `/counter/${encoded(name)}${id === undefined ? read : `/holds/${encoded(id)}${action}`}`;
+  const part = name.includes('/') ? "the counter's name" : "the hold's ID";
+  return new HttpProblem('not-found', `${what}; if ${part} contains "/", encode it as %2F: ${quote(fixed)}`);
 }
 
 const answerUnrouted: Middleware = (ctx) => {
