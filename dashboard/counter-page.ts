@@ -5,7 +5,7 @@ import { type Child, h, render } from './dom.ts';
 import { count, digits, duration, plural } from './format.ts';
 import { MAX_RANGE_MS } from './model.ts';
 import { plot } from './plot.ts';
-import { type Loaded, load } from './request.ts';
+import { type Loaded, load, urlOf } from './request.ts';
 
 type Meter = Omit<Details['meters'][number], 'type'>;
 
@@ -190,7 +190,7 @@ export class CounterPage {
 
   async #add(amount: string, token: string): Promise<void> {
     try {
-      const response = await fetch(this.#path, {
+      const response = await fetch(urlOf(this.#path), {
         method: 'POST',
         body: amount,
         credentials: token === '' ? 'same-origin' : 'omit',

@@ -24,7 +24,9 @@ const MAX_COLUMNS = 5;
 export class CounterList {
   readonly #container: Element;
   #nodes: readonly NodeView[] = [];
-  #prefix = '';
+  /** The prefixes that the token may read. */
+  #readable: readonly string[] = [''];
+  #filter = '';
   #after = '';
   #pages: Pages | null = null;
   #failure: string | null = null;
@@ -34,10 +36,23 @@ export class CounterList {
     this.#container = container;
   }
 
+  restrictTo(prefixes: readonly string[]): void {
+    if (JSON.stringify(prefixes) === JSON.stringify(this.#readable)) return;
+    this.#readable = prefixes;
+    this.#container.toggleAttribute('hidden', prefixes.length === 0);
+    this.#search(this.#filter);
+  }
+
+  /** A node lists a prefix only if the token may read all of it, so a shorter filter is completed. */
+  get #prefix(): string {
+    return this.#readable.find((prefix) => prefix.startsWith(this.#filter)) ?? this.#filter;
+  }
+
   /** `nodes` are the table's columns. */
   async refresh(nodes = this.#nodes): Promise<void> {
     this.#nodes = nodes;
     this.#requestId += 1;
+    if (this.#readable.length === 0) return;
     const requestId = this.#requestId;
     const query = new URLSearchParams({ prefix: this.#prefix, after: this.#after, limit: `${PAGE_SIZE}` });
     const { body, failure } = await load<Pages>(`/dashboard/counters?${query}`);
@@ -46,8 +61,8 @@ export class CounterList {
     this.#show();
   }
 
-  #search(prefix: string, after = ''): void {
-    this.#prefix = prefix;
+  #search(filter: string, after = ''): void {
+    this.#filter = filter;
     this.#after = after;
     void this.refresh();
   }
@@ -71,10 +86,24 @@ export class CounterList {
           oninput: search,
         }),
       ),
+      this.#prefixButtons(),
       this.#failure === null ? null : h('p', { class: 'bad' }, `Could not load counters: ${this.#failure}.`),
       rows.length > 0 ? this.#table(rows) : pages === null ? null : this.#emptyState(),
       this.#pager(rows),
     );
+  }
+
+  #prefixButtons(): Child {
+    if (this.#readable.length < 2) return null;
+    const button = (prefix: string) => {
+      const onclick = () => {
+        const input = this.#container.querySelector('input');
+        if (input !== null) input.value = prefix;
+        this.#search(prefix);
+      };
+      return h('button', { type: 'button', disabled: prefix === this.#prefix, onclick }, prefix);
+    };
+    return h('nav', { 'aria-label': 'Prefixes' }, this.#readable.map(button));
   }
 
   #emptyState(): Child {
@@ -134,8 +163,8 @@ export class CounterList {
     const last = rows.at(-1)?.name;
     const hasMore = this.#pages !== null && this.#pages.own.next !== null && last !== undefined;
     if (this.#after === '' && !hasMore) return null;
-    const first = () => this.#search(this.#prefix);
-    const next = () => this.#search(this.#prefix, last);
+    const first = () => this.#search(this.#filter);
+    const next = () => this.#search(this.#filter, last);
     return h(
       'nav',
       {},

@@ -62,3 +62,11 @@ export function duration(milliseconds: number): string {
     .flatMap((part) => (part[0] === 0 ? [] : part))
     .join(' ');
 }
+
+/** A sentence about the prefixes that a token may read, or null if it may read everything. */
+export function restriction(prefixes: readonly string[]): string | null {
+  if (prefixes.includes('')) return null;
+  if (prefixes.length === 0) return 'This token may not read any counters.';
+  const list = prefixes.map((prefix) => JSON.stringify(prefix)).join(' or ');
+  return `This token may read only names that start with ${list}.`;
+}

@@ -24,6 +24,7 @@ let view: View | null = null;
 let updatedAt = Date.now();
 /** Why the latest status couldn't be loaded. */
 let failure: string | null = null;
+let errorStatus: number | undefined;
 let needsHistory = true;
 /** Null while the overview is shown. */
 let counterPage: CounterPage | null = null;
@@ -39,7 +40,9 @@ function redraw(): void {
   const severity = findings?.[0].severity ?? 'critical';
   render(
     byId('health'),
-    view === null || findings === null ? lost(view, updatedAt, `${failure}`) : health(view, findings),
+    view === null || findings === null
+      ? lost(view, updatedAt, `${failure}`, errorStatus)
+      : health(view, findings),
   );
   document.documentElement.setAttribute('data-severity', severity);
   document.title = severity === 'healthy' ? 'Quorate' : `${SEVERITIES[severity]} · Quorate`;
@@ -58,6 +61,7 @@ function redraw(): void {
 async function refreshStatus(): Promise<void> {
   const status = await load<ClusterStatus>('/dashboard/nodes');
   failure = status.failure;
+  errorStatus = status.failure === null ? undefined : status.status;
   if (status.body !== null) {
     const isFirst = !hasCluster();
     needsHistory ||= Date.now() - updatedAt > MAX_GAP_MS;
@@ -84,8 +88,10 @@ async function refreshCounters(): Promise<void> {
 }
 
 async function refreshRankings(): Promise<void> {
-  if (hasCluster() && counterPage === null)
-    render(byId('rankings'), rankings(await load<ClusterTop>('/dashboard/top')));
+  if (!hasCluster() || counterPage !== null) return;
+  const top = await load<ClusterTop>('/dashboard/top');
+  render(byId('rankings'), rankings(top));
+  if (top.body !== null) counters.restrictTo(top.body.prefixes);
 }
 
 function refreshContent(): void {

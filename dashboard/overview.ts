@@ -47,10 +47,17 @@ export function health({ nodes }: View, [first, ...rest]: readonly [Finding, ...
 }
 
 /** Replaces `health` while the serving node's status can't be loaded. `view` is the last one that could. */
-export function lost(view: View | null, since: number, failure: string): Child {
+export function lost(view: View | null, since: number, failure: string, status?: number): Child {
+  if (status === 401)
+    return banner(
+      { severity: 'critical', headline: 'The token is no longer valid' },
+      h('p', {}, 'The node is running, but the state of the cluster is unknown.'),
+      whatToDo('Reload the page, and enter a valid token as the password.'),
+    );
+  const problem = status === undefined ? 'is not responding' : 'returned an error';
   const others = view?.nodes.filter(({ isOwn }) => !isOwn) ?? [];
   return banner(
-    { severity: 'critical', headline: `${view?.cluster.own.node ?? 'The node'} is not responding` },
+    { severity: 'critical', headline: `${view?.cluster.own.node ?? 'The node'} ${problem}` },
     h(
       'p',
       {},
@@ -58,7 +65,9 @@ export function lost(view: View | null, since: number, failure: string): Child {
       h('span', { 'aria-live': 'off' }, `The last update was ${ago(since)} ago.`),
     ),
     whatToDo([
-      'Check that the node is running and that you can reach it. ',
+      status === undefined
+        ? 'Check that the node is running and that you can reach it. '
+        : 'If this lasts, check its log. ',
       others.length === 0
         ? null
         : [
@@ -217,6 +226,6 @@ export function footer({ cluster: { own } }: View): Child {
   const { version, epoch, node } = own;
   return [
     `Quorate ${version}, as seen from ${node ?? 'an unconfigured node'}. Epoch ${epoch}, ${plural(own.records, 'record')} on disk. `,
-    ['/status', '/metrics', '/openapi.json'].map((path) => [h('a', { href: path }, path), ' ']),
+    ['/status', '/metrics', '/docs'].map((path) => [h('a', { href: path }, path), ' ']),
   ];
 }

@@ -3,16 +3,18 @@ import type { Ranked } from '../src/api/top.ts';
 import type { ClusterTop } from '../src/http/dashboard.ts';
 import { linkToCounter } from './counter-page.ts';
 import { type Child, h } from './dom.ts';
-import { count } from './format.ts';
+import { count, restriction } from './format.ts';
 import type { Loaded } from './request.ts';
 
 export function rankings({ body, failure }: Loaded<ClusterTop>): Child {
   if (body === null) return h('p', { class: 'empty' }, `Could not load the hottest counters: ${failure}.`);
-  const { nodes, responding, hottest, rejected } = body;
+  const { nodes, responding, hottest, rejected, prefixes } = body;
+  const note = restriction(prefixes);
   const scope = `in the last minute${responding < nodes ? `, on ${responding} of ${nodes} nodes` : ''}`;
   return [
     ranking('Hottest counters', `Writes ${scope}`, 'counted', hottest),
     ranking('Most rejected', `Rejections ${scope}`, 'rejected', rejected),
+    note === null ? null : h('small', { class: 'restriction' }, note),
   ];
 }
 

@@ -78,6 +78,7 @@ test.serial(
   async (t) => {
     const { directory, file, tokens } = await fileOf(t);
     const token = (await tokens('add', 'ops', '--admin')).output.trim();
+    const monitor = (await tokens('add', 'monitor')).output.trim();
     const [port = 0, redis = 0, other = 0] = await freePorts(3);
     const start = async (...[id, at, ...flags]: readonly [string, number, ...string[]]) => {
       const node = new NodeProcess(id, at, directory, ['--listen', `0.0.0.0:${at}`, ...flags]);
@@ -105,6 +106,8 @@ test.serial(
     process.env.QUORATE_TOKEN = token;
     t.teardown(() => delete process.env.QUORATE_TOKEN);
     t.regex((await members()).output, /does not belong to a cluster yet/);
+    process.env.QUORATE_TOKEN = monitor;
+    t.regex((await quorate('top', '--node', node.node)).output, /This token may not read any counters\./);
 
     await Promise.all([node.stop('SIGTERM'), open.stop('SIGTERM')]);
     t.notRegex(node.log, /authentication disabled/);

@@ -25,6 +25,7 @@ test('top adds up the nodes that it can reach, and names the others', async (t) 
     unreachable: [b.node],
     hottest: [{ name: 'api', count: 2, error: 0 }],
     rejected: [],
+    prefixes: [''],
   });
   await eventually('the writes are in the history', async () => {
     const { samples } = JSON.parse(await (await fetch(`${a.url}/status/history`)).text());

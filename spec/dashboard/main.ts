@@ -15,6 +15,7 @@ import { number } from '../command-line.ts';
 import { missing } from '../harness/network.ts';
 import { Site } from '../harness/site.ts';
 import { Load } from './load.ts';
+import { checkTokens } from './tokens.ts';
 
 /** The page must show a failed node or link within this time. */
 const DETECTION_TIMEOUT_MS = 1_000;
@@ -44,6 +45,7 @@ await new Command('dashboard')
     const site = await Site.create(tarball, 3, false);
     const browser = await chromium.launch({ executablePath: chromiumPath(), args: FLAGS });
     try {
+      await checkTokens(browser, directory, TIMEOUT_MS);
       await site.open();
       await checkDashboard(site, browser, options);
     } finally {

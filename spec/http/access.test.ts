@@ -347,6 +347,7 @@ test("the dashboard adds up the nodes' hottest counters, among those that the to
       { name: 'shop/a', count: 5, error: 0 },
     ],
     rejected: [{ name: 'shop/a', count: 1, error: 0 }],
+    prefixes: ['shop/'],
   });
   t.deepEqual([...shown], [bearer('shop')]);
 });

@@ -23,6 +23,7 @@ test('/top ranks counters by writes and by rejections', async (t) => {
     ],
     rejected: [{ name: 'c', count: 1, error: 0 }],
     unlisted: { hottest: 1, rejected: 0 },
+    prefixes: [''],
   });
   for (const query of ['limit=0', 'limit=501', 'limit=x', 'scope=cluster'])
     t.is((await ask(port, 'GET', `/top?${query}`)).status, 400, query);
@@ -44,6 +45,7 @@ test('/top and details reveal only the counters that the token may read', async 
       );
   }
   t.deepEqual((await getJson(port, '/top', 'shop')).unlisted, { hottest: 0, rejected: 0 });
+  t.deepEqual((await getJson(port, '/top', 'shop')).prefixes, ['shop/']);
   t.is((await ask(port, 'GET', '/top')).status, 401);
   const headers = { Authorization: 'Bearer shop' };
   t.is((await ask(port, 'GET', '/counter/secret/details', { headers })).status, 403);

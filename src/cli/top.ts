@@ -1,5 +1,5 @@
 /** `quorate top`: the hottest and the most rejected counters. Clients use all nodes, so it adds up what each one has seen. */
-import { count } from '../../dashboard/format.ts';
+import { count, restriction } from '../../dashboard/format.ts';
 import type { ConfigReport } from '../api/service.ts';
 import { mergeRankings, type Ranked } from '../api/top.ts';
 import type { Address } from '../cluster/configuration.ts';
@@ -33,17 +33,18 @@ export async function showTop({ node, limit, json }: TopOptions): Promise<void> 
       reports.map((report) => ({ counters: report[kind], unlisted: report.unlisted[kind] })),
       limit,
     ).counters;
-  const [{ windowMs }, hottest, rejected] = [own, merged('hottest'), merged('rejected')];
+  const [{ windowMs, prefixes }, hottest, rejected] = [own, merged('hottest'), merged('rejected')];
   if (json) {
     const nodes = reports.map((report) => report.node ?? node);
-    console.log(JSON.stringify({ windowMs, nodes, unreachable, hottest, rejected }));
+    console.log(JSON.stringify({ windowMs, nodes, unreachable, hottest, rejected, prefixes }));
     return;
   }
   const where = peers.length === 0 ? '' : `, on ${reports.length} of ${peers.length + 1} nodes`;
   const missing = unreachable.length === 0 ? '' : ` No response from ${unreachable.join(', ')}.`;
+  const note = restriction(prefixes);
   console.log(
     [
-      `Writes in the last ${windowMs / 1_000} seconds${where}.${missing}`,
+      `Writes in the last ${windowMs / 1_000} seconds${where}.${missing}${note === null ? '' : `\n${note}`}`,
       hottest.length === 0 ? 'No writes.' : formatRanking('WRITES', hottest),
       rejected.length === 0 ? 'No rejected writes.' : formatRanking('REJECTED', rejected),
     ].join('\n\n'),

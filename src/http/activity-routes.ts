@@ -24,7 +24,7 @@ export function mountActivity(router: Router, { api, authenticator }: RouteOptio
     const parameters = parametersOf(targetOf(ctx.url).query, ['limit']);
     const limit = parameters.has('limit') ? pageLimit(parameters, MAX_TOP) : DEFAULT_TOP;
     const top = activity.top(limit, (name) => client.may('read', name));
-    respond(ctx, jsonAnswer(topReport(api.service.self, top)));
+    respond(ctx, jsonAnswer(topReport(api.service.self, top, client.readablePrefixes())));
   });
   router.get('/status/history', (ctx) => {
     respond(ctx, jsonAnswer({ intervalMs: HISTORY_INTERVAL_MS, samples: history.samples }));
@@ -52,13 +52,14 @@ function jsonAnswer(json: Answer['json'], headers: Headers = {}): Answer {
   };
 }
 
-function topReport(node: Address | null, { hottest, rejected }: Top) {
+function topReport(node: Address | null, { hottest, rejected }: Top, prefixes: readonly string[]) {
   return {
     node,
     windowMs: TOP_WINDOW_MS,
     hottest: hottest.counters,
     rejected: rejected.counters,
     unlisted: { hottest: hottest.unlisted, rejected: rejected.unlisted },
+    prefixes,
   };
 }
 

@@ -76,7 +76,8 @@ export function dashboard(options: DashboardOptions): Middleware {
     } else if (name === 'top') {
       const client = authenticator.clientFrom(ctx.req);
       const own = metrics.activity.top(DEFAULT_TOP, (counter) => client.may('read', counter));
-      const json = { ...clusterTop(own, Object.values(await queryPeers('/top', authorization))) };
+      const peers = Object.values(await queryPeers('/top', authorization));
+      const json = { ...clusterTop(own, peers, client.readablePrefixes()) };
       respond(ctx, { status: 200, headers: {}, text: '', json }, 'json');
     } else await next();
   };
@@ -108,9 +109,10 @@ export function dashboard(options: DashboardOptions): Middleware {
 export interface ClusterTop extends Record<keyof Top, readonly Ranked[]> {
   readonly nodes: number;
   readonly responding: number;
+  readonly prefixes: TopReport['prefixes'];
 }
 
-function clusterTop(own: Top, peers: readonly (TopReport | null)[]): ClusterTop {
+function clusterTop(own: Top, peers: readonly (TopReport | null)[], prefixes: readonly string[]): ClusterTop {
   const reports = peers.filter((report) => report !== null);
   const merged = (kind: keyof Top) => {
     const others = reports.map((report) => ({ counters: report[kind], unlisted: report.unlisted[kind] }));
@@ -121,6 +123,7 @@ function clusterTop(own: Top, peers: readonly (TopReport | null)[]): ClusterTop 
     responding: 1 + reports.length,
     hottest: merged('hottest'),
     rejected: merged('rejected'),
+    prefixes,
   };
 }
 

@@ -17,6 +17,7 @@ const TOP = {
   hottest: [{ name: 'api/alice', count: 120, error: 0 }],
   rejected: [{ name: 'api/alice', count: 20, error: 0 }],
   unlisted: { hottest: 0, rejected: 0 },
+  prefixes: ['api/'],
 };
 
 const top = {
@@ -47,6 +48,11 @@ const top = {
         unlisted: {
           ...object({ hottest: COUNT, rejected: COUNT }),
           description: 'The highest count that a readable counter can have without being in each list.',
+        },
+        prefixes: {
+          type: 'array',
+          items: { type: 'string' },
+          description: 'The prefixes that the token may read. The empty prefix covers all names.',
         },
       }),
     }),
