@@ -66,6 +66,11 @@ export class CounterPage {
   }
 
   async refresh(): Promise<void> {
+    if (this.#name === '.' || this.#name === '..') {
+      this.#details = { body: null, failure: 'a browser cannot put this name in a URL' };
+      this.#show();
+      return;
+    }
     this.#requestId += 1;
     const requestId = this.#requestId;
     const [details, quota] = await Promise.all([load<Details>(`${this.#path}/details`), this.#loadQuota()]);

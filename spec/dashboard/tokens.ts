@@ -35,6 +35,7 @@ export async function checkTokens(browser: Browser, directory: string, timeoutMs
     await post('/counters', 'shop/a 1\ncart/b 1\nsalaries 1');
     await checkPrefixes(await open('shop'));
     await checkIncrement(await open('shop', `http://shop:shop@${node.node}/#/counter/shop%2Fa`));
+    await checkDotName(await open('ops', `${node.url}/#/counter/.`));
     const page = await open('prometheus');
     await page.getByText('This token may not read any counters.').waitFor();
     await writeFile(file, JSON.stringify(listOf({ ops: TOKENS.ops })));
@@ -57,6 +58,12 @@ async function checkPrefixes(page: Page): Promise<void> {
     .waitFor();
   await page.getByText('This token may read only names that start with "cart/" or "shop/".').waitFor();
   assert.doesNotMatch(await page.content(), /salaries/);
+  await page.close();
+}
+
+/** A browser would turn `/counter/./details` into the path of another counter. */
+async function checkDotName(page: Page): Promise<void> {
+  await page.getByText('a browser cannot put this name in a URL').waitFor();
   await page.close();
 }
 
