@@ -19,3 +19,17 @@ test('/docs loads only files that the node serves itself, under a strict Content
   t.is((await ask(port, 'GET', '/docs/none.js')).status, 404);
   t.deepEqual(errors, []);
 });
+
+test('"Try it out" starts without optional parameters, such as an idempotency key or an expiry', async (t) => {
+  const { port } = await serve(t);
+  const [, url = ''] = /url: '(.*?)'/.exec((await ask(port, 'GET', '/docs/start.js')).text) ?? [];
+  const prefilled = new Set<string>();
+  const { paths } = JSON.parse((await ask(port, 'GET', url)).text, (_key, value) => {
+    if (value?.in !== undefined && ('example' in value || 'default' in value.schema))
+      prefilled.add(value.name);
+    return value;
+  });
+  t.deepEqual([...prefilled].sort(), ['Quorate-Limit', 'id', 'name']);
+  const max = paths['/counter/{name}'].post.parameters.find(({ name }: { name: string }) => name === 'max');
+  t.regex(max.description, / Example: `300`\.$/);
+});

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import type { Middleware } from 'koa';
 import { respond } from './answer.ts';
 import { isRead } from './errors.ts';
+import { DOCUMENT } from './openapi/document.ts';
 
 const PAGE = `<!doctype html>
 <html lang="en">
@@ -20,7 +21,7 @@ const PAGE = `<!doctype html>
 `;
 
 /** Swagger UI would otherwise send the document's URL to an online validator. */
-const START = `SwaggerUIBundle({ url: '/openapi.json', dom_id: '#reference', deepLinking: true, validatorUrl: null });
+const START = `SwaggerUIBundle({ url: '/docs/openapi.json', dom_id: '#reference', deepLinking: true, validatorUrl: null });
 `;
 
 /** The dashboard's policy, plus the icons that Swagger UI embeds in its style sheet. */
@@ -46,9 +47,38 @@ function lazyFile(locate: () => string): () => Promise<string> {
 const viewer = lazyFile(() => import.meta.resolve('swagger-ui-dist/swagger-ui-bundle.js'));
 const styles = lazyFile(() => import.meta.resolve('swagger-ui-dist/swagger-ui.css'));
 
+interface Parameter {
+  readonly in?: string;
+  readonly required?: boolean;
+  readonly description: string;
+  readonly example?: unknown;
+  readonly schema: { readonly default?: unknown };
+}
+
+/**
+ * "Try it out" sends the example or the default of every parameter. An optional one would give the counter an expiry, or
+ * keep a second request from counting, so both move into its description.
+ */
+function withoutPresets(_key: string, value: Parameter | null): unknown {
+  if (value?.in === undefined || value.required === true) return value;
+  const { example, ...parameter } = value;
+  const { default: fallback, ...schema } = value.schema;
+  const note = (label: string, preset: unknown) =>
+    preset === undefined ? '' : ` ${label}: \`${[preset].flat().join('`, `')}\`.`;
+  const description = `${value.description}${note('Default', fallback)}${note('Example', example)}`;
+  return { ...parameter, schema, description };
+}
+
+let document: string | undefined;
+function viewerDocument(): string {
+  document ??= JSON.stringify(DOCUMENT, withoutPresets);
+  return document;
+}
+
 const FILES = new Map<string, readonly [type: string, read: () => string | Promise<string>]>([
   ['/docs', ['text/html', () => PAGE]],
   ['/docs/', ['text/html', () => PAGE]],
+  ['/docs/openapi.json', ['application/json', viewerDocument]],
   ['/docs/start.js', ['text/javascript', () => START]],
   ['/docs/swagger-ui.js', ['text/javascript', viewer]],
   ['/docs/swagger-ui.css', ['text/css', styles]],
