@@ -40,7 +40,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: quorate:0.3.0
+              image: quorate:1.0.0
               env:
                 - name: QUORATE_NODE
                   value: quorate
