@@ -19,8 +19,8 @@ bench() {
   step bench -- --results "$results" --durability disk "$@"
 }
 
-step harness -- all --seed 1 --results "$results/harness.jsonl" >"$results/harness.txt"
 step fuzz -- --seed 1 >"$results/fuzz.txt"
+step harness -- all --seed 1 --results "$results/harness.jsonl" >"$results/harness.txt"
 bench churn
 bench churn --keyed
 bench capacity --limit 10000000 --brief
