@@ -1,9 +1,12 @@
-import test, { type ExecutionContext } from 'ava';
+import { setImmediate } from 'node:timers/promises';
+import test from 'ava';
 import { isFull } from '../extent.ts';
 import { runEntriesSeed, runLifecycleSeed, runScriptsSeed } from './lifecycle/run.ts';
 
 const SEEDS = isFull ? 2_000 : 25;
 const LOST_DISK_SEEDS = isFull ? 300 : 4;
+/** AVA gives up if no test finishes for five minutes. */
+const SEEDS_PER_TEST = 100;
 
 const FAULTS = ['crash', 'leader fails', 'wall clock', 'epoch'];
 
@@ -71,36 +74,38 @@ const SCENARIOS = [
   },
 ];
 
-/** Runs the seeds from 1 on, and returns those of the `expected` events that never happened. */
-function missingFrom(
-  t: ExecutionContext,
-  { option, run }: (typeof SCENARIOS)[number],
+/** Declares the tests that run the seeds from 1 on. The last one fails if one of the `expected` events never happened. */
+function testSeeds(
+  { option, title, run }: (typeof SCENARIOS)[number],
   { seeds, losesDisks }: { readonly seeds: number; readonly losesDisks: boolean },
   expected: readonly string[],
-): string[] {
+): void {
+  const condition = losesDisks ? 'if disks are lost too' : 'under all faults';
   const happened = new Map<string, number>();
-  for (let seed = 1; seed <= seeds; seed += 1) {
-    try {
-      for (const [kind, count] of Object.entries(run(seed, { losesDisks }).counts))
-        happened.set(kind, (happened.get(kind) ?? 0) + count);
-    } catch (cause) {
-      const command = `npm run sim -- ${option}${losesDisks ? ' --lost-disks' : ''} --seed ${seed}`;
-      throw new Error(`seed ${seed} failed; replay it with: ${command}`, { cause });
-    }
+  const missing = () => expected.filter((kind) => !happened.has(kind));
+  for (let first = 1; first <= seeds; first += SEEDS_PER_TEST) {
+    const last = Math.min(seeds, first + SEEDS_PER_TEST - 1);
+    test.serial(`seeds ${first} to ${last}: ${title} ${condition}`, async (t) => {
+      for (let seed = first; seed <= last; seed += 1) {
+        // Lets AVA report the previous test.
+        await setImmediate();
+        try {
+          for (const [kind, count] of Object.entries(run(seed, { losesDisks }).counts))
+            happened.set(kind, (happened.get(kind) ?? 0) + count);
+        } catch (cause) {
+          const command = `npm run sim -- ${option}${losesDisks ? ' --lost-disks' : ''} --seed ${seed}`;
+          throw new Error(`seed ${seed} failed; replay it with: ${command}`, { cause });
+        }
+      }
+      if (last < seeds) return t.pass();
+      t.log(Object.fromEntries(happened));
+      t.deepEqual(missing(), []);
+    });
   }
-  t.log(Object.fromEntries(happened));
-  return expected.filter((kind) => !happened.has(kind));
 }
 
 for (const scenario of SCENARIOS) {
-  const { title, covered } = scenario;
-
-  test(`seeds 1 to ${SEEDS}: ${title} under all faults`, (t) => {
-    t.deepEqual(missingFrom(t, scenario, { seeds: SEEDS, losesDisks: false }, [...FAULTS, ...covered]), []);
-  });
-
-  test(`seeds 1 to ${LOST_DISK_SEEDS}: ${title} if disks are lost too`, (t) => {
-    const expected = ['disk lost', 'forgotten', ...(isFull ? ['disk replaced'] : [])];
-    t.deepEqual(missingFrom(t, scenario, { seeds: LOST_DISK_SEEDS, losesDisks: true }, expected), []);
-  });
+  testSeeds(scenario, { seeds: SEEDS, losesDisks: false }, [...FAULTS, ...scenario.covered]);
+  const losses = ['disk lost', 'forgotten', ...(isFull ? ['disk replaced'] : [])];
+  testSeeds(scenario, { seeds: LOST_DISK_SEEDS, losesDisks: true }, losses);
 }
