@@ -61,8 +61,6 @@ export interface LifecyclePlan extends Workload, Mischief {
   readonly entries: EntryWorkload | null;
   readonly scripts: ScriptWorkload | null;
   readonly steps: readonly Step[];
-  /** Whether messages stop being reordered when the other faults stop. */
-  readonly healsOrder?: boolean;
   /** When all clocks step together, and by how many milliseconds. This is how counters get old enough to purge. */
   readonly leaps: readonly { readonly at: number; readonly by: number }[];
 }
@@ -185,9 +183,7 @@ export function withLostDisks(plan: LifecyclePlan, random: SeededRandom): Lifecy
   ];
   const machines = [...plan.nodes, ...plan.spares];
   const losses = moments.map((at): Step => ({ kind: 'wipe', at, node: random.pick(machines) }));
-  // Every reordered advance costs a follower a catch-up. Without a voter to spare, each eviction waits for one, and with
-  // tiny pages and space for one recent entry, the retries would take a minute.
-  return { ...plan, steps: [...plan.steps, ...losses], healsOrder: true };
+  return { ...plan, steps: [...plan.steps, ...losses] };
 }
 
 /** Random moments of the fault phase that are `mean` milliseconds apart on average. */

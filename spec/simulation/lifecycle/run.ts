@@ -137,7 +137,6 @@ function play(
   agenda.runUntil(FAULT_PHASE_MS);
   history.checkChain();
   cluster.heal();
-  if (plan.healsOrder) world.faultRates = { ...world.faultRates, isOrdered: true };
   const eventually = (invariant: string, within: number, problem: () => string | null) =>
     must(invariant, () => {
       if (!waitUntil(world, within, () => problem() === null)) throw new Error(problem() as string);
@@ -147,6 +146,9 @@ function play(
   must('settles', () => settle(world, cluster, COMMIT_TIMEOUT_MS));
   const convergedIn = agenda.now - FAULT_PHASE_MS;
   if (entryClients !== null) {
+    // Links are TCP connections. Every reordered advance costs a follower a catch-up, which evictions may have to wait for.
+    // With tiny pages and space for one recent entry, the retries could then take a minute.
+    world.faultRates = { ...world.faultRates, isOrdered: true };
     must('answered', () => answerAll(world, entryClients));
     eventually('converges', COMMIT_TIMEOUT_MS, () => clients.unfinished);
     must('settles', () => settle(world, cluster, COMMIT_TIMEOUT_MS));
