@@ -1,6 +1,7 @@
 /** Error responses for requests that could not be parsed, which are written directly to the socket. */
 import type { Socket } from 'node:net';
-import { LINGER_MS, MAX_HEADER_BYTES, MAX_URL_BYTES } from '../limits.ts';
+import { MAX_HEADER_BYTES, MAX_URL_BYTES } from '../limits.ts';
+import { endWith } from '../net/sockets.ts';
 import { type Answer, problem, reasonPhrase } from './answer.ts';
 
 export const LATE = problem('request-timeout', 'the request did not arrive in time');
@@ -55,7 +56,5 @@ export function rejectConnection(socket: Socket, { status, headers, text }: Answ
     'Content-Type: text/plain; charset=utf-8',
     `Content-Length: ${Buffer.byteLength(text)}`,
   ];
-  socket.end(`${head.join('\r\n')}\r\n\r\n${text}`);
-  const timer = setTimeout(() => socket.destroy(), LINGER_MS);
-  socket.once('close', () => clearTimeout(timer));
+  endWith(socket, `${head.join('\r\n')}\r\n\r\n${text}`);
 }

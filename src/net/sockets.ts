@@ -5,6 +5,7 @@
 import { connect as connectSocket, Socket, type TcpNetConnectOpts } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { Duplex } from 'node:stream';
+import { LINGER_MS } from '../limits.ts';
 
 /** The maximum size of one read, as suggested by libuv. */
 const READ_BYTES = 65_536;
@@ -38,6 +39,16 @@ export function adopt(accepted: Socket & Accepted): Socket {
   const socket = new Socket(options);
   if (accepted.readableLength > 0) socket.unshift(accepted.read(accepted.readableLength));
   return Object.assign(socket, { server: _server, _server });
+}
+
+/**
+ * Sends a short, final message, and closes the socket within LINGER_MS. The client may never close its side, and in Node.js
+ * 26.10.0, a write to a TLS socket can stay pending forever.
+ */
+export function endWith(socket: Duplex, message: string): void {
+  socket.end(message);
+  const timer = setTimeout(() => socket.destroy(), LINGER_MS);
+  socket.once('close', () => clearTimeout(timer));
 }
 
 /** Bytes that a paused TLS socket still reads. */

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { LINGER_MS } from '../limits.ts';
+import { LINGER_MS, SEND_TIMEOUT_MS } from '../limits.ts';
 import { ByteQueue } from './byte-queue.ts';
 
 /** A connection's output buffer. Replies go straight to the socket unless the client has fallen behind. */
@@ -34,13 +34,19 @@ export class Output {
     this.#backlog.push(text);
   }
 
-  /** Closes the connection once every reply is written. */
+  /** Closes the connection once every reply is written, or if none has been for SEND_TIMEOUT_MS. */
   end(): void {
     if (this.#isEnding) return;
     this.#isEnding = true;
     // Closing a socket with unread input resets the connection, and the client could lose the last replies.
     this.#socket.resume();
     if (this.#backlog.length === 0) this.#close();
+    let unsent = this.bytes;
+    const timer = setInterval(() => {
+      if (this.bytes === unsent) this.#socket.destroy();
+      unsent = this.bytes;
+    }, SEND_TIMEOUT_MS).unref();
+    this.#socket.once('close', () => clearInterval(timer));
   }
 
   discard(): void {

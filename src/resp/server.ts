@@ -7,6 +7,7 @@ import type { ConnectionLimits } from '../net/connection-limits.ts';
 import { bind, Listener } from '../net/listener.ts';
 import { Scheduler } from '../net/scheduler.ts';
 import type { Security } from '../net/security.ts';
+import { endWith } from '../net/sockets.ts';
 import type { Settings } from '../settings.ts';
 import { CommandError } from './arguments.ts';
 import { Connection, type Eviction } from './connection.ts';
@@ -83,7 +84,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
   const serve = (socket: Socket) => {
     const isAdmitted = clients.enter(socket);
     if (isAdmitted) connections.set(socket, new Connection(socket, { ...shared, access: accessOf(socket) }));
-    else socket.on('error', () => {}).end(FULL);
+    else endWith(socket.on('error', () => {}).resume(), FULL);
     socket.once('close', () => {
       connections.delete(socket);
       clients.leave(socket);
@@ -93,7 +94,7 @@ export function createRespServer(options: RespServerOptions): RespServer {
     security,
     clients,
     serve,
-    reject: (socket) => socket.end(NO_TLS).resume(),
+    reject: (socket) => endWith(socket.resume(), NO_TLS),
   });
   const server = createServer({ allowHalfOpen: true }, (accepted) => listener.enter(accepted));
   return {

@@ -4,6 +4,7 @@ import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import type { Security } from '../net/security.ts';
+import { endWith } from '../net/sockets.ts';
 import { Channel } from './channel.ts';
 import {
   checkHello,
@@ -140,6 +141,6 @@ function reject(socket: Duplex, { status, reason }: Rejection, headers: Fields):
     'Content-Length': `${Buffer.byteLength(text)}`,
     ...headers,
   };
-  socket.end(responseHead(status, fields) + text);
+  endWith(socket, responseHead(status, fields) + text);
   socket.on('finish', () => socket.destroy());
 }
