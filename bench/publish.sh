@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the figures in README.md, docs/performance.md and docs/reliability.md, except for the soak, on one commit.
-# It takes about two hours, and needs root, the harness's tools, redis-benchmark, Redis, Valkey and PostgreSQL.
+# It takes about 90 minutes, and needs root, the harness's tools, redis-benchmark, Redis, Valkey and PostgreSQL.
 #
 #     bench/publish.sh [DIRECTORY]    writes the results there; the default is bench/results/COMMIT
 set -uo pipefail
