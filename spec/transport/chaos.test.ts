@@ -90,6 +90,10 @@ function consistent({ events, links }: TestNode): boolean {
 test('links stay consistent under random connection failures, and all recover afterward', async (t) => {
   const all = await Promise.all(['127.0.0.1', '127.0.0.2', '127.0.0.3'].map(proxied));
   const nodes = all.map(({ node }) => node);
+  t.teardown(async () => {
+    await Promise.all(nodes.map((each) => each.kill()));
+    for (const { proxy } of all) proxy.close();
+  });
   const names = nodes.map(({ node }) => node);
   for (const { links, node } of nodes) {
     const instance = { incarnation: 1, identity: node, boot: node };
@@ -124,6 +128,4 @@ test('links stay consistent under random connection failures, and all recover af
     nodes.flatMap(({ failures }) => failures.filter(({ path }) => path?.startsWith('/peer/'))),
     [],
   );
-  await Promise.all(nodes.map((each) => each.kill()));
-  for (const { proxy } of all) proxy.close();
 });
