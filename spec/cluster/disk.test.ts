@@ -1,14 +1,11 @@
-import { execFile } from 'node:child_process';
 import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import test from 'ava';
 import { slowTest } from '../extent.ts';
+import { mountDisk, resizeDisk } from '../store/disk.ts';
 import { firstLine, start } from '../store/programs/child.ts';
 import { LONG_AMOUNT, rotateJournal } from './journal.ts';
 import { type NodeProcess, ProcessCluster } from './processes.ts';
-
-const execute = promisify(execFile);
 
 const AT_ONCE = 32;
 
@@ -40,13 +37,7 @@ test('a node exits with a clear error when its disk is full, and recovers withou
   await cluster.lose(victim);
   const disk = cluster.home(victim);
   await mkdir(disk);
-  try {
-    await execute('mount', ['-t', 'tmpfs', '-o', 'size=24m', 'none', disk]);
-  } catch (error) {
-    t.log('SKIPPED: mounting a disk requires root', String(error));
-    t.pass();
-    return;
-  }
+  if (!(await mountDisk(t, disk, 'size=24m'))) return;
   try {
     await victim.start();
     for (const node of cluster.nodes) await node.request('POST', '/config', cluster.config);
@@ -81,7 +72,7 @@ test('a node exits with a clear error when its disk is full, and recovers withou
     t.deepEqual(new Set(await Promise.all(acknowledged.map(read))), new Set([LONG_AMOUNT]));
     for (const total of await Promise.all(uncertain.map(read))) t.true(['0', LONG_AMOUNT].includes(total));
 
-    await execute('mount', ['-o', 'remount,size=64m', disk]);
+    await resizeDisk(disk, '64m');
     await victim.start();
     await victim.ready();
     t.is((await victim.request('GET', '/counter/after/consistent_value')).body, '1');
@@ -90,7 +81,6 @@ test('a node exits with a clear error when its disk is full, and recovers withou
     throw error;
   } finally {
     await victim.stop('SIGKILL');
-    await execute('umount', [disk]);
   }
 });
 

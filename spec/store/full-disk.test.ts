@@ -1,15 +1,11 @@
-import { execFile } from 'node:child_process';
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { StoreError } from '../../src/store/errors.ts';
 import { JOURNAL_BYTES } from '../../src/store/journal.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
+import { mountDisk, resizeDisk } from './disk.ts';
 import { run } from './programs/child.ts';
 import { temporaryDirectory } from './temporary.ts';
-
-const execute = promisify(execFile);
 
 /** Runs `body` on a new tmpfs, or skips it if this user cannot mount one. */
 async function withDisk(
@@ -17,20 +13,8 @@ async function withDisk(
   options: string,
   body: (disk: string) => Promise<void>,
 ): Promise<void> {
-  const disk = join(await temporaryDirectory(t), 'disk');
-  await mkdir(disk);
-  try {
-    await execute('mount', ['-t', 'tmpfs', '-o', options, 'none', disk]);
-  } catch (error) {
-    t.log('SKIPPED: mounting a disk requires root', String(error));
-    t.pass();
-    return;
-  }
-  try {
-    await body(disk);
-  } finally {
-    await execute('umount', [disk]);
-  }
+  const disk = await temporaryDirectory(t);
+  if (await mountDisk(t, disk, options)) await body(disk);
 }
 
 for (const [full, journalBytes] of [
@@ -49,7 +33,7 @@ for (const [full, journalBytes] of [
       t.is(report.readSlot, report.acknowledged);
       t.is(report.position, report.acknowledged);
 
-      await execute('mount', ['-o', 'remount,size=80m', disk]);
+      await resizeDisk(disk, '80m');
       const { lines } = await run(t, 'open', directory);
       const counters = 19 * report.acknowledged + 2;
       t.like(JSON.parse(lines.join()), { outcome: 'read', counters, sum: String(report.acknowledged) });
