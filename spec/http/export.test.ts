@@ -154,3 +154,21 @@ test('a restored limit window ends within its length, even if the backup says la
   t.is((await ask(port, 'POST', '/import', { body: JSON.stringify({ counters }) })).status, 200);
   t.regex(service.calls.join(), /"ends":1001000,"from":1000000/);
 });
+
+test('an import takes a value as a JSON number, and keeps it exact', async (t) => {
+  const { port } = await serve(t);
+  const post = (name: string, value: string) =>
+    ask(port, 'POST', '/import', {
+      body: `{"counters": [{"name": ${JSON.stringify(name)}, "value" : ${value} }]}`,
+    });
+  for (const [name, value] of [
+    ['a', '0'],
+    ['b', '-9007199254740993'],
+    ['{"value": 5}', '7'],
+  ] as const) {
+    t.is((await post(name, value)).status, 200);
+    const { text, headers } = await ask(port, 'GET', `/counter/${encodeURIComponent(name)}`);
+    t.deepEqual([text, headers['counter-exists']], [value, undefined]);
+  }
+  for (const value of ['1.5', '1e3', '05']) t.is((await post('c', value)).status, 400, value);
+});

@@ -179,3 +179,9 @@ test("a gateway may forward the headers of an end user's cross-origin request", 
   const webSocket = { Origin: 'http://shop.example', Connection: 'Upgrade', Upgrade: 'websocket' };
   t.is((await check('limit=9/1m', webSocket)).status, 200);
 });
+
+test("a browser's URL may be longer than the limit for other routes", async (t) => {
+  const { check } = await start(t);
+  const path = `/gateway/api/${'x'.repeat(MAX_URL_BYTES)}`;
+  t.is((await check('limit=1/1m', { 'User-Agent': 'Mozilla/5.0' }, path)).status, 200);
+});

@@ -137,6 +137,8 @@ const INVALID = [
   [`DELETE ${HOLD}`, '{"amount": 5}', /^unknown field "amount"; expected none/],
   ['POST /counters', '{"counters": []}', /^counters must be a list of 1 to 1000/],
   ['POST /counters', '[{"name": "a", "amount": 1}]', /^the body must be an object like \{"counters"/],
+  ['POST /counters', '{}', /^counters must be a list of 1 to 1000/],
+  ['POST /counters', '{"items": [{"name": "a", "amount": 1}]}', /^unknown field "items"; expected counters/],
   ['POST /counters', '{"counters": [5]}', /^counters\[0\]: a counter must be an object/],
   ['POST /counters', '{"counters": [], "max": 1}', /^unknown field "max"/],
   ['POST /counters', '{"counters": [], "hold": "h"}', /^hold requires all/],

@@ -7,10 +7,15 @@ import test from 'ava';
 import { problem } from '../../src/http/answer.ts';
 import { rejectConnection } from '../../src/http/malformed.ts';
 import { LINGER_MS, SEND_TIMEOUT_MS } from '../../src/limits.ts';
-import type { Security } from '../../src/net/security.ts';
+import { ConnectionLimits, UNLIMITED } from '../../src/net/connection-limits.ts';
+import { OPEN, type Security } from '../../src/net/security.ts';
 import { Output } from '../../src/resp/output.ts';
 import { LinkAcceptor } from '../../src/transport/accept.ts';
 import type { PeerRegistry } from '../../src/transport/hello.ts';
+import { serveResp } from '../resp/harness.ts';
+import { identity, securityOf } from './credentials.ts';
+
+const own = await identity();
 
 /** A socket whose writes complete only when the test says so. */
 function stuckSocket() {
@@ -19,7 +24,7 @@ function stuckSocket() {
   return { socket: socket as Socket, completeWrite: () => pending.shift()?.() };
 }
 
-/** `run` must be synchronous, because AVA needs the real timers. */
+/** `run` must be synchronous, because other tests run concurrently. */
 function withMockTimers(run: (tick: (milliseconds: number) => void) => void): void {
   mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
   try {
@@ -64,3 +69,24 @@ test('a Redis connection that is ending is closed once its replies stop being se
     t.true(socket.destroyed);
   });
 });
+
+for (const [error, limits, security] of [
+  ['max number of clients reached', { ...UNLIMITED, limit: 0 }, OPEN],
+  ['this port requires TLS', UNLIMITED, securityOf({ own })],
+] as const) {
+  test.serial(`the node closes a Redis connection that stays open after "${error}"`, async (t) => {
+    const enter = mock.method(ConnectionLimits.prototype, 'enter');
+    mock.timers.enable({ apis: ['setTimeout'] });
+    try {
+      const { client } = await serveResp(t, {}, limits, security);
+      client.write('PING\r\n');
+      await client.received(error);
+      const socket = enter.mock.calls[0]?.arguments[0];
+      t.false(socket?.destroyed);
+      mock.timers.tick(LINGER_MS);
+      t.true(socket?.destroyed);
+    } finally {
+      mock.reset();
+    }
+  });
+}

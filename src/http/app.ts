@@ -148,20 +148,21 @@ const PATHS = `Available routes:
 
 /** Captures a name and a hold's ID, which may both have slashes, and the route after them. */
 const NESTED_NAME =
-  /^\/counter\/([^/]+(?:\/[^/]+)*?)(?:\/holds\/(.+?)(\/commit|\/extend)?|(\/(?:value|consistent_value|quota|details)))?$/;
+  /^\/counter\/(|.*?[^/])(?:\/holds\/(.+?)(\/commit|\/extend)?|(\/(?:value|consistent_value|quota|details)))?$/;
 
 function notFound(path: string): HttpProblem {
   const what = `no such path: ${quote(path)}`;
-  const [, name, id, action = '', read = ''] = NESTED_NAME.exec(path) ?? [];
-  if (name === undefined) {
+  const [, name = '', id, action = '', read = ''] = NESTED_NAME.exec(path) ?? [];
+  if (name === '') {
     // The list suits a terminal. In JSON it would be one long line in the client's log.
     const members = { detail: `${what}; see /docs for the available routes` };
     return new HttpProblem('not-found', `${what}\n${PATHS}`, { members });
   }
-  const encoded = (text: string) => text.replaceAll('/', '%2F');
+  // The suggestion is not truncated, so that it can be copied. `escape` encodes one character per byte.
+  const encoded = (text: string) => text.replaceAll('/', '%2F').replace(/[^!#-~]/g, escape);
   const fixed = `/counter/${encoded(name)}${id === undefined ? read : `/holds/${encoded(id)}${action}`}`;
   const part = name.includes('/') ? "the counter's name" : "the hold's ID";
-  return new HttpProblem('not-found', `${what}; if ${part} contains "/", encode it as %2F: ${quote(fixed)}`);
+  return new HttpProblem('not-found', `${what}; if ${part} contains "/", encode it as %2F: "${fixed}"`);
 }
 
 const answerUnrouted: Middleware = (ctx) => {

@@ -18,7 +18,7 @@ import {
 } from '../limits.ts';
 import { type Answer, problem, respond, unavailableAnswer } from './answer.ts';
 import { demand } from './authenticator.ts';
-import { readBody } from './body.ts';
+import { readBody, textOf } from './body.ts';
 import { parseBody } from './config-routes.ts';
 import type { RouteOptions } from './counter-routes.ts';
 import { badRequest } from './errors.ts';
@@ -40,8 +40,13 @@ type Import = z.infer<typeof Import>;
 
 const EXPECTED = 'expected a JSON object like {"counters": [{"name": "apples", "value": "5"}]}';
 
+/** A `value` field that is an integer. It can't match inside a string, where the quotes would be escaped. */
+const NUMERIC_VALUE = /([{,]\s*"value"\s*:\s*)(-?(?:0|[1-9][0-9]*))(?=\s*[,}])/g;
+
 function parseImport(body: Buffer, service: NodeService): Import {
-  const { data: request, error } = Import.safeParse(parseBody(body, EXPECTED));
+  // JSON.parse would round a value above 2^53, and a reviver would run for every element of a large body.
+  const text = textOf(body, EXPECTED).replace(NUMERIC_VALUE, '$1"$2"');
+  const { data: request, error } = Import.safeParse(parseBody(text, EXPECTED));
   if (request === undefined) throw badRequest(`${describeIssue(error)}; ${EXPECTED}; nothing was changed`);
   const { counters = [], entries = [] } = request;
   rejectDuplicates(

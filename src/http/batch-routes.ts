@@ -44,9 +44,13 @@ interface Addition {
 const PARAMETERS = ['expire', ...ALL_OR_NOTHING_PARAMETERS];
 const EXPECTED = `expected 1 to ${COUNTERS_PER_BATCH} lines like "apples 5"`;
 
-/** Whether the body is one JSON value rather than lines. A bare list counts, so that its error shows the right shape. */
+/** An object that can't be a line: it is empty, is spread over several lines, or starts with a list of objects. */
+const NOT_A_LINE = /^\s*\{\s*(?:[\n}]|"\w+"\s*:\s*\[\s*\{)/;
+const BARE_LIST = /^\s*\[\s*\{\s*"/;
+
+/** Whether the body is one JSON value rather than lines. Near misses count, so that their errors show the right shape. */
 function isDocument(body: string): boolean {
-  return isJson(body) ? /"counters"\s*:|^\s*\{\s*\n/.test(body) : /^\s*\[\s*\{\s*"/.test(body);
+  return isJson(body) ? /"counters"\s*:/.test(body) || NOT_A_LINE.test(body) : BARE_LIST.test(body);
 }
 
 function documentOf(query: string, body: string, isAll: boolean) {

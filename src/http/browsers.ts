@@ -85,7 +85,9 @@ export function guardAgainstPages({ service, origins, hosts, requiresToken }: Br
       const page = headers.origin === undefined ? 'another site' : quote(headers.origin);
       throw rejection('cross-origin', `a page from ${page} may not send this request: see --allow-origins`);
     }
-    if (requiresToken || isOverHttps(ctx.req) || HEALTH_CHECKS.includes(ctx.path)) return next();
+    // `ctx.path` rejects a long URL, which a gateway may have taken from its end user.
+    const isHealthCheck = () => !isGatewayCheck(ctx.url) && HEALTH_CHECKS.includes(ctx.path);
+    if (requiresToken || isOverHttps(ctx.req) || isHealthCheck()) return next();
     // If a proxy replaces Host, the Origin of a write still has the name that the browser used.
     const urls = [`http://${headers.host}`, ...(isWrite && headers.origin ? [headers.origin] : [])];
     const untrusted = urls.map(hostNameOf).find((name) => !isTrusted(name));

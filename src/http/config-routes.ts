@@ -58,7 +58,7 @@ function readNodes(entries: readonly unknown[], context: z.RefinementCtx): reado
 }
 
 function parseConfig(body: Buffer): ConfigRequest {
-  const result = Config.safeParse(parseBody(body));
+  const result = Config.safeParse(parseBody(textOf(body, EXPECTED)));
   if (result.success) {
     const { actors: addresses, forget, epoch } = result.data;
     return { addresses, forget: forget.map(normalized), epoch };
@@ -73,9 +73,8 @@ function normalized(name: string): string {
   return parsed.kind === 'node' ? parsed.node : name;
 }
 
-export function parseBody(body: Buffer, expected = EXPECTED): unknown {
-  if (body.length === 0) throw badRequest(`the body is empty; ${expected}`);
-  const text = textOf(body, expected);
+export function parseBody(text: string, expected = EXPECTED): unknown {
+  if (text === '') throw badRequest(`the body is empty; ${expected}`);
   try {
     return JSON.parse(text);
   } catch (cause) {

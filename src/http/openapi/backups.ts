@@ -10,6 +10,11 @@ function schemaOf(record: z.ZodType) {
 }
 
 const COUNTER = schemaOf(CounterRecord);
+/** A request may also give the value as a JSON number. */
+const IMPORTED_COUNTER = {
+  ...COUNTER,
+  properties: { ...COUNTER.properties, value: { anyOf: [COUNTER.properties?.value, { type: 'integer' }] } },
+};
 const OUTCOME = { enum: [...RESTORE_OUTCOMES] };
 
 const EXAMPLE = `{"format":"quorate-backup","version":2,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","horizon":0,"size":1}
@@ -60,7 +65,7 @@ const importBody = {
       schema: object(
         {},
         {
-          counters: { type: 'array', maxItems: COUNTERS_PER_IMPORT, items: COUNTER },
+          counters: { type: 'array', maxItems: COUNTERS_PER_IMPORT, items: IMPORTED_COUNTER },
           entries: { type: 'array', maxItems: COUNTERS_PER_IMPORT, items: schemaOf(EntryRecord) },
           horizon: { type: 'integer', minimum: 0, description: "The `horizon` in the backup's header." },
           overwrite: {
