@@ -2,6 +2,8 @@ import test from 'ava';
 import fc from 'fast-check';
 import { nodeEndpoint } from '../../src/cluster/addresses.ts';
 import { NO_ACKS } from '../../src/counter/acks.ts';
+import { isDisconnect } from '../../src/http/errors.ts';
+import { LINK_PATH } from '../../src/transport/hello.ts';
 import { linked, numbered, startNode, type TestNode, tick, turn } from './nodes.ts';
 import { type Cable, type RawServer, startProxy } from './raw.ts';
 
@@ -124,8 +126,10 @@ test('links stay consistent under random connection failures, and all recover af
     { numRuns: 60, endOnFailure: true },
   );
   t.true(downs > 50, `only ${downs} links were cut`);
+  // A reset can hit a gossip request in flight, which the server doesn't treat as an error. A link must never reach Koa.
+  const failures = nodes.flatMap((node) => node.failures);
   t.deepEqual(
-    nodes.flatMap(({ failures }) => failures.filter(({ path }) => path?.startsWith('/peer/'))),
+    failures.filter(({ path, error }) => path === LINK_PATH || !isDisconnect(error)),
     [],
   );
 });
