@@ -33,7 +33,8 @@ test('hints for the command line depend on the error code, not on the message', 
     const node = await fakeNode(t, (_, response) =>
       response.writeHead(status, { 'Quorate-Error': code }).end('any text'),
     );
-    await t.throwsAsync(add('a', 1n, { node, timeout: status === 503 ? 100 : 60_000 }), { message });
+    // A 503 is retried until the timeout, which must leave a busy machine time for one response.
+    await t.throwsAsync(add('a', 1n, { node, timeout: status === 503 ? 3_000 : 60_000 }), { message });
   }
 });
 
