@@ -198,6 +198,20 @@ test('a token needs permission for every counter before any is touched', async (
   t.is((await post(counters, { Authorization: 'Bearer adder' })).status, 200);
 });
 
+test('a 403 says nothing about earlier attempts with a hold ID, whether it is in the query or the body', async (t) => {
+  const { send } = await setUp(t, { authenticator: new Authenticator(tokensOf(ALL)) });
+  const counters = [{ name: 'other', amount: 1 }];
+  for (const [query, fields, outcome] of [
+    ['?all&hold=a&ttl=1m', {}, 'unknown'],
+    ['', { all: true, hold: 'a', ttl: '1m' }, 'unknown'],
+    ['', { all: true }, 'not-counted'],
+  ] as const) {
+    const body = JSON.stringify({ counters, ...fields });
+    const response = await send('POST', `/counters${query}`, body, { Authorization: 'Bearer shop' });
+    t.like(response, { status: 403, headers: { 'counter-outcome': outcome } }, body);
+  }
+});
+
 test('an invalid counter is a 400 that names the field, and no counter is touched', async (t) => {
   const { post, service } = await setUp(t);
   const cases = [

@@ -56,11 +56,13 @@ export async function serveAllOrNothing(
   const holdTtl = id === null ? null : holdTtlOf(parameters);
   const key = id === null ? requestKeyOf(headers, service) : holdKey(id, retentionOf(headers, service));
   const parts = partsOf(counters, service.now);
+  const canRetry = id !== null || hasKey(headers);
+  // The hold's ID may have come from the body, where `answerErrors` can't see it.
+  ctx.state.isKeyed = canRetry;
   const client = authenticator.clientFrom(ctx.req);
   for (const { name } of parts) demand(client, 'add', name);
   const request: AllOrNothingRequest = { type: 'all or nothing', parts, key, holdTtl };
   const result = await new Promise<AllOrNothingResult>((done) => client.limit(api)(request, done));
-  const canRetry = id !== null || hasKey(headers);
   respond(ctx, toChange(answerOf(result, { id, canRetry }, service), canRetry));
 }
 

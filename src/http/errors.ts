@@ -60,10 +60,14 @@ export function isGatewayCheck(url: string): boolean {
 }
 
 /** Adds `Counter-Outcome` to the error response if the request was a write to a counter. */
-export function withOutcome({ method, headers, url = '' }: IncomingMessage, answer: Answer): Answer {
+export function withOutcome(
+  { method, headers, url = '' }: IncomingMessage,
+  answer: Answer,
+  isKeyed = false,
+): Answer {
   const target = withoutHost(url);
   if (isRead(method) || !COUNTER_PATHS.test(target)) return answer;
-  return toChange(answer, hasKey(headers) || HOLD_PATHS.test(target));
+  return toChange(answer, isKeyed || hasKey(headers) || HOLD_PATHS.test(target));
 }
 
 export function answerErrors(onError: OnError): Middleware {
@@ -72,7 +76,7 @@ export function answerErrors(onError: OnError): Middleware {
       await next();
     } catch (error) {
       const reads = isRead(ctx.method) && !isGatewayCheck(ctx.url);
-      respond(ctx, withOutcome(ctx.req, answerTo(error, reads, onError)));
+      respond(ctx, withOutcome(ctx.req, answerTo(error, reads, onError), ctx.state.isKeyed));
     }
   };
 }
