@@ -2,8 +2,8 @@
 import type { Details } from '../src/http/activity-routes.ts';
 import { tile } from './charts.ts';
 import { type Child, h, render } from './dom.ts';
-import { count, digits, duration, plural } from './format.ts';
-import { MAX_RANGE_MS } from './model.ts';
+import { count, digits, duration, escapeName, plural } from './format.ts';
+import { type FromNodes, MAX_RANGE_MS } from './model.ts';
 import { plot } from './plot.ts';
 import { type Loaded, load, urlOf } from './request.ts';
 
@@ -15,6 +15,12 @@ interface Quota {
   readonly limits: readonly Meter[];
 }
 
+/** A counter's meters, and the peer that reported them, or null if the serving node did. */
+interface Windows {
+  readonly meters: readonly Meter[];
+  readonly peer: string | null;
+}
+
 const ROUTE = '#/counter/';
 const TOKEN_FIELD = {
   name: 'token',
@@ -24,7 +30,7 @@ const TOKEN_FIELD = {
   'aria-label': 'Token',
 };
 
-export function linkToCounter(name: string, text = name): Child {
+export function linkToCounter(name: string, text = escapeName(name)): Child {
   return h('a', { href: `${ROUTE}${encodeURIComponent(name)}` }, text);
 }
 
@@ -43,6 +49,7 @@ export class CounterPage {
   readonly #name: string;
   readonly #path: string;
   #details: Loaded<Details> | null = null;
+  #windows: Windows = { meters: [], peer: null };
   #isStale = false;
   #points: { readonly at: number; readonly value: number }[] = [];
   /** The query of the quota that the user asked for. */
@@ -74,12 +81,23 @@ export class CounterPage {
     this.#requestId += 1;
     const requestId = this.#requestId;
     const [details, quota] = await Promise.all([load<Details>(`${this.#path}/details`), this.#loadQuota()]);
+    const windows = await this.#loadWindows(details.body);
     if (requestId !== this.#requestId) return;
-    [this.#details, this.#quota] = [details, quota];
+    [this.#details, this.#windows, this.#quota] = [details, windows, quota];
     const point = { at: performance.now(), value: Number(details.body?.value) };
     if (Number.isFinite(point.value))
       this.#points = [...this.#points.filter(({ at }) => point.at - at <= MAX_RANGE_MS), point];
     this.#show();
+  }
+
+  /** Only the nodes that receive a counter's writes know the sizes of its limits. */
+  async #loadWindows(details: Details | null): Promise<Windows> {
+    const own = { meters: details?.meters ?? [], peer: null };
+    if (details === null || hasMaximum(own)) return own;
+    const path = `/dashboard/details/${encodeURIComponent(this.#name)}`;
+    const { body } = await load<FromNodes<Details>['others']>(path);
+    const others = Object.entries(body ?? {}).map(([peer, one]) => ({ meters: one?.meters ?? [], peer }));
+    return others.find(hasMaximum) ?? own;
   }
 
   async #loadQuota(): Promise<Loaded<Quota> | null> {
@@ -99,6 +117,7 @@ export class CounterPage {
       scale: (value: number) => (Math.abs(value) < 1e9 ? count(value) : value.toExponential(1)),
       resolution: 1,
     };
+    const { meters, peer } = this.#windows;
     const windows =
       body === null
         ? h(
@@ -106,15 +125,20 @@ export class CounterPage {
             { class: 'empty' },
             failure === null ? 'Loading…' : `Could not load the details: ${failure}.`,
           )
-        : body.meters.length === 0
+        : meters.length === 0
           ? h('p', { class: 'empty' }, 'No window or limit is active.')
           : [
-              metersTable(body.meters),
-              h('small', {}, 'Each maximum is from the latest request that this node received.'),
+              metersTable(meters),
+              h('small', {}, `Each maximum is from the latest request that ${peer ?? 'this node'} received.`),
             ];
     render(
       this.element,
-      h('header', {}, h('a', { href: '#/' }, '← Overview'), h('h2', { tabindex: -1 }, this.#name)),
+      h(
+        'header',
+        {},
+        h('a', { href: '#/' }, '← Overview'),
+        h('h2', { tabindex: -1 }, escapeName(this.#name)),
+      ),
       plot(chart, () => this.#show()),
       h('section', { 'aria-label': 'Windows' }, h('h3', {}, 'Windows and limits'), windows),
       this.#quotaSection(),
@@ -216,6 +240,10 @@ export class CounterPage {
     this.#show();
     await this.refresh();
   }
+}
+
+function hasMaximum({ meters }: Windows): boolean {
+  return meters.some(({ max }) => max !== null);
 }
 
 function formOf(event: SubmitEvent): FormData {

@@ -63,6 +63,16 @@ export function duration(milliseconds: number): string {
     .join(' ');
 }
 
+/** Control and invisible characters, and any white space but a single space between words. */
+const INVISIBLE = /[\p{C}\p{Default_Ignorable_Code_Point}]|[^\S ]|(?<=^| ) | $/gu;
+
+/** Names come from clients, so they can be blank, reverse the text, or contain terminal escape sequences. */
+export function escapeName(name: string): string {
+  const escapeUnit = (unit: string) =>
+    unit < ' ' ? JSON.stringify(unit).slice(1, -1) : `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return name.replace(INVISIBLE, (character) => character.split('').map(escapeUnit).join(''));
+}
+
 /** A sentence about the prefixes that a token may read, or null if it may read everything. */
 export function restriction(prefixes: readonly string[]): string | null {
   if (prefixes.includes('')) return null;

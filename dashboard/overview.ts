@@ -132,7 +132,7 @@ export function nodesTable(view: View): Child {
     ['p99 latency', 'number wide'],
     ['Disk flush', 'number wide'],
     ['Disk used', 'number wide'],
-    ['Disk free', 'number wide'],
+    ['Disk free', 'number'],
     ['Version', 'number wide'],
   ];
   return h(
@@ -164,7 +164,7 @@ function row(node: NodeView, view: View): Child {
     [time(rates?.p99 ?? null).join(' '), 'number wide'],
     [time(rates?.flush ?? null).join(' '), 'number wide'],
     [bytes(status?.disk.used ?? null), 'number wide'],
-    [bytes(free), free !== null && free < LOW_DISK_BYTES ? 'number wide bad' : 'number wide'],
+    [bytes(free), free !== null && free < LOW_DISK_BYTES ? 'number bad' : 'number'],
     [
       status === null ? '–' : h('span', { title: status.version }, status.version.replace(/\+.*/, '')),
       'number wide',

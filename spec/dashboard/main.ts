@@ -14,6 +14,7 @@ import { buildChallenge } from '../../scripts/challenge.ts';
 import { number } from '../command-line.ts';
 import { missing } from '../harness/network.ts';
 import { Site } from '../harness/site.ts';
+import { checkFiveNodes } from './five-nodes.ts';
 import { Load } from './load.ts';
 import { checkTokens } from './tokens.ts';
 
@@ -46,6 +47,7 @@ await new Command('dashboard')
     const browser = await chromium.launch({ executablePath: chromiumPath(), args: FLAGS });
     try {
       await checkTokens(browser, directory, TIMEOUT_MS);
+      await checkFiveNodes(browser, TIMEOUT_MS);
       await site.open();
       await checkDashboard(site, browser, options);
     } finally {

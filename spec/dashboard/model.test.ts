@@ -1,5 +1,5 @@
 import test from 'ava';
-import { bytes, duration } from '../../dashboard/format.ts';
+import { bytes, duration, escapeName } from '../../dashboard/format.ts';
 import { diagnose, LOW_DISK_BYTES } from '../../dashboard/health.ts';
 import { mergeHistories } from '../../dashboard/history.ts';
 import { type ClusterStatus, Model, quantile } from '../../dashboard/model.ts';
@@ -176,4 +176,21 @@ test('history fills only the times that the page did not observe', (t) => {
 test('sizes and durations use their largest units', (t) => {
   t.deepEqual([0, 1_500, 268e6, 2e15].map(bytes), ['0 B', '1.5 kB', '268 MB', '2000 TB']);
   t.deepEqual([0, 1, 60_000, 3_599_001, 90_061_000].map(duration), ['0 s', '1 s', '1 min', '1 h', '1 d 1 h']);
+});
+
+test('a name is shown with its invisible characters escaped', (t) => {
+  for (const name of ['shop/a b', 'größe', '在庫', '😀']) t.is(escapeName(name), name);
+  t.deepEqual(
+    [' ', 'a ', 'a  b', 'a\nb', 'a\u00a0b', '\u202egnp.exe', '\u3164', '\u{e0041}'].map(escapeName),
+    [
+      '\\u0020',
+      'a\\u0020',
+      'a \\u0020b',
+      'a\\nb',
+      'a\\u00a0b',
+      '\\u202egnp.exe',
+      '\\u3164',
+      '\\udb40\\udc41',
+    ],
+  );
 });

@@ -5,6 +5,9 @@ import { Authenticator } from '../../src/http/authenticator.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
 import { ask, serve } from './harness.ts';
 
+const NOON = Date.UTC(2026, 11, 1, 12);
+const HOUR = 3_600_000;
+
 async function getJson(port: number, path: string, token = '') {
   const { text } = await ask(port, 'GET', path, { headers: { Authorization: `Bearer ${token}` } });
   return JSON.parse(text);
@@ -52,6 +55,37 @@ test('/top and details reveal only the counters that the token may read', async 
   t.is((await ask(port, 'GET', '/counter/shop%2Fa/details', { headers })).status, 200);
 });
 
+test("a token's responses don't depend on the names, values or limits of other counters", async (t) => {
+  const responsesAfter = async (otherWrites: readonly string[]) => {
+    const authenticator = new Authenticator(tokensOf(ALL));
+    const { port } = await serve(t, { metrics: new Metrics(), authenticator, clock: { now: NOON } });
+    const headers = { Authorization: 'Bearer ops' };
+    for (const path of ['shop%2Fa?max=1', 'shop%2Fa?max=1', 'shop%2Fb', ...otherWrites])
+      await ask(port, 'POST', `/counter/${path}`, { body: '1', headers });
+    const details = ['shop%2Fa', 'shop', 'secret'].flatMap((name) => [
+      `/counter/${name}/details`,
+      `/dashboard/details/${name}`,
+    ]);
+    const paths = ['/top', '/top?limit=1', '/dashboard/top', ...details];
+    return Promise.all(
+      ['shop', 'adder', 'prometheus'].flatMap((token) =>
+        paths.map(async (path) => {
+          const { status, text } = await ask(port, 'GET', path, {
+            headers: { Authorization: `Bearer ${token}` },
+          });
+          return { token, path, status, text };
+        }),
+      ),
+    );
+  };
+  const alone = await responsesAfter([]);
+  t.deepEqual(await responsesAfter(['shop', 'Shop%2Fa', ...Array(5).fill('secret?max=2')]), alone);
+  t.deepEqual(
+    alone.filter(({ token }) => token === 'shop').map(({ status }) => status),
+    [200, 200, 200, 200, 200, 403, 403, 403, 403],
+  );
+});
+
 test('/status reports the disk space, and /status/history the samples', async (t) => {
   const metrics = new Metrics();
   const { port } = await serve(t, { metrics });
@@ -64,9 +98,6 @@ test('/status reports the disk space, and /status/history the samples', async (t
     samples: [{ time: 5_000, counted: 0, pending: 0, rejected: 0, failed: 0, reads: 1, latencyMs: null }],
   });
 });
-
-const NOON = Date.UTC(2026, 11, 1, 12);
-const HOUR = 3_600_000;
 
 test('details report the TTL, the holds and the usage of each limit', async (t) => {
   const clock = { now: NOON };

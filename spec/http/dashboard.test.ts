@@ -81,6 +81,23 @@ test('dashboard queries go only to peers whose link is up', async (t) => {
   t.is((await ask(port, 'GET', '/dashboard/counters?limit=0')).status, 400);
 });
 
+test("the dashboard asks the peers for a counter's details with the browser's token", async (t) => {
+  const peer = createServer(({ url, headers }, response) => {
+    response.end(JSON.stringify([url, headers.authorization]));
+  }).listen(0, '127.0.0.1');
+  t.teardown(() => peer.close());
+  await once(peer, 'listening');
+  const address = `127.0.0.1:${(peer.address() as AddressInfo).port}`;
+  const nodes = [{ id: 'a', carriedOver: 1, address, reachableSince: '' }];
+  const { port } = await serve(t, { configuration: () => ({ actors: [], epoch: 1, nodes, leavers: [] }) });
+  const headers = { Authorization: 'Bearer shop' };
+  const received = await eventually('the peer responds in time', async () => {
+    const { text } = await ask(port, 'GET', '/dashboard/details/a%2F../b%3F', { headers });
+    return JSON.parse(text)[address];
+  });
+  t.deepEqual(received, ['/counter/a%2F..%2Fb%3F/details', 'Bearer shop']);
+});
+
 test('the dashboard reports a link that drops while the node waits for its peers', async (t) => {
   let link: object = { reachableSince: '' };
   const peer = createServer(({ socket }) => {

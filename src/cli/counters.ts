@@ -10,11 +10,12 @@ import {
   type Rate,
   Unknown,
 } from '../../client/src/quorate.ts';
+import { escapeName } from '../../dashboard/format.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { ERROR_HEADER, type ErrorCode } from '../error-codes.ts';
 import { explain } from '../observe/explain.ts';
 import { exitOnOutputError, Failure } from './exit.ts';
-import { escapeName, Progress } from './output.ts';
+import { Progress } from './output.ts';
 import { fetchNode, token, urlOf } from './request.ts';
 
 export interface RequestOptions {

@@ -1,10 +1,4 @@
 /** Terminal output shared by the commands. */
-import { quote } from '../api/quote.ts';
-
-/** Names come from clients and could contain terminal escape sequences. */
-export function escapeName(name: string): string {
-  return name.replace(/\p{C}/gu, (character) => quote(character).slice(1, -1));
-}
 
 export function formatCounters(count: number): string {
   return count === 1 ? '1 counter' : `${count} counters`;

@@ -1,12 +1,12 @@
 /** `quorate top`: the hottest and the most rejected counters. Clients use all nodes, so it adds up what each one has seen. */
-import { count, restriction } from '../../dashboard/format.ts';
+import { count, escapeName, restriction } from '../../dashboard/format.ts';
 import type { ConfigReport } from '../api/service.ts';
 import { mergeRankings, type Ranked } from '../api/top.ts';
 import type { Address } from '../cluster/configuration.ts';
 import type { TopReport } from '../http/activity-routes.ts';
 import { MAX_TOP } from '../limits.ts';
 import { exitOnOutputError } from './exit.ts';
-import { escapeName, table } from './output.ts';
+import { table } from './output.ts';
 import { requestOk } from './request.ts';
 
 interface TopOptions {

@@ -20,14 +20,15 @@ import { httpRequest } from '../net/http-client.ts';
 import { peerUrl } from '../transport/peer-client.ts';
 import type { TopReport } from './activity-routes.ts';
 import { type Answer, type Headers, respond } from './answer.ts';
-import type { Authenticator } from './authenticator.ts';
+import { type Authenticator, demand } from './authenticator.ts';
 import { dashboardFile } from './dashboard-files.ts';
 import { HttpProblem } from './errors.ts';
 import type { Lister } from './list-routes.ts';
 import { statusOf } from './status-routes.ts';
-import { targetOf } from './target.ts';
+import { decodeName, targetOf } from './target.ts';
 
 const DIRECTORY = '/dashboard/';
+const DETAILS = 'details/';
 
 /** Allows only same-origin resources, and forbids framing. */
 const SECURITY: Headers = {
@@ -79,6 +80,11 @@ export function dashboard(options: DashboardOptions): Middleware {
       const peers = Object.values(await queryPeers('/top', authorization));
       const json = { ...clusterTop(own, peers, client.readablePrefixes()) };
       respond(ctx, { status: 200, headers: {}, text: '', json }, 'json');
+    } else if (name.startsWith(DETAILS)) {
+      const counter = decodeName(name.slice(DETAILS.length));
+      demand(authenticator.clientFrom(ctx.req), 'read', counter);
+      const others = await queryPeers(`/counter/${encodeURIComponent(counter)}/details`, authorization);
+      respond(ctx, { status: 200, headers: {}, text: '', json: { ...others } }, 'json');
     } else await next();
   };
 
