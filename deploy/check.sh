@@ -60,6 +60,8 @@ boot() {
   # The repository may be on a different file system from /.
   mkdir -p "$root$PWD"
   mount --rbind "$PWD" "$root$PWD"
+  # systemd would empty /tmp at boot, which takes minutes on an overlay if /tmp has many files.
+  ln -sf /dev/null "$root/etc/tmpfiles.d/tmp.conf"
   ip link set lo up
   cat > "$root/etc/systemd/system/check.service" <<END
 [Unit]
