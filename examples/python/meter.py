@@ -57,7 +57,7 @@ def main():
     try:
         with sys.stdin.buffer if args.file == "-" else open(args.file, "rb") as lines:
             return 1 if meter(Quorate(timeout=args.timeout), lines) else 0
-    except (OSError, Rejected, Unknown) as error:
+    except (OSError, ValueError, Rejected, Unknown) as error:
         print(f"stopped: {error}\nIt is safe to run the job again with the same events.", file=sys.stderr)
         return 2
 
