@@ -68,6 +68,7 @@ test.serial('quorate cluster uses the given ports, and fails if they are in use'
   const flags = ['--nodes', '1', '--port', `${port}`, '--redis-port', `${redisPort}`];
   const { child, output } = await startCluster(t, flags);
   t.true(output.includes(`http://127.0.0.1:${port}  redis://127.0.0.1:${redisPort}`), output);
+  t.notRegex(output, /another node|the others/, 'the examples must suit a single node');
   const second = promisify(execFile)(process.execPath, [LAUNCHER, 'cluster', ...flags]);
   await t.throwsAsync(second, { code: 1, message: /address already in use/ });
   child.kill('SIGTERM');

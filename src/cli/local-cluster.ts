@@ -242,6 +242,15 @@ function wait(ms: number, stopping: AbortSignal): Promise<void> {
 
 function introduction(members: readonly Member[], data: string | undefined): string {
   const [first, second] = [members[0]?.url, members.at(1)?.url ?? members[0]?.url];
+  const examples: [command: string, comment: string][] = [
+    [`curl -d 5 ${first}/counter/apples; echo`, 'add 5 and print the new value'],
+    [`curl ${first}/counter/apples; echo`, 'local read, which may be stale'],
+    [`curl ${second}/counter/apples/consistent_value; echo`, 'linearizable read'],
+    [`redis-cli -u ${members[0]?.redisUrl} incr apples`, 'the same counter over the Redis protocol'],
+  ];
+  if (members.length > 2)
+    examples.push([`kill -9 ${members.at(-1)?.process.pid}`, 'kill one node; the others keep serving']);
+  const width = Math.max(...examples.map(([command]) => command.length));
   return [
     '',
     `Quorate: ${members.length} ${members.length === 1 ? 'node' : 'nodes'}, ready.`,
@@ -252,13 +261,7 @@ function introduction(members: readonly Member[], data: string | undefined): str
     `  Dashboard: ${first}/`,
     '',
     'Try:',
-    `  curl -d 5 ${first}/counter/apples; echo                # add 5 and print the new value`,
-    `  curl ${first}/counter/apples; echo                     # local read, which may be stale`,
-    `  curl ${second}/counter/apples/consistent_value; echo    # linearizable read from another node`,
-    `  redis-cli -u ${members[0]?.redisUrl} incr apples                     # the same counter over the Redis protocol`,
-    members.length > 2
-      ? `  kill -9 ${members.at(-1)?.process.pid}  # kill one node; the others keep serving`
-      : '',
+    ...examples.map(([command, comment]) => `  ${command.padEnd(width)}  # ${comment}`),
     '',
     'Press Ctrl-C to stop the cluster.',
     '',
