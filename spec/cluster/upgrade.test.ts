@@ -69,7 +69,11 @@ withRelease(
       placed = await order(t, nodes, placed);
     }
 
-    const read = (path: string) => first().request('GET', path);
+    const read = (path: string) =>
+      eventually(`${path} is available`, async () => {
+        const response = await first().request('GET', path);
+        return response.status === 503 ? null : response;
+      });
     t.is((await read('/counter/plain/consistent_value?nodes=all')).body, '3');
     t.is((await read('/counter/orders/quota?limit=1000/1d')).body, `${1_000 - placed}`);
     const session = await read('/counter/session/consistent_value');
