@@ -135,7 +135,7 @@ test.serial('arbitrary names and states survive import at one node and export at
 
 test.serial('a counter, a window or a key that expired since the backup is not restored', async (t) => {
   const { port, service } = await serve(t);
-  const past = Date.now() - 1;
+  const past = service.now - 1;
   const records = [
     { name: 'gone', value: '1', expiresAt: past },
     { name: 'kept', value: '2', limits: [{ window: HOUR, used: '2', resetsAt: past }] },

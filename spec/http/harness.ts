@@ -101,11 +101,10 @@ export interface Clock {
   readonly now: number;
 }
 
-const WALL_CLOCK: Clock = {
-  get now() {
-    return Date.now();
-  },
-};
+/** The default, so that no TTL runs down and no window ends while a test runs, however slowly. */
+function stoppedClock(): Clock {
+  return { now: Date.now() };
+}
 
 /** Applies operations that have a key like a proposer does, and stores each entry as a row at once. */
 function entryTable() {
@@ -139,7 +138,7 @@ function applyWithoutKey(value: Value, operation: AnyOperation, time: number) {
   return { value: result.value, verdict: { result, time } };
 }
 
-export function stubService(overrides: Partial<Handlers> = {}, clock = WALL_CLOCK): StubService {
+export function stubService(overrides: Partial<Handlers> = {}, clock = stoppedClock()): StubService {
   const counters = new Map<string, { value: bigint; slot: number; windows?: Omit<Value, 'total'> }>();
   const calls: string[] = [];
   const applyWithKey = entryTable();
