@@ -58,6 +58,12 @@ test.serial(
     t.is((await lost.request('POST', '/counter/a', '5')).body, '5');
     await lost.stop('SIGKILL');
     await cluster.lose(lost);
+    await eventually('the node is unreachable', async () =>
+      (await first.request('GET', '/readyz')).body.includes('2 of 3 nodes') ? true : null,
+    );
+    const early = await quorate('members', 'replace', lost.node, lost.node, '--node', first.node);
+    t.regex(early.errors, /is not responding, so it was not replaced/);
+    t.is(early.code, 1);
     await lost.start();
     await eventually('the node is rejected', async () => lost.log.includes('"rejected"') || null);
     const replaced = await quorate('members', 'replace', lost.node, lost.node, '--node', lost.node);

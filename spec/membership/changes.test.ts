@@ -63,6 +63,17 @@ test.serial('a rejected node that has voted cannot join another cluster', async 
   t.is(await d.ask(VALUE), '200 0');
 });
 
+test.serial('a rejected node does not report success if the cluster could not reach it', async (t) => {
+  const [a, b, c] = await machines(t, 3);
+  await c.startOn();
+  await c.says('/readyz', /has lost its store/);
+  for (const { cables } of [a, b]) cables.pull(c.port);
+  t.regex(await c.configure([a, b, c]), /^503 .* could not reach this node/);
+  heal(a, b);
+  t.regex(await c.configure([a, b, c]), /^200/);
+  t.is(await c.ask(VALUE), '200 5');
+});
+
 test.serial(
   'a node that was bootstrapped with the wrong list can be reconfigured or added, and keeps its increments',
   async (t) => {

@@ -62,10 +62,17 @@ export async function replaceMember(
   // A node that lost its data doesn't know its cluster, but it knows which member rejected it.
   const { rejectedBy } = jsonOf(await requestNode(options.node, '/readyz', undefined, 'application/json'));
   const node = typeof rejectedBy === 'string' ? rejectedBy : options.node;
-  return change({ ...options, node }, (report) => {
+  const plan = (report: Report) => {
     expectMember(report, previous);
     return { actors: [...report.actors.filter((actor) => actor !== previous && actor !== next), next] };
-  });
+  };
+  // Posting the current list succeeds while a member is down, but changes nothing.
+  const verify = (before: Report, after: Report) => {
+    const isDown = after.nodes.some((one) => one.address === next && one.unreachableSince !== undefined);
+    if (isDown && after.epoch === before.epoch)
+      throw new Error(`${next} is not responding, so it was not replaced. Start a node there first.`);
+  };
+  return change({ ...options, node }, plan, verify);
 }
 
 /** Each name is an address, or a full or abbreviated ID. */
@@ -114,13 +121,18 @@ export async function waitForTransfer(node: Address): Promise<boolean> {
   return false;
 }
 
-/** Requests a membership change and waits for the state transfer to finish. */
-async function change(options: MembersOptions, plan: (report: Report) => Change): Promise<void> {
+/** Requests a membership change and waits for the state transfer to finish. `verify` throws if the result is unacceptable. */
+async function change(
+  options: MembersOptions,
+  plan: (report: Report) => Change,
+  verify?: (before: Report, after: Report) => void,
+): Promise<void> {
   const before = await reportOf(options.node);
   const { epoch } = before;
   const wanted = { ...plan(before), ...(epoch === 0 ? {} : { epoch }) };
   if (!options.force) expectMajorityRemains(before, wanted);
   const after = await follow(options.node, before, wanted);
+  verify?.(before, after);
   print(after, options);
   if (options.json) return;
   for (const id of wanted.forget ?? [])

@@ -71,8 +71,12 @@ export class Bootstrap {
     const node = this.#node;
     const { rejection } = node.admission;
     // The relay runs outside the queue: the other node is going to invite this one, and the invitation needs the queue.
-    if (rejection !== null && outcome.type === 'conflict')
+    if (rejection !== null && outcome.type === 'conflict') {
       outcome = await relay(node.links.requestPeer, rejection.by, sorted, outcome);
+      // To a node that can't reach this one, the list looks unchanged, with one member down.
+      if (outcome.type === 'configured' && !outcome.changed && node.admission.rejection !== null)
+        return unavailable(`${rejection.by} could not reach this node to readmit it; nothing was changed`);
+    }
     return outcome.type === 'configured'
       ? { ...outcome, self: node.membership?.address ?? outcome.self }
       : outcome;
