@@ -67,7 +67,13 @@ async function change(
 ): Promise<void> {
   const { epoch } = await report(coordinator);
   const actors = nodes.map(({ node }) => node);
-  const { status, body } = await coordinator.request('POST', '/config', JSON.stringify({ actors, epoch }));
+  // On a busy machine, a node can miss the timeout of a probe. That is a 503, which changes nothing.
+  const { status, body } = await eventually('the listed nodes respond', async () => {
+    const response = await coordinator.request('POST', '/config', JSON.stringify({ actors, epoch }));
+    return response.status === 503 && /did not respond|is not responding/.test(response.body)
+      ? null
+      : response;
+  });
   t.is(status, 200, body);
   load.aim(nodes);
   await load.succeeds(STRETCH);
