@@ -3,7 +3,11 @@ import { count, port } from './count.ts';
 
 // Its logger would write to stdout, which the test parses.
 Logger.setLoggerConfig('off');
-const client = await GlideClient.createClient({ addresses: [{ host: '127.0.0.1', port }] });
+// The default timeout of 250 ms is too short for a busy test machine.
+const client = await GlideClient.createClient({
+  addresses: [{ host: '127.0.0.1', port }],
+  requestTimeout: 5_000,
+});
 const two = (key: string, isAtomic: boolean) => client.exec(new Batch(isAtomic).incr(key).incr(key), true);
 await count({
   name: 'valkey-glide',
