@@ -34,7 +34,10 @@ const LEARNING: Readonly<Record<string, (port: number, ports: readonly number[])
   },
   async 'valkey-glide'(port) {
     Logger.setLoggerConfig('off');
-    const client = await GlideClusterClient.createClient({ addresses: [{ host: '127.0.0.1', port }] });
+    const client = await GlideClusterClient.createClient({
+      addresses: [{ host: '127.0.0.1', port }],
+      requestTimeout: 5_000,
+    });
     return { increment: (key) => client.incr(key), close: () => client.close() };
   },
 };
