@@ -22,6 +22,7 @@ import {
   type Value,
   valueAt,
 } from '../../src/counter/value.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import {
   MAX_BACKUP_LINE_BYTES,
   MAX_ENTRY_BYTES,
@@ -85,6 +86,7 @@ const anyCounter = fc.array(anyStep, { minLength: 1, maxLength: 12 }).map((steps
       now,
       key: KEY,
       content,
+      version: LATEST_VERSION,
       tag: 1 + 4 * at,
     });
     value = result.value;
@@ -166,7 +168,15 @@ test('an edited record is either rejected, or yields only states and entries tha
           accepted += 1;
           const content = decodeContent(encodeContent(restoredContent(entry)));
           for (const operation of operations)
-            check(applyEntryOperation(value, operation, { now, key: KEY, content, tag: 1_000 }).result.value);
+            check(
+              applyEntryOperation(value, operation, {
+                now,
+                key: KEY,
+                content,
+                version: LATEST_VERSION,
+                tag: 1_000,
+              }).result.value,
+            );
         }
       },
     ),
@@ -183,7 +193,7 @@ test("releasing a hold that exceeds its group's totals creates no capacity", (t)
   const { result } = applyEntryOperation(
     value,
     { type: 'void-hold', isAbort: false },
-    { now: 0, key: KEY, content, tag: 2 },
+    { now: 0, key: KEY, content, version: LATEST_VERSION, tag: 2 },
   );
   t.like(result.value.holds?.groups, [{ count: 1, up: 0n }]);
   t.is(heldIn(result.value.holds, 9), 0n);

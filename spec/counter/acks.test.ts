@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { type Acks, ackOf, mergeAcks, NO_ACKS } from '../../src/counter/acks.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { apply, compacted, lastAppliedBatch, zero } from '../../src/counter/state.ts';
+import { V1_0, V1_1 } from '../../src/counter/version.ts';
 import { compareNumbers } from '../../src/paxos/message.ts';
 import { worldOf } from '../paxos/context.ts';
 import { id } from '../paxos/notes.ts';
@@ -22,6 +23,7 @@ const someAcks: fc.Arbitrary<Acks> = fc.record({
     }),
     { selector: ({ origin }) => origin },
   ),
+  version: fc.constantFrom(V1_0, V1_1),
   horizon: fc.nat(3),
   floor: fc.option(
     fc.nat(3).map((slot) => id(`t1.a/${slot}`)),
@@ -33,6 +35,7 @@ test('merging keeps the highest ack number of every origin, the highest horizon 
   holds(
     fc.property(fc.array(someAcks), (all) => {
       const merged = all.reduce(mergeAcks, NO_ACKS);
+      t.true(merged.version === Math.max(V1_0, ...all.map(({ version }) => version)));
       t.is(merged.horizon, Math.max(0, ...all.map(({ horizon }) => horizon)));
       t.is(merged.floor?.slot ?? -1, Math.max(-1, ...all.map(({ floor }) => floor?.slot ?? -1)));
       for (const origin of ['a', 'b', 'c']) {

@@ -22,6 +22,7 @@ import {
   outcomeOf,
   type SumBatch,
 } from '../../src/counter/state.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
 import type { Ballot, VoteId } from '../../src/paxos/ballot.ts';
 
@@ -48,6 +49,7 @@ export class FakeRows implements StoredEntries {
   commitPoint: VoteId | null = null;
   floor: VoteId | null = null;
   horizon = 0;
+  version = LATEST_VERSION;
   evictionPoint: VoteId | null = null;
   isFull = false;
   readonly rows = new Map<string, EntryRow>();

@@ -3,6 +3,7 @@ import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { type AppliedBatch, type OperationBatch, stateOf, zero } from '../../src/counter/state.ts';
 import { NOTHING } from '../../src/counter/value.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { counterVote } from '../../src/counter/vote.ts';
 import { KEYED_COMMAND_TIMEOUT_MS, KEYS_PER_BATCH, TICK_MS } from '../../src/limits.ts';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
@@ -52,7 +53,14 @@ class Origin extends CounterHarness {
   decide(decided: number | string): string[] {
     const { origin, number } = this.batch as OperationBatch;
     const verdicts = typeof decided === 'string' ? decided : encodeVerdicts(Array(decided).fill('reused'));
-    const applied: AppliedBatch = { origin, number, before: zero, time: 0, verdicts };
+    const applied: AppliedBatch = {
+      origin,
+      number,
+      before: zero,
+      time: 0,
+      version: LATEST_VERSION,
+      verdicts,
+    };
     const state = stateOf(zero, zero.origins, zero.entries, [applied]);
     return this.receive('b', { type: 'learn', chosen: counterVote(ballot('t1.b'), number.sequence, state) });
   }

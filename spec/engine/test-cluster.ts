@@ -1,6 +1,7 @@
 /** Several cores whose messages arrive and whose writes complete immediately, for tests that take many turns. */
 import { invited } from '../../src/cluster/membership.ts';
 import type { PeerMessage } from '../../src/cluster/messages.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { ADVANCE_INTERVAL_TICKS, LAZY_FLUSH_TICKS, PROGRESS_HEARTBEAT_TICKS } from '../../src/limits.ts';
 import type { NodeId } from '../../src/paxos/ballot.ts';
 import { MemoryDisk } from '../store/memory-store.ts';
@@ -92,8 +93,18 @@ export class TestCluster {
   connect(...pairs: (readonly [NodeId, NodeId])[]): void {
     for (const [a, b] of pairs) {
       this.#links.add(linkOf(a, b));
-      this.testNode(a).core.linkUp(b, instanceOn(this.testNode(b).disk.identity), b);
-      this.testNode(b).core.linkUp(a, instanceOn(this.testNode(a).disk.identity), a);
+      this.testNode(a).core.linkUp(
+        b,
+        instanceOn(this.testNode(b).disk.identity),
+        b,
+        this.testNode(b).supportedVersion,
+      );
+      this.testNode(b).core.linkUp(
+        a,
+        instanceOn(this.testNode(a).disk.identity),
+        a,
+        this.testNode(a).supportedVersion,
+      );
     }
     this.quiet();
   }
@@ -118,11 +129,27 @@ export class TestCluster {
 
   /** Kills `nodes` at once, so that they lose what isn't durable, and restarts them without any links. */
   crash(...nodes: NodeId[]): void {
+    this.#restart(nodes, {});
+  }
+
+  /** Like `crash`, but the nodes come back with the latest release. */
+  upgrade(...nodes: NodeId[]): void {
+    this.#restart(nodes, { supportedVersion: LATEST_VERSION });
+  }
+
+  #restart(nodes: readonly NodeId[], options: Options): void {
     for (const self of nodes) {
       for (const other of this.nodes.keys()) this.#cut(self, other);
-      const { store, disk, time, core } = this.testNode(self);
+      const { store, disk, time, core, supportedVersion } = this.testNode(self);
       store.kill();
-      const next = new TestNode({ ...this.#options, self, disk, membership: core.members.membership });
+      const next = new TestNode({
+        ...this.#options,
+        supportedVersion,
+        ...options,
+        self,
+        disk,
+        membership: core.members.membership,
+      });
       next.time = time;
       this.nodes.set(self, next);
       this.hungDisks.delete(self);

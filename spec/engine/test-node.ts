@@ -4,6 +4,7 @@ import type { Instance } from '../../src/cluster/instance.ts';
 import type { Membership } from '../../src/cluster/membership.ts';
 import type { PeerMessage, Transport } from '../../src/cluster/messages.ts';
 import type { Acks } from '../../src/counter/acks.ts';
+import { type ClusterVersion, LATEST_VERSION } from '../../src/counter/version.ts';
 import type { CoreReply } from '../../src/engine/requests.ts';
 import { ABSENT_VOTER_TIMEOUT_MS, DEFAULT_MAX_ENTRIES, GROUP_COMMIT_SIZE } from '../../src/limits.ts';
 import { Core } from '../../src/node/core.ts';
@@ -32,6 +33,7 @@ export interface TestNodeOptions {
   readonly pageSize?: number;
   readonly flushGroup?: number;
   readonly maxEntries?: number;
+  readonly supportedVersion?: ClusterVersion;
   /** Creates a trace recorder for each run of a node. */
   readonly tracing?: (node: NodeId, store: Store) => TraceRecorder;
 }
@@ -51,6 +53,7 @@ export class TestNode {
   readonly disk: MemoryDisk;
   readonly store: MemoryStore;
   readonly core: Core;
+  readonly supportedVersion: ClusterVersion;
   readonly writes: StoreWrite[] = [];
   readonly failures: Error[] = [];
   readonly answers: string[] = [];
@@ -73,6 +76,7 @@ export class TestNode {
       flushGroup = GROUP_COMMIT_SIZE,
       maxEntries = DEFAULT_MAX_ENTRIES,
     } = options;
+    this.supportedVersion = options.supportedVersion ?? LATEST_VERSION;
     this.disk = options.disk ?? new MemoryDisk(`disk of ${self}`);
     this.store = new MemoryStore(this.disk, {
       complete: (finish, fail) => {
@@ -103,6 +107,7 @@ export class TestNode {
       pageSize,
       flushGroup,
       maxEntries,
+      supportedVersion: this.supportedVersion,
     });
   }
 

@@ -25,6 +25,7 @@ import { type AnyOperation, applyOperation, type Operation } from '../../src/cou
 import { type Entry, NO_ENTRIES, recentEntry } from '../../src/counter/recent-entries.ts';
 import { zero } from '../../src/counter/state.ts';
 import { NOTHING, type Value } from '../../src/counter/value.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import type { AppOptions } from '../../src/http/app.ts';
 import { createHandler } from '../../src/http/app.ts';
 import { HttpServer, type HttpServerOptions, type Upgrades } from '../../src/http/server.ts';
@@ -114,6 +115,7 @@ function entryTable() {
     commitPoint: null,
     floor: null,
     horizon: 0,
+    version: LATEST_VERSION,
     evictionPoint: null,
     isFull: false,
     get,
@@ -162,6 +164,7 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = stoppedCl
     get keyTime() {
       return clock.now;
     },
+    clusterVersion: LATEST_VERSION,
     keyRetention: MAX_RETENTION_MS,
     increment(name, amount, done) {
       const { value, slot } = look(name);

@@ -1,6 +1,7 @@
 /** What a node remembers about its peers' stores, and how it handles being rejected. */
 import test, { type ExecutionContext } from 'ava';
 import { firstMembership } from '../../src/cluster/membership.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { Service } from '../../src/node/service.ts';
 import type { Settings } from '../../src/settings.ts';
 import { clusterOf } from '../../src/transport/hello.ts';
@@ -67,6 +68,7 @@ test('a node that is rejected while it persists its configuration acknowledges n
           ...peer,
           cluster: '',
           id: PEER,
+          supportedVersion: LATEST_VERSION,
           initialAddress: PEER,
           from: PEER,
           to: SELF,
@@ -95,6 +97,7 @@ test('a replacement node is not rejected by a peer that missed the replacement',
     ...instanceOn('peer'),
     cluster: '',
     id: 'peer',
+    supportedVersion: LATEST_VERSION,
     initialAddress: PEER,
     from: PEER,
     to: SELF,
@@ -116,6 +119,7 @@ test('a rejection takes effect even if it cannot be persisted, and the log expla
     ...instanceOn('peer'),
     cluster: '',
     id: 'peer',
+    supportedVersion: LATEST_VERSION,
     initialAddress: PEER,
     from: PEER,
     to: SELF,
@@ -143,6 +147,7 @@ test('a readmitted node does not reuse its batch numbers', async (t) => {
     ...instanceOn('peer'),
     cluster: clusterOf(first.cluster),
     id: 'peer',
+    supportedVersion: LATEST_VERSION,
     initialAddress: PEER,
     from: PEER,
     to: SELF,

@@ -1,5 +1,6 @@
 /** Stand-ins for what the engine provides to the roles of a register. Tests change their fields directly. */
 import type { OriginEnvironment } from '../../src/counter/delivery.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { type Ballot, higherBallot, isTermBallot, type NodeId, type VoteId } from '../../src/paxos/ballot.ts';
 import { Effects } from '../../src/paxos/effects.ts';
 import type { Context, Machine, OwnTerm, Shared, SharedPromise } from '../../src/paxos/environment.ts';
@@ -36,6 +37,7 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     adaptiveTimeout: 20,
     hedge: 20,
     minority: 'accept',
+    version: LATEST_VERSION,
     commitTimeout: 100,
     nextRandom: 0,
     lastSequence: 0,

@@ -3,6 +3,7 @@ import { ID_LENGTH } from '../../src/counter/entry.ts';
 import { type EntryRow, NO_ENTRIES } from '../../src/counter/recent-entries.ts';
 import { type CounterState, Origins, stateOf } from '../../src/counter/state.ts';
 import { NOTHING } from '../../src/counter/value.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { counterVote } from '../../src/counter/vote.ts';
 import { PURGE_DELAY_MS } from '../../src/limits.ts';
 import type { Ballot, Vote, VoteId } from '../../src/paxos/ballot.ts';
@@ -48,7 +49,7 @@ export function sharedAt(slot: number): SharedState {
     highest,
     commitPoint: idOf(slot),
     purgePoint: null,
-    acks: { origins, horizon: slot, floor: idOf(slot) },
+    acks: { origins, horizon: slot, version: LATEST_VERSION, floor: idOf(slot) },
   };
 }
 

@@ -138,6 +138,7 @@ const ofLookups: readonly Case[] = [
       counter: undefined,
       acks: [],
       horizon: 0,
+      clusterVersion: 1,
       floor: idIn(vote),
     })),
     /a row is looked up only at or above the entry floor/,

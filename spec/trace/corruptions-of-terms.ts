@@ -382,6 +382,7 @@ const ofAcks: readonly Case[] = [
       counter: undefined,
       acks: [`${node} 1.99`],
       horizon: 0,
+      clusterVersion: 1,
       floor: null,
     })),
     /an ack number never passes a pending batch/,
@@ -391,7 +392,14 @@ const ofAcks: readonly Case[] = [
     repeat(
       'answered',
       (line) => line.status === 202,
-      ({ node }) => ({ event: 'acks', counter: undefined, acks: [`${node} 1.99`], horizon: 0, floor: null }),
+      ({ node }) => ({
+        event: 'acks',
+        counter: undefined,
+        acks: [`${node} 1.99`],
+        horizon: 0,
+        clusterVersion: 1,
+        floor: null,
+      }),
     ),
     /an ack number never passes a pending batch/,
   ],

@@ -39,9 +39,9 @@ export function nameOf(one: Ballot | VoteId | null): string {
   return 'slot' in one ? idText(one) : ballotText(one);
 }
 
-export function acksOf({ acks, horizon, floor }: AcksText): Acks {
+export function acksOf({ acks, horizon, floor, clusterVersion }: AcksText): Acks {
   const origins = acks.map(sentOf).map(({ origin, number }) => ({ origin, number }));
-  return { origins, horizon, floor: votedOrNone(floor) };
+  return { origins, horizon, floor: votedOrNone(floor), version: clusterVersion };
 }
 
 export function ballotOrNone(text: string | null): Ballot | null {

@@ -7,6 +7,7 @@ import { encodeFrame } from '../../src/codec/messages.ts';
 import { byName } from '../../src/codec/node-table.ts';
 import { NO_ACKS } from '../../src/counter/acks.ts';
 import { zero } from '../../src/counter/state.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { counterVote } from '../../src/counter/vote.ts';
 import { HEARTBEAT_TIMEOUT_MS, MAX_DIAL_BACKOFF_MS, ticks, UNSCALED_NODES } from '../../src/limits.ts';
 import { HELLO_HEADER, LINK_PROTOCOL } from '../../src/transport/hello.ts';
@@ -182,7 +183,12 @@ test('the listener gets the ack numbers of each send, and a new link starts with
   const [a, b] = await Promise.all([startNode('127.0.0.1'), startNode('127.0.0.2')]);
   await link(a, b);
   const floor = { ballot: { epoch: 1, term: 1, round: 0, node: a.node }, slot: 3 };
-  const acks = { origins: [{ origin: a.node, number: { incarnation: 1, sequence: 7 } }], horizon: 5, floor };
+  const acks = {
+    origins: [{ origin: a.node, number: { incarnation: 1, sequence: 7 } }],
+    horizon: 5,
+    version: LATEST_VERSION,
+    floor,
+  };
   a.links.send(b.node, [numbered(1)], acks);
   await until(() => received(b).length === 1);
   a.links.drop(b.node, 'test');

@@ -1,6 +1,15 @@
-import { type Acks, ackOf, mergeAcks, withAck, withFloor, withHorizon } from '../counter/acks.ts';
+import {
+  type Acks,
+  ackOf,
+  mergeAcks,
+  withAck,
+  withFloor,
+  withHorizon,
+  withVersion,
+} from '../counter/acks.ts';
 import { assertOwnBatch, type Minority, type OriginEnvironment } from '../counter/delivery.ts';
 import type { BatchNumber } from '../counter/state.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import {
   ADAPTIVE_TIMEOUT_FACTOR,
   HEDGE_FACTOR,
@@ -182,6 +191,10 @@ export class NodeEnvironment implements OriginEnvironment {
     return this.#acks.horizon;
   }
 
+  get version(): ClusterVersion {
+    return this.#acks.version;
+  }
+
   /** A node that is gone has acknowledged everything. */
   isAcknowledged(origin: NodeId, number: BatchNumber): boolean {
     const ack = ackOf(this.#acks, origin);
@@ -195,14 +208,18 @@ export class NodeEnvironment implements OriginEnvironment {
   receiveAcks(received: Acks): void {
     const own = ackOf(received, this.self);
     if (own !== null) assertOwnBatch(this, { incarnation: own.incarnation, sequence: own.sequence - 1 });
-    const { origins, horizon, floor } = received;
+    const { origins, horizon, floor, version } = received;
     const present =
       this.gone.length === 0 ? origins : origins.filter(({ origin }) => !this.gone.includes(origin));
-    this.#acks = mergeAcks(this.#acks, { origins: present, horizon, floor });
+    this.#acks = mergeAcks(this.#acks, { origins: present, horizon, floor, version });
   }
 
   raiseHorizon(horizon: number): void {
     this.#acks = withHorizon(this.#acks, horizon);
+  }
+
+  raiseVersion(version: ClusterVersion): void {
+    this.#acks = withVersion(this.#acks, version);
   }
 
   raiseFloor(floor: VoteId | null): void {

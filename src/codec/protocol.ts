@@ -12,6 +12,7 @@ import {
 } from '../counter/operation.ts';
 import { type EntryRow, skipEntryId } from '../counter/recent-entries.ts';
 import type { BatchNumber, Command, CounterState, OperationBatch } from '../counter/state.ts';
+import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { encodedState, readVote } from '../counter/vote.ts';
 import {
   KEYS_PER_BATCH,
@@ -146,9 +147,15 @@ export function decodeOrSame<T>(from: ByteReader, what: string, same: T | null, 
   return same;
 }
 
-export function encodeAcks(to: ByteWriter, { origins, horizon, floor }: Acks, nodes: NodeCodec): void {
+/** The version shares a byte with the floor's presence, so that version 1.0 keeps its original encoding. */
+export function encodeAcks(
+  to: ByteWriter,
+  { origins, horizon, floor, version }: Acks,
+  nodes: NodeCodec,
+): void {
   to.natural(horizon);
-  encodeOptionalId(to, floor, nodes);
+  to.natural(2 * version + (floor === null ? 0 : 1));
+  if (floor !== null) encodeVoteId(to, floor, nodes);
   to.list(origins, ({ origin, number }) => {
     nodes.encode(to, origin);
     encodeNumber(to, number);
@@ -157,7 +164,8 @@ export function encodeAcks(to: ByteWriter, { origins, horizon, floor }: Acks, no
 
 export function decodeAcks(from: ByteReader, nodes: NodeCodec): Acks {
   const horizon = from.natural('horizon');
-  const floor = decodeOptionalId(from, nodes, 'entry floor');
+  const head = from.choice(2 * (LATEST_VERSION + 1), 'cluster version');
+  const floor = head & 1 ? decodeVoteId(from, nodes) : null;
   const seen = new Set<NodeId>();
   const origins = from.list('ack numbers', () => {
     const origin = nodes.decode(from, 'ack origin');
@@ -165,7 +173,7 @@ export function decodeAcks(from: ByteReader, nodes: NodeCodec): Acks {
     seen.add(origin);
     return { origin, number: decodeNumber(from) };
   });
-  return { origins, horizon, floor };
+  return { origins, horizon, floor, version: (head >> 1) as ClusterVersion };
 }
 
 /** A command starts with the index of its type. */

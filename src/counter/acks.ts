@@ -5,13 +5,17 @@
 import { compareVotes, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { compareNumbers } from '../paxos/message.ts';
 import type { BatchNumber } from './state.ts';
+import { type ClusterVersion, V1_0 } from './version.ts';
 
 export interface Ack {
   readonly origin: NodeId;
   readonly number: BatchNumber;
 }
 
-/** The highest ack number that a node has seen from each origin, and what it knows about purged entries. None of them ever decreases. */
+/**
+ * What a node stores with every flush and sends ahead of every message: the highest ack number that it has seen from each
+ * origin, what it knows about purged entries, and the cluster version. None of them ever decreases.
+ */
 export interface Acks {
   /** At most one per origin. */
   readonly origins: readonly Ack[];
@@ -19,9 +23,10 @@ export interface Acks {
   readonly horizon: number;
   /** The highest entry floor of any record that was purged. */
   readonly floor: VoteId | null;
+  readonly version: ClusterVersion;
 }
 
-export const NO_ACKS: Acks = { origins: [], horizon: 0, floor: null };
+export const NO_ACKS: Acks = { origins: [], horizon: 0, floor: null, version: V1_0 };
 
 export function ackOf({ origins }: Acks, origin: NodeId): BatchNumber | null {
   for (const ack of origins) if (ack.origin === origin) return ack.number;
@@ -30,22 +35,27 @@ export function ackOf({ origins }: Acks, origin: NodeId): BatchNumber | null {
 
 /** Returns `acks` itself unless `ack` is higher than the one it has. Other origins keep their position and identity. */
 export function withAck(acks: Acks, ack: Ack): Acks {
-  const { origins, horizon, floor } = acks;
+  const { origins, horizon, floor, version } = acks;
   const at = origins.findIndex(({ origin }) => origin === ack.origin);
-  if (at < 0) return { origins: [...origins, ack], horizon, floor };
+  if (at < 0) return { origins: [...origins, ack], horizon, floor, version };
   const isHigher = compareNumbers(ack.number, (origins[at] as Ack).number) > 0;
-  return isHigher ? { origins: origins.with(at, ack), horizon, floor } : acks;
+  return isHigher ? { origins: origins.with(at, ack), horizon, floor, version } : acks;
 }
 
 export function withHorizon(acks: Acks, horizon: number): Acks {
-  return horizon > acks.horizon ? { origins: acks.origins, horizon, floor: acks.floor } : acks;
+  return horizon > acks.horizon ? { ...acks, horizon } : acks;
 }
 
 export function withFloor(acks: Acks, floor: VoteId | null): Acks {
-  return compareVotes(floor, acks.floor) > 0 ? { origins: acks.origins, horizon: acks.horizon, floor } : acks;
+  return compareVotes(floor, acks.floor) > 0 ? { ...acks, floor } : acks;
+}
+
+export function withVersion(acks: Acks, version: ClusterVersion): Acks {
+  return version > acks.version ? { ...acks, version } : acks;
 }
 
 /** Returns `acks` itself if `received` adds nothing. */
 export function mergeAcks(acks: Acks, received: Acks): Acks {
-  return withFloor(withHorizon(received.origins.reduce(withAck, acks), received.horizon), received.floor);
+  const { origins, horizon, floor, version } = received;
+  return withVersion(withFloor(withHorizon(origins.reduce(withAck, acks), horizon), floor), version);
 }

@@ -3,6 +3,7 @@ import type { ByteReader, ByteWriter } from '../bytes.ts';
 import type { Content, Key } from './entry.ts';
 import type { OperationResult } from './result.ts';
 import type { Value } from './value.ts';
+import type { ClusterVersion } from './version.ts';
 
 /** What all kinds of operations have. `O` is the operation's plain data type, tagged by `type`. */
 export interface AnyKind<O extends { readonly type: string }> {
@@ -20,9 +21,10 @@ export interface AnyKind<O extends { readonly type: string }> {
 export interface Kind<O extends { readonly type: string }> extends AnyKind<O> {
   /**
    * Must be deterministic, because the proposer runs it to compute the next state, and the origin runs it again to compute
-   * the client's result. `value` has already been expired as of `now`.
+   * the client's result. `value` has already been expired as of `now`. The two may run different releases, so a change of
+   * behavior must depend on `version`.
    */
-  apply(value: Value, operation: O, now: number): OperationResult;
+  apply(value: Value, operation: O, now: number, version: ClusterVersion): OperationResult;
   /** Whether this operation leaves every value unchanged. By default, that is so if its `right` is `read`. */
   isReadOnly?(operation: O): boolean;
   /** Whether the operation can set a TTL or start a rate limit window. If so, it needs a synchronized clock. */
@@ -37,6 +39,7 @@ export interface EntryKind<O extends { readonly type: string }> extends AnyKind<
 
 export interface EntryInput {
   readonly now: number;
+  readonly version: ClusterVersion;
   readonly key: Key;
   /** What the key's entry contains, or null if there is none or it has expired. */
   readonly content: Content | null;

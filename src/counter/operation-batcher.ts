@@ -274,7 +274,7 @@ export class OperationBatcher {
     // The TTL may have been set after the round began.
     const time = Math.max(read.time, state.period?.from ?? 0);
     for (const { request, operation } of requests) {
-      const result = applyOperation(valueIn(state), operation, time);
+      const result = applyOperation(valueIn(state), operation, time, environment.version);
       effects.reply(request, { type: 'applied', result, vote, time, number: null, operation });
     }
   }
@@ -320,11 +320,11 @@ export class OperationBatcher {
     if (outcome === null) return;
     this.#close(batch);
     effects.observe({ type: 'settled', ticks: environment.now - batch.sealedAt });
-    const { number, time } = outcome;
+    const { number, time, version } = outcome;
     let value = outcome.before;
     for (let position = 0; position < batch.requests.length; position += 1) {
       const { request, operation } = batch.requests[position] as Request;
-      const result = applyOperation(value, operation, time);
+      const result = applyOperation(value, operation, time, version);
       value = result.value;
       if (position < batch.timedOut) continue;
       effects.reply(request, { type: 'applied', result, vote, time, number, position });

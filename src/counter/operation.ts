@@ -20,6 +20,7 @@ import { set } from './ops/set.ts';
 import { voidHold } from './ops/void-hold.ts';
 import type { OperationResult } from './result.ts';
 import { NOTHING, type Value, valueAt } from './value.ts';
+import { type ClusterVersion, LATEST_VERSION } from './version.ts';
 
 const KINDS = {
   add,
@@ -73,9 +74,14 @@ export function applyEntryOperation(
   return kind.apply(valueAt(value, input.now), operation, input);
 }
 
-/** Applies `operation` to `value` as of the Unix time `now`, in milliseconds. */
-export function applyOperation(value: Value, operation: Operation, now: number): OperationResult {
-  return kindOf(operation).apply(valueAt(value, now), operation, now);
+/** Applies `operation` to `value` as of the Unix time `now`, in milliseconds, by the rules of `version`. */
+export function applyOperation(
+  value: Value,
+  operation: Operation,
+  now: number,
+  version: ClusterVersion = LATEST_VERSION,
+): OperationResult {
+  return kindOf(operation).apply(valueAt(value, now), operation, now, version);
 }
 
 /** The permission that a client needs for `operation`. */

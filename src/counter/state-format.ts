@@ -26,12 +26,15 @@ import {
   zero,
 } from './state.ts';
 import { decodeValue, encodeMetadata, hasTimes, NOTHING, type Value } from './value.ts';
+import { type ClusterVersion, LATEST_VERSION } from './version.ts';
 
 /** The head is these flags, plus ONE_RECORD times the number of batch records. */
 const [HAS_DUE_TIME, HAS_METADATA, HAS_FLOOR, HAS_RECENT, ONE_RECORD] = [1, 2, 4, 8, 16];
 
-/** The flags of a record's tag. A sum's tag has no flag other than IS_UUID. */
-const [IS_UUID, IS_BATCH, HAS_TOTAL_BEFORE, HAS_METADATA_BEFORE, HAS_VERDICTS, TAGS] = [1, 2, 4, 8, 16, 32];
+/** A record's tag is these flags, plus ONE_VERSION times the cluster version. A sum's tag has only IS_UUID. */
+const [IS_UUID, IS_BATCH, HAS_TOTAL_BEFORE, HAS_METADATA_BEFORE, HAS_VERDICTS, ONE_VERSION] = [
+  1, 2, 4, 8, 16, 32,
+];
 
 /** One sum and one batch for each node, of both the old and the new configuration. */
 const MAX_RECORDS = 4 * MAX_NODES;
@@ -79,7 +82,10 @@ function encodeRecordStart(to: ByteWriter, flags: number, origin: NodeId, number
   to.natural(number.sequence);
 }
 
-function encodeBatch(to: ByteWriter, { origin, number, before, time, verdicts }: AppliedBatch): void {
+function encodeBatch(
+  to: ByteWriter,
+  { origin, number, before, time, version, verdicts }: AppliedBatch,
+): void {
   const hasTotal = !isNothing(before);
   const hasMetadata = hasTotal && !isPlain(before);
   const hasVerdicts = verdicts !== '';
@@ -87,7 +93,7 @@ function encodeBatch(to: ByteWriter, { origin, number, before, time, verdicts }:
     (hasTotal ? HAS_TOTAL_BEFORE : 0) +
     (hasMetadata ? HAS_METADATA_BEFORE : 0) +
     (hasVerdicts ? HAS_VERDICTS : 0);
-  encodeRecordStart(to, IS_BATCH + flags, origin, number);
+  encodeRecordStart(to, IS_BATCH + flags + ONE_VERSION * version, origin, number);
   if (hasTotal) to.integer(before.total);
   if (hasMetadata) encodeMetadata(to, before);
   to.natural(time);
@@ -154,7 +160,7 @@ function readState(from: ByteReader, builds: boolean): CounterState {
   let { batches } = zero;
   const records = Math.floor(head / ONE_RECORD);
   for (let at = 0; at < records; at += 1) {
-    const tag = from.choice(TAGS, 'batch record tag');
+    const tag = from.choice(ONE_VERSION * (LATEST_VERSION + 1), 'batch record tag');
     const origin = readOrigin(from, tag, at);
     const incarnation = from.natural('incarnation');
     const sequence = from.natural('sequence');
@@ -168,8 +174,16 @@ function readState(from: ByteReader, builds: boolean): CounterState {
       tag & HAS_TOTAL_BEFORE ? readValue(from, builds, hasMetadata, 'total before a batch') : NOTHING;
     const time = from.natural('time of a batch');
     const verdicts = tag & HAS_VERDICTS ? readVerdicts(from, builds) : '';
+    const version = Math.floor(tag / ONE_VERSION) as ClusterVersion;
     if (builds)
-      batches = appended(batches, { origin, number: { incarnation, sequence }, before, time, verdicts });
+      batches = appended(batches, {
+        origin,
+        number: { incarnation, sequence },
+        before,
+        time,
+        version,
+        verdicts,
+      });
   }
   return builds ? stateOf(value, origins, entries, batches) : zero;
 }

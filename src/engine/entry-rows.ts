@@ -1,6 +1,7 @@
 import type { NodeEnvironment } from '../cluster/environment.ts';
 import type { StoredEntries } from '../counter/keys.ts';
 import type { EntryRow } from '../counter/recent-entries.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import { compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import { type EntryWrite, entryKey, type Store } from '../store/store.ts';
@@ -49,6 +50,10 @@ export class EntryRows implements StoredEntries {
 
   get horizon(): number {
     return this.#options.environment.horizon;
+  }
+
+  get version(): ClusterVersion {
+    return this.#options.environment.version;
   }
 
   get isFull(): boolean {

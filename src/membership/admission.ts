@@ -12,6 +12,7 @@ import {
   REMOVED,
 } from '../cluster/membership.ts';
 import { counts, zero } from '../counter/state.ts';
+import { type ClusterVersion, VERSION_NAMES } from '../counter/version.ts';
 import { CLAIM_LOG_INTERVAL_TICKS, CLAIM_TTL_TICKS, COUNTERS_PER_PAGE } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
@@ -43,6 +44,7 @@ interface AdmissionOptions {
   readonly log: Log;
   /** Null until this node is configured. */
   readonly membership: () => Membership | null;
+  readonly version: () => ClusterVersion;
   readonly cloneDetector: Pick<CloneDetector, 'known' | 'isAlone'>;
   /** Called on a handshake from a node that doesn't know yet that it was removed. */
   readonly removed: (hello: Hello) => void;
@@ -134,6 +136,8 @@ export class Admission {
       ? null
       : (checkInstance(hello.known, instance) ?? this.#staleness(hello));
     if (ours !== null) return { status: GONE, reason: this.#rejectSelf(hello, ours) };
+    const outdated = checkVersion(hello.supportedVersion, this.#options.version());
+    if (outdated !== null) return { status: 409, reason: `${from} ${outdated}` };
     if (!cloneDetector.isAlone(hello))
       return {
         status: TOO_EARLY,
@@ -186,6 +190,12 @@ export class Admission {
     if (isOldCopy) logAbandoned(store, membership()?.self ?? store.identity, log);
     return reason;
   }
+}
+
+/** Why a node can't be a member, phrased to follow its address. Null if it supports the cluster version. */
+export function checkVersion(supported: number, version: ClusterVersion): string | null {
+  if (supported >= version) return null;
+  return `runs Quorate ${VERSION_NAMES[supported]}, but the cluster version is ${VERSION_NAMES[version]}: upgrade that node`;
 }
 
 /**

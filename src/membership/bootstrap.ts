@@ -13,6 +13,7 @@ import {
   neverHadMajority,
   REMOVED,
 } from '../cluster/membership.ts';
+import { LATEST_VERSION } from '../counter/version.ts';
 import { DECISION_TIMEOUT_MS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
 import type { ListenAddress, Settings } from '../settings.ts';
@@ -123,7 +124,13 @@ export class Bootstrap {
     }
     const address = core?.members.membership.address ?? null;
     const epoch = core?.members.membership.configuration.epoch ?? 0;
-    return { address, obstacle, isOldCopy: admission.rejection?.isOldCopy === true, epoch };
+    return {
+      address,
+      obstacle,
+      isOldCopy: admission.rejection?.isOldCopy === true,
+      epoch,
+      supportedVersion: LATEST_VERSION,
+    };
   }
 
   /**

@@ -10,6 +10,7 @@ import {
 } from '../cluster/configuration.ts';
 import { type GossipState, type Membership, mergeGossip, NO_GOSSIP } from '../cluster/membership.ts';
 import type { MemberMessage } from '../cluster/messages.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import type { Engine } from '../engine/engine.ts';
 import { STATUS_INTERVAL_TICKS } from '../limits.ts';
 import type { NodeId } from '../paxos/ballot.ts';
@@ -35,6 +36,7 @@ export interface LocalNode {
   /** The reachable voters, including this node if it is one. */
   readonly alive: ReadonlySet<NodeId>;
   readonly hasMajority: boolean;
+  readonly version: ClusterVersion;
   readonly freshness: Freshness;
   propose(change: NodeChange): void;
   receive(from: NodeId, messages: readonly MemberMessage[]): void;

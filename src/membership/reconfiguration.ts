@@ -11,6 +11,7 @@ import type { ConfigRequest, ConfigResult } from '../api/service.ts';
 import { type Address, isListedIn, type Member, type NodeChange } from '../cluster/configuration.ts';
 import { type KnownNode, type Membership, membersOf } from '../cluster/membership.ts';
 import { tryParseJson } from '../codec/configuration.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import { isErrorCode } from '../error-codes.ts';
 import {
   CLONE_CHECK_TIMEOUT_MS,
@@ -27,6 +28,7 @@ import { FORBIDDEN, type HelloResult } from '../transport/hello.ts';
 import type { Links } from '../transport/links.ts';
 import type { RequestPeer } from '../transport/peer-client.ts';
 import { type JoinStatus, joinStatusSchema, queryPeer } from '../transport/peer-routes.ts';
+import { checkVersion } from './admission.ts';
 import type { LocalNode } from './members.ts';
 
 interface ReconfigurationOptions {
@@ -141,7 +143,8 @@ export class Reconfiguration {
     const { address } = core.members.membership;
     if (!isDecided()) {
       const rejection =
-        this.#checkPreconditions(core, found) ?? (await reserve(this.#options, found.joining, address));
+        this.#checkPreconditions(core, found) ??
+        (await reserve(this.#options, found.joining, address, core.version));
       if (rejection !== null && !isDecided()) return rejection;
     }
     if (!isDecided()) core.propose(change);
@@ -261,7 +264,7 @@ async function probe(
     if (!isVoter) joining.push(address);
     if (handshake === 'unconfigured' || (isSameList && voter?.id === null)) continue;
     const status = await joinStatusOf(links, address, null);
-    const rejection = isVoter ? checkVoter(address, status) : checkJoiningNode(address, status);
+    const rejection = isVoter ? checkVoter(address, status) : checkJoiningNode(address, status, core.version);
     if (rejection !== null) return rejection;
   }
   const awaited = others.filter((address) => ids.has(address));
@@ -302,9 +305,12 @@ async function reserve(
   { links }: ReconfigurationOptions,
   joining: readonly Address[],
   reservedBy: Address,
+  version: ClusterVersion,
 ): Promise<ConfigResult | null> {
   const rejections = await Promise.all(
-    joining.map(async (address) => checkJoiningNode(address, await joinStatusOf(links, address, reservedBy))),
+    joining.map(async (address) =>
+      checkJoiningNode(address, await joinStatusOf(links, address, reservedBy), version),
+    ),
   );
   return rejections.find((rejection) => rejection !== null) ?? null;
 }
@@ -336,9 +342,16 @@ function checkVoter(address: Address, status: JoinStatus | null): ConfigResult |
   return conflict(`the node at ${address} advertises itself as ${own}: ${advice}; nothing was changed`);
 }
 
-function checkJoiningNode(address: Address, status: JoinStatus | null): ConfigResult | null {
-  if (status !== null) return status.obstacle === null ? null : needsEmptyStore(address, status.obstacle);
-  return unavailable(`${address} did not respond, or runs an incompatible version; nothing was changed`);
+function checkJoiningNode(
+  address: Address,
+  status: JoinStatus | null,
+  version: ClusterVersion,
+): ConfigResult | null {
+  if (status === null)
+    return unavailable(`${address} did not respond, or runs an incompatible version; nothing was changed`);
+  const outdated = checkVersion(status.supportedVersion, version);
+  if (outdated !== null) return conflict(`${address} ${outdated}; nothing was changed`);
+  return status.obstacle === null ? null : needsEmptyStore(address, status.obstacle);
 }
 
 function needsEmptyStore(address: Address, reason: string): ConfigResult {

@@ -13,6 +13,7 @@ import {
   nameAt,
   relocated,
 } from '../cluster/membership.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import { GROUP_COMMIT_DELAY_MS, GROUP_COMMIT_SIZE, ticks } from '../limits.ts';
 import { Admission, admissionWarnings, logAbandoned } from '../membership/admission.ts';
 import { Bootstrap } from '../membership/bootstrap.ts';
@@ -93,6 +94,7 @@ export class ClusterNode {
       instance: this.#instance,
       durability: options.settings.durability,
       membership: () => this.#membership,
+      version: () => this.version,
       cloneDetector: this.cloneDetector,
       removed: ({ from }) =>
         void this.links.requestPeer(from, INVITATION_PATH, { json: { ...clusterState(), address: from } }),
@@ -106,7 +108,7 @@ export class ClusterNode {
         this.reachability.changed(peer);
         this.reachability.servesRedis(peer, hello.redis);
         this.clock.peersChanged();
-        this.#core?.linkUp(peer, hello, hello.initialAddress);
+        this.#core?.linkUp(peer, hello, hello.initialAddress, hello.supportedVersion);
         this.cloneDetector.linkUp(hello);
       },
       down: (peer) => {
@@ -137,6 +139,10 @@ export class ClusterNode {
 
   get membership(): Membership | null {
     return this.#membership;
+  }
+
+  get version(): ClusterVersion {
+    return this.#core?.version ?? this.#options.store.shared().acks.version;
   }
 
   get failure(): Error | null {

@@ -7,6 +7,7 @@ import { type Acks, NO_ACKS } from '../counter/acks.ts';
 import { type BatchedOperation, type Operation, rightFor, setsExpiry } from '../counter/operation.ts';
 import { GET } from '../counter/ops/get.ts';
 import { type CounterState, dependsOnTime, zero } from '../counter/state.ts';
+import { type ClusterVersion, LATEST_VERSION } from '../counter/version.ts';
 import { Engine, type Schedule } from '../engine/engine.ts';
 import type { GroupCommitOptions } from '../engine/group-commit.ts';
 import { Overload } from '../engine/overload.ts';
@@ -17,6 +18,7 @@ import { Values } from '../engine/values.ts';
 import { IN_USE_TICKS, OPERATIONS_PER_BATCH, TICK_MS } from '../limits.ts';
 import { type LocalNode, Members } from '../membership/members.ts';
 import { Peers } from '../membership/peers.ts';
+import { Upgrade } from '../membership/upgrade.ts';
 import { isTermBallot, type NodeId } from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 import { withReadErrors } from '../store/store.ts';
@@ -47,6 +49,8 @@ export interface CoreOptions
   readonly maxEntries?: number;
   /** Tests lower this to make operations wait for evictions. The default is MAX_RECENT_ENTRIES_BYTES. */
   readonly maxRecentBytes?: number;
+  /** Tests lower this to stand in for an older release. */
+  readonly supportedVersion?: ClusterVersion;
   readonly inputsPerTurn?: number;
   readonly pageSize?: number;
   readonly tracing?: TraceRecorder | undefined;
@@ -82,6 +86,7 @@ export class Core implements LocalNode {
   readonly #overload: Overload;
   readonly #members: Members;
   readonly #peers: Peers;
+  readonly #upgrade: Upgrade;
   readonly #election: Election;
   readonly #follower: Follower;
   readonly #catchUp: CatchUp;
@@ -96,7 +101,7 @@ export class Core implements LocalNode {
   #clientWrites = 0;
 
   constructor(options: CoreOptions) {
-    const { membership } = options;
+    const { membership, supportedVersion = LATEST_VERSION } = options;
     const store = withReadErrors(options.store);
     this.#options = options;
     this.#environment = new NodeEnvironment({
@@ -137,6 +142,7 @@ export class Core implements LocalNode {
       left: () => options.left?.(),
     });
     this.#peers = new Peers(membership.peers, (peers, when) => this.#members.rememberPeers(peers, when));
+    this.#upgrade = new Upgrade(engine, supportedVersion, () => this.#members.isCaughtUp);
     this.#election = new Election({ ...options, engine });
     this.#follower = new Follower(engine);
     const isInUse = () => this.#environment.now - this.#usedAt <= IN_USE_TICKS;
@@ -161,6 +167,7 @@ export class Core implements LocalNode {
     this.#resubmission = new Resubmission(engine);
     options.tracing?.entered(this.#environment);
     options.tracing?.restored(engine);
+    this.#upgrade.review();
   }
 
   /**
@@ -206,6 +213,10 @@ export class Core implements LocalNode {
   /** The latest expiry of any entry that was purged, as Unix time in milliseconds. */
   get horizon(): number {
     return this.#environment.horizon;
+  }
+
+  get version(): ClusterVersion {
+    return this.#environment.version;
   }
 
   get stats(): CoreStats {
@@ -354,12 +365,13 @@ export class Core implements LocalNode {
     }
   }
 
-  /** `initialAddress` is the address under which `node` first joined. */
-  linkUp(node: NodeId, instance: Instance, initialAddress: Address): void {
+  /** `initialAddress` is the address under which `node` first joined, and `supported` is its highest cluster version. */
+  linkUp(node: NodeId, instance: Instance, initialAddress: Address, supported = LATEST_VERSION): void {
     this.#options.tracing?.link('link up', node);
     this.#environment.linkUp(node);
     this.#members.linkUp(node, initialAddress);
     this.#peers.linkUp(node, instance);
+    this.#upgrade.linkUp(node, supported);
     this.#election.linkUp(node);
     this.#livenessChanged();
   }
@@ -387,6 +399,7 @@ export class Core implements LocalNode {
       this.#engine.tick();
       this.#members.tick();
       this.#peers.tick();
+      this.#upgrade.review();
       this.#election.tick();
       this.#follower.tick();
       this.#catchUp.review();

@@ -35,6 +35,7 @@ import type { Address } from '../cluster/configuration.ts';
 import type { BatchedOperation, Operation } from '../counter/operation.ts';
 import { hasTtl, valueIn } from '../counter/state.ts';
 import { latestValue, valueAt } from '../counter/value.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import type { CoreReply } from '../engine/requests.ts';
 import { ISOLATION_GRACE_TICKS, MAX_PENDING_SCAN, MAX_SNAPSHOTS, STATS_MAX_AGE_MS } from '../limits.ts';
 import { reportOf, stalenessOf } from '../membership/report.ts';
@@ -115,6 +116,10 @@ export class Service implements NodeService {
 
   get keyTime(): number {
     return Math.max(this.now, (this.node.core?.horizon ?? 0) + 1);
+  }
+
+  get clusterVersion(): ClusterVersion {
+    return this.node.version;
   }
 
   readonly execute: Execute = (request, done) => {

@@ -24,6 +24,7 @@ import type { BatchedOperation } from '../counter/operation.ts';
 import type { EntryRow } from '../counter/recent-entries.ts';
 import type { HoldReport } from '../counter/result.ts';
 import type { BatchNumber, CounterState, SumBatch } from '../counter/state.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import type { CommitReason } from '../engine/engine.ts';
 import type { Ballot, NodeId, Vote, VoteId } from '../paxos/ballot.ts';
 import type { CounterRegister, Pending, SharedState } from '../store/store.ts';
@@ -98,6 +99,7 @@ export interface AcksText {
   /** Each is `origin 1.7`. */
   readonly acks: readonly string[];
   readonly horizon: number;
+  readonly clusterVersion: ClusterVersion;
   /** The node's entry floor. */
   readonly floor: string | null;
 }
@@ -284,9 +286,9 @@ export function sharedText({ standing, commitPoint, purgePoint }: SharedState): 
   };
 }
 
-export function acksText({ horizon, floor }: Acks, origins: readonly Ack[]): AcksText {
+export function acksText({ horizon, floor, version }: Acks, origins: readonly Ack[]): AcksText {
   const acks = origins.map(({ origin, number }) => `${origin} ${numberText(number)}`);
-  return { acks, horizon, floor: nullable(floor, idText) };
+  return { acks, horizon, clusterVersion: version, floor: nullable(floor, idText) };
 }
 
 export function rowText({ id, stamp, expiresAt, content }: EntryRow): string {

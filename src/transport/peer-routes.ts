@@ -15,6 +15,7 @@ import {
   parseJson,
   tryParseJson,
 } from '../codec/configuration.ts';
+import { V1_0 } from '../counter/version.ts';
 import { ERROR_HEADER, PEER_REJECTED } from '../error-codes.ts';
 import { MAX_INVITATION_BODY, MAX_NODES, PEER_REQUEST_TIMEOUT_MS } from '../limits.ts';
 import type { Security } from '../net/security.ts';
@@ -64,6 +65,7 @@ export const joinStatusSchema = z.object({
   isOldCopy: z.boolean(),
   /** 0 if the node is not in a cluster. */
   epoch: z.int().min(0),
+  supportedVersion: z.int().min(0).default(V1_0),
 });
 export type JoinStatus = z.infer<typeof joinStatusSchema>;
 

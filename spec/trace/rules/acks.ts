@@ -15,6 +15,11 @@ export const ackRules: NodeRules<'acks'> = {
     const [known, changed] = [node.memory.acks, acksOf(line)];
     demand(changed.horizon >= known.horizon, 'the horizon never decreases', () => `it was ${known.horizon}`);
     demand(
+      changed.version >= known.version,
+      'the cluster version never decreases',
+      () => `it was ${known.version}`,
+    );
+    demand(
       compareVotes(changed.floor, known.floor) >= 0,
       "a node's entry floor never decreases",
       () => `it was ${nameOf(known.floor)}`,

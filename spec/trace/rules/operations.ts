@@ -113,7 +113,7 @@ export const operationRules: Rules<
 /** The origin replays the operations without a key. For the others, the proposer has recorded a verdict. */
 function resultAt(
   { operations }: OperationBatch,
-  { before, time, verdicts }: AppliedBatch,
+  { before, time, version, verdicts }: AppliedBatch,
   position: number,
 ): OperationResult | undefined {
   if (position >= operations.length) {
@@ -122,7 +122,7 @@ function resultAt(
   }
   let result: OperationResult | undefined;
   for (const operation of operations.slice(0, position + 1))
-    result = applyOperation(result?.value ?? before, operation, time);
+    result = applyOperation(result?.value ?? before, operation, time, version);
   return result;
 }
 

@@ -3,6 +3,7 @@ import { held } from '../hold-groups.ts';
 import type { Kind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 import { type Value, valueAt } from '../value.ts';
+import { V1_0 } from '../version.ts';
 import { type Add, add } from './add.ts';
 import { type Delete, remove } from './delete.ts';
 import { type Expire, expire } from './expire.ts';
@@ -25,7 +26,8 @@ const KEEP_TTL: SetValue = { type: 'set', total: 0n, expiry: null, only: [] };
 
 export function observed(value: Value): Observed {
   const { exists, total, period, holds } = value;
-  const kept = period?.kind === undefined ? period : set.apply(value, KEEP_TTL, period.from).value.period;
+  const kept =
+    period?.kind === undefined ? period : set.apply(value, KEEP_TTL, period.from, V1_0).value.period;
   return {
     total: exists ? total : null,
     ends: period?.ends ?? null,
@@ -67,10 +69,10 @@ function kindOf({ type }: Write): Kind<Write> {
 export const ifUnchanged: Kind<IfUnchanged> = {
   code: 14,
   right: 'add',
-  apply(before, { expected, writes }, now) {
+  apply(before, { expected, writes }, now, version) {
     if (!isUnchanged(before, expected)) return rejected('not met', before);
     let value = before;
-    for (const write of writes) value = kindOf(write).apply(valueAt(value, now), write, now).value;
+    for (const write of writes) value = kindOf(write).apply(valueAt(value, now), write, now, version).value;
     return succeeded(before, value);
   },
   isReadOnly: ({ writes, reserves }) => writes.length === 0 && !reserves,
