@@ -76,11 +76,14 @@ for (const proxy of PROXIES.filter(({ name }) => name !== 'HAProxy')) {
     // Traefik passes the headers of an admitted request to the application instead.
     const reported = name === 'Traefik' ? received[0] : first.headers;
     t.is(reported?.['ratelimit-policy'], '"1h";q=100;w=3600');
-    t.regex(`${reported?.ratelimit}`, /^"1h";r=99;t=\d+$/);
+    t.regex(`${reported?.ratelimit}`, /^"1h";r=99;t=\d+;a=99;w=\d+$/);
     await Promise.all(Array.from({ length: LIMIT + 4 }, () => order()));
     const rejected = await order();
     t.like(rejected, { status: 429, text: 'rate limit exceeded\n' });
-    t.regex(`${rejected.headers.ratelimit} ${rejected.headers['retry-after']}`, /^"1h";r=0;t=(\d+) \1$/);
+    t.regex(
+      `${rejected.headers.ratelimit} ${rejected.headers['retry-after']}`,
+      /^"1h";r=0;t=(\d+);a=0;w=\1 \1$/,
+    );
     t.is(received.length, LIMIT);
     t.is((await node.request('GET', '/counter/api%2F127.0.0.1/consistent_value')).body, `${LIMIT}`);
 

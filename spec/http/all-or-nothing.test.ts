@@ -74,7 +74,7 @@ test('a rejection names the counter with the longest wait, and has its limits', 
   t.like(json, { code: 'quota-exceeded', name: 'team', value: '2' });
   t.regex(json.detail, /^counter "team": 2 of 3 in the current day are used/);
   t.like(headers, { 'retry-after': '39600', 'counter-outcome': 'refused' });
-  t.regex(String(headers.ratelimit), /"day";r=1;t=39600/);
+  t.regex(String(headers.ratelimit), /"day";r=1;t=39600;a=1;w=39600/);
   clock.now += 40_000_000;
   t.like(await post(counters, KEY), { status: 409, json: { name: 'team' } }, 'a rejection is final');
   t.deepEqual(await values('team', 'org', 'total'), ['2+0', '2+0', '2+0']);

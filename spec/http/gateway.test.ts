@@ -24,12 +24,16 @@ for (const [option, status] of [
   test(`a request over the limit gets ${status} until the window resets`, async (t) => {
     const { check, clock } = await start(t);
     const policy = `limit=1/1m${option}`;
-    t.like(await check(policy), { status: 200, headers: { ratelimit: '"1m";r=0;t=60' } });
+    t.like(await check(policy), { status: 200, headers: { ratelimit: '"1m";r=0;t=60;a=0;w=60' } });
     clock.now += 20_000;
     const rejected = await check(policy, { Accept: 'application/json' });
     t.like(rejected, {
       status,
-      headers: { ratelimit: '"1m";r=0;t=40', 'ratelimit-policy': '"1m";q=1;w=60', 'retry-after': '40' },
+      headers: {
+        ratelimit: '"1m";r=0;t=40;a=0;w=40',
+        'ratelimit-policy': '"1m";q=1;w=60',
+        'retry-after': '40',
+      },
     });
     t.like(JSON.parse(rejected.text), { status, code: 'rate-limited', name: undefined });
     clock.now += 40_000;

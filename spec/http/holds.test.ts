@@ -69,13 +69,13 @@ testBothPaths('a rejected hold stores nothing, so its ID can be used again', asy
       'counter-outcome': 'refused',
       'counter-held': '8',
       'retry-after': '60',
-      ratelimit: '"1m";r=2;t=60',
+      ratelimit: '"1m";r=2;t=60;a=2;w=60',
     },
   });
   t.like(await json(`GET ${HOLD}`), { status: 404, json: { code: 'hold-not-found' } });
   t.like(await send(`PUT ${HOLD}?limit=10/1m`, '2'), {
     status: 200,
-    headers: { ratelimit: '"1m";r=0;t=60' },
+    headers: { ratelimit: '"1m";r=0;t=60;a=0;w=60' },
   });
 });
 

@@ -112,8 +112,13 @@ test('a retry at another node gets the same status, body and headers for 24 hour
     return { status, text, headers: { ...headers, date: undefined, 'counter-slot': undefined } };
   };
   const requests = [
-    ['POST', '?limit=9/1m', 200, { ratelimit: '"1m";r=4;t=60', 'ratelimit-policy': '"1m";q=9;w=60' }],
-    ['POST', '?limit=9/1m', 409, { ratelimit: '"1m";r=4;t=60', 'retry-after': '60' }],
+    [
+      'POST',
+      '?limit=9/1m',
+      200,
+      { ratelimit: '"1m";r=4;t=60;a=4;w=60', 'ratelimit-policy': '"1m";q=9;w=60' },
+    ],
+    ['POST', '?limit=9/1m', 409, { ratelimit: '"1m";r=4;t=60;a=4;w=60', 'retry-after': '60' }],
     ['POST', '?max=7&saturate', 200, { 'counter-applied': '2' }],
     ['PUT', '?ttl=30s', 200, { 'counter-ttl-ms': '30000' }],
     ['DELETE', '', 200, {}],

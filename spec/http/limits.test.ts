@@ -11,16 +11,26 @@ testBothPaths(
     const seconds = (reset - START) / 1_000;
     t.like(await send(request, '8'), {
       status: 200,
-      headers: { 'ratelimit-policy': `"month";q=10;w=${31 * DAY}`, ratelimit: `"month";r=2;t=${seconds}` },
+      headers: {
+        'ratelimit-policy': `"month";q=10;w=${31 * DAY}`,
+        ratelimit: `"month";r=2;t=${seconds};a=2;w=${seconds}`,
+      },
     });
     clock.now = reset - 1;
     t.like(await send(request, '3'), {
       status: 409,
       text: '8 of 10 in the current month are used, and this adds 3; nothing was changed\n',
-      headers: { 'quorate-error': 'quota-exceeded', 'retry-after': '1', ratelimit: '"month";r=2;t=1' },
+      headers: {
+        'quorate-error': 'quota-exceeded',
+        'retry-after': '1',
+        ratelimit: '"month";r=2;t=1;a=2;w=1',
+      },
     });
     clock.now = reset;
-    t.like(await send(request, '3'), { text: '11', headers: { ratelimit: `"month";r=7;t=${28 * DAY}` } });
+    t.like(await send(request, '3'), {
+      text: '11',
+      headers: { ratelimit: `"month";r=7;t=${28 * DAY};a=7;w=${28 * DAY}` },
+    });
   },
 );
 
@@ -29,7 +39,7 @@ testBothPaths(
   async (t, { send, clock }) => {
     for (const [at, days] of [0, 3, 400, -9].entries()) {
       clock.now = START + days * DAY * 1_000;
-      const headers = { ratelimit: `"day";r=0;t=${12 * HOUR}` };
+      const headers = { ratelimit: `"day";r=0;t=${12 * HOUR};a=0;w=${12 * HOUR}` };
       t.like(await send(`POST /counter/c${at}?limit=1/day`, '1'), { status: 200, headers });
       t.like(await send(`PUT /counter/h${at}/holds/a?limit=1/day`, '1'), { status: 200, headers });
     }
@@ -60,12 +70,14 @@ testBothPaths('each calendar period ends at the expected time', async (t, { json
 
 testBothPaths('a changed limit applies to what the period has already used', async (t, { send }) => {
   await send('POST /counter/c?limit=10/day', '10');
-  const t12h = `t=${12 * HOUR}`;
-  t.like(await send('POST /counter/c?limit=15/day', '2'), { headers: { ratelimit: `"day";r=3;${t12h}` } });
+  const untilMidnight = 12 * HOUR;
+  t.like(await send('POST /counter/c?limit=15/day', '2'), {
+    headers: { ratelimit: `"day";r=3;t=${untilMidnight};a=3;w=${untilMidnight}` },
+  });
   t.like(await send('POST /counter/c?limit=5/day', '1'), {
     status: 409,
     text: '12 of 5 in the current day are used, and this adds 1; nothing was changed\n',
-    headers: { ratelimit: `"day";r=0;${t12h}` },
+    headers: { ratelimit: `"day";r=0;t=${untilMidnight};a=0;w=${untilMidnight}` },
   });
   t.is((await send('POST /counter/c?limit=5/day&zone=utc', '1')).status, 409, 'the default zone is UTC');
   t.is((await send('POST /counter/c?limit=5/day&zone=Asia/Tokyo', '1')).status, 200, 'another window');
@@ -75,13 +87,13 @@ testBothPaths('a token bucket admits its burst, and then refills at its rate', a
   const request = 'POST /counter/c?rate=1/10s&burst=3';
   t.like(await send(request, '3'), {
     status: 200,
-    headers: { 'ratelimit-policy': '"rate";q=3;w=30', ratelimit: '"rate";r=0;t=10' },
+    headers: { 'ratelimit-policy': '"rate";q=3;w=30', ratelimit: '"rate";r=0;t=10;a=0;w=10' },
   });
   clock.now += 14_000;
   t.like(await send(request, '3'), {
     status: 409,
     text: '2 of 3 in the token bucket are used, and this adds 3; nothing was changed\n',
-    headers: { 'quorate-error': 'quota-exceeded', 'retry-after': '16', ratelimit: '"rate";r=1;t=6' },
+    headers: { 'quorate-error': 'quota-exceeded', 'retry-after': '16', ratelimit: '"rate";r=1;t=6;a=1;w=6' },
   });
   t.like(await send(request, '4'), {
     headers: { 'quorate-error': 'out-of-bounds', 'retry-after': undefined },
@@ -101,10 +113,10 @@ testBothPaths(
     });
     t.like(await send('POST /counter/c?rate=5/1m&burst=2', '1'), {
       status: 409,
-      headers: { 'retry-after': '48', ratelimit: '"rate";r=0;t=48' },
+      headers: { 'retry-after': '48', ratelimit: '"rate";r=0;t=48;a=0;w=48' },
     });
     t.like(await send('POST /counter/c?rate=5/1m&burst=7', '1'), {
-      headers: { ratelimit: '"rate";r=1;t=12' },
+      headers: { ratelimit: '"rate";r=1;t=12;a=1;w=12' },
     });
   },
 );
@@ -121,7 +133,7 @@ testBothPaths('Retry-After is the longest wait of all limits that reject a reque
   t.like(await send(request, '1'), {
     headers: {
       'retry-after': `${HOUR}`,
-      ratelimit: `"1m";r=0;t=60, "hour";r=0;t=${HOUR}, "day";r=7;t=${12 * HOUR}, "rate";r=0;t=1`,
+      ratelimit: `"1m";r=0;t=60;a=0;w=60, "hour";r=0;t=${HOUR};a=0;w=${HOUR}, "day";r=7;t=${12 * HOUR};a=7;w=${12 * HOUR}, "rate";r=0;t=1;a=0;w=1`,
     },
   });
 });
@@ -160,7 +172,10 @@ testBothPaths(
       { policy: 'day', max: '70', used: '10', held: '5', remaining: '55', resetsInMs: 43_196_000 },
       { policy: 'rate', max: '60', used: '6', held: '5', remaining: '49', resetsInMs: 6_000 },
     ]);
-    t.is(reply.headers.ratelimit, '"1d";r=85;t=86396, "1m";r=35;t=56, "day";r=55;t=43196, "rate";r=49;t=1');
+    t.is(
+      reply.headers.ratelimit,
+      '"1d";r=85;t=86396;a=85;w=86396, "1m";r=35;t=56;a=35;w=56, "day";r=55;t=43196;a=55;w=43196, "rate";r=49;t=1;a=49;w=1',
+    );
   },
 );
 
@@ -247,4 +262,35 @@ testBothPaths('an invalid limit gets a 400 that names the parameter', async (t, 
   for (const query of ['', '?min=0', '?window=1m'])
     t.regex((await send(`GET /counter/c/quota${query}`)).text, /^a quota requires max, limit or rate/);
   t.deepEqual(service.calls, []);
+});
+
+const AS_JSON = { accept: 'application/json' };
+
+testBothPaths('an increment and a hold report the remaining quota in JSON', async (t, { send }) => {
+  const json = async (request: string, body?: string) =>
+    JSON.parse((await send(request, body, AS_JSON)).text);
+  t.like(await json('POST /counter/c?limit=10/1m&max=8', '3'), {
+    remaining: '5',
+    limits: [{ policy: '1m', max: '10', used: '3', held: '0', remaining: '7', resetsInMs: 60_000 }],
+  });
+  const { remaining, limits } = await json('PUT /counter/c/holds/h?limit=10/1m&ttl=5s', '4');
+  t.is(remaining, '3');
+  t.like(await json('GET /counter/c/quota?limit=10/1m'), { remaining, limits });
+  t.like(await json('POST /counter/c?max=9', '1'), { remaining: '1', limits: [] });
+  t.like(await json('POST /counter/c?min=0', '1'), { value: '5', remaining: undefined });
+});
+
+testBothPaths('a spent quota names the policies that have no room', async (t, { send }) => {
+  for (const [at, [query, expected]] of (
+    [
+      ['limit=5/1m&limit=9/day&rate=5/1s', ['1m', 'rate']],
+      ['max=5&window=1h&limit=9/1m', ['1h']],
+      ['max=6&saturate&limit=5/1m&limit=6/day', ['1m']],
+      ['max=5', undefined],
+    ] as const
+  ).entries()) {
+    await send(`POST /counter/c${at}?${query}`, '4');
+    const { status, text } = await send(`POST /counter/c${at}?${query}`, '4', AS_JSON);
+    t.deepEqual([status, JSON.parse(text)['violated-policies']], [409, expected], query);
+  }
 });

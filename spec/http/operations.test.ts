@@ -47,12 +47,12 @@ test('a windowed quota reports the remaining amount and the reset time', async (
   const quota = '/counter/alice?max=2&window=60s';
   const { headers } = await ask(port, 'POST', quota, { body: '1' });
   t.is(headers['ratelimit-policy'], '"1m";q=2;w=60');
-  t.regex(String(headers.ratelimit), /^"1m";r=1;t=\d+$/);
+  t.regex(String(headers.ratelimit), /^"1m";r=1;t=\d+;a=1;w=\d+$/);
   await ask(port, 'POST', quota, { body: '1' });
   const rejected = await ask(port, 'POST', quota, { body: '1', headers: { Accept: 'application/json' } });
   t.is(rejected.status, 409);
   t.regex(String(rejected.headers['retry-after']), /^\d+$/);
-  t.regex(String(rejected.headers.ratelimit), /^"1m";r=0;t=\d+$/);
+  t.regex(String(rejected.headers.ratelimit), /^"1m";r=0;t=\d+;a=0;w=\d+$/);
   t.is(JSON.parse(rejected.text).type, 'https://iana.org/assignments/http-problem-types#quota-exceeded');
 });
 
@@ -77,7 +77,7 @@ test('multiple limits each have their own window', async (t) => {
   const limited = '/counter/bob?limit=100/60s&limit=2/1d';
   const { headers } = await ask(port, 'POST', limited, { body: '2' });
   t.is(headers['ratelimit-policy'], '"1m";q=100;w=60, "1d";q=2;w=86400');
-  t.regex(String(headers.ratelimit), /^"1m";r=98;t=\d+, "1d";r=0;t=\d+$/);
+  t.regex(String(headers.ratelimit), /^"1m";r=98;t=\d+;a=98;w=\d+, "1d";r=0;t=\d+;a=0;w=\d+$/);
   const { status, text } = await ask(port, 'POST', limited, { body: '1' });
   t.is(status, 409);
   t.is(text, '2 of 2 in 1d are used, and this adds 1; nothing was changed\n');
@@ -280,7 +280,10 @@ test('a rejected request starts the window of a counter that was filled without 
   const { port } = await serve(t, { clock });
   await ask(port, 'POST', '/counter/c?max=5', { body: '5' });
   const add = () => ask(port, 'POST', '/counter/c?max=5&window=10s', { body: '1' });
-  t.like(await add(), { status: 409, headers: { 'retry-after': '10', ratelimit: '"10s";r=0;t=10' } });
+  t.like(await add(), {
+    status: 409,
+    headers: { 'retry-after': '10', ratelimit: '"10s";r=0;t=10;a=0;w=10' },
+  });
   clock.now += 9_000;
   t.like(await add(), { status: 409, headers: { 'retry-after': '1' } });
   clock.now += 1_000;

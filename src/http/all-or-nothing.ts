@@ -34,7 +34,7 @@ import {
   invalid,
   only,
 } from './parameters.ts';
-import { rejectionAnswer } from './quotas.ts';
+import { allowanceOf, rejectionAnswer } from './quotas.ts';
 import { decodeHoldId } from './target.ts';
 
 export const ALL_OR_NOTHING_PARAMETERS = ['all', 'hold', 'ttl'];
@@ -131,8 +131,12 @@ function answerOf(result: AllOrNothingResult, call: Call, here: Here): Answer {
 
 function successAnswer(results: readonly PartResult[], { id }: Call, here: Here): Answer {
   const counters = results.map((one) => {
-    if (id !== null) return holdAnswerOf(one, id, here).json;
-    return operationAnswer(one.part.name, here.self, one.result.value, one.vote, one.time).json;
+    const { part, result, vote, time } = one;
+    const { json } =
+      id === null
+        ? operationAnswer(part.name, here.self, result.value, vote, time)
+        : holdAnswerOf(one, id, here);
+    return { ...json, ...allowanceOf(part, result.value, time)?.json };
   });
   return {
     status: 200,

@@ -9,7 +9,7 @@ import type { PlaceHold } from '../counter/ops/hold.ts';
 import type { VoidHold } from '../counter/ops/void-hold.ts';
 import type { HoldReport, Rejected } from '../counter/result.ts';
 import type { ErrorCode } from '../error-codes.ts';
-import { type Answer, type Here, heldOf, NO_HEADERS, operationAnswer, problem } from './answer.ts';
+import { type Answer, type Here, heldOf, operationAnswer, problem } from './answer.ts';
 import { keyProblem } from './keys.ts';
 import {
   BOUND_PARAMETERS,
@@ -23,7 +23,7 @@ import {
   invalid,
   parametersOf,
 } from './parameters.ts';
-import { admissionFailure, rateLimitHeaders, rejectionAnswer } from './quotas.ts';
+import { admissionFailure, allowanceOf, rejectionAnswer } from './quotas.ts';
 
 export type HoldOperation = Exclude<EntryOperation, { readonly type: 'restore-entry' }>;
 
@@ -101,12 +101,17 @@ export function holdAnswer(
   headers['Counter-Held'] = json.held;
   headers['Hold-Status'] = status;
   if (status === 'held') headers['Hold-TTL-Ms'] = `${Math.ceil(expiresAt - time)}`;
-  const limits = operation.type === 'hold' ? rateLimitHeaders(operation, value, time) : NO_HEADERS;
-  if (limits !== NO_HEADERS) Object.assign(headers, limits);
+  const allowance = operation.type === 'hold' ? allowanceOf(operation, value, time) : null;
+  if (allowance !== null) Object.assign(headers, allowance.headers);
   const isRead = operation.type === 'get-hold';
   if (isRead) delete headers['Counter-Outcome'];
   const details = { id, status, amount: `${amount}`, expiresAt: isoTime(expiresAt) };
-  return { status: 200, headers, text: isRead ? status : text, json: Object.assign(json, details) };
+  return {
+    status: 200,
+    headers,
+    text: isRead ? status : text,
+    json: Object.assign(json, details, allowance?.json),
+  };
 }
 
 let lastTime: { readonly time: number; readonly text: string | null } = { time: 0, text: null };

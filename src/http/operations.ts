@@ -6,7 +6,7 @@ import type { AnyOperation } from '../counter/operation.ts';
 import type { Add } from '../counter/ops/add.ts';
 import type { SetValue } from '../counter/ops/set.ts';
 import type { Comparison } from '../counter/value.ts';
-import { type Answer, type Here, heldOf, MISSING, NO_HEADERS, operationAnswer, problem } from './answer.ts';
+import { type Answer, type Here, heldOf, MISSING, operationAnswer, problem } from './answer.ts';
 import { keyProblem } from './keys.ts';
 import {
   BOUND_PARAMETERS,
@@ -22,7 +22,7 @@ import {
   optionalInteger,
   parametersOf,
 } from './parameters.ts';
-import { rateLimitHeaders, rejectionAnswer } from './quotas.ts';
+import { allowanceOf, rejectionAnswer } from './quotas.ts';
 
 type Applied = Extract<AppliedReply, { readonly type: 'applied' }>;
 
@@ -98,11 +98,13 @@ export function appliedAnswer(
 function addAnswer(name: string, { self }: Here, add: Add, { result, vote, time }: Applied): Answer {
   if (result.type !== 'counted') return rejectionAnswer(name, add, result, time);
   const answer = operationAnswer(name, self, result.value, vote, time);
-  const limits = rateLimitHeaders(add, result.value, time);
-  if (!add.saturates && limits === NO_HEADERS) return answer;
+  const allowance = allowanceOf(add, result.value, time);
+  if (!add.saturates && allowance === null) return answer;
   const applied = `${result.applied}`;
-  const headers = { ...answer.headers, ...(add.saturates ? { 'Counter-Applied': applied } : {}), ...limits };
-  return { ...answer, headers, json: { ...answer.json, applied } };
+  if (add.saturates) answer.headers['Counter-Applied'] = applied;
+  Object.assign(answer.headers, allowance?.headers);
+  Object.assign(answer.json, { applied }, allowance?.json);
+  return answer;
 }
 
 function mismatchAnswer(

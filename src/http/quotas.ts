@@ -5,6 +5,7 @@ import { admit, type Bounds, boundsAt, fitsNoWindow, roomBelow } from '../counte
 import { partsOf } from '../counter/calendar.ts';
 import { held, heldIn } from '../counter/hold-groups.ts';
 import { isMeterOf, type Limit, meterFor, roomAt, usedIn } from '../counter/meters.ts';
+import { saturated } from '../counter/ops/add.ts';
 import type { Rejected } from '../counter/result.ts';
 import { NOTHING, type Value, valueAt } from '../counter/value.ts';
 import type { ErrorCode } from '../error-codes.ts';
@@ -86,29 +87,35 @@ function secondsOf(milliseconds: number): number {
  * The RateLimit headers: the request's limits and the remaining quota of each
  * (draft-ietf-httpapi-ratelimit-headers-12, sections 3 and 4). Returns `NO_HEADERS` if it has no limits.
  *
- * @param now The time of `value`, as Unix time in milliseconds. Durations count from it, so a retry with an idempotency
+ * @param now The time of `quotas`, as Unix time in milliseconds. Durations count from it, so a retry with an idempotency
  *   key gets the same headers.
  */
-export function rateLimitHeaders(bounds: Bounds, value: Value, now: number): Headers {
-  if (bounds.limits.length === 0 && bounds.expiry?.type !== 'window') return NO_HEADERS;
-  const quotas = quotasOf(bounds, value, now);
+function rateLimitHeaders(quotas: readonly Quota[], now: number): Headers {
   if (quotas.length === 0) return NO_HEADERS;
   const policy = (one: Quota) => `"${one.policy}";q=${unitsOf(one.max)};w=${secondsOf(one.length)}`;
-  const state = (one: Quota) =>
-    `"${one.policy}";r=${unitsOf(remainingIn(one))}${one.growsAt === null ? '' : `;t=${secondsOf(one.growsAt - now)}`}`;
+  // Draft 12 renamed `r` and `t` to `a` and `w`, but deployed parsers need the old pair, and our 1.0 client needs it first.
+  const state = (one: Quota) => {
+    const units = unitsOf(remainingIn(one));
+    if (one.growsAt === null) return `"${one.policy}";r=${units};a=${units}`;
+    const seconds = secondsOf(one.growsAt - now);
+    return `"${one.policy}";r=${units};t=${seconds};a=${units};w=${seconds}`;
+  };
   return { 'RateLimit-Policy': quotas.map(policy).join(', '), RateLimit: quotas.map(state).join(', ') };
 }
 
-/** The response of the quota route. `bounds` must have `max` or a limit. */
-export function quotaAnswer(name: string, self: Address | null, requested: Bounds, read: Read): Answer {
-  const { time: now } = read;
-  const bounds = boundsAt(requested, now);
-  const value = valueAt(read.vote?.state ?? NOTHING, now);
+/** What is left of a request's bounds, as the headers and JSON fields of its response. */
+interface Allowance {
+  readonly headers: Headers;
+  readonly json: { readonly remaining: string; readonly limits: readonly object[] };
+}
+
+/** Null if `bounds` has neither `max` nor a limit. `now` is the time of `value`, as Unix time in milliseconds. */
+export function allowanceOf(bounds: Bounds, value: Value, now: number): Allowance | null {
+  if (bounds.max === null && bounds.limits.length === 0) return null;
   const quotas = quotasOf(bounds, value, now);
-  const rooms = [...quotas.map(remainingIn), ...(bounds.max === null ? [] : [roomBelow(value, bounds.max)])];
-  const room = rooms.toSorted((a, b) => Number(a - b))[0] ?? 0n;
-  // Admission has more rules than these, such as the number of windows that a counter may have.
-  const remaining = room > 0n && admit(value, room, bounds, now).type === 'admitted' ? `${room}` : '0';
+  const rooms = quotas.map(remainingIn);
+  if (bounds.max !== null) rooms.push(roomBelow(value, bounds.max));
+  const [room = 0n] = rooms.sort((a, b) => Number(a - b));
   const limits = quotas.map((one) => ({
     policy: one.policy,
     max: `${one.max}`,
@@ -117,12 +124,24 @@ export function quotaAnswer(name: string, self: Address | null, requested: Bound
     remaining: `${remainingIn(one)}`,
     resetsInMs: one.resetsAt === null ? null : Math.ceil(one.resetsAt - now),
   }));
+  return { headers: rateLimitHeaders(quotas, now), json: { remaining: room > 0n ? `${room}` : '0', limits } };
+}
+
+/** The response of the quota route. `bounds` must have `max` or a limit. */
+export function quotaAnswer(name: string, self: Address | null, requested: Bounds, read: Read): Answer {
+  const { time: now } = read;
+  const bounds = boundsAt(requested, now);
+  const value = valueAt(read.vote?.state ?? NOTHING, now);
+  const allowance = allowanceOf(bounds, value, now) as Allowance;
+  const room = BigInt(allowance.json.remaining);
+  // Admission has more rules than these, such as the number of windows that a counter may have.
+  const remaining = room > 0n && admit(value, room, bounds, now).type === 'admitted' ? `${room}` : '0';
   const { headers, json } = readAnswer(name, self, read, 'linearizable');
   return {
     status: 200,
-    headers: { ...headers, ...rateLimitHeaders(bounds, value, now) },
+    headers: { ...headers, ...allowance.headers },
     text: remaining,
-    json: { ...json, remaining, limits },
+    json: { ...json, ...allowance.json, remaining },
   };
 }
 
@@ -146,10 +165,19 @@ export function rejectionAnswer(name: string, charge: Charge, result: Rejected, 
     describeViolation(charge, value, now),
   ];
   const wait: Headers = retryAt === null ? {} : { 'Retry-After': `${secondsOf(retryAt - now)}` };
-  const headers = { 'Counter-Outcome': 'refused', ...wait, ...rateLimitHeaders(charge, value, now) };
+  const quotas = quotasOf(charge, value, now);
+  const headers = { 'Counter-Outcome': 'refused', ...wait, ...rateLimitHeaders(quotas, now) };
   const bounds = { ...(min === null ? {} : { min: `${min}` }), ...(max === null ? {} : { max: `${max}` }) };
   const known = type === 'too large' ? {} : { value: `${value.total}`, held: heldOf(value) };
-  return problem(code, `${reason}; nothing was changed`, headers, { name, ...known, ...bounds });
+  const violated =
+    code === 'quota-exceeded' ? { 'violated-policies': violatedBy(charge, value, quotas) } : {};
+  return problem(code, `${reason}; nothing was changed`, headers, { name, ...known, ...bounds, ...violated });
+}
+
+/** The names of the policies that have no room for the charge. */
+function violatedBy(charge: Charge, value: Value, quotas: readonly Quota[]): string[] {
+  const amount = charge.saturates ? saturated(value, charge.amount, charge) : charge.amount;
+  return quotas.filter((one) => amount > remainingIn(one)).map(({ policy }) => policy);
 }
 
 /** The error code and the reason for a rejection that has nothing to do with the amount. Null for all others. */

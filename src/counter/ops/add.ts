@@ -70,7 +70,7 @@ function apply(value: Value, operation: Add, now: number): OperationResult {
 }
 
 /** The amount that takes the total as far as the bounds allow. Holds reduce it, at most to 0. */
-function saturated(value: Value, requested: bigint, { min, max }: Bounds): bigint {
+export function saturated(value: Value, requested: bigint, { min, max }: Bounds): bigint {
   const amount = clamp(value.total + requested, min, max) - value.total;
   if (amount > 0n) return max === null ? amount : clamp(roomBelow(value, max), 0n, amount);
   return min === null ? amount : clamp(roomAbove(value, min), amount, 0n);

@@ -86,10 +86,10 @@ const HEADERS = {
     '"1m";q=100;w=60',
   ),
   RateLimit: header(
-    'With `window`, `limit` or `rate`, the quota that is neither used nor held (`r`), and the seconds until it resets ' +
-      'or the bucket gains a token (`t`).',
+    'With `window`, `limit` or `rate`, the quota that is neither used nor held (`a`), and the seconds until it resets ' +
+      'or the bucket gains a token (`w`). `r` and `t` repeat them under their names in earlier drafts.',
     TEXT,
-    '"1m";r=99;t=60',
+    '"1m";r=99;t=60;a=99;w=60',
   ),
   'WWW-Authenticate': header(
     'The supported authentication schemes.',
@@ -280,49 +280,65 @@ export const CONFIG = {
   },
 };
 
+/** The response to a write has these if the write has `max` or a limit. */
+const ALLOWANCE = {
+  remaining: { ...INTEGER, description: 'The largest amount that would be admitted now.' },
+  limits: {
+    type: 'array',
+    items: object({
+      policy: { type: 'string', description: 'The name in `RateLimit`, like `1m`, `month` or `rate`.' },
+      max: INTEGER,
+      used: INTEGER,
+      held: INTEGER,
+      remaining: INTEGER,
+      resetsInMs: {
+        type: ['integer', 'null'],
+        description:
+          'Milliseconds until `used` is back at 0. Null if no window is open, or the bucket is full.',
+      },
+    }),
+  },
+};
+
+const VIOLATED = {
+  'violated-policies': {
+    type: 'array',
+    items: TEXT,
+    description: 'With `quota-exceeded`, the policies in `RateLimit` that have no room for the amount.',
+  },
+};
+
 export const SCHEMAS = {
   Integer: {
     ...INTEGER,
     description: 'An integer encoded as a string, because it can exceed the precision of a JSON number.',
   },
   Counter: object(COUNTER),
-  Value: object({ ...COUNTER, slot: SLOT }, { held: HELD, applied: INTEGER }),
-  Hold: object({
-    ...COUNTER,
-    held: HELD,
-    slot: SLOT,
-    id: TEXT,
-    status: HOLD_STATUS,
-    amount: {
-      ...INTEGER,
-      description: 'The amount that was committed, or else the amount that was requested.',
+  Value: object({ ...COUNTER, slot: SLOT }, { held: HELD, applied: INTEGER, ...ALLOWANCE }),
+  Hold: object(
+    {
+      ...COUNTER,
+      held: HELD,
+      slot: SLOT,
+      id: TEXT,
+      status: HOLD_STATUS,
+      amount: {
+        ...INTEGER,
+        description: 'The amount that was committed, or else the amount that was requested.',
+      },
+      expiresAt: {
+        type: ['string', 'null'],
+        format: 'date-time',
+        description: 'When the hold expires, or would have. Null if it was rejected.',
+      },
     },
-    expiresAt: {
-      type: ['string', 'null'],
-      format: 'date-time',
-      description: 'When the hold expires, or would have. Null if it was rejected.',
-    },
-  }),
+    ALLOWANCE,
+  ),
   Quota: object({
     ...COUNTER,
     held: HELD,
     slot: SLOT,
-    remaining: { ...INTEGER, description: 'The largest amount that would be admitted now.' },
-    limits: {
-      type: 'array',
-      items: object({
-        policy: { type: 'string', description: 'The name in `RateLimit`, like `1m`, `month` or `rate`.' },
-        max: INTEGER,
-        used: INTEGER,
-        held: INTEGER,
-        remaining: INTEGER,
-        resetsInMs: {
-          type: ['integer', 'null'],
-          description:
-            'Milliseconds until `used` is back at 0. Null if no window is open, or the bucket is full.',
-        },
-      }),
-    },
+    ...ALLOWANCE,
   }),
   Problem: {
     ...object(PROBLEM, {
@@ -334,6 +350,7 @@ export const SCHEMAS = {
       min: INTEGER,
       max: INTEGER,
       time: TIME,
+      ...VIOLATED,
       rejectedBy: TEXT,
       counters: { type: 'array' },
       entries: { type: 'array' },
@@ -345,7 +362,10 @@ export const SCHEMAS = {
   },
   // The optional fields let a typed client read them without first telling a 200 from a 202.
   Recorded: {
-    ...object({ name: NAME, outcome: { const: 'recorded' } }, { value: INTEGER, held: HELD, slot: SLOT }),
+    ...object(
+      { name: NAME, outcome: { const: 'recorded' } },
+      { value: INTEGER, held: HELD, slot: SLOT, ...ALLOWANCE },
+    ),
     description: 'An increment that is not counted yet, so the optional fields are absent.',
   },
   BatchResult: {
@@ -357,7 +377,9 @@ export const SCHEMAS = {
         held: HELD,
         slot: SLOT,
         applied: INTEGER,
+        ...ALLOWANCE,
         ...PROBLEM,
+        ...VIOLATED,
         min: INTEGER,
         max: INTEGER,
         time: TIME,
