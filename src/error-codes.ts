@@ -98,11 +98,11 @@ export const ERRORS = {
   }),
   ...withStatus(422, {
     'key-reused':
-      'The Idempotency-Key was already used for a request with different parameters. This request changed ' +
-      'nothing. Retry with a new key.',
+      'The Idempotency-Key was already used for a different operation or amount, which may have been applied. This ' +
+      'request changed nothing. Use a new key only if it is a new request.',
     'hold-mismatch':
-      'The ID belongs to a hold with a different amount or different parameters, the hold was already committed ' +
-      'with a different amount, or the commit has the opposite sign of the hold. Nothing was changed.',
+      'The ID belongs to a hold with a different amount, the hold was already committed with a different amount, or ' +
+      'the commit has the opposite sign of the hold. This request changed nothing, but the hold may be held or committed.',
   }),
   ...withStatus(428, {
     'epoch-required':

@@ -16,7 +16,8 @@ function faulty(api: ApiCluster, faults: Readonly<Record<string, Fault>>): Execu
   const execute = api.executeAt('b');
   const lossy: Execute = (request, done) => {
     const respond = done as (result: Result) => void;
-    if (request.type === 'all or nothing') return allOrNothing(lossy, request, respond);
+    if (request.type === 'all or nothing')
+      return allOrNothing(lossy, () => api.cluster.testNode('b').core.version, request, respond);
     const fault =
       request.type === 'operations' ? faults[`${request.operations[0]?.type} ${request.counter}`] : undefined;
     if (fault === 'unavailable') respond({ type: 'unavailable', reason: 'overloaded' });
@@ -158,7 +159,7 @@ test('with a TTL, the client ends each hold, and a retry after that voids nothin
   const api = new ApiCluster();
   const request = { ...three, key: holdKey('cart', MAX_RETENTION_MS), holdTtl: 60_000 };
   for (const _attempt of [1, 2]) t.is(api.run(request).type, 'all');
-  t.like(api.run({ ...request, holdTtl: 61_000 }), { cause: { result: { type: 'hold mismatch' } } });
+  t.like(api.run({ ...request, holdTtl: 61_000 }), { type: 'all' });
   api.run(onHold('y', 'cart', COMMIT));
   t.like(api.run(request), { type: 'ended', cause: { result: { hold: { status: 'committed' } } } });
   t.deepEqual(api.counters('x', 'y', 'z'), ['0+1', '2+0', '0+3']);

@@ -14,7 +14,11 @@ const REASONS = { addressOf: String, doubts: () => '', rejection: () => null };
 const UNBOUNDED = { min: null, max: null, limits: [], expiry: null } as const;
 
 export class ApiCluster {
-  readonly cluster = TestCluster.led();
+  readonly cluster: TestCluster;
+
+  constructor(cluster = TestCluster.led()) {
+    this.cluster = cluster;
+  }
 
   /** Requests make progress only during `run`. */
   executeAt(node: string): Execute {
@@ -22,7 +26,8 @@ export class ApiCluster {
       const respond = done as (result: Result) => void;
       if (request.type === 'export' || request.type === 'horizon')
         throw new TypeError('backups are not supported');
-      if (request.type === 'all or nothing') allOrNothing(execute, request, respond);
+      if (request.type === 'all or nothing')
+        allOrNothing(execute, () => this.cluster.testNode(node).core.version, request, respond);
       else submit(this.cluster.testNode(node).core, request, REASONS, respond);
     };
     return execute;

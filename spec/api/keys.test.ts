@@ -1,6 +1,8 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { digestOf, holdKey, type KeyName, parseKey, plainKey } from '../../src/api/keys.ts';
+import { digestOf, digestOfParts, holdKey, type KeyName, parseKey, plainKey } from '../../src/api/keys.ts';
+import type { Bounds } from '../../src/counter/bounds.ts';
+import { isSameRequest, legacyDigest } from '../../src/counter/digest.ts';
 import { ID_LENGTH } from '../../src/counter/entry.ts';
 import type { Limit } from '../../src/counter/meters.ts';
 import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, SEQUENCE_RETENTION_MS } from '../../src/limits.ts';
@@ -57,16 +59,44 @@ test('keys, sequences and holds have separate namespaces', (t) => {
   for (const id of ids) t.is(id.length, ID_LENGTH);
 });
 
-test("a digest covers a request's operations and names, but not the periods that its origin computed", (t) => {
-  const daily: Limit = { type: 'calendar', max: 5n, calendar: 'day/1/UTC', ends: [1, 2] };
-  const digestWith = (limit: Limit, names?: string[]) => digestOf([{ ...add(1n), limits: [limit] }], names);
-  t.is(digestWith({ ...daily, ends: [2, 3] }), digestWith(daily));
-  const all = [
-    digestWith(daily),
-    digestWith({ ...daily, max: 6n }),
-    digestWith({ ...daily, calendar: 'day/1/Europe/Berlin' }),
-    digestWith(daily, ['ab', 'c']),
-    digestWith(daily, ['a', 'bc']),
+const DAILY: Limit = { type: 'calendar', max: 5n, calendar: 'day/1/UTC', ends: [1, 2] };
+const BOUNDS: Bounds = {
+  min: 0n,
+  max: 9n,
+  limits: [
+    { type: 'window', max: 5n, length: 1_000 },
+    DAILY,
+    { type: 'bucket', max: 5n, length: 1_000, count: 2n },
+  ],
+  expiry: { type: 'idle', time: 1_000 },
+};
+const HOLD = { type: 'hold', amount: 1n, ttl: 1_000, scope: 'single', ...BOUNDS } as const;
+
+test('the legacy hashes are the digests that release 1.0.0 computed', (t) => {
+  const digests = [
+    digestOf({ ...add(1n), ...BOUNDS }),
+    digestOf(HOLD),
+    digestOfParts([{ ...HOLD, scope: 'part' }], ['a']),
+    digestOfParts([{ ...HOLD, scope: 'internal', ttl: 0 }], ['a']),
   ];
-  t.is(new Set(all).size, all.length);
+  t.deepEqual(digests.map(legacyDigest), ['qVqTsdePQHz', 'EaVGfQTYP30', 'TPDkDuZ8Nk5', 'g3E4I8UUW73']);
+});
+
+test('a digest does not cover the periods that its origin computed', (t) => {
+  t.is(
+    digestOf({ ...add(1n), limits: [{ ...DAILY, ends: [2, 3] }] }),
+    digestOf({ ...add(1n), limits: [DAILY] }),
+  );
+});
+
+test('requests with different operations, amounts or names never match', (t) => {
+  const twice = { ...HOLD, amount: 2n };
+  const digests = [
+    ...[add(1n), add(-1n), HOLD, twice].map(digestOf),
+    digestOfParts([HOLD], ['ab']),
+    digestOfParts([HOLD, twice], ['ab', 'c']),
+    digestOfParts([twice, HOLD], ['ab', 'c']),
+    digestOfParts([HOLD, twice], ['a', 'bc']),
+  ];
+  for (const digest of digests) t.is(digests.filter((other) => isSameRequest(digest, other)).length, 1);
 });

@@ -1,13 +1,16 @@
 /** A token's quotas of new keys and counters, against real entries. */
 import test from 'ava';
 import type { Request } from '../../src/api/execute.ts';
+import { type KeyName, parseKey, plainKey } from '../../src/api/keys.ts';
 import { metered, ProtocolMetrics } from '../../src/api/metrics.ts';
 import type { NodeService } from '../../src/api/service.ts';
 import type { Client } from '../../src/auth/access.ts';
 import type { Allowance } from '../../src/auth/creation-quotas.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
+import { DELETE } from '../../src/counter/ops/delete.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import { ApiCluster, all, COMMIT, EXTEND, keyed, keyOf, onHold, part, place, VOID } from '../api/cluster.ts';
+import { uuidAt } from '../counter/uuids.ts';
 import { tokensOf } from './access.ts';
 
 /** `send` uses a token on a follower, and returns the limit that a request exceeded, or else its result's type. */
@@ -97,4 +100,27 @@ test('metrics count a request once, although a quota makes the node execute it t
   const { send, metrics } = setUp({ newKeys: 1 });
   send(onHold('x', 'h', VOID));
   t.deepEqual(metrics.changes, { counted: 1, recorded: 0, refused: 0, 'not-counted': 0, unknown: 0 });
+});
+
+test('a retry gets its response even if its counter is gone and the quota of new counters is used up', (t) => {
+  const { api, send } = setUp({ newCounters: 0 });
+  const requests = [add('x', 'k'), all('a', part('x', 1n), part('y', 1n)), keyed('x', DELETE, keyOf('d'))];
+  for (const request of requests) api.run(request);
+  api.cluster.settle();
+  t.deepEqual(requests.map(send), ['counted', 'all', 'counted']);
+  t.is(send(add('x', 'new')), '0 new counters');
+  t.deepEqual(api.counters('x', 'y'), ['0+0', '1+0']);
+});
+
+test("neither a sequence's next number nor an expired key gets past the quota of new counters", (t) => {
+  const { api, send } = setUp({ newCounters: 0 });
+  const { time } = api.cluster.testNode('a');
+  const numbered = (number: number) => parseKey(`${uuidAt(time, 1)}/${number}`, 0, time) as KeyName;
+  const brief = keyed('x', int64Add(1n), plainKey('k', 1_000));
+  api.run(brief);
+  api.run(keyed('x', DELETE, numbered(1)));
+  api.cluster.settle();
+  api.cluster.setTime(time + 2_000);
+  t.is(send(keyed('x', DELETE, numbered(1))), 'counted');
+  for (const request of [keyed('x', int64Add(1n), numbered(2)), brief]) t.is(send(request), '0 new counters');
 });

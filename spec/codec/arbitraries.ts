@@ -3,7 +3,8 @@
 import fc from 'fast-check';
 import type { Acks } from '../../src/counter/acks.ts';
 import { HIGHEST, LOWEST } from '../../src/counter/bounds.ts';
-import { type Content, DIGEST_LENGTH, encodeContent, ID_LENGTH, type Key } from '../../src/counter/entry.ts';
+import { digestFrom, HASH_LENGTH } from '../../src/counter/digest.ts';
+import { type Content, encodeContent, ID_LENGTH, type Key } from '../../src/counter/entry.ts';
 import { type HoldGroup, holdsOf } from '../../src/counter/hold-groups.ts';
 import { KEY_ERRORS, type Verdict, VerdictWriter } from '../../src/counter/keys.ts';
 import { type Limit, type Meter, restoredMeter } from '../../src/counter/meters.ts';
@@ -171,7 +172,7 @@ const result = fc.oneof(
   fc.tuple(plainResult, report).map((parts) => withHold(...parts)),
 );
 export const verdicts: fc.Arbitrary<Verdict[]> = fc.array(
-  fc.oneof(fc.constantFrom(...KEY_ERRORS), fc.record({ result, time })),
+  fc.oneof(fc.constantFrom(...KEY_ERRORS), fc.record({ result, time, isReplay: fc.boolean() })),
   { maxLength: 3 },
 );
 
@@ -227,7 +228,11 @@ const hashOf = (size: number) =>
     .uint8Array({ minLength: 4, maxLength: 4 })
     .map((bytes) => Buffer.from(bytes).toString('base64url').padEnd(size, '_'));
 export const entryId = hashOf(ID_LENGTH);
-const digest = hashOf(DIGEST_LENGTH);
+const hash = hashOf(HASH_LENGTH);
+const digest = fc.oneof(
+  hash,
+  fc.tuple(hash, hash).map((pair) => digestFrom(...pair)),
+);
 export const content: fc.Arbitrary<Content> = fc.oneof(
   fc.record({ type: fc.constant('response'), digest, number: natural, time, result }),
   fc.record({
@@ -322,6 +327,7 @@ const key: fc.Arbitrary<Key> = fc.record(
     retention: fc.nat(MAX_RETENTION_MS),
     sequence: fc.option(fc.record({ createdAt: time, number: natural }), { nil: null }),
     mustExist: fc.constant(true),
+    mustBeRetry: fc.constant(true),
   },
   { requiredKeys: ['id', 'digest', 'retention', 'sequence'] },
 );

@@ -1,7 +1,6 @@
 /** Runs random requests through the real state machine, and compares every result with the ledger's. */
 import { deepStrictEqual, equal } from 'node:assert/strict';
 import test from 'ava';
-import { digestOf } from '../../src/api/keys.ts';
 import type { Bounds } from '../../src/counter/bounds.ts';
 import { periodEnds } from '../../src/counter/calendar.ts';
 import { held, heldIn } from '../../src/counter/hold-groups.ts';
@@ -110,7 +109,7 @@ class Clients {
 /** Checks results against the ledger, and counts the cases that came up. */
 class Checker {
   readonly ledger = new Ledger();
-  readonly #responses = new Map<string, { readonly digest: string; readonly result: Replayed }>();
+  readonly #responses = new Map<string, { readonly amount: bigint; readonly result: Replayed }>();
   readonly #seen: Set<string>;
 
   constructor(seen: Set<string>) {
@@ -122,12 +121,15 @@ class Checker {
     const { key } = operation;
     const first = key && this.#responses.get(key.id);
     if (first !== undefined) {
-      deepStrictEqual(result, first.digest === key?.digest ? first.result : { type: 'reused' });
+      deepStrictEqual(
+        result,
+        operation.type === 'add' && first.amount === operation.amount ? first.result : { type: 'reused' },
+      );
       this.#seen.add(`retry: ${result.type}`);
       return;
     }
     if (key !== undefined && operation.type === 'add')
-      this.#responses.set(key.id, { digest: key.digest, result });
+      this.#responses.set(key.id, { amount: operation.amount, result });
     ledger.advance(now);
     const before = ledger.holds.get(key?.id ?? '')?.status;
     equal(result.type, this.#expected(operation), operation.type);
@@ -153,7 +155,7 @@ class Checker {
       case 'delete':
         return ledger.delete();
       case 'hold':
-        return ledger.hold(id, operation, (other) => digestOf([other]) === operation.key.digest);
+        return ledger.hold(id, operation);
       case 'commit-hold':
         return ledger.commit(id, operation.amount, operation.force);
       case 'void-hold':

@@ -129,9 +129,10 @@ export class Ledger {
   }
 
   /** `isSame` says whether two requests have the same content. */
-  hold(id: string, request: PlaceHold, isSame: (other: PlaceHold) => boolean): Outcome {
+  hold(id: string, request: PlaceHold): Outcome {
     const old = this.holds.get(id);
-    if (old?.request && !isSame(old.request)) return 'hold mismatch';
+    if (old?.request && (old.request.amount !== request.amount || old.request.scope !== request.scope))
+      return 'hold mismatch';
     if (old?.status === 'rejected' && old.request !== null) return 'out of bounds';
     if (old !== undefined) return old.status === 'held' ? 'counted' : 'hold ended';
     const outcome = this.#request(request.amount, request);

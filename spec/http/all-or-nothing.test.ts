@@ -134,7 +134,7 @@ test('there is no Retry-After if one counter can never admit its amount', async 
 test('a key that was used for other content is a 422 that names the counter', async (t) => {
   const { post, send, values } = await setUp(t);
   await send('POST', '/counter/org', '1', KEY);
-  const reused = { status: 422, headers: { 'counter-outcome': 'not-counted' }, json: { code: 'key-reused' } };
+  const reused = { status: 422, headers: { 'counter-outcome': 'unknown' }, json: { code: 'key-reused' } };
   const reply = await post(TWO, KEY);
   t.like(reply, reused);
   t.is(reply.json.name, 'org');

@@ -233,7 +233,8 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = stoppedCl
   };
   const execute: Execute = (request, done) => {
     const respond = done as (result: Outcome | Result) => void;
-    if (request.type === 'all or nothing') return allOrNothing(execute, request, respond);
+    if (request.type === 'all or nothing')
+      return allOrNothing(execute, () => service.clusterVersion, request, respond);
     calls.push(describe(request));
     dispatch(service, request, respond);
   };

@@ -93,7 +93,7 @@ testBothPaths('a negative hold reserves stock above min', async (t, { send, json
 });
 
 testBothPaths(
-  'a retried hold succeeds only while it is live and unchanged',
+  'a retried hold succeeds only while it is live and has the same amount',
   async (t, { send, json, clock }) => {
     const place = `PUT ${HOLD}?limit=9/day&ttl=10s`;
     await send(place, '4');
@@ -103,7 +103,6 @@ testBothPaths(
       headers: { 'counter-held': '4', 'hold-ttl-ms': '7000' },
     });
     t.like(await json(place, '5'), { status: 422, json: { code: 'hold-mismatch' } });
-    t.like(await json(`${place}&max=99`, '4'), { status: 422, json: { code: 'hold-mismatch' } });
     clock.now += 13 * 3_600_000;
     t.like(await json(place, '4'), {
       status: 409,

@@ -52,7 +52,7 @@ testBothPaths('a retry may use another spelling', async (t, { json }) => {
   t.like(await json('POST /counter/c?max=9', '{"amount": "5"}', key), counted);
   const batch = await json('POST /counters', '{"counters": [{"name": "c", "amount": 5, "max": 9}]}', key);
   t.like(batch.json.counters, [{ outcome: 'counted', value: '5' }]);
-  t.is((await json('POST /counter/c', '{"amount": 5, "max": 10}', key)).status, 422);
+  t.is((await json('POST /counter/c', '{"amount": 6, "max": 10}', key)).status, 422);
 });
 
 testBothPaths('integers beyond 2^53 are exact', async (t, { json }) => {

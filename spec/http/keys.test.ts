@@ -21,7 +21,7 @@ testBothPaths('any text is a key, and a retry does not count again', async (t, {
       t.is((await send('POST /counter/c', '1', keyed(key))).text, `${at + 1}`, `${attempt}: ${key}`);
   t.like(await send('POST /counter/c', '2', keyed('1')), {
     status: 422,
-    headers: { 'quorate-error': 'key-reused', 'counter-outcome': 'not-counted' },
+    headers: { 'quorate-error': 'key-reused', 'counter-outcome': 'unknown' },
   });
   t.is((await send('POST /counter/d', '2', keyed('1'))).text, '2', 'a key belongs to one counter');
 });
@@ -74,7 +74,7 @@ testBothPaths('a batch applies its key and Idempotency-TTL to each counter', asy
     (await send('POST /counters', body, { ...keyed('order 7'), 'Idempotency-TTL': '2m' })).text;
   t.is(await batch('a 1\nb 2\n'), 'a 1\nb 2\n');
   t.is(await batch('a 1\nb 2\nc 3\n'), 'a 1\nb 2\nc 3\n');
-  t.regex(await batch('a 5\n'), /^a not-counted key-reused /);
+  t.regex(await batch('a 5\n'), /^a unknown key-reused /);
   clock.now += 120_000;
   t.is(await batch('a 5\n'), 'a 6\n');
 });
@@ -139,7 +139,7 @@ test('a retry at another node gets the same status, body and headers for 24 hour
 });
 
 for (const [verdict, status, outcome, type] of [
-  ['reused', 422, 'not-counted', '/problems/key-reused'],
+  ['reused', 422, 'unknown', '/problems/key-reused'],
   ['superseded', 409, 'unknown', '/problems/key-superseded'],
   ['too old', 409, 'unknown', '/problems/key-too-old'],
   ['too many keys', 503, 'unknown', '/problems/too-many-keys'],

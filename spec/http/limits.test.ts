@@ -143,7 +143,11 @@ testBothPaths('a retry in a later period gets the first response', async (t, { s
     const { status, text, headers } = await send('POST /counter/c?limit=5/day', '4', {
       'Idempotency-Key': key,
     });
-    return { status, text, headers: { ...headers, date: undefined, 'counter-slot': undefined } };
+    return {
+      status,
+      text,
+      headers: { ...headers, date: undefined, 'counter-slot': undefined, 'idempotent-replayed': undefined },
+    };
   };
   const first = [await retry('a'), await retry('b')];
   t.like(first, [{ status: 200 }, { status: 409 }]);

@@ -168,7 +168,11 @@ test('IDMP takes any text as its key, and remembers rejections too', async (t) =
   const first = '*2 :1 :1 *2 :1 :0 $1 1';
   t.is(await a(...commands), first);
   t.is(await b(...commands, 'GET k'), `${first} $1 0`);
-  t.regex(await b('INCREX k IDMP order-1'), /^-ERR this IDMP key was already used for a different command/);
+  t.is(await b('INCREX k IDMP order-1 UBOUND 9 EX 60', 'INCREX k IDMP 2'), '*2 :1 :1 *2 :1 :0');
+  t.regex(
+    await b('INCREX k IDMP order-1 BYINT 2'),
+    /^-ERR this IDMP key was already used for a different command/,
+  );
   t.is(await b('INCREX other IDMP order-1', 'INCREX other IDMP ORDER-1'), '*2 :1 :1 *2 :2 :1');
 });
 

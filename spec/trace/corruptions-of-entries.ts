@@ -270,6 +270,15 @@ const ofResponses: readonly Case[] = [
     /a keyed operation gets its chosen verdict/,
   ],
   [
+    'a replay passes for a first response',
+    change(
+      'operations answered',
+      ({ replayed }) => replayed === true,
+      () => ({ replayed: undefined }),
+    ),
+    /exactly the replays are marked/,
+  ],
+  [
     'a reused key gets another error',
     change(
       'operations answered',

@@ -2,12 +2,13 @@
  * The records of a backup, one for a counter and one for an entry (docs/backup.md, "File format"). A backup is untrusted,
  * so the schemas accept only what the decoders of states and entries accept, and what operations rely on.
  */
+
 import * as z from 'zod';
 import type { Bounds } from '../counter/bounds.ts';
 import { CALENDAR_UNITS } from '../counter/calendar.ts';
+import { DIGEST_PATTERN } from '../counter/digest.ts';
 import {
   type Content,
-  DIGEST_LENGTH,
   decodeContent,
   type Hold,
   ID_LENGTH,
@@ -66,7 +67,7 @@ const Calendar = z
     new RegExp(`^(${CALENDAR_UNITS.join('|')})/[0-9]{1,2}/[A-Za-z0-9_+/-]+$`),
     'expected a calendar like month/1/Europe/Berlin',
   );
-const Digest = z.string().regex(new RegExp(`^[A-Za-z0-9_-]{${DIGEST_LENGTH}}$`), 'expected a digest');
+const Digest = z.string().regex(DIGEST_PATTERN, 'expected a digest');
 
 /** Checks the length before the elements, so that hostile input cannot make a schema collect a million issues. */
 export function arrayOfAtMost<T extends z.ZodType>(length: number, element: T) {

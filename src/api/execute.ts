@@ -111,6 +111,8 @@ export interface PartResult {
   readonly result: OperationResult;
   readonly vote: VoteId | null;
   readonly time: number;
+  /** Whether an earlier attempt had already decided this. */
+  readonly isReplay: boolean;
 }
 
 export type AllOrNothingResult =

@@ -1,8 +1,12 @@
 /** Turns the idempotency keys and hold IDs that clients send into the keys of entries. */
+
 import { hash } from 'node:crypto';
 import { ByteWriter } from '../bytes.ts';
-import { DIGEST_LENGTH, ID_LENGTH, type Key } from '../counter/entry.ts';
+import { digestFrom, HASH_LENGTH } from '../counter/digest.ts';
+import { ID_LENGTH, type Key } from '../counter/entry.ts';
 import { type AnyOperation, encodeOperation, type KeyedOperation } from '../counter/operation.ts';
+import { int64Add } from '../counter/ops/add.ts';
+import type { PlaceHold } from '../counter/ops/hold.ts';
 import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, SEQUENCE_RETENTION_MS } from '../limits.ts';
 
 /** A key that isn't attached to a request yet. */
@@ -47,17 +51,44 @@ export function holdKey(id: string, retention: number): KeyName {
 
 const writer = new ByteWriter();
 
-/**
- * Hashes a request as its client sent it. The periods of calendar limits are left out, or a retry after midnight would
- * look like a different request.
- *
- * @param names The counters of a request that covers several, one for each operation.
- */
-export function digestOf(operations: readonly AnyOperation[], names: readonly string[] = []): string {
+/** The digest of a request for one counter. See src/counter/digest.ts. */
+export function digestOf(operation: AnyOperation): string {
+  const legacy = hashOf([operation]);
+  const bare = withoutBounds(operation);
+  return bare === operation ? legacy : digestFrom(hashOf([bare]), legacy);
+}
+
+/** The digest of a request that places one of `holds` on each of `names`. It is always a pair. */
+export function digestOfParts(holds: readonly PlaceHold[], names: readonly string[]): string {
+  const amounts = holds.map(({ amount }) => int64Add(amount));
+  return digestFrom(hashOf(amounts, names), hashOf(holds, names));
+}
+
+const UNBOUNDED = { min: null, max: null, limits: [], expiry: null } as const;
+
+/** Leaves out what may change between a request and its retry, for example because the customer's plan did. */
+function withoutBounds(operation: AnyOperation): AnyOperation {
+  switch (operation.type) {
+    case 'add': {
+      const { min, max, limits, expiry, saturates } = operation;
+      const isBare = min === null && max === null && limits.length === 0 && expiry === null && !saturates;
+      return isBare ? operation : { ...operation, ...UNBOUNDED, saturates: false };
+    }
+    case 'hold':
+      return { ...operation, ...UNBOUNDED, ttl: 0 };
+    case 'set':
+      return { ...operation, expiry: { type: 'never' } };
+    default:
+      return operation;
+  }
+}
+
+/** The periods of calendar limits are left out, or a retry after midnight would look like a different request. */
+function hashOf(operations: readonly AnyOperation[], names: readonly string[] = []): string {
   writer.begin();
   for (const operation of operations) encodeOperation(writer, withoutPeriods(operation));
   for (const name of names) writer.text(name);
-  return hash('sha256', writer.written, 'base64url').slice(0, DIGEST_LENGTH);
+  return hash('sha256', writer.written, 'base64url').slice(0, HASH_LENGTH);
 }
 
 function withoutPeriods(operation: AnyOperation): AnyOperation {
@@ -71,9 +102,9 @@ function withoutPeriods(operation: AnyOperation): AnyOperation {
 export function withKey(
   operation: AnyOperation,
   name: KeyName,
-  digest = digestOf([operation]),
+  digest = digestOf(operation),
 ): KeyedOperation {
   const { id, retention, sequence, mustExist } = name;
   const key = { id, digest, retention, sequence };
-  return { ...operation, key: mustExist ? { ...key, mustExist } : key };
+  return { ...operation, key: mustExist ? { ...name, digest } : key };
 }

@@ -1,6 +1,6 @@
 /** Restores the records of a backup. Each restore is an ordinary operation, so it is safe to retry at any node. */
 import { isDeepStrictEqual } from 'node:util';
-import { DIGEST_LENGTH } from '../counter/entry.ts';
+import { HASH_LENGTH } from '../counter/digest.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { hasTimes, summaryOf, valueAt } from '../counter/value.ts';
 import {
@@ -43,7 +43,7 @@ export async function restoreEntry(api: Api, record: EntryRecord, overwrite: boo
   const { name, id, expiresAt } = record;
   if (!api.service.clockStatus().isSynchronized) return { name, id, ...LACKS_TIME };
   if (expiresAt <= api.service.now) return { name, id, outcome: 'expired' };
-  const key = { id, digest: '-'.repeat(DIGEST_LENGTH), retention: 0, sequence: null };
+  const key = { id, digest: '-'.repeat(HASH_LENGTH), retention: 0, sequence: null };
   const content = restoredContent(record);
   const reply = await apply(api, name, { type: 'restore-entry', content, expiresAt, overwrite, key });
   if ('outcome' in reply) return { name, id, ...reply };

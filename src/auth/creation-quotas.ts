@@ -1,7 +1,9 @@
 /** Limits how many counters and keys a token creates per minute on this node, because each takes space on every node. */
+
 import type { Execute, Result, Unavailable, WriteRequest } from '../api/execute.ts';
 import { lacksKey } from '../api/reasons.ts';
 import type { Api } from '../api/service.ts';
+import type { Key } from '../counter/entry.ts';
 import { type BatchedOperation, createsNothing } from '../counter/operation.ts';
 import { NOTHING, valueAt } from '../counter/value.ts';
 import { QUOTA_PERIOD_MS } from '../limits.ts';
@@ -44,9 +46,18 @@ export class CreationQuotas {
         const isFree = missing.length === 0 || !mayStoreRecord(request, api.service.now);
         if (isFree || this.#counters.add(missing, newCounters))
           this.#chargeKeys(api.execute, newKeys, request, done);
-        else done(this.#exceeded(`${newCounters} new counters per minute`));
+        else this.#onlyIfRetry(api.execute, request, `${newCounters} new counters per minute`, done);
       });
     }
+  }
+
+  /** A key outlives its counter, as after a delete, and its retry creates nothing. */
+  #onlyIfRetry(execute: Execute, request: WriteRequest, limit: string, done: Done): void {
+    if (entriesOf(request).length === 0) done(this.#exceeded(limit));
+    else
+      execute(withExistingKey(request, { mustBeRetry: true }), (result) =>
+        done(lacksKey(result) ? this.#exceeded(limit) : result),
+      );
   }
 
   #chargeKeys(execute: Execute, quota: number | undefined, request: WriteRequest, done: Done): void {
@@ -121,11 +132,14 @@ function endsHold(request: WriteRequest): boolean {
   return type === 'commit-hold' || type === 'void-hold';
 }
 
-function withExistingKey(request: WriteRequest): WriteRequest {
+function withExistingKey(request: WriteRequest, flags: Pick<Key, 'mustBeRetry'> = {}): WriteRequest {
   if (request.type === 'sum') return request;
-  if (request.type === 'all or nothing') return { ...request, key: { ...request.key, mustExist: true } };
+  if (request.type === 'all or nothing')
+    return { ...request, key: { ...request.key, ...flags, mustExist: true } };
   const operations = request.operations.map((operation) =>
-    operation.key === undefined ? operation : { ...operation, key: { ...operation.key, mustExist: true } },
+    operation.key === undefined
+      ? operation
+      : { ...operation, key: { ...operation.key, ...flags, mustExist: true } },
   );
   return { ...request, operations };
 }

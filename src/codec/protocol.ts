@@ -2,7 +2,8 @@
 
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
 import type { Acks } from '../counter/acks.ts';
-import { DIGEST_LENGTH, ID_LENGTH, type Key } from '../counter/entry.ts';
+import { decodeDigest } from '../counter/digest.ts';
+import { ID_LENGTH, type Key } from '../counter/entry.ts';
 import {
   decodeOperation,
   encodeOperation,
@@ -221,13 +222,15 @@ function encodeOperations(to: ByteWriter, { operations, keyed, time }: Operation
   if (keyed.length > 0) to.natural(time);
 }
 
-const [HAS_SEQUENCE, MUST_EXIST] = [1, 2];
+const [HAS_SEQUENCE, MUST_EXIST, MUST_BE_RETRY] = [1, 2, 4];
 
-function encodeKey(to: ByteWriter, { id, digest, retention, sequence, mustExist }: Key): void {
+function encodeKey(to: ByteWriter, { id, digest, retention, sequence, mustExist, mustBeRetry }: Key): void {
   to.characters(id);
   to.characters(digest);
   to.natural(retention);
-  to.natural((sequence === null ? 0 : HAS_SEQUENCE) + (mustExist ? MUST_EXIST : 0));
+  to.natural(
+    (sequence === null ? 0 : HAS_SEQUENCE) + (mustExist ? MUST_EXIST : 0) + (mustBeRetry ? MUST_BE_RETRY : 0),
+  );
   if (sequence === null) return;
   to.natural(sequence.createdAt);
   to.natural(sequence.number);
@@ -235,15 +238,16 @@ function encodeKey(to: ByteWriter, { id, digest, retention, sequence, mustExist 
 
 function decodeKey(from: ByteReader): Key {
   const id = decodeEntryId(from);
-  const digest = from.characters(DIGEST_LENGTH, 'digest');
+  const digest = decodeDigest(from);
   const retention = from.choice(MAX_RETENTION_MS + 1, 'retention');
-  const flags = from.choice(2 * MUST_EXIST, 'flags of a key');
+  const flags = from.choice(2 * MUST_BE_RETRY, 'flags of a key');
   const sequence =
     flags & HAS_SEQUENCE
       ? { createdAt: from.choice(MAX_TIME_MS, 'creation time'), number: from.natural('sequence number') }
       : null;
-  const key = { id, digest, retention, sequence };
-  return flags & MUST_EXIST ? { ...key, mustExist: true } : key;
+  let key: Key = { id, digest, retention, sequence };
+  if (flags & MUST_EXIST) key = { ...key, mustExist: true };
+  return flags & MUST_BE_RETRY ? { ...key, mustBeRetry: true } : key;
 }
 
 function decodeEntryId(from: ByteReader): string {

@@ -2,19 +2,19 @@
  * An entry is a small record that belongs to a counter: the response to a request with an idempotency key, or a hold
  * (docs/protocol.md, "Entries"). This module defines what an entry contains. recent-entries.ts defines how it is replicated.
  */
+
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
 import { type Bounds, decodeBounds, encodeBounds } from './bounds.ts';
+import { decodeDigest } from './digest.ts';
 import { decodeResult, encodeResult, type HoldStatus, type OperationResult } from './result.ts';
 
 /** An entry's ID has one character for its namespace, and 132 bits of a SHA-256 hash in base64url. */
 export const ID_LENGTH = 23;
-/** A request's digest has 66 bits of a SHA-256 hash in base64url. */
-export const DIGEST_LENGTH = 11;
 
 /** Names the entry that an operation reads and writes. The origin computes it (src/api/keys.ts). */
 export interface Key {
   readonly id: string;
-  /** Identifies the request's content, to detect an ID that is reused for another request. */
+  /** Identifies the request, to detect an ID that is reused for another one. Compare it with `isSameRequest`. */
   readonly digest: string;
   /** For how many milliseconds the entry is kept after the operation changes it. */
   readonly retention: number;
@@ -22,6 +22,8 @@ export interface Key {
   readonly sequence: { readonly createdAt: number; readonly number: number } | null;
   /** Forbids creating the entry, as if the node were full. It is set when the client has used up its quota of new keys. */
   readonly mustExist?: boolean;
+  /** Also forbids replacing the entry with that of a new request, which could create the counter. Since version 1.1. */
+  readonly mustBeRetry?: boolean;
 }
 
 /** The first response to a request with an idempotency key. */
@@ -97,7 +99,7 @@ export function decodeContent(encoded: string): Content {
 
 export function readContent(from: ByteReader): Content {
   const head = from.choice(1 + ONE_STATUS * STORED_STATUSES.length, 'entry type') - 1;
-  const digest = head < 0 || head & HAS_DIGEST ? from.characters(DIGEST_LENGTH, 'digest') : null;
+  const digest = head < 0 || head & HAS_DIGEST ? decodeDigest(from) : null;
   if (head < 0) {
     const number = from.natural('sequence number');
     const time = from.natural('time of a response');

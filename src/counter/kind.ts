@@ -52,4 +52,6 @@ export interface EntryOutcome {
   /** The entry's new content. It is kept for the key's retention, and at least until `keepUntil`. */
   readonly write?: Content | undefined;
   readonly keepUntil?: number | undefined;
+  /** Whether an earlier attempt had already done what the operation asks for, or been rejected for good. */
+  readonly isReplay?: boolean;
 }

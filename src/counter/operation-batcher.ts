@@ -11,7 +11,7 @@ import {
   submit,
   timesOut,
 } from './delivery.ts';
-import { decodeVerdicts, type KeyError } from './keys.ts';
+import { decodeVerdicts, type KeyError, keyedAt } from './keys.ts';
 import {
   applyOperation,
   type BatchedOperation,
@@ -43,6 +43,8 @@ interface Applied {
   readonly vote: VoteId | null;
   /** The Unix time in milliseconds at which `result` was produced. For a retry, that of the original request. */
   readonly time: number;
+  /** Whether an earlier attempt with the same key decided `result`. Unless it is about a hold, it is older than `vote`. */
+  readonly isReplay?: boolean;
 }
 
 /** Identifies an operation in traces: its batch, and its zero-based position in `operations`, followed by `keyed`. */
@@ -208,7 +210,7 @@ export class OperationBatcher {
       origin: self,
       number: environment.openBatch(),
       operations: requests.map(({ operation }) => operation),
-      keyed: keyed === NONE ? NONE : keyed.map(({ operation }) => operation),
+      keyed: keyed === NONE ? NONE : keyed.map(({ operation }) => keyedAt(operation, environment.version)),
       time: keyed === NONE ? 0 : (keyed[0] as KeyedRequest).time,
     };
     this.#inFlight = {
@@ -335,7 +337,11 @@ export class OperationBatcher {
   }
 
   /** Replies to the operations that have a verdict, and queues the others again. Their keys make that safe. */
-  #settleKeyed(batch: InFlight, { number, verdicts: encoded }: AppliedBatch, vote: VoteId): void {
+  #settleKeyed(
+    batch: InFlight,
+    { number, verdicts: encoded, time: appliedAt }: AppliedBatch,
+    vote: VoteId,
+  ): void {
     const { environment, effects } = this.#context;
     const verdicts = decodeVerdicts(encoded);
     const unanswered: KeyedRequest[] = [];
@@ -350,7 +356,9 @@ export class OperationBatcher {
         effects.reply(keyed.request, { type: 'key error', error: verdict, number, position });
       else {
         const { result, time } = verdict;
-        effects.reply(keyed.request, { type: 'applied', result, vote, time, number, position });
+        // At version 1.0, only its time reveals a stored response.
+        const isReplay = verdict.isReplay || time !== appliedAt;
+        effects.reply(keyed.request, { type: 'applied', result, vote, time, isReplay, number, position });
       }
     }
     if (unanswered.length > 0) this.#keyed = [...unanswered, ...(this.#keyed ?? NONE)];

@@ -19,7 +19,7 @@ export const RESULT_TYPES = [
   'hold not found',
   /** The hold's status doesn't allow the operation. */
   'hold ended',
-  /** The hold was placed with other parameters, or committed with another amount, or the commit has the wrong sign. */
+  /** The hold was placed by another request, or committed with another amount, or the commit has the wrong sign. */
   'hold mismatch',
   /** The counter has MAX_HOLD_GROUPS groups, which happens only after a clock was set back. */
   'too many holds',

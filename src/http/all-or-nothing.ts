@@ -23,7 +23,7 @@ import type { RouteOptions } from './counter-routes.ts';
 import { hasKey, within } from './errors.ts';
 import { holdAnswer } from './holds.ts';
 import { batchItemOf, countersOf } from './json.ts';
-import { keyOf, keyProblem, keyTextOf, retentionOf } from './keys.ts';
+import { keyOf, keyProblem, keyTextOf, rejectedEarlier, replayed, retentionOf } from './keys.ts';
 import {
   BOUND_PARAMETERS,
   boundsOf,
@@ -114,10 +114,14 @@ interface Call {
 
 function answerOf(result: AllOrNothingResult, call: Call, here: Here): Answer {
   switch (result.type) {
-    case 'all':
-      return successAnswer(result.results, call, here);
-    case 'none':
-      return rejectedAnswer(result.cause, call, here);
+    case 'all': {
+      const answer = successAnswer(result.results, call, here);
+      return call.canRetry && result.results.every(({ isReplay }) => isReplay) ? replayed(answer) : answer;
+    }
+    case 'none': {
+      const answer = rejectedAnswer(result.cause, call, here);
+      return call.canRetry && result.cause.isReplay ? replayed(answer) : answer;
+    }
     case 'ended':
       return holdAnswerOf(result.cause, call.id as string, here);
     case 'unfinished':
@@ -168,15 +172,13 @@ function rejectedAnswer(cause: PartResult, { id }: Call, here: Here): Answer {
   if (!isEnded && current.type !== 'admitted')
     return blaming(name, rejectionAnswer(name, part, { ...result, type: current.type }, time));
   const key = id === null ? 'Idempotency-Key' : 'hold ID';
-  const detail = `an earlier attempt with this ${key} was rejected, so use a new one; nothing was changed`;
-  const answer = rejectionAnswer(name, part, result, time);
-  return blaming(name, { ...answer, json: { ...answer.json, detail } });
+  return blaming(name, rejectedEarlier(rejectionAnswer(name, part, result, time), key));
 }
 
 /** Says which counter caused the error. */
 function blaming(name: string, answer: Answer): Answer {
   const detail = `counter ${quote(name)}: ${answer.json.detail}`;
-  const outcome = answer.json.code === 'key-reused' ? 'not-counted' : 'refused';
+  const outcome = answer.status === 422 ? 'unknown' : 'refused';
   const headers = { ...answer.headers, 'Counter-Outcome': outcome };
   return { ...answer, headers, text: `${detail}\n`, json: { ...answer.json, detail, name } };
 }

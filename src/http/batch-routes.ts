@@ -28,7 +28,7 @@ import {
   parseObject,
   queryWith,
 } from './json.ts';
-import { keyOf } from './keys.ts';
+import { keyOf, replayed } from './keys.ts';
 import { ADD_PARAMETERS, addOperationOf } from './operations.ts';
 import { type Clock, expiryOf, invalid, parametersOf } from './parameters.ts';
 import { RoundRobin } from './round-robin.ts';
@@ -148,12 +148,13 @@ function batchAnswer(requests: readonly CounterWrite[], answers: readonly Answer
     return { text: `${encodeURIComponent(name)} ${result}\n`, json: { name, outcome, ...json } };
   });
   const [first = 'unknown', ...others] = new Set(lines.map(({ json }) => json.outcome));
-  return {
+  const answer = {
     status: 200,
     headers: { 'Counter-Outcome': others.length === 0 ? first : 'unknown' },
     text: lines.map(({ text }) => text).join(''),
     json: { counters: lines.map(({ json }) => json) },
   };
+  return answers.every(({ json }) => json.replayed) ? replayed(answer) : answer;
 }
 
 export function mountBatches(router: Router, options: RouteOptions): void {

@@ -10,7 +10,7 @@ import type { VoidHold } from '../counter/ops/void-hold.ts';
 import type { HoldReport, Rejected } from '../counter/result.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { type Answer, type Here, heldOf, operationAnswer, problem } from './answer.ts';
-import { keyProblem } from './keys.ts';
+import { keyProblem, replayed } from './keys.ts';
 import {
   BOUND_PARAMETERS,
   bodyInteger,
@@ -80,7 +80,7 @@ export interface HoldName {
 }
 
 type HoldReply =
-  | Pick<AppliedReply & { readonly type: 'applied' }, 'type' | 'result' | 'vote' | 'time'>
+  | Pick<AppliedReply & { readonly type: 'applied' }, 'type' | 'result' | 'vote' | 'time' | 'isReplay'>
   | (AppliedReply & { readonly type: 'key error' });
 
 /** The text is the counter's value, except for a read, where it is the hold's status. */
@@ -106,12 +106,13 @@ export function holdAnswer(
   const isRead = operation.type === 'get-hold';
   if (isRead) delete headers['Counter-Outcome'];
   const details = { id, status, amount: `${amount}`, expiresAt: isoTime(expiresAt) };
-  return {
+  const answer = {
     status: 200,
     headers,
     text: isRead ? status : text,
     json: Object.assign(json, details, allowance?.json),
   };
+  return reply.isReplay ? replayed(answer) : answer;
 }
 
 let lastTime: { readonly time: number; readonly text: string | null } = { time: 0, text: null };
@@ -137,11 +138,14 @@ function holdRejection(
   }
   const [code, reason] = admissionFailure(result) ?? holdFailure(quote(id), operation, result);
   const headers: Record<string, string> = { 'Counter-Held': held };
-  if (operation.type !== 'get-hold') headers['Counter-Outcome'] = 'refused';
+  // The outcome covers all requests with the ID, and another one may have been counted.
+  const isMismatch = code === 'hold-mismatch';
+  if (operation.type !== 'get-hold') headers['Counter-Outcome'] = isMismatch ? 'unknown' : 'refused';
   if (hold !== undefined) headers['Hold-Status'] = hold.status;
   const known = type === 'too large' ? {} : { value: `${value.total}`, held };
   const status = hold === undefined ? {} : { holdStatus: hold.status, amount: `${hold.amount}` };
-  return problem(code, `${reason}; the counter was not changed`, headers, { name, ...known, id, ...status });
+  const effect = isMismatch ? 'this request changed nothing' : 'the counter was not changed';
+  return problem(code, `${reason}; ${effect}`, headers, { name, ...known, id, ...status });
 }
 
 const ENDINGS = {
@@ -159,7 +163,10 @@ function holdFailure(
 ): readonly [ErrorCode, string] {
   if (type === 'hold not found') return ['hold-not-found', `this counter has no hold with the ID ${id}`];
   if (hold === undefined)
-    return ['hold-mismatch', `the hold ${id} was placed with a different amount or different parameters`];
+    return [
+      'hold-mismatch',
+      `the ID ${id} was already used for a different hold, which may be held or committed`,
+    ];
   if (type === 'hold ended' || operation.type !== 'commit-hold')
     return ['hold-ended', `the hold ${id} ${ENDINGS[hold.status]}`];
   return commitFailure(id, operation.amount ?? hold.amount, type, hold);

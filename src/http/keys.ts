@@ -1,6 +1,6 @@
 /**
- * Parses the headers Idempotency-Key (draft-ietf-httpapi-idempotency-key-header-08) and Idempotency-TTL, and builds key
- * errors.
+ * Parses the headers Idempotency-Key (draft-ietf-httpapi-idempotency-key-header-08) and Idempotency-TTL, and builds replays
+ * and key errors.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Middleware } from 'koa';
@@ -85,10 +85,11 @@ export const rejectRepeatedKeys: Middleware = ({ req }, next) => {
 const UNKNOWN: Headers = { 'Counter-Outcome': 'unknown' };
 const NOT_KNOWN = 'it is unknown whether this request was applied';
 
-const problems: Readonly<Record<KeyError, readonly [ErrorCode, string, Headers?]>> = {
+const problems: Readonly<Record<KeyError, readonly [ErrorCode, string, Headers]>> = {
   reused: [
     'key-reused',
-    'this Idempotency-Key was already used for a different request; nothing was changed',
+    'this Idempotency-Key was already used for a different request, which may have been applied; this request changed nothing',
+    UNKNOWN,
   ],
   superseded: [
     'key-superseded',
@@ -110,4 +111,16 @@ export function keyProblem(error: KeyError, now: number): Answer {
   return problem(code, error === 'too old' ? `${reason}; the cluster time is ${time}` : reason, headers, {
     time,
   });
+}
+
+/** Marks the response to a request that an earlier attempt has decided, with the same header as Stripe. */
+export function replayed(answer: Answer): Answer {
+  const headers = { ...answer.headers, 'Idempotent-Replayed': 'true' };
+  return { ...answer, headers, json: { ...answer.json, replayed: true } };
+}
+
+/** Rewords a stored rejection that the retry's own bounds and limits don't explain. */
+export function rejectedEarlier(answer: Answer, key = 'Idempotency-Key'): Answer {
+  const detail = `an earlier attempt with this ${key} was rejected, so use a new one; nothing was changed`;
+  return { ...answer, text: `${detail}\n`, json: { ...answer.json, detail } };
 }

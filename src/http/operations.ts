@@ -1,13 +1,14 @@
 /** Turns a write to a counter into an operation, and the operation's result into a response. */
 
 import type { AppliedReply } from '../api/execute.ts';
-import type { Bounds } from '../counter/bounds.ts';
-import type { AnyOperation } from '../counter/operation.ts';
+import { type Bounds, boundsAt } from '../counter/bounds.ts';
+import { type AnyOperation, applyOperation } from '../counter/operation.ts';
 import type { Add } from '../counter/ops/add.ts';
 import type { SetValue } from '../counter/ops/set.ts';
 import type { Comparison } from '../counter/value.ts';
+import { LATEST_VERSION } from '../counter/version.ts';
 import { type Answer, type Here, heldOf, MISSING, operationAnswer, problem } from './answer.ts';
-import { keyProblem } from './keys.ts';
+import { keyProblem, rejectedEarlier, replayed } from './keys.ts';
 import {
   BOUND_PARAMETERS,
   bodyInteger,
@@ -80,6 +81,12 @@ export function appliedAnswer(
   reply: AppliedReply,
 ): Answer {
   if (reply.type === 'key error') return keyProblem(reply.error, here.keyTime);
+  if (!reply.isReplay) return resultAnswer(name, here, operation, reply);
+  // A response is stored before its vote has a slot. With the lowest one, its old value never passes for a newer one.
+  return replayed(resultAnswer(name, here, operation, { ...reply, vote: null }));
+}
+
+function resultAnswer(name: string, here: Here, operation: AnyOperation, reply: Applied): Answer {
   const { result, vote, time } = reply;
   switch (operation.type) {
     case 'add':
@@ -95,13 +102,27 @@ export function appliedAnswer(
   }
 }
 
-function addAnswer(name: string, { self }: Here, add: Add, { result, vote, time }: Applied): Answer {
-  if (result.type !== 'counted') return rejectionAnswer(name, add, result, time);
+function addAnswer(
+  name: string,
+  { self }: Here,
+  add: Add,
+  { result, vote, time, isReplay }: Applied,
+): Answer {
+  if (result.type !== 'counted') {
+    const rejection = rejectionAnswer(name, add, result, time);
+    const isUnexplained =
+      isReplay &&
+      result.type === 'out of bounds' &&
+      applyOperation(result.value, boundsAt(add, time), time, LATEST_VERSION).type !== result.type;
+    return isUnexplained ? rejectedEarlier(rejection) : rejection;
+  }
+  // The first attempt may have saturated, although its retry wouldn't.
+  const saturates = add.saturates || result.applied !== add.amount;
   const answer = operationAnswer(name, self, result.value, vote, time);
   const allowance = allowanceOf(add, result.value, time);
-  if (!add.saturates && allowance === null) return answer;
+  if (!saturates && allowance === null) return answer;
   const applied = `${result.applied}`;
-  if (add.saturates) answer.headers['Counter-Applied'] = applied;
+  if (saturates) answer.headers['Counter-Applied'] = applied;
   Object.assign(answer.headers, allowance?.headers);
   Object.assign(answer.json, { applied }, allowance?.json);
   return answer;

@@ -128,7 +128,8 @@ export class Service implements NodeService {
     const { core } = this.node;
     if (request.type === 'export') this.#export(request.isLocal, respond);
     else if (core === null) respond(isolated(this.#unavailableReason));
-    else if (request.type === 'all or nothing') allOrNothing(this.execute, request, respond);
+    else if (request.type === 'all or nothing')
+      allOrNothing(this.execute, () => this.clusterVersion, request, respond);
     else if (request.type !== 'horizon') submit(core, request, this.#reasons, respond);
     else
       core.raiseHorizon(request.horizon, (reply) =>

@@ -222,7 +222,8 @@ export function* slicesOf(actions: readonly Action[]): Generator<readonly number
 }
 
 const KEY_ERRORS: Readonly<Record<KeyError, string>> = {
-  reused: 'this IDMP key was already used for a different command; nothing was changed',
+  reused:
+    'this IDMP key was already used for a different command, which may have been applied; this command changed nothing',
   superseded:
     'this IDMP sequence was used with a higher number; it is unknown whether this command was applied',
   'too old': 'this IDMP sequence is too old; it is unknown whether this command was applied',

@@ -198,6 +198,7 @@ export type CounterEvent =
       readonly position?: number;
       readonly error?: KeyError;
       readonly hold?: string;
+      readonly replayed?: true;
       readonly value?: string;
       readonly vote?: string;
     }

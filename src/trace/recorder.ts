@@ -441,6 +441,7 @@ function operationAnswered(reply: OperationReply): CounterEvent {
           value,
           vote,
           ...hold,
+          ...(reply.isReplay && { replayed: true }),
         };
       }
       return {

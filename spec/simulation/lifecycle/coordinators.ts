@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { allOrNothing } from '../../../src/api/all-or-nothing.ts';
 import type {
   AllOrNothing,
@@ -9,6 +10,7 @@ import type {
 import { withKey } from '../../../src/api/keys.ts';
 import { type Reasons, resultOf } from '../../../src/api/reasons.ts';
 import type { BatchedOperation } from '../../../src/counter/operation.ts';
+import { V1_0 } from '../../../src/counter/version.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host } from '../host.ts';
@@ -21,6 +23,8 @@ interface Request extends AllOrNothing {
   /** What its coordinators have responded. */
   readonly results: Set<AllOrNothingResult['type']>;
   isAnswered: boolean;
+  /** Whether its attempts differ in their bounds or TTL. If so, a mismatch speaks only for its own attempt. */
+  hasVariants: boolean;
 }
 
 /** The most by which an operation arrives after its coordinator has timed out, in milliseconds. */
@@ -38,7 +42,7 @@ export class Coordinators {
   readonly #cluster: Cluster;
   readonly #clients: Clients;
   readonly #random: SeededRandom;
-  /** By their key and content. */
+  /** By their key, names and amounts. */
   readonly #requests = new Map<string, Request>();
   readonly #senders = new WeakMap<object, Request>();
 
@@ -49,13 +53,21 @@ export class Coordinators {
     this.#random = world.rng('coordinators');
   }
 
-  /** Returns a function that starts one more coordinator for the request. */
-  add(content: AllOrNothing): (host: Host) => void {
-    const id = JSON.stringify(content, (_, value) => (typeof value === 'bigint' ? `${value}` : value));
+  /** Starts one more coordinator for the request. */
+  attempt(host: Host, content: AllOrNothing): void {
+    const id = `${content.key.id} ${content.parts.map(({ name, amount }) => `${name} ${amount}`)}`;
     const name = `all-or-nothing request ${this.#requests.size + 1}`;
-    const request = this.#requests.get(id) ?? { ...content, name, results: new Set(), isAnswered: false };
+    const request = this.#requests.get(id) ?? {
+      ...content,
+      name,
+      results: new Set(),
+      isAnswered: false,
+      hasVariants: false,
+    };
     this.#requests.set(id, request);
-    return (host) => this.#coordinate(host, request);
+    request.hasVariants ||=
+      content.holdTtl !== request.holdTtl || !isDeepStrictEqual(content.parts, request.parts);
+    this.#coordinate(host, request, content);
   }
 
   get unanswered(): string | null {
@@ -74,15 +86,17 @@ export class Coordinators {
     for (const request of this.#requests.values()) this.#check(request);
   }
 
-  #coordinate(host: Host, request: Request): void {
+  #coordinate(host: Host, request: Request, content: AllOrNothing = request): void {
     const { history } = this.#world;
-    const parts = request.parts.map((part) => asOf(part, host.time));
+    const parts = content.parts.map((part) => asOf(part, host.time));
     const statuses = this.#statuses(request);
     const isPartial = request.holdTtl === null && statuses.includes('committed') && statuses.includes('held');
-    allOrNothing(this.#executeAt(host, request), { ...request, parts }, (result) => {
+    const version = () => host.proc?.core.version ?? V1_0;
+    allOrNothing(this.#executeAt(host, request), version, { ...content, parts }, (result) => {
       history.count(`coordinator: ${result.type}`);
       if (isPartial && result.type === 'all') history.count('partial request completed');
-      request.results.add(result.type);
+      const isMismatch = result.type === 'none' && result.cause.result.type === 'hold mismatch';
+      if (!(isMismatch && request.hasVariants)) request.results.add(result.type);
       request.isAnswered ||= result.type === 'all' || result.type === 'none' || result.type === 'ended';
       if (result.type === 'unfinished' && result.isStuck) {
         if (!history.truth(result.name).some(({ operation }) => operation?.type === 'delete'))

@@ -1,5 +1,6 @@
-import { holdKey, type KeyName, parseKey, plainKey, withKey } from '../../../src/api/keys.ts';
+import { digestOf, holdKey, type KeyName, parseKey, plainKey, withKey } from '../../../src/api/keys.ts';
 import type { Bounds } from '../../../src/counter/bounds.ts';
+import { isSameRequest } from '../../../src/counter/digest.ts';
 import type { Limit } from '../../../src/counter/meters.ts';
 import type { AnyOperation, EntryOperation, Operation } from '../../../src/counter/operation.ts';
 import { DELETE } from '../../../src/counter/ops/delete.ts';
@@ -175,7 +176,8 @@ export class EntryClients {
     const holdTtl = random.chance(0.3) ? random.pick(HOLD_TTLS) : null;
     // The ID of a hold is never shared with a single hold, whose client would commit or void it.
     const key = holdTtl === null ? this.#plainKey(DAY_MS) : holdKey(`all of ${this.#name()}`, DAY_MS);
-    const attempt = this.#coordinators.add({ parts, key, holdTtl });
+    const attempt = (at: Host) =>
+      this.#coordinators.attempt(at, { parts: parts.map((part) => this.#replanned(part)), key, holdTtl });
     attempt(host);
     for (const most of [10, 100, 3_000])
       if (random.chance(0.4)) this.#later(most, () => attempt(this.#anyHost()));
@@ -190,13 +192,23 @@ export class EntryClients {
   }
 
   #attempt(host: Host, keyed: Keyed): void {
-    const { counter, key, operation } = keyed;
+    const { counter, key } = keyed;
+    const operation = 'limits' in keyed.operation ? this.#replanned(keyed.operation) : keyed.operation;
+    if (!isSameRequest(digestOf(operation), digestOf(keyed.operation)))
+      throw new Violation('digest', `a retry of ${operation.type} with other bounds is another request`);
     const sent = withKey(this.#asOfNow(host, operation), key);
     if (sent.key.digest !== withKey(operation, key).key.digest)
       throw new Violation('digest', `a retry of ${operation.type} in a later period has another digest`);
     this.#clients.apply(host, counter, sent, ({ type }) => {
       keyed.isAnswered ||= type === 'applied' || type === 'key error';
     });
+  }
+
+  /** Sometimes the customer's plan changes between two attempts. */
+  #replanned<C extends Bounds & { readonly amount: bigint }>(charge: C): C {
+    return charge.amount > 0n && this.#random.chance(0.1)
+      ? { ...charge, ...drawBounds(this.#random) }
+      : charge;
   }
 
   #asOfNow<O extends AnyOperation>(host: Host, operation: O): O {

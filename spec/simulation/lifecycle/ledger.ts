@@ -13,6 +13,7 @@ import {
   zero,
 } from '../../../src/counter/state.ts';
 import { decodeState } from '../../../src/counter/state-format.ts';
+import { V1_0 } from '../../../src/counter/version.ts';
 import { encodedState } from '../../../src/counter/vote.ts';
 import {
   compareBallots,
@@ -157,7 +158,8 @@ export class Ledger extends History {
   /** The state shows how many of the operations with a key the proposer applied. The model says what they must do. */
   #replayKeyed(proposal: Proposal, batch: OperationBatch, now: number, { horizon, isFull }: Proposer): void {
     const { state, model, lineage } = proposal;
-    const verdicts = decodeVerdicts(outcomeOf(state, batch)?.verdicts ?? '');
+    const outcome = outcomeOf(state, batch);
+    const verdicts = decodeVerdicts(outcome?.verdicts ?? '');
     const time = Math.max(now, horizon);
     const [isStale, before] = [batch.time + STALE_AFTER_MS <= now, new Map(model.entries)];
     const fail = (invariant: string, message: string) => {
@@ -175,6 +177,11 @@ export class Ledger extends History {
       const answer = isDeclined ? verdict : model.applyKeyed(operation, now, time);
       if (answer !== answerOf(verdict))
         fail('answers', `${write} (${operation.type}) gets "${answerOf(verdict)}" instead of "${answer}"`);
+      if (typeof verdict === 'object' && verdict.isReplay !== (model.wasReplay && outcome?.version !== V1_0))
+        fail(
+          'answers',
+          `${write} (${operation.type}) is ${verdict.isReplay ? '' : 'not '}marked as a replay`,
+        );
       lineage.push(appliedOf(write, operation, answer, model));
     }
     for (const { key } of batch.keyed) {

@@ -4,7 +4,7 @@
  */
 import type { Bounds } from '../../../src/counter/bounds.ts';
 import type { Key } from '../../../src/counter/entry.ts';
-import type { Verdict } from '../../../src/counter/keys.ts';
+import type { KeyError } from '../../../src/counter/keys.ts';
 import type { AnyOperation, KeyedOperation } from '../../../src/counter/operation.ts';
 import type { CommitHold } from '../../../src/counter/ops/commit-hold.ts';
 import type { PlaceHold } from '../../../src/counter/ops/hold.ts';
@@ -43,6 +43,7 @@ interface Outcome {
   readonly hold?: Hold;
   readonly write?: Content | undefined;
   readonly keepUntil?: number;
+  readonly isReplay?: boolean;
 }
 
 const UNBOUNDED: Bounds = { min: null, max: null, limits: [], expiry: null };
@@ -55,6 +56,8 @@ export class Model {
   usage = new Usage();
   /** Includes the entries that have expired. */
   entries = new Map<string, { readonly content: Content; readonly expiresAt: number }>();
+  /** Whether an earlier attempt had decided the last operation with a key. */
+  wasReplay = false;
   /** Called for the cases that a test suite must cover. */
   readonly #count: (event: string) => void;
 
@@ -111,6 +114,7 @@ export class Model {
     if (content === null && this.entries.has(key.id)) this.#count('key used after its expiry');
     if (content === null && this.contentOf(key.id, now) !== null) this.#count('key expired by the horizon');
     const outcome = this.#applyToHold(operation, content, now);
+    this.wasReplay = outcome?.isReplay ?? false;
     if (outcome !== null) {
       if (outcome.write !== undefined) this.#write(key, outcome.write, time, outcome.keepUntil ?? 0);
       return this.#answer(outcome, now);
@@ -121,7 +125,8 @@ export class Model {
     if (content !== null && number < content.number) return 'superseded';
     if (content?.number === number) {
       this.#count('retry answered from its entry');
-      return content.digest === key.digest ? content.answer : 'reused';
+      this.wasReplay = matches(content.digest, key.digest);
+      return this.wasReplay ? content.answer : 'reused';
     }
     const answer = this.apply(operation, now);
     this.#write(
@@ -174,11 +179,11 @@ export class Model {
     const isDecision = scope !== 'single';
     if (content !== null) {
       const write = isDecision ? content : undefined;
-      if (content.type !== 'hold' || (content.digest ?? digest) !== digest)
+      if (content.type !== 'hold' || !matches(content.digest ?? digest, digest, isDecision))
         return { type: 'hold mismatch', write };
       const wasDeclined = content.placedBy !== null && content.ends === 0;
       const type = this.#isLive(content) ? 'counted' : wasDeclined ? 'out of bounds' : 'hold ended';
-      return { type, hold: content, write };
+      return { type, hold: content, write, isReplay: type !== 'hold ended' };
     }
     const type = this.#admit(amount, operation, now);
     const hold = { ...unplaced(digest), placedBy: operation, amount };
@@ -192,17 +197,15 @@ export class Model {
   /** `digest` is set if a coordinator aborts its request. */
   #void(digest: string | null, content: Content | null): Outcome {
     if (content === null) return written(unplaced(digest));
-    if (content.type !== 'hold' || (digest !== null && digest !== content.digest))
+    if (content.type !== 'hold' || (digest !== null && !matches(content.digest ?? '', digest)))
       return { type: 'hold mismatch', write: content };
     if (content.status === 'committed') return { type: 'hold ended', hold: content };
     if (this.#isLive(content)) {
       this.#count('hold voided');
       this.usage.move(content.reservation, null);
     }
-    return written({
-      ...content,
-      status: digest !== null || content.status === 'rejected' ? 'rejected' : 'voided',
-    });
+    const status = digest !== null || content.status === 'rejected' ? 'rejected' : 'voided';
+    return { ...written({ ...content, status }), isReplay: content.status === 'voided' };
   }
 
   #commit({ amount: requested, force }: CommitHold, hold: Hold, now: number): Outcome {
@@ -210,7 +213,9 @@ export class Model {
       return { type: 'hold ended', hold };
     const amount = requested ?? hold.placedBy.amount;
     if (hold.status === 'committed')
-      return { type: amount === hold.amount ? 'counted' : 'hold mismatch', hold };
+      return amount === hold.amount
+        ? { type: 'counted', hold, isReplay: true }
+        : { type: 'hold mismatch', hold };
     if (amount * hold.amount < 0n) return { type: 'hold mismatch', hold };
     const usage = this.usage.copy();
     const isLive = this.#isLive(hold);
@@ -239,6 +244,14 @@ export class Model {
     const expiresAt = status === 'rejected' ? 0 : hold.ends;
     return answer(type, total, held, { status, amount: hold.amount, expiresAt }, time);
   }
+}
+
+/** Digests match if they share a hash. A part that has two hashes doesn't match an entry that has one. */
+function matches(stored: string, sent: string, isPart = false): boolean {
+  const hashesOf = (digest: string): string[] => digest.match(/[\w-]{11}/g) ?? [];
+  return (
+    !(isPart && sent.length > stored.length) && hashesOf(sent).some((one) => hashesOf(stored).includes(one))
+  );
 }
 
 function written(hold: Hold): Outcome {
@@ -273,7 +286,9 @@ export function asOf<B extends Bounds>(bounds: B, now: number): B {
 }
 
 /** What a node's response amounts to. */
-export function answerOf(verdict: Verdict): Answer {
+export function answerOf(
+  verdict: KeyError | { readonly result: OperationResult; readonly time: number },
+): Answer {
   if (typeof verdict === 'string') return verdict;
   const { type, value, hold } = verdict.result;
   const held = value.holds?.groups.reduce((sum, { up, down }) => sum + up + down, 0n) ?? 0n;

@@ -107,6 +107,7 @@ export const operationRules: Rules<
       () => `${line.vote} has no result for this operation of ${line.batch}`,
     );
     checkResult(result, isKeyed, line);
+    checkReplay(outcome as AppliedBatch, position - batch.operations.length, line);
   },
 };
 
@@ -139,6 +140,17 @@ function checkResult({ type, value, hold }: OperationResult, isKeyed: boolean, l
     line.hold === expected,
     'a response reports the chosen status of its hold',
     () => `expected ${expected ?? 'none'}`,
+  );
+}
+
+/** `at` is the index of the operation's verdict, and negative if it has no key. */
+function checkReplay({ verdicts, time }: AppliedBatch, at: number, line: Answered): void {
+  const verdict = at < 0 ? undefined : decodeVerdicts(verdicts)[at];
+  const isReplay = typeof verdict === 'object' && (verdict.isReplay || verdict.time !== time);
+  demand(
+    isReplay === (line.replayed === true),
+    'exactly the replays are marked',
+    () => `its verdict is ${isReplay ? '' : 'not '}a replay`,
   );
 }
 

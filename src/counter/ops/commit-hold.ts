@@ -40,7 +40,9 @@ function apply(value: Value, operation: CommitHold, { now, content: hold }: Entr
   if (hold.status === 'voided' || hold.status === 'rejected') return unchanged(rejected('hold ended', value));
   const amount = operation.amount ?? hold.amount;
   if (hold.status === 'committed')
-    return unchanged(amount === hold.committed ? succeeded(value, value) : rejected('hold mismatch', value));
+    return amount === hold.committed
+      ? { result: reported(succeeded(value, value), hold), isReplay: true }
+      : unchanged(rejected('hold mismatch', value));
   if (amount * hold.amount < 0n) return unchanged(rejected('hold mismatch', value));
 
   const isLive = groupOf(value, hold) !== null;

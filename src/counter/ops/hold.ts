@@ -1,5 +1,6 @@
 import { MAX_HOLD_TTL_MS } from '../../limits.ts';
 import { admit, type Bounds, decodeBounds, encodeBounds, ttlAfter } from '../bounds.ts';
+import { isPair, isSameRequest } from '../digest.ts';
 import type { Content, Hold } from '../entry.ts';
 import { expiryOf, groupFor, moved } from '../hold-groups.ts';
 import { groupOf, rejectedHold, reported } from '../holds.ts';
@@ -46,9 +47,14 @@ export const hold: EntryKind<PlaceHold> = {
 
 function apply(value: Value, operation: PlaceHold, { now, key, content, tag }: EntryInput): EntryOutcome {
   const { amount, scope, min, max, limits, expiry } = operation;
-  // Renewing the entry keeps a decision from expiring while coordinators still act on it.
-  if (content !== null)
-    return { result: retried(value, content, key.digest), write: scope === 'single' ? undefined : content };
+  if (content !== null) {
+    const result = isOwn(content, key.digest, scope)
+      ? retried(value, content)
+      : rejected('hold mismatch', value);
+    const isReplay = result.type === 'counted' || result.type === 'out of bounds';
+    // Renewing the entry keeps a decision from expiring while coordinators still act on it.
+    return { result, isReplay, write: scope === 'single' ? undefined : content };
+  }
   const ends = expiryOf(now, operation.ttl);
   const group = groupFor(value.holds, ends, tag);
   if (group === null) return decline(rejected('too many holds', value), operation, key.digest);
@@ -81,10 +87,16 @@ function decline(result: Rejected, { amount, scope }: PlaceHold, digest: string)
   return { result: reported(result, decision), write: scope === 'single' ? undefined : decision };
 }
 
+/** A part's pair matches only another pair, so that its coordinator notices an entry from version 1.0. */
+function isOwn(content: Content, digest: string, scope: PlaceHold['scope']): content is Hold {
+  if (content.type !== 'hold') return false;
+  if (content.digest === null) return true;
+  if (scope !== 'single' && isPair(digest) && !isPair(content.digest)) return false;
+  return isSameRequest(content.digest, digest);
+}
+
 /** An ID is admitted once. A retry succeeds only while the hold is live. */
-function retried(value: Value, content: Content, digest: string): OperationResult {
-  if (content.type !== 'hold' || (content.digest !== null && content.digest !== digest))
-    return rejected('hold mismatch', value);
+function retried(value: Value, content: Hold): OperationResult {
   if (groupOf(value, content) !== null) return reported(succeeded(value, value), content);
   // A part that this counter declined says so again, so that a retry blames it and not a part that was only aborted.
   const wasDeclined = content.status === 'rejected' && content.group === 0 && content.amount !== 0n;

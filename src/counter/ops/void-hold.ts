@@ -1,3 +1,4 @@
+import { isSameRequest } from '../digest.ts';
 import type { Hold } from '../entry.ts';
 import { rejectedHold, released, reported } from '../holds.ts';
 import type { EntryKind } from '../kind.ts';
@@ -19,7 +20,7 @@ export const voidHold: EntryKind<VoidHold> = {
   apply(value, { isAbort }, { key, content }) {
     const hold = content ?? rejectedHold(isAbort ? key.digest : null);
     // Renewing another request's entry keeps a delayed hold of this one from being admitted when that entry expires.
-    if (hold.type !== 'hold' || (isAbort && hold.digest !== key.digest))
+    if (hold.type !== 'hold' || (isAbort && !isSameRequest(hold.digest ?? '', key.digest)))
       return { result: rejected('hold mismatch', value), write: hold };
     if (hold.status === 'committed') return { result: reported(rejected('hold ended', value), hold) };
     const ended: Hold =
@@ -28,7 +29,11 @@ export const voidHold: EntryKind<VoidHold> = {
         : isAbort
           ? { ...hold, status: 'rejected', ends: 0 }
           : { ...hold, status: 'voided' };
-    return { result: reported(succeeded(value, released(value, hold)), ended), write: ended };
+    return {
+      result: reported(succeeded(value, released(value, hold)), ended),
+      write: ended,
+      isReplay: hold.status === 'voided',
+    };
   },
   encode: (to, { isAbort }) => to.natural(isAbort ? 1 : 0),
   decode: (from) => ({ type: 'void-hold', isAbort: from.choice(2, 'abort flag') === 1 }),

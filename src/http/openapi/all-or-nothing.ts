@@ -49,14 +49,21 @@ const responses = {
       'placed earlier and this one has ended since; the others are then left as they are.',
     'counter "user/7": 990 of 1000 in this day are used, and this adds 40; nothing was changed',
     {
-      headers: ['Counter-Outcome', 'Retry-After?', 'RateLimit-Policy?', 'RateLimit?', ...ABOUT_HOLD],
+      headers: [
+        'Counter-Outcome',
+        'Retry-After?',
+        'RateLimit-Policy?',
+        'RateLimit?',
+        'Idempotent-Replayed?',
+        ...ABOUT_HOLD,
+      ],
       fields: { name: 'user/7', value: '990', held: '0' },
     },
   ),
   422: errorResponse(
     'key-reused',
-    'With `all`: the counter in `name` has the key or the hold ID for a different request. Nothing was changed.',
-    'counter "user/7": this Idempotency-Key was already used for a different request; nothing was changed',
+    'With `all`: the counter in `name` has the key or the hold ID for a different request, so the outcome is `unknown`.',
+    'counter "user/7": this Idempotency-Key was already used for a different request, which may have been applied; this request changed nothing',
     { headers: ['Counter-Outcome', ...ABOUT_HOLD], fields: { name: 'user/7' } },
   ),
   503: errorResponse(

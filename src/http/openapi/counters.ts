@@ -30,6 +30,7 @@ import {
   object,
   query,
   READ,
+  REPLAYED,
   schema,
   TEXT,
   textContent,
@@ -166,7 +167,13 @@ const VALUE = {
   json: { name: 'apples', value: '5', held: '0', slot: SLOT },
   schema: schema('Value'),
 };
-const COUNTED: readonly Header[] = ['Counter-Outcome', 'Counter-Slot', 'Counter-Consistency', 'Counter-Node'];
+const COUNTED: readonly Header[] = [
+  'Counter-Outcome',
+  'Counter-Slot',
+  'Counter-Consistency',
+  'Counter-Node',
+  'Idempotent-Replayed?',
+];
 const STATE: readonly Header[] = ['Counter-TTL-Ms?', 'Counter-Exists?', 'Counter-Held?'];
 export const LIMITS: readonly Header[] = ['RateLimit-Policy?', 'RateLimit?'];
 
@@ -182,8 +189,8 @@ export const WRITE_ERRORS = {
   ),
   422: errorResponse(
     'key-reused',
-    'The Idempotency-Key was already used for a different request. Nothing was changed.',
-    'this Idempotency-Key was already used for a different request; nothing was changed',
+    'The Idempotency-Key was already used for a different operation or amount, so the outcome is `unknown`.',
+    'this Idempotency-Key was already used for a different request, which may have been applied; this request changed nothing',
     { headers: ['Counter-Outcome'], fields: KEY_FIELDS },
   ),
   503: errorResponse(
@@ -236,7 +243,7 @@ const add = {
         `${LOST_KEY}.`,
       'the value is 300: adding 5 would exceed max=300; nothing was changed',
       {
-        headers: ['Counter-Outcome', 'Retry-After?', ...LIMITS],
+        headers: ['Counter-Outcome', 'Retry-After?', 'Idempotent-Replayed?', ...LIMITS],
         fields: { name: 'apples', value: '300', held: '0', max: '300' },
       },
     ),
@@ -277,7 +284,10 @@ does not exist. The value may be negative and has up to ${MAX_OPERATION_DIGITS} 
       'The value did not equal `ifeq`, and nothing was changed. This status is also returned, with outcome ' +
         `\`unknown\`, if ${LOST_KEY}.`,
       'the value is 7, not 5; nothing was changed',
-      { headers: ['Counter-Outcome'], fields: { name: 'apples', value: '7', held: '0' } },
+      {
+        headers: ['Counter-Outcome', 'Idempotent-Replayed?'],
+        fields: { name: 'apples', value: '7', held: '0' },
+      },
     ),
   },
 };
@@ -453,11 +463,14 @@ const addMany = {
     200: answer(
       'One result per counter: the new value, or the outcome and the error. With `all`, every counter succeeded.',
       {
-        headers: ['Counter-Outcome', 'Counter-Node?'],
+        headers: ['Counter-Outcome', 'Counter-Node?', 'Idempotent-Replayed?'],
         json: { counters: [{ name: 'apples', outcome: 'counted', value: '5', slot: SLOT }] },
-        schema: object({
-          counters: { type: 'array', items: schema('BatchResult') },
-        }),
+        schema: object(
+          {
+            counters: { type: 'array', items: schema('BatchResult') },
+          },
+          { replayed: REPLAYED },
+        ),
       },
     ),
     400: errorResponse(

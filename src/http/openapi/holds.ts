@@ -103,7 +103,7 @@ const place = {
     ...ERRORS,
     200: answer("The hold is live. The text is the counter's value, which doesn't include it.", {
       ...example('held'),
-      headers: ['Counter-Outcome', ...HEADERS, 'Hold-TTL-Ms', ...LIMITS],
+      headers: ['Counter-Outcome', ...HEADERS, 'Hold-TTL-Ms', 'Idempotent-Replayed?', ...LIMITS],
     }),
     409: errorResponse(
       'out-of-bounds',
@@ -117,8 +117,8 @@ const place = {
     ),
     422: errorResponse(
       'hold-mismatch',
-      'The ID belongs to a hold with a different amount or different parameters.',
-      'the hold "job-7" was placed with a different amount or different parameters; the counter was not changed',
+      'The ID belongs to a hold with a different amount, so the outcome is `unknown`.',
+      'the ID "job-7" was already used for a different hold, which may be held or committed; this request changed nothing',
       { headers: REJECTED, fields: FIELDS },
     ),
   },
@@ -145,7 +145,7 @@ const commit = {
     ...ERRORS,
     200: answer("The hold is committed, now or earlier. The text is the counter's value.", {
       ...example('committed'),
-      headers: ['Counter-Outcome', ...HEADERS],
+      headers: ['Counter-Outcome', ...HEADERS, 'Idempotent-Replayed?'],
     }),
     404: notFound('There is no such hold. If one arrives later, it is rejected.', REJECTED),
     409: errorResponse(
@@ -159,7 +159,7 @@ const commit = {
     422: errorResponse(
       'hold-mismatch',
       'The hold was already committed with a different amount, or the amount has the opposite sign.',
-      'the hold "job-7" was already committed with a different amount, 5; the counter was not changed',
+      'the hold "job-7" was already committed with a different amount, 5; this request changed nothing',
       { headers: REJECTED, fields: { ...FIELDS, value: '5', holdStatus: 'committed', amount: '5' } },
     ),
   },
@@ -177,7 +177,7 @@ const release = {
     200: answer("The hold reserves nothing and will never count. The text is the counter's value.", {
       ...example('voided'),
       text: '0',
-      headers: ['Counter-Outcome', ...HEADERS],
+      headers: ['Counter-Outcome', ...HEADERS, 'Idempotent-Replayed?'],
     }),
     409: ended('The hold is committed.', 'committed', 'is already committed'),
   },

@@ -40,8 +40,13 @@ const HEADERS = {
   ),
   'Counter-Slot': header(
     'An opaque token that orders the states of a counter. Compare tokens as strings: a later state has a ' +
-      'greater token. The token can also increase while the counter stays the same.',
+      'greater token. The token can also increase while the counter stays the same. A replay of an earlier value has the lowest token.',
     { type: 'string' },
+  ),
+  'Idempotent-Replayed': header(
+    'An earlier attempt with the same Idempotency-Key or hold ID decided the outcome, and this one changed nothing.',
+    { const: 'true' },
+    'true',
   ),
   'Counter-Consistency': header(
     "`linearizable` if a majority confirmed the value, or `local` if it is this node's copy, which may be stale.",
@@ -218,6 +223,10 @@ export function object(properties: Json, optional: Json = {}): Json {
 
 const COUNTER = { name: NAME, value: INTEGER };
 const SLOT = { type: 'string', description: 'The same token as in `Counter-Slot`.' };
+export const REPLAYED = {
+  type: 'boolean',
+  description: 'True if the response is a replay, as in `Idempotent-Replayed`. Otherwise absent.',
+};
 const HELD = {
   ...INTEGER,
   description: "The sum of the counter's live holds, which `value` does not include.",
@@ -314,7 +323,10 @@ export const SCHEMAS = {
     description: 'An integer encoded as a string, because it can exceed the precision of a JSON number.',
   },
   Counter: object(COUNTER),
-  Value: object({ ...COUNTER, slot: SLOT }, { held: HELD, applied: INTEGER, ...ALLOWANCE }),
+  Value: object(
+    { ...COUNTER, slot: SLOT },
+    { held: HELD, applied: INTEGER, ...ALLOWANCE, replayed: REPLAYED },
+  ),
   Hold: object(
     {
       ...COUNTER,
@@ -332,7 +344,7 @@ export const SCHEMAS = {
         description: 'When the hold expires, or would have. Null if it was rejected.',
       },
     },
-    ALLOWANCE,
+    { ...ALLOWANCE, replayed: REPLAYED },
   ),
   Quota: object({
     ...COUNTER,
@@ -352,6 +364,7 @@ export const SCHEMAS = {
       time: TIME,
       ...VIOLATED,
       rejectedBy: TEXT,
+      replayed: REPLAYED,
       counters: { type: 'array' },
       entries: { type: 'array' },
     }),
@@ -378,6 +391,7 @@ export const SCHEMAS = {
         slot: SLOT,
         applied: INTEGER,
         ...ALLOWANCE,
+        replayed: REPLAYED,
         ...PROBLEM,
         ...VIOLATED,
         min: INTEGER,
