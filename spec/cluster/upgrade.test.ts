@@ -1,11 +1,13 @@
-/** The rolling upgrade that docs/compatibility.md promises. `QUORATE_UPGRADE_FROM=COMMIT` starts from any commit. */
+/** The rolling upgrade that docs/compatibility.md promises. `QUORATE_UPGRADE_FROM=COMMIT` starts from any commit of 1.0. */
+import { randomUUID } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { checkOut, previousRelease } from '../check-out.ts';
 import { quorate } from '../cli/quorate.ts';
-import { eventually, type NodeProcess, ProcessCluster } from './processes.ts';
+import { chargeBoth, type Keyed, KeyedLoad, PLAN, settle } from './keyed-load.ts';
+import { configOf, eventually, freePorts, NodeProcess, ProcessCluster } from './processes.ts';
 
 const from = process.env.QUORATE_UPGRADE_FROM ?? previousRelease(join(import.meta.dirname, '../..'));
 const withRelease = from === null ? test.skip : test;
@@ -13,17 +15,15 @@ const withRelease = from === null ? test.skip : test;
 const ORDERS = '/counter/orders?limit=1000/1d';
 
 /** Sends an idempotent request until it has an outcome, and returns the status and the body. */
-function retry(
-  { url }: NodeProcess,
-  method: string,
-  path: string,
-  body: string,
-  key: string,
-): Promise<string> {
-  return eventually(`${method} ${path} has an outcome`, async () => {
-    const response = await fetch(url + path, { method, body, headers: { 'Idempotency-Key': key } });
-    const text = await response.text();
-    return [503, 520].includes(response.status) ? null : `${response.status} ${text}`;
+async function retry(node: NodeProcess, ...request: Keyed): Promise<string> {
+  const { status, body } = await settle([node], request);
+  return `${status} ${body}`;
+}
+
+function read(node: NodeProcess, path: string) {
+  return eventually(`${path} is available`, async () => {
+    const response = await node.request('GET', path);
+    return response.status === 503 ? null : response;
   });
 }
 
@@ -31,9 +31,59 @@ function retry(
 async function order(t: ExecutionContext, nodes: readonly NodeProcess[], placed: number): Promise<number> {
   for (const [index, node] of nodes.entries()) {
     for (let number = 1; number <= placed + index + 1; number += 1)
-      t.is(await retry(node, 'POST', ORDERS, '1', `order ${number}`), `200 ${number}`, `node ${node.id}`);
+      t.is(await retry(node, `POST ${ORDERS}`, '1', `order ${number}`), `200 ${number}`, `node ${node.id}`);
   }
   return placed + nodes.length;
+}
+
+/** One request of each kind that stores a digest. */
+function requestsWith(key: string, limit: string): Keyed[] {
+  const [, holds] = chargeBoth(key, limit, ['d', 'e']);
+  return [
+    [`POST /counter/a?limit=${limit}`, '1', key],
+    [`PUT /counter/a/holds/${key}?limit=${limit}&ttl=1h`, '1', key],
+    chargeBoth(key, limit, ['b', 'c']),
+    [`POST /counters?all&hold=${key}&ttl=1h`, holds, key],
+  ];
+}
+
+/** Sends those requests, and returns their distinct outcomes. */
+async function outcomes(node: NodeProcess, key: string, limit = '100000/month'): Promise<string> {
+  const responses = await Promise.all(requestsWith(key, limit).map((request) => settle([node], request)));
+  const all = responses.map(({ status, headers }) =>
+    status === 200 && headers.has('Idempotent-Replayed') ? 'replay' : status,
+  );
+  return [...new Set(all)].join();
+}
+
+/** What a retry after a plan upgrade gets, which shows the cluster version: 422 at 1.0, and a replay at 1.1. */
+async function replanned(node: NodeProcess): Promise<string> {
+  const key = randomUUID();
+  await outcomes(node, key);
+  return outcomes(node, key, '200000/month');
+}
+
+async function checkTotals(t: ExecutionContext, node: NodeProcess, { totals }: KeyedLoad): Promise<void> {
+  t.log(totals);
+  for (const [name, total] of Object.entries(totals)) {
+    const { body, headers } = await read(node, `/counter/${name}/consistent_value`);
+    t.deepEqual([body, headers.get('Counter-Held'), total > 0], [`${total}`, null, true], name);
+  }
+  for (const name of ['calls', 'tokens'] as const)
+    t.is((await read(node, `/counter/${name}/quota?${PLAN}`)).body, `${1_000_000 - totals[name]}`, name);
+}
+
+async function checkCannotJoin(
+  t: ExecutionContext,
+  { nodes, directory }: ProcessCluster,
+  program: string,
+): Promise<void> {
+  const [port = 0] = await freePorts(1);
+  const outdated = new NodeProcess('outdated', port, directory, [], program);
+  nodes.push(outdated);
+  await outdated.start();
+  const { status, body } = await settle(nodes.slice(0, 1), ['POST /config', configOf(nodes), 'join']);
+  t.regex(`${status} ${body}`, /^409 .* runs Quorate 1.0, but the cluster version is 1.1/);
 }
 
 withRelease(
@@ -41,26 +91,30 @@ withRelease(
   async (t) => {
     const directory = await mkdtemp(join(tmpdir(), 'quorate-upgrade-'));
     t.teardown(() => rm(directory, { recursive: true }));
-    const cluster = await ProcessCluster.start(
-      3,
-      [],
-      false,
-      join(checkOut(from ?? '', directory), 'src/quorate.mjs'),
-    );
+    const program = join(checkOut(from ?? '', directory), 'src/quorate.mjs');
+    const cluster = await ProcessCluster.start(3, [], false, program);
     t.teardown(() => cluster.dispose());
     const { nodes } = cluster;
     const first = () => nodes[0] as NodeProcess;
 
     let placed = await order(t, nodes, 0);
-    t.is(await retry(first(), 'PUT', '/counter/stock/holds/cart?max=10&ttl=1h', '4', 'hold'), '200 0');
-    t.is(await retry(first(), 'PUT', '/counter/session?ttl=1h', '7', 'set'), '200 7');
+    t.is(await retry(first(), 'PUT /counter/stock/holds/cart?max=10&ttl=1h', '4', 'hold'), '200 0');
+    t.is(await retry(first(), 'PUT /counter/session?ttl=1h', '7', 'set'), '200 7');
+    t.is(await outcomes(first(), 'old'), '200');
     const backup = join(directory, 'backup.ndjson');
     await writeFile(backup, (await first().request('GET', '/export')).body);
 
+    const load = new KeyedLoad(nodes);
+    t.teardown(() => load.stop());
     for (const [index, old] of [...nodes].entries()) {
+      await load.progress();
+      t.is(await replanned(first()), '422');
       t.is(await old.stop('SIGTERM'), 0);
       // With the second node down, the only majority has one node of each version.
       placed = await order(t, nodes.toSpliced(index, 1), placed);
+      await load.progress();
+      if (index > 0)
+        t.is(await replanned(first()), '422', 'a member that is down holds the version back too');
       const upgraded = cluster.another(old.id, Number(new URL(old.url).port));
       nodes[index] = upgraded;
       await upgraded.start();
@@ -69,18 +123,23 @@ withRelease(
       placed = await order(t, nodes, placed);
     }
 
-    const read = (path: string) =>
-      eventually(`${path} is available`, async () => {
-        const response = await first().request('GET', path);
-        return response.status === 503 ? null : response;
-      });
-    t.is((await read('/counter/plain/consistent_value?nodes=all')).body, '3');
-    t.is((await read('/counter/orders/quota?limit=1000/1d')).body, `${1_000 - placed}`);
-    const session = await read('/counter/session/consistent_value');
+    for (const node of nodes) {
+      await eventually('the cluster version rises', async () => (await replanned(node)) === 'replay' || null);
+      t.is(await outcomes(node, 'old'), 'replay');
+    }
+    await load.progress();
+    await load.stop();
+    await checkTotals(t, first(), load);
+
+    t.is((await read(first(), '/counter/plain/consistent_value?nodes=all')).body, '3');
+    t.is((await read(first(), '/counter/orders/quota?limit=1000/1d')).body, `${1_000 - placed}`);
+    const session = await read(first(), '/counter/session/consistent_value');
     t.deepEqual([session.body, session.headers.has('counter-ttl-ms')], ['7', true]);
-    t.regex(await retry(first(), 'POST', '/counter/stock?max=10', '7', 'too many'), /^409 /);
-    t.is(await retry(first(), 'POST', '/counter/stock/holds/cart/commit', '', 'commit'), '200 4');
+    t.regex(await retry(first(), 'POST /counter/stock?max=10', '7', 'too many'), /^409 /);
+    t.is(await retry(first(), 'POST /counter/stock/holds/cart/commit', '', 'commit'), '200 4');
     t.like(await quorate('import', '--overwrite', backup, '--node', first().node), { code: 0 });
-    t.is((await read('/counter/orders/consistent_value')).body, '3');
+    t.is((await read(first(), '/counter/orders/consistent_value')).body, '3');
+    t.is(await outcomes(first(), 'old'), 'replay');
+    await checkCannotJoin(t, cluster, program);
   },
 );

@@ -327,8 +327,8 @@ const SEMANTICS: readonly Rule[] = [
     name: 'a void that finds no hold stores nothing',
     breaks: 'Holds, 5',
     file: 'counter/ops/void-hold.ts',
-    from: 'ended), write: ended,',
-    to: 'ended), write: content === null ? undefined : ended,',
+    from: 'write: ended,',
+    to: 'write: content === null ? undefined : ended,',
   },
   {
     name: 'a commit that finds no hold stores nothing',
@@ -410,6 +410,14 @@ export const ENTRIES_MUTANTS: readonly Mutant[] = [...MECHANISM, ...SEMANTICS].m
 
 /** These need a history that a random search rarely finds. A scripted test catches each. */
 export const SCRIPTED_ENTRIES_MUTANTS: readonly TestedMutant[] = [
+  {
+    name: 'a part matches an entry from 1.0 while another matches by identity',
+    breaks: 'Several counters, 2',
+    file: 'counter/ops/hold.ts',
+    from: 'isPair(digest) && !isPair(content.digest)',
+    to: 'false',
+    test: ['api/legacy-digests.test.ts', '?all&hold: a request from 1.0 never adopts'],
+  },
   {
     name: 'a catch-up omits the rows above its target',
     breaks: 'Entries, 2',
