@@ -57,8 +57,8 @@ export const ERRORS = {
       'Retry-After says when the window resets or the bucket has enough tokens. A rejection is final for its ' +
       'Idempotency-Key, so retry with a new one.',
     'too-many-windows':
-      'The counter already has the maximum number of rate limit windows. Nothing was changed. Use the same ' +
-      'durations in every request to a counter, or wait until a window expires.',
+      'The counter already has the maximum number of rate limit windows. Nothing was changed. This happens only ' +
+      'while the cluster version is 1.0, so finish the upgrade, or wait until a window expires.',
     'value-too-large':
       'Plain increments have made the value too large for bounds, holds and idempotency keys. Nothing was changed. Add' +
       ' without them, or reset the counter.',

@@ -31,6 +31,7 @@ import {
   MAX_IMPORT_SUM_DIGITS,
   MAX_NAME_BYTES,
   MAX_TIME_MS,
+  MAX_WINDOWS,
 } from '../../src/limits.ts';
 import { HOLD, RESPONSE } from '../cli/backups.ts';
 import { limit, PLAIN, rate } from '../counter/operations.ts';
@@ -201,7 +202,7 @@ test("releasing a hold that exceeds its group's totals creates no capacity", (t)
 
 test('the largest valid records fit in a line of a backup and in an entry', (t) => {
   const [sum, time] = ['9'.repeat(MAX_IMPORT_SUM_DIGITS), MAX_TIME_MS - 1];
-  const tags = [1, 2, 3, 4].map((at) => Number.MAX_SAFE_INTEGER - at);
+  const tags = Array.from({ length: MAX_WINDOWS }, (_, at) => Number.MAX_SAFE_INTEGER - at);
   const limits = tags.map((tag) => ({
     calendar: `day/1/${tag}`.padEnd(64, 'x'),
     used: sum,
@@ -211,7 +212,10 @@ test('the largest valid records fit in a line of a backup and in an entry', (t) 
   }));
   const groups = Array.from({ length: MAX_HOLD_GROUPS }, (_, at) => ({
     ...{ tag: time - at, expiresAt: time - MAX_HOLD_GROUPS + at, count: 2 ** 44, up: sum, down: sum },
-    limits: tags.map((tag) => ({ tag, amount: sum })),
+    limits: tags.flatMap((tag) => [
+      { tag, amount: sum },
+      { tag, amount: sum, prepaid: true },
+    ]),
   }));
   const value = {
     value: '9'.repeat(MAX_IMPORT_DIGITS),

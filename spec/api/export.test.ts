@@ -50,7 +50,9 @@ test('a linearizable export has neither open votes nor pending increments', (t) 
 });
 
 test("an export without cluster time keeps TTLs and windows as stored, whatever the machine's clock says", (t) => {
-  const meters = [{ type: 'window', id: 50, from: 1_000, ends: 1_050, used: 1n, count: 0n, tag: 0 }] as const;
+  const meters = [
+    { type: 'window', id: 50, from: 1_000, ends: 1_050, used: 1n, count: 0n, overflow: 0n, tag: 0 },
+  ] as const;
   const disk = diskWith({ ...state(1n), period: { from: 1_000, ends: 1_100 }, meters });
   const at = (now: number, isSynchronized: boolean) => exportOf(disk, null, { now, isSynchronized }).counters;
   const stored = [

@@ -106,6 +106,7 @@ const meter: fc.Arbitrary<Meter> = fc
       ends: from + ms,
       used,
       count: type === 'bucket' ? count : 0n,
+      overflow: type === 'bucket' && isTagged ? used / 2n : 0n,
       tag: isTagged ? itsTag : 0,
     }),
   );
@@ -116,12 +117,12 @@ const group = fc.record({
   count: length,
   up: positive,
   down: positive.map((one) => -one),
-  amounts: fc.array(positive, { maxLength: 4 }),
+  amounts: fc.array(positive, { maxLength: 8 }),
 });
 const groups = fc.uniqueArray(group, { maxLength: 3, selector: ({ ends }) => ends });
 
 function valueWithTotal(total: fc.Arbitrary<bigint>): fc.Arbitrary<Value> {
-  const meters = fc.uniqueArray(meter, { maxLength: 4, selector: (one) => one.tag });
+  const meters = fc.uniqueArray(meter, { maxLength: 8, selector: (one) => one.tag });
   const full = fc
     .tuple(
       fc.record({ total, exists: fc.boolean(), period: fc.option(period, { nil: null }), meters }),
@@ -135,9 +136,11 @@ function valueWithTotal(total: fc.Arbitrary<bigint>): fc.Arbitrary<Value> {
         .map(
           ({ amounts, ...others }): HoldGroup => ({
             ...others,
-            metered: tags
-              .slice(0, amounts.length)
-              .map((one, at) => ({ tag: one, amount: amounts[at] as bigint })),
+            metered: tags.slice(0, amounts.length).map((one, at) => ({
+              tag: one,
+              isPrepaid: (others.count + at) % 2 === 0,
+              amount: amounts[at] as bigint,
+            })),
           }),
         );
       return { ...rest, holds: holdsOf(generation, sorted) };
@@ -235,19 +238,22 @@ const digest = fc.oneof(
 );
 export const content: fc.Arbitrary<Content> = fc.oneof(
   fc.record({ type: fc.constant('response'), digest, number: natural, time, result }),
-  fc.record({
-    type: fc.constant('hold'),
-    digest: fc.option(digest, { nil: null }),
-    status: fc.constantFrom('held', 'committed', 'voided', 'rejected'),
-    amount,
-    committed: amount,
-    bounds: fc.record(bounds),
-    ends: time,
-    generation: fc.nat(),
-    group: tag,
-    meters: fc.array(tag, { maxLength: 4 }),
-    hasRejectedCommit: fc.boolean(),
-  }),
+  fc
+    .record({
+      type: fc.constant('hold'),
+      digest: fc.option(digest, { nil: null }),
+      status: fc.constantFrom('held', 'committed', 'voided', 'rejected'),
+      amount,
+      committed: amount,
+      bounds: fc.record(bounds),
+      ends: time,
+      generation: fc.nat(),
+      group: tag,
+      meters: fc.array(tag, { maxLength: 4 }),
+      hasRejectedCommit: fc.boolean(),
+      prepaid: fc.array(fc.record({ tag, overflow: positive }), { maxLength: 2 }),
+    })
+    .map(({ prepaid, ...hold }) => (prepaid.length === 0 ? hold : { ...hold, prepaid })),
 );
 
 /** This type makes the compiler ask for a generator when a new kind of operation is added. */

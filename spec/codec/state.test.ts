@@ -147,7 +147,7 @@ test('the building blocks of the malformed states below are valid', (t) => {
 for (const [what, bytes, message] of [
   ['a truncated record', fields(ONE, 2, 0, 'a', 1), /^sequence: expected more bytes/],
   ['a missing record', fields(TWO, 2, sum), /^batch record tag: expected more bytes/],
-  ['an unknown tag', fields(ONE, 2, 64, 'a', 1, 1, 2), /^batch record tag: .* below 32/],
+  ['an unknown tag', fields(ONE, 2, 64, 'a', 1, 1, 2), /^batch record tag: .* below 64/],
   [
     'two sums of one origin',
     fields(TWO, 4, sum, sum),
@@ -163,7 +163,7 @@ for (const [what, bytes, message] of [
   ['a zero-length total', fields(0, 1), /^state total: expected a minimal integer encoding/],
   ['a total that is longer than the input', fields(0, 2_000_001, 0), /^state total: expected more bytes/],
   ['a TTL beyond MAX_TIME_MS', fields(2, 0, 5, 5, 2 ** 52), /^length of a TTL: expected an integer below/],
-  ['a fifth meter', fields(2, 0, 5 * 16), /^flags of a value: expected an integer below 80/],
+  ['a ninth meter', fields(2, 0, 9 * 16), /^flags of a value: expected an integer below 144/],
   [
     'a negative usage',
     fields(2, 0, 17, 0, 9, 0, 5, Buffer.of(0, 1)),

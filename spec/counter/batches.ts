@@ -81,7 +81,7 @@ export function resultsIn(state: CounterState, batch: OperationBatch): Replayed[
   const { time } = outcome;
   let value = outcome.before;
   const replayed = batch.operations.map((operation): Replayed => {
-    const result = applyOperation(value, operation, time);
+    const result = applyOperation(value, operation, time, outcome.version);
     value = result.value;
     return { ...result, time };
   });

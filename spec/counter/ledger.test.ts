@@ -3,7 +3,7 @@ import { deepStrictEqual, equal } from 'node:assert/strict';
 import test from 'ava';
 import type { Bounds } from '../../src/counter/bounds.ts';
 import { periodEnds } from '../../src/counter/calendar.ts';
-import { held, heldIn } from '../../src/counter/hold-groups.ts';
+import { held, heldIn, prepaidIn } from '../../src/counter/hold-groups.ts';
 import type { Limit } from '../../src/counter/meters.ts';
 import type { BatchedOperation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
@@ -12,6 +12,7 @@ import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import { apply, isDead, zero } from '../../src/counter/state.ts';
 import { decodeState, encodeState } from '../../src/counter/state-format.ts';
 import { type Expiry, type Value, valueAt } from '../../src/counter/value.ts';
+import { V1_0, V1_1 } from '../../src/counter/version.ts';
 import { isFull } from '../extent.ts';
 import { SeededRandom } from '../history/random.ts';
 import { at, FakeRows, keyed, type Replayed, runOn, sumBatch } from './batches.ts';
@@ -26,7 +27,8 @@ const IDLE: Expiry = { type: 'idle', time: 3 * SECOND };
 
 function viewOf({ total, exists, period, meters, holds }: Value): Ledger['view'] {
   const usage = meters.map(
-    ({ type, id, used, tag }) => `${type} ${id}: ${used} used, ${heldIn(holds, tag)} held`,
+    ({ type, id, used, tag }) =>
+      `${type} ${id}: ${used} used, ${heldIn(holds, tag)} held, ${prepaidIn(holds, tag)} prepaid`,
   );
   const [up, down] = [held(holds, 'up'), held(holds, 'down')];
   return { total, exists, hasTtl: period !== null, up, down, meters: usage.sort() };
@@ -38,12 +40,14 @@ class Clients {
   readonly #sent: BatchedOperation[] = [];
   readonly #expiries: readonly (Expiry | null)[];
   readonly #onlyRate: number;
+  readonly #changesPlans: boolean;
 
   constructor(random: SeededRandom) {
     this.#random = random;
     const all = [null, window(30 * SECOND), IDLE, { type: 'never' } as const];
     this.#expiries = random.pick([[null], [window(30 * SECOND)], [IDLE], [IDLE, null], all]);
     this.#onlyRate = random.pick([0, 0, 0.1, 0.97]);
+    this.#changesPlans = random.chance(0.3);
   }
 
   next(now: number): BatchedOperation {
@@ -71,6 +75,9 @@ class Clients {
       ends: [0, 0],
     };
     const all = [limit(9n, 4 * SECOND), limit(14n, 20 * SECOND), limit(30n, MINUTE), calendar, bucket];
+    // The odd lengths keep two windows from ending at the same time, when either could be dropped.
+    if (this.#changesPlans)
+      all.push(...[1, 2, 3].map((hours) => limit(40n, hours * HOUR + 1_001 * random.below(4) + 7 * hours)));
     const limits = amount < 0n ? [] : all.filter(() => random.chance(0.35)).slice(0, 4);
     return { min: -10n, max: 20n, limits, expiry: random.pick(this.#expiries) };
   }
@@ -176,7 +183,10 @@ function compare(seed: number, seen: Set<string>): void {
   const jumps = random.chance(0.4) ? [-5, -900, -6 * SECOND, 6 * SECOND, -70 * MINUTE, 70 * MINUTE] : [0];
   let now = 499_000 * HOUR - random.below(MINUTE);
   let state = zero;
+  const upgradeAt = random.pick([0, 0, random.below(STEPS), STEPS - 10]);
   for (let step = 1; step <= STEPS; step += 1) {
+    stored.version = step < upgradeAt ? V1_0 : V1_1;
+    checker.ledger.version = stored.version;
     now += random.pick(
       random.chance(0.96) ? [0, 0, 70, 300, 2_100] : [20 * SECOND, 70 * SECOND, 61 * MINUTE],
     );
@@ -201,10 +211,12 @@ function compare(seed: number, seen: Set<string>): void {
     checker.ledger.advance(now);
     deepStrictEqual(viewOf(valueAt(state, now)), checker.ledger.view);
   }
+  if (checker.ledger.hasDroppedShares) seen.add('a window with holds was dropped');
 }
 
 /** Cases that the runs must reach, or they would prove little. */
 const RARE = [
+  'a window with holds was dropped',
   'add: too many windows',
   'hold: too many windows',
   'hold while expired: hold ended',

@@ -8,7 +8,8 @@ import type { Add } from '../../src/counter/ops/add.ts';
 import type { PlaceHold } from '../../src/counter/ops/hold.ts';
 import type { HoldStatus, OperationResult } from '../../src/counter/result.ts';
 import type { Expiry } from '../../src/counter/value.ts';
-import { CLOCK_SET_BACK_MS, MAX_WINDOWS } from '../../src/limits.ts';
+import { type ClusterVersion, V1_0 } from '../../src/counter/version.ts';
+import { CLOCK_SET_BACK_MS, MAX_WINDOWS, MAX_WINDOWS_V1_0 } from '../../src/limits.ts';
 
 type Outcome = OperationResult['type'];
 
@@ -31,6 +32,8 @@ interface Held {
   /** Null if a void or a commit came first. */
   readonly request: PlaceHold | null;
   readonly accounts: readonly Account[];
+  /** The buckets from which it took its tokens, and how much of each it could still get back. */
+  readonly refundable?: Map<Account, bigint>;
   status: HoldStatus;
   ends: number;
   committed?: bigint;
@@ -50,6 +53,10 @@ function restart(interval: Interval, now: number, tolerance = 0): void {
   interval.from = now;
 }
 
+function endOf({ limit, from, ends, used }: Meter): number {
+  return limit.type === 'bucket' ? from + Math.ceil(Number(used) / Number(limit.count)) : ends;
+}
+
 function expiryOf(now: number, ttl: number): number {
   const grid = 1_000 * 2 ** Math.max(0, Math.floor(Math.log2(ttl / 8_000)));
   return Math.ceil((now + ttl) / grid) * grid;
@@ -58,6 +65,8 @@ function expiryOf(now: number, ttl: number): number {
 /** Its only calendar is the hour in UTC, and it never forgets a hold. */
 export class Ledger {
   readonly holds = new Map<string, Held>();
+  version: ClusterVersion = V1_0;
+  hasDroppedShares = false;
   #now = 0;
   #total: Account = { used: 0n, scale: 1n };
   #exists = false;
@@ -67,7 +76,7 @@ export class Ledger {
   /** What a client can see. */
   get view() {
     const meters = [...this.#meters].map(
-      ([name, one]) => `${name}: ${one.used} used, ${this.#held(one)} held`,
+      ([name, one]) => `${name}: ${one.used} used, ${this.#held(one)} held, ${this.#prepaid(one)} prepaid`,
     );
     const [up, down] = [this.#held(this.#total), this.#held(this.#total, -1n)];
     const { used: total } = this.#total;
@@ -76,19 +85,44 @@ export class Ledger {
 
   advance(now: number): void {
     this.#now = now;
-    for (const hold of this.#live) if (now >= hold.ends) hold.status = 'expired';
+    for (const hold of this.#live.sort((a, b) => a.ends - b.ends)) {
+      if (now < hold.ends) break;
+      for (const meter of this.#meters.values()) if (meter.from < hold.ends) this.#refill(meter, hold.ends);
+      hold.status = 'expired';
+    }
     for (const [name, meter] of this.#meters) {
       const { limit } = meter;
-      if (limit.type === 'bucket') {
-        meter.used = higher(0n, meter.used - BigInt(Math.max(0, now - meter.from)) * limit.count);
-        meter.from = now;
-      } else restart(meter, now, limit.type === 'calendar' ? CLOCK_SET_BACK_MS : 0);
+      if (limit.type === 'bucket') this.#refill(meter, now);
+      else restart(meter, now, limit.type === 'calendar' ? CLOCK_SET_BACK_MS : 0);
       if (limit.type === 'bucket' ? meter.used + this.#held(meter) === 0n : now >= meter.ends)
         this.#meters.delete(name);
     }
     if (this.#ttl === null) return;
     restart(this.#ttl, now);
     if (now >= this.#ttl.ends && (this.#ttl.kind === 'window' || !this.#isInUse)) this.#reset();
+  }
+
+  #refill(meter: Meter, time: number): void {
+    if (meter.limit.type !== 'bucket') return;
+    const refill = BigInt(Math.max(0, time - meter.from)) * meter.limit.count;
+    const overflow = higher(0n, refill - higher(0n, meter.used - this.#prepaid(meter) * meter.scale));
+    for (const { refundable } of this.#live)
+      if (refundable?.has(meter)) refundable.set(meter, (refundable.get(meter) ?? 0n) - overflow);
+    meter.used = higher(0n, meter.used - refill);
+    meter.from = time;
+  }
+
+  #prepaid(account: Account): bigint {
+    const holds = this.#live.filter(({ refundable }) => refundable?.has(account));
+    return holds.reduce((sum, { request }) => sum + (request?.amount ?? 0n), 0n);
+  }
+
+  /** Leaves `used` of a live hold in its accounts. A `sign` of -1 undoes that. */
+  #settle({ accounts, refundable }: Held, used: bigint, sign = 1n): void {
+    for (const account of accounts) {
+      const [cost, paid] = [used * account.scale, refundable?.get(account)];
+      account.used += sign * (paid === undefined ? cost : lower(0n, cost - paid));
+    }
   }
 
   add(request: Add): Outcome {
@@ -143,7 +177,17 @@ export class Ledger {
     }
     const accounts = this.#open(request);
     this.#exists ||= request.expiry?.type === 'window';
-    this.holds.set(id, { request, accounts, status: 'held', ends: expiryOf(this.#now, request.ttl) });
+    const prepays = this.version !== V1_0 && request.scope !== 'internal';
+    const buckets = accounts.filter(({ scale }) => prepays && scale > 1n);
+    const refundable = new Map(buckets.map((bucket) => [bucket, request.amount * bucket.scale]));
+    for (const [bucket, cost] of refundable) bucket.used += cost;
+    this.holds.set(id, {
+      request,
+      accounts,
+      refundable,
+      status: 'held',
+      ends: expiryOf(this.#now, request.ttl),
+    });
     return outcome;
   }
 
@@ -158,6 +202,7 @@ export class Ledger {
   void(id: string): Outcome {
     const hold = this.holds.get(id) ?? this.#preempt(id);
     if (hold.status === 'committed') return 'hold ended';
+    if (hold.status === 'held') this.#settle(hold, 0n);
     if (hold.status !== 'rejected') hold.status = 'voided';
     return 'counted';
   }
@@ -173,18 +218,20 @@ export class Ledger {
     const amount = requested ?? request.amount;
     if (status === 'committed') return amount === hold.committed ? 'counted' : 'hold mismatch';
     if (amount * request.amount < 0n) return 'hold mismatch';
-    const reserved = status !== 'held' ? 0n : abs(amount) < abs(request.amount) ? amount : request.amount;
+    const covered = abs(amount) < abs(request.amount) ? amount : request.amount;
+    const reserved = status === 'held' ? covered : 0n;
+    const tokens = amount - (hold.refundable?.size ? covered : reserved);
     hold.status = 'committed';
-    for (const account of accounts) account.used += reserved * account.scale;
+    if (status === 'held') this.#settle(hold, reserved);
     const rest = amount - reserved;
     const outcome =
       rest === 0n || force
         ? 'counted'
         : hold.hasRejectedCommit
           ? 'out of bounds'
-          : this.#judge(rest, request);
+          : this.#judge(rest, request, tokens);
     if (outcome !== 'counted') {
-      for (const account of accounts) account.used -= reserved * account.scale;
+      if (status === 'held') this.#settle(hold, reserved, -1n);
       Object.assign(hold, { status, hasRejectedCommit: true });
       return outcome;
     }
@@ -193,7 +240,7 @@ export class Ledger {
       if (request.expiry === null || request.expiry.type === 'idle') this.#renew(request, false);
       this.#exists = true;
     }
-    if (rest !== 0n) this.#count(this.#open(request), rest);
+    if (rest !== 0n) this.#count(this.#open(request), rest, tokens);
     return outcome;
   }
 
@@ -207,7 +254,8 @@ export class Ledger {
 
   #held(account: Account, sign = 1n): bigint {
     const amounts = this.#live.flatMap(
-      ({ accounts, request }) => (accounts.includes(account) && request?.amount) || [],
+      ({ accounts, refundable, request }) =>
+        (accounts.includes(account) && !refundable?.has(account) && request?.amount) || [],
     );
     return amounts.reduce((sum, amount) => (amount * sign > 0n ? sum + amount : sum), 0n);
   }
@@ -231,19 +279,22 @@ export class Ledger {
     return (min === null || lower(after, atWorst) >= min) && (max === null || higher(after, atWorst) <= max);
   }
 
-  #judge(amount: bigint, bounds: Bounds): Outcome {
+  /** `tokens` is the part of `amount` that has yet to be taken from buckets. */
+  #judge(amount: bigint, bounds: Bounds, tokens = amount): Outcome {
     const hasRoom = (limit: Limit) => {
       const meter = this.#meters.get(nameOf(limit)) ?? { used: 0n, scale: 1n };
-      return (
-        amount <= 0n || meter.used + (amount + this.#held(meter)) * meter.scale <= limit.max * meter.scale
-      );
+      const cost = limit.type === 'bucket' ? tokens : amount;
+      return cost <= 0n || meter.used + (cost + this.#held(meter)) * meter.scale <= limit.max * meter.scale;
     };
     if (!this.#isWithinBounds(amount, bounds) || !bounds.limits.every(hasRoom)) return 'out of bounds';
     return this.#hasMetersFor(bounds) ? 'counted' : 'too many windows';
   }
 
   #hasMetersFor({ limits }: Bounds): boolean {
-    return new Set([...this.#meters.keys(), ...limits.map(nameOf)]).size <= MAX_WINDOWS;
+    return (
+      this.version !== V1_0 ||
+      new Set([...this.#meters.keys(), ...limits.map(nameOf)]).size <= MAX_WINDOWS_V1_0
+    );
   }
 
   /** Judges an add or a hold. If waiting can help, a rejection gives the counter the TTL that it lacks. */
@@ -256,6 +307,11 @@ export class Ledger {
       expiry?.type === 'idle' || (expiry?.type === 'window' && !this.#isWithinBounds(amount, bounds));
     if (outcome === 'out of bounds' && helps && fitsEmptyCounter && this.#exists && this.#ttl === null)
       this.#expire(expiry);
+    for (const limit of this.version === V1_0 ? [] : limits) {
+      const meter = this.#meters.get(nameOf(limit));
+      if (limit.type === 'bucket' && meter?.limit.type === 'bucket' && limit.count > meter.limit.count)
+        meter.limit = limit;
+    }
     return outcome;
   }
 
@@ -287,14 +343,20 @@ export class Ledger {
       this.#meters.set(nameOf(limit), Object.assign(meter, { limit }));
       return meter;
     });
+    const unnamed = [...this.#meters.values()].filter((meter) => !meters.includes(meter));
+    for (const meter of unnamed.sort((a, b) => endOf(a) - endOf(b))) {
+      if (this.#meters.size <= MAX_WINDOWS) break;
+      this.hasDroppedShares ||= this.#held(meter) > 0n;
+      this.#meters.delete(nameOf(meter.limit));
+    }
     return [this.#total, ...meters];
   }
 
-  #count(accounts: readonly Account[], amount: bigint): void {
+  #count(accounts: readonly Account[], amount: bigint, tokens = amount): void {
     this.#exists = true;
     for (const account of accounts) {
       // Saturation can make an amount negative, but a bucket gives no refunds.
-      if (amount > 0n || account.scale === 1n) account.used += amount * account.scale;
+      account.used += account.scale === 1n ? amount : higher(0n, tokens) * account.scale;
       if (account !== this.#total) account.used = higher(0n, account.used);
     }
   }

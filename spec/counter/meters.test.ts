@@ -100,7 +100,7 @@ test('an idle bucket holds no more than its burst', (t) => {
   );
 });
 
-test("changing a bucket's count or burst does not refill it, and a new count applies from its first admitted request", (t) => {
+test("changing a bucket's count or burst does not refill it", (t) => {
   const { value } = spend(NOTHING, 0, 10n, rate(10n, 1_000));
   t.is(spend(value, 0, 1n, rate(1_000n, 1_000, 10n)).type, 'out of bounds');
   t.deepEqual(

@@ -5,7 +5,6 @@ import { applyOperation, type Operation } from '../../src/counter/operation.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
 import { apply, totalAt, zero } from '../../src/counter/state.ts';
 import { NOTHING, type Value, valueAt } from '../../src/counter/value.ts';
-import { MAX_WINDOWS } from '../../src/limits.ts';
 import { at, keyed, opsBatch, run, sumBatch } from './batches.ts';
 import { anyOperation, changingLeaders, limit, PLAIN, window } from './operations.ts';
 import { compareWithRedis } from './redis.ts';
@@ -106,21 +105,6 @@ test('an addition must fit in all of its rate limits, and a negative amount free
   t.is(third.value.total, 4n);
   t.is(add(3n, third.value, 21).type, 'counted');
   t.is(add(-9n, third.value, 21).value.meters[1]?.used, 0n, 'never below 0');
-});
-
-test('a counter holds a limited number of rate limit windows, and a rejection reports when one expires', (t) => {
-  let value = NOTHING;
-  for (let window = 1; window <= MAX_WINDOWS; window += 1)
-    ({ value } = applyOperation(value, { ...PLAIN, limits: [limit(9n, 1_000 * window)] }, 0));
-  t.is(value.total, BigInt(MAX_WINDOWS));
-  const other = { ...PLAIN, limits: [limit(9n, 7)] };
-  t.deepEqual(applyOperation(value, other, 1), {
-    type: 'too many windows',
-    before: value.total,
-    value,
-    retryAt: 1_000,
-  });
-  t.is(applyOperation(value, other, 1_000).type, 'counted');
 });
 
 test('a delete clears the TTL and all windows', (t) => {

@@ -85,13 +85,15 @@ test('after the clock is set back, a hold or an extension that needs one group t
 });
 
 /** The longest kind of limit, in the time zone with the longest name. */
-const LIMITS = [28, 29, 30, 31].map((anchor): Limit => {
+const LIMITS = [24, 25, 26, 27, 28, 29, 30, 31].map((anchor): Limit => {
   const calendar = `month/${anchor}/America/Argentina/ComodRivadavia`;
   return { type: 'calendar', max: 10n ** 30n - 1n, calendar, ends: periodEnds(calendar, NOW) ?? [0, 0] };
 });
-const BOUNDS = { limits: LIMITS, expiry: window(MAX_WINDOW_MS) };
+const OLD_PLAN = LIMITS.slice(4);
+const BOUNDS = { limits: LIMITS.slice(0, 4), expiry: window(MAX_WINDOW_MS) };
 const AMOUNT = 10n ** 27n;
 const LIMITED = { ...add(AMOUNT), ...BOUNDS };
+const BOTH_PLANS = [{ ...LIMITED, limits: OLD_PLAN }, LIMITED];
 
 /** Applies commands with long batch numbers, each in a ballot of its own, and evicts nothing. */
 class Adversary {
@@ -124,7 +126,8 @@ test('a state stays within MAX_STATE_BYTES when 25 nodes fill every part of it a
     withAllGroups((id, ttl) => [
       hold(id, AMOUNT, { ttl, ...BOUNDS }),
       hold(`-${id}`, -AMOUNT, { ttl }),
-      LIMITED,
+      hold(`old ${id}`, AMOUNT, { ttl, ...BOUNDS, limits: OLD_PLAN }),
+      ...BOTH_PLANS,
     ]),
   );
   const [first = ''] = ORIGINS;
@@ -145,13 +148,13 @@ test('a state stays within MAX_STATE_BYTES when 25 nodes fill every part of it a
   );
 });
 
-test('without keys and holds, a state stays below 22 kB when 25 nodes write, delete and read the longest totals', (t) => {
+test('without keys and holds, a state stays below 28 kB when 25 nodes write, delete and read the longest totals', (t) => {
   const adversary = new Adversary({ stored: new FakeRows(), state: zero });
   for (const total of [LONG, -LONG])
     for (const last of [DELETE, GET, LIMITED])
       for (const isRestored of [false, true])
         for (const origin of ORIGINS) {
-          adversary.send(origin, DELETE, LIMITED);
+          adversary.send(origin, DELETE, ...BOTH_PLANS);
           if (isRestored)
             adversary.send(origin, {
               type: 'restore',
@@ -162,7 +165,7 @@ test('without keys and holds, a state stays below 22 kB when 25 nodes write, del
           adversary.send(origin, last);
         }
   t.log(`${adversary.largest} bytes`);
-  t.true(adversary.largest < 22_000, `${adversary.largest}`);
+  t.true(adversary.largest < 28_000, `${adversary.largest}`);
 });
 
 test('a batch whose saved value was dropped has no outcome, and is not applied again', (t) => {

@@ -107,7 +107,7 @@ test('details report the TTL, the holds and the usage of each limit', async (t) 
   for (const id of ['h', 'i']) await ask(port, 'PUT', `/counter/a/holds/${id}?${query}`, { body: '20' });
   clock.now += 1_000;
   const usage = { used: '5', held: '40' };
-  const ttlMs = 24 * HOUR - 1_000;
+  const ttlMs = 45 * HOUR - 1_000;
   t.deepEqual(await getJson(port, '/counter/a/details'), {
     name: 'a',
     value: '5',
@@ -126,7 +126,7 @@ test('details report the TTL, the holds and the usage of each limit', async (t) 
         max: '1000',
         remaining: '955',
       },
-      { type: 'bucket', policy: 'rate', ...usage, resetsInMs: 5 * HOUR - 1_000, max: '50', remaining: '5' },
+      { type: 'bucket', policy: 'rate', ...usage, resetsInMs: ttlMs, max: '50', remaining: '5' },
     ],
   });
 });

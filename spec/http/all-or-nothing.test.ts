@@ -95,11 +95,11 @@ test('the retry of a rejected request says that the rejection is final, even if 
 
 test('a retry keeps the code of a rejection that has nothing to do with the amount', async (t) => {
   const { post, send } = await setUp(t);
-  await send('POST', '/counter/windows?limit=5/1m&limit=5/2m&limit=5/3m&limit=5/4m', '1');
   await send('POST', '/counter/large', '1'.repeat(40));
-  for (const [name, code] of Object.entries({ windows: 'too-many-windows', large: 'value-too-large' }))
-    for (const _attempt of [1, 2])
-      t.like((await post([{ name, amount: 1, limit: '5/5m' }], KEY)).json, { code });
+  for (const _attempt of [1, 2])
+    t.like((await post([{ name: 'large', amount: 1, limit: '5/5m' }], KEY)).json, {
+      code: 'value-too-large',
+    });
 });
 
 test('a rejection has the value even if only a counter that was aborted reports it', async (t) => {

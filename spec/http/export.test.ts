@@ -19,7 +19,7 @@ test('an export streams a backup file, and then releases its snapshot', async (t
   const { status, text, headers } = await ask(port, 'GET', '/export');
   t.is(status, 200);
   t.deepEqual(await recordsIn(text), records);
-  t.regex(text, /^\{"format":"quorate-backup","version":2,.*"source":"10.0.0.1","horizon":9,/);
+  t.regex(text, /^\{"format":"quorate-backup","version":3,.*"source":"10.0.0.1","horizon":9,/);
   t.like(headers, { 'counter-consistency': 'linearizable', 'counter-unreachable': '10.0.0.3' });
   await closed.promise;
   const local = await ask(port, 'GET', '/export?consistency=local');
@@ -110,7 +110,10 @@ test('an import rejects an invalid record by its path, and restores none of the 
     [record({ expiresAt: 1.5 }), /^counters\.1\.expiresAt: /],
     [record({ ttl: 5 }), /^counters\.1: unknown field "ttl"/],
     [record({ limits: [limit, limit] }), /^counters\.1\.limits: expected no duplicate windows/],
-    [record({ limits: [1, 2, 3, 4, 5].map((window) => ({ ...limit, window })) }), /limits: .* up to 4/],
+    [
+      record({ limits: [1, 2, 3, 4, 5, 6, 7, 8, 9].map((window) => ({ ...limit, window })) }),
+      /limits: .* up to 8/,
+    ],
     [record({ limits: [{ ...limit, window: 0 }] }), /limits\.0\.window: /],
     [record({ limits: [{ ...limit, used: '-1' }] }), /limits\.0\.used: /],
     [record({ limits: [{ ...limit, used: '1'.repeat(53) }] }), /limits\.0\.used: /],
@@ -121,7 +124,7 @@ test('an import rejects an invalid record by its path, and restores none of the 
     [record({ limits: [{ bucket: 1, rate: '0', debt: '1', updatedAt: 1 }] }), /limits\.0\.rate: /],
     [
       record({ limits: [{ calendar: 'day/1/UTC', used: '1', startedAt: 2, resetsAt: 1 }] }),
-      /ends after it starts/,
+      /does not end before it starts/,
     ],
     [record({ limits: [1, 2].map((window) => ({ ...limit, window, tag: 7 })) }), /no duplicate tags/],
     [groups(), /at least one group/],

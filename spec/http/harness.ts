@@ -72,7 +72,16 @@ export function exported(records: Iterable<BackupRecord | null>, more: Partial<E
     yield* records;
     return 0;
   }
-  return { type: 'export', horizon: 0, size: 0, records: all(), unresponsive: [], close() {}, ...more };
+  return {
+    type: 'export',
+    clusterVersion: LATEST_VERSION,
+    horizon: 0,
+    size: 0,
+    records: all(),
+    unresponsive: [],
+    close() {},
+    ...more,
+  };
 }
 
 /** What a handler responds with. The stub combines the replies to the operations of a request into one result. */

@@ -174,7 +174,7 @@ testBothPaths(
       { policy: '1d', max: '100', used: '10', held: '5', remaining: '85', resetsInMs: 86_396_000 },
       { policy: '1m', max: '50', used: '10', held: '5', remaining: '35', resetsInMs: 56_000 },
       { policy: 'day', max: '70', used: '10', held: '5', remaining: '55', resetsInMs: 43_196_000 },
-      { policy: 'rate', max: '60', used: '6', held: '5', remaining: '49', resetsInMs: 6_000 },
+      { policy: 'rate', max: '60', used: '6', held: '5', remaining: '49', resetsInMs: 11_000 },
     ]);
     t.is(
       reply.headers.ratelimit,
@@ -206,12 +206,12 @@ testBothPaths(
 );
 
 testBothPaths(
-  'the remaining quota is 0 above max, and for a window that does not fit',
+  'the remaining quota is 0 above max, and does not depend on other windows',
   async (t, { send }) => {
     await send('POST /counter/c?limit=9/1s&limit=9/2s&limit=9/3s&limit=9/4s', '5');
     t.is((await send('GET /counter/c/quota?max=2')).text, '0');
-    t.is((await send('GET /counter/c/quota?limit=9/5s')).text, '0');
-    t.is((await send('POST /counter/c?rate=9/4s', '1')).headers['quorate-error'], 'too-many-windows');
+    t.is((await send('GET /counter/c/quota?limit=9/5s')).text, '9');
+    t.is((await send('POST /counter/c?rate=9/4s', '1')).status, 200);
   },
 );
 

@@ -117,10 +117,8 @@ test('each write error has a problem type that the node can describe', async (t)
       done(name === 'a' ? { type: 'unavailable', reason: 'no majority' } : { type: 'unknown' }),
   });
   await ask(port, 'POST', '/counter/huge', { body: '9'.repeat(31) });
-  await ask(port, 'POST', '/counter/c?limit=9/1d&limit=9/2d&limit=9/3d&limit=9/4d', { body: '1' });
   for (const [at, target, name] of [
     [port, 'huge?min=0', 'value-too-large'],
-    [port, 'c?limit=9/5d', 'too-many-windows'],
     [port, 'c?max=x', 'bad-request'],
     [cut.port, 'a', 'unavailable'],
     [cut.port, 'b', 'outcome-unknown'],

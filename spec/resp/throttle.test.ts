@@ -88,13 +88,20 @@ test('invalid arguments are named in the error, and change nothing', async (t) =
   t.is(await send('EXISTS k'), ':0');
 });
 
-test('a key has a bounded number of buckets', async (t) => {
-  const { send } = await setUp(t);
-  const periods = Array.from({ length: MAX_WINDOWS + 1 }, (_, at) => `CL.THROTTLE k 0 1 ${at + 1}`);
-  t.regex(
-    await send(...periods),
-    new RegExp(`:${MAX_WINDOWS} -ERR this key already has ${MAX_WINDOWS} rate limits`),
-  );
+test('buckets with other periods never cause an error', async (t) => {
+  const { throttle } = await setUp(t);
+  for (let period = 1; period <= MAX_WINDOWS + 1; period += 1)
+    t.is(await throttle(`k 0 1 ${period}`), `0 1 0 -1 ${period}`);
+});
+
+test('a higher rate reaches an empty bucket, unless the command only reads it', async (t) => {
+  const { cluster, throttle } = await setUp(t);
+  cluster.setTime(0);
+  await throttle('k 19 1 3600 20');
+  t.is(await throttle('k 19 3600 3600 0'), '0 20 0 -1 72000');
+  t.is(await throttle('k 19 3600 3600'), '1 20 0 1 20');
+  cluster.setTime(1_000);
+  t.is(await throttle('k 19 3600 3600'), '0 20 0 -1 20');
 });
 
 test('COMMAND INFO gives the position of the key, which cluster clients need', async (t) => {

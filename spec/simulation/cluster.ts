@@ -536,7 +536,7 @@ function operationOf(
     };
   if (!bounds.only.includes('new')) return { ...ADD, amount, ...bounds };
   const window = { type: 'window', id: MAX_WINDOW_MS, from: 0, ends: MAX_WINDOW_MS } as const;
-  const meters = [{ ...window, used: 1n, count: 0n, tag: 0 }];
+  const meters = [{ ...window, used: 1n, count: 0n, overflow: 0n, tag: 0 }];
   return { type: 'restore', value: { ...NOTHING, total: amount, exists: true, meters }, overwrite: false };
 }
 

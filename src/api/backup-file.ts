@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import * as z from 'zod';
 import { compareNames } from '../counter/name-order.ts';
+import { type ClusterVersion, LATEST_VERSION, V1_0, V1_1 } from '../counter/version.ts';
 import { BYTES_PER_PAGE, EXPORTED_PER_TURN, MAX_BACKUP_LINE_BYTES } from '../limits.ts';
 import {
   type BackupRecord,
@@ -19,8 +20,12 @@ import type { Backup } from './export.ts';
 import { quote } from './quote.ts';
 
 const FORMAT = 'quorate-backup';
-/** Raise this when records gain a field or a new kind of line appears. Each version extends the previous one. */
-const VERSION = 2;
+/**
+ * The format that each cluster version writes, so that the previous release can import a backup until the upgrade is
+ * complete. Add one when records gain a field or a new kind of line appears. Each extends the previous one.
+ */
+const VERSIONS: Readonly<Record<ClusterVersion, number>> = { [V1_0]: 2, [V1_1]: 3 };
+const VERSION = VERSIONS[LATEST_VERSION];
 
 const Versioned = z.looseObject({ format: z.literal(FORMAT), version: z.int() });
 const Header = z.object({ horizon: Time.default(0), size: z.int().default(0) });
@@ -45,13 +50,20 @@ export interface Provenance {
  */
 export async function* writeBackup(
   provenance: Provenance,
-  { horizon, size, records }: Backup,
+  { clusterVersion, horizon, size, records }: Backup,
   nextTurn: () => Promise<void>,
 ): AsyncGenerator<string> {
   const createdAt = new Date().toISOString();
   const hash = createHash('sha256');
   const totals = { counters: 0, entries: 0 };
-  let piece = jsonLine({ format: FORMAT, version: VERSION, createdAt, ...provenance, horizon, size });
+  let piece = jsonLine({
+    format: FORMAT,
+    version: VERSIONS[clusterVersion],
+    createdAt,
+    ...provenance,
+    horizon,
+    size,
+  });
   let next = records.next();
   for (let read = 1; next.done !== true; read += 1, next = records.next()) {
     if (next.value !== null) {

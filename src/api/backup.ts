@@ -15,11 +15,12 @@ import {
   type Response,
   STORED_STATUSES,
 } from '../counter/entry.ts';
-import type { Holds } from '../counter/hold-groups.ts';
+import type { HoldGroup, Holds } from '../counter/hold-groups.ts';
 import { type Limit, type Meter, restoredMeter } from '../counter/meters.ts';
 import type { EntryRow } from '../counter/recent-entries.ts';
 import { RESULT_TYPES } from '../counter/result.ts';
 import { type Value, valueWith } from '../counter/value.ts';
+import { type ClusterVersion, V1_0, V1_1 } from '../counter/version.ts';
 import {
   MAX_CALENDAR_BYTES,
   MAX_HOLD_GROUPS,
@@ -31,6 +32,7 @@ import {
   MAX_TIME_MS,
   MAX_WINDOW_MS,
   MAX_WINDOWS,
+  MAX_WINDOWS_V1_0,
 } from '../limits.ts';
 import { quote } from './quote.ts';
 
@@ -89,11 +91,15 @@ const MeterRecord = z.union([
     .refine(({ window, resetsAt }) => resetsAt >= window, 'expected a window that starts after 1970'),
   z
     .strictObject({ calendar: Calendar, used: Sum, startedAt: Time, resetsAt: Time, tag: Tag.optional() })
-    .refine(({ startedAt, resetsAt }) => startedAt < resetsAt, 'expected a window that ends after it starts'),
+    .refine(
+      ({ startedAt, resetsAt }) => startedAt <= resetsAt,
+      'expected a window that does not end before it starts',
+    ),
   z.strictObject({
     bucket: Length,
     rate: Rate,
     debt: Sum,
+    overflow: Sum.optional(),
     updatedAt: Time.lt(MAX_TIME_MS - MAX_WINDOW_MS),
     tag: Tag.optional(),
   }),
@@ -103,6 +109,13 @@ type MeterRecord = z.infer<typeof MeterRecord>;
 function identityOf(one: MeterRecord): string {
   return 'window' in one ? `window ${one.window}` : 'bucket' in one ? `bucket ${one.bucket}` : one.calendar;
 }
+
+/** An amount that holds reserve in one of the counter's limits or, if `prepaid`, have taken from a token bucket. */
+const ShareRecord = z.strictObject({
+  tag: Tag,
+  amount: positive(MAX_IMPORT_SUM_DIGITS),
+  prepaid: z.literal(true).optional(),
+});
 
 const GroupRecord = z.strictObject({
   /** 0 only in a response, which merges all groups into one. */
@@ -115,8 +128,11 @@ const GroupRecord = z.strictObject({
   /** The totals of the positive and of the negative holds, without a sign. */
   up: Sum,
   down: Sum,
-  limits: arrayOfAtMost(MAX_WINDOWS, z.strictObject({ tag: Tag, amount: positive(MAX_IMPORT_SUM_DIGITS) }))
-    .refine((limits) => areDistinct(limits.map(({ tag }) => tag)), 'expected no duplicate tags')
+  limits: arrayOfAtMost(2 * MAX_WINDOWS, ShareRecord)
+    .refine(
+      (limits) => areDistinct(limits.map(({ tag, prepaid }) => (prepaid ? -tag : tag))),
+      'expected no duplicate tags',
+    )
     .optional(),
 });
 
@@ -202,7 +218,8 @@ const HoldRecord = z
     generation: Generation,
     /** The tags of its group, or 0 if it has none, and of the counter's limits that it uses. */
     group: z.int().min(0),
-    tags: arrayOfAtMost(MAX_WINDOWS, Tag).refine(areDistinct, 'expected no duplicate tags'),
+    tags: arrayOfAtMost(MAX_LIMITS, Tag).refine(areDistinct, 'expected no duplicate tags'),
+    prepaid: arrayOfAtMost(MAX_LIMITS, z.strictObject({ tag: Tag, overflow: Sum })).optional(),
     hasRejectedCommit: z.boolean(),
     min: Amount.nullable(),
     max: Amount.nullable(),
@@ -236,6 +253,16 @@ export type BackupRecord = CounterRecord | EntryRecord;
 
 export function isEntry(record: object): record is EntryRecord {
   return 'id' in record;
+}
+
+/** The lowest cluster version that can store the record. */
+export function versionFor(record: BackupRecord): ClusterVersion {
+  if (isEntry(record) && record.hold?.prepaid !== undefined) return V1_1;
+  const { limits = [], holds } = (isEntry(record) ? record.response?.after : record) ?? {};
+  const isNew = (one: MeterRecord) =>
+    'overflow' in one || ('calendar' in one && one.startedAt === one.resetsAt);
+  const hasPrepaid = holds?.groups.some((group) => group.limits?.some(({ prepaid }) => prepaid));
+  return limits.length > MAX_WINDOWS_V1_0 || limits.some(isNew) || hasPrepaid ? V1_1 : V1_0;
 }
 
 /** Describes the first validation issue on one line. */
@@ -275,12 +302,17 @@ function valueRecordOf({ total, exists, period, meters, holds }: Value): ValueRe
   if (period?.extension !== undefined) record.extension = period.extension;
   if (meters.length > 0) record.limits = meters.toSorted(compareMeters).map(meterRecordOf);
   if (holds === null) return record;
-  const groups = holds.groups.map(({ tag, ends, count, up, down, metered }) => ({
-    ...{ tag, expiresAt: ends, count, up: `${up}`, down: `${-down}` },
-    ...(metered.length > 0 && { limits: metered.map(({ tag, amount }) => ({ tag, amount: `${amount}` })) }),
-  }));
-  record.holds = { generation: holds.generation, groups };
+  record.holds = { generation: holds.generation, groups: holds.groups.map(groupRecordOf) };
   return record;
+}
+
+function groupRecordOf({ tag, ends, count, up, down, metered }: HoldGroup): z.infer<typeof GroupRecord> {
+  const limits = metered.map(({ tag, amount, isPrepaid }) => ({
+    tag,
+    amount: `${amount}`,
+    ...(isPrepaid && { prepaid: isPrepaid }),
+  }));
+  return { tag, expiresAt: ends, count, up: `${up}`, down: `${-down}`, ...(limits.length > 0 && { limits }) };
 }
 
 /** Windows come first, shortest first. */
@@ -289,12 +321,13 @@ function compareMeters(a: Meter, b: Meter): number {
   return a.id < b.id ? -1 : 1;
 }
 
-function meterRecordOf({ type, id, from, ends, used, count, tag }: Meter): MeterRecord {
+function meterRecordOf({ type, id, from, ends, used, count, overflow, tag }: Meter): MeterRecord {
   const tagged = tag === 0 ? {} : { tag };
   if (typeof id === 'string')
     return { calendar: id, used: `${used}`, startedAt: from, resetsAt: ends, ...tagged };
   if (type === 'window') return { window: id, used: `${used}`, resetsAt: ends, ...tagged };
-  return { bucket: id, rate: `${count}`, debt: `${used}`, updatedAt: from, ...tagged };
+  const bucket = { bucket: id, rate: `${count}`, debt: `${used}`, updatedAt: from, ...tagged };
+  return overflow === 0n ? bucket : { ...bucket, overflow: `${overflow}` };
 }
 
 /** The value as it was stored. Use `valueAt` to drop what has ended since. */
@@ -307,7 +340,11 @@ export function restoredValue(record: ValueRecord): Value {
 function holdsIn(record: ValueRecord['holds']): Holds | null {
   if (record === undefined) return null;
   const groups = record.groups.map(({ tag, expiresAt, count, up, down, limits = [] }) => {
-    const metered = limits.map((one) => ({ tag: one.tag, amount: BigInt(one.amount) }));
+    const metered = limits.map((one) => ({
+      tag: one.tag,
+      isPrepaid: one.prepaid === true,
+      amount: BigInt(one.amount),
+    }));
     return { tag, ends: expiresAt, count, up: BigInt(up), down: -BigInt(down), metered };
   });
   return { generation: record.generation, groups };
@@ -324,10 +361,11 @@ function meterOf(record: MeterRecord): Meter {
       ends: from,
       used: BigInt(debt),
       count: BigInt(rate),
+      overflow: BigInt(record.overflow ?? 0),
       tag,
     });
   }
-  const window = { ends: record.resetsAt, used: BigInt(record.used), count: 0n, tag };
+  const window = { ends: record.resetsAt, used: BigInt(record.used), count: 0n, overflow: 0n, tag };
   return restoredMeter(
     'window' in record
       ? { type: 'window', id: record.window, from: record.resetsAt - record.window, ...window }
@@ -371,6 +409,9 @@ function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
     generation,
     group,
     tags: [...meters],
+    ...(hold.prepaid && {
+      prepaid: hold.prepaid.map(({ tag, overflow }) => ({ tag, overflow: `${overflow}` })),
+    }),
     hasRejectedCommit,
     min: textOf(min),
     max: textOf(max),
@@ -432,6 +473,9 @@ function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
     group,
     meters,
     hasRejectedCommit,
+    ...(record.prepaid && {
+      prepaid: record.prepaid.map(({ tag, overflow }) => ({ tag, overflow: BigInt(overflow) })),
+    }),
   };
 }
 

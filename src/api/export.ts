@@ -3,6 +3,7 @@ import { compareNames } from '../counter/name-order.ts';
 import { type EntryRow, rowsAbove } from '../counter/recent-entries.ts';
 import { counts, valueIn, zero } from '../counter/state.ts';
 import { periodAfter, type Value, valueAt } from '../counter/value.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import { MAX_CLOCK_SKEW_MS } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import { openVote } from '../paxos/learner.ts';
@@ -10,6 +11,8 @@ import { entryKey, type Snapshot, type StoredCounter } from '../store/store.ts';
 import { type BackupRecord, entryRecordOf, recordOf } from './backup.ts';
 
 export interface Backup {
+  /** No record needs a higher one. */
+  readonly clusterVersion: ClusterVersion;
   /** Entries that expire at or before this Unix time in milliseconds are forgotten. */
   readonly horizon: number;
   /** An upper estimate of the number of records. */
@@ -35,6 +38,7 @@ export interface ExportOptions {
 
 export function backupOf(snapshot: Snapshot, options: ExportOptions): Backup {
   return {
+    clusterVersion: snapshot.shared.acks.version,
     horizon: snapshot.shared.acks.horizon,
     size: snapshot.size,
     records: recordsOf(snapshot, options),
@@ -57,7 +61,7 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup['records
     const state = (open ?? register.chosen)?.state ?? zero;
     if (open !== null) unstored.push(...rowsAbove(state.entries, name, commitPoint));
     if (compareVotes(state.entries.floor, commitPoint) > 0) incomplete += 1;
-    let value = isSynchronized ? currentValue(valueIn(state), now) : valueIn(state);
+    let value = isSynchronized ? currentValue(valueIn(state), now, acks.version) : valueIn(state);
     for (const { number, amount } of self === null ? [] : batchesOf(pending))
       if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now);
     yield value.exists || value.holds !== null ? recordOf(name, value) : null;
@@ -69,9 +73,9 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup['records
 }
 
 /** A proposer's clock may be slightly ahead of this one, which must not move the windows that it has just started. */
-function currentValue(value: Value, now: number): Value {
+function currentValue(value: Value, now: number, version: ClusterVersion): Value {
   const latest = Math.max(now, value.period?.from ?? 0, ...value.meters.map(({ from }) => from));
-  return valueAt(value, Math.min(latest, now + MAX_CLOCK_SKEW_MS));
+  return valueAt(value, Math.min(latest, now + MAX_CLOCK_SKEW_MS), version);
 }
 
 function batchesOf(pending: StoredCounter['pending']) {

@@ -27,14 +27,18 @@ export async function restoreCounter(api: Api, record: CounterRecord, overwrite:
   const stored = restoredValue(record);
   if (hasTimes(stored) && !api.service.clockStatus().isSynchronized) return { name, ...LACKS_TIME };
   // This also restarts the windows of a cluster whose clock was ahead, so that they lock nobody out for too long.
-  const value = valueAt(stored, api.service.now);
+  const { now, clusterVersion } = api.service;
+  const value = valueAt(stored, now, clusterVersion);
   if (!value.exists && value.holds === null) return { name, outcome: 'expired' };
   const reply = await apply(api, name, { type: 'restore', value, overwrite });
   if ('outcome' in reply) return { name, ...reply };
   const { result, time } = reply;
   if (result.type === 'counted') return { name, outcome: result.before === null ? 'created' : 'overwritten' };
   const existing = recordOf(name, summaryOf(result.value));
-  const matches = isDeepStrictEqual(existing, recordOf(name, summaryOf(valueAt(value, time))));
+  const matches = isDeepStrictEqual(
+    existing,
+    recordOf(name, summaryOf(valueAt(value, time, clusterVersion))),
+  );
   return matches ? { name, outcome: 'skipped' } : { name, outcome: 'skipped', existing };
 }
 

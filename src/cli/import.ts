@@ -4,11 +4,19 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { type BackupRecord, type CounterRecord, isEntry, jsonLine, RestoreResult } from '../api/backup.ts';
+import {
+  type BackupRecord,
+  type CounterRecord,
+  isEntry,
+  jsonLine,
+  RestoreResult,
+  versionFor,
+} from '../api/backup.ts';
 import { BackupParser } from '../api/backup-file.ts';
 import { quote } from '../api/quote.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { tryParseJson } from '../codec/configuration.ts';
+import { type ClusterVersion, V1_0, VERSION_NAMES } from '../counter/version.ts';
 import { COUNTERS_PER_IMPORT } from '../limits.ts';
 import { explain } from '../observe/explain.ts';
 import { Failure } from './exit.ts';
@@ -51,7 +59,7 @@ async function run(file: string, options: ImportOptions, files: AsyncDisposableS
   const progress = new Progress();
   let done = 0;
   try {
-    await restore.begin(summary.horizon);
+    await restore.begin(summary);
     for await (const records of requestsOf(new BackupParser().records(chunksOf(backup)))) {
       progress.show(`${done} records`, done / (counters + entries));
       await restore.send(records);
@@ -97,12 +105,15 @@ function chunksOf(file: FileHandle): AsyncIterable<Buffer> {
   return file.createReadStream({ start: 0, autoClose: false });
 }
 
-type Summary = BackupParser['summary'];
+/** `clusterVersion` is the lowest one that can store all records. */
+type Summary = BackupParser['summary'] & { readonly clusterVersion: ClusterVersion };
 
 async function verify(chunks: AsyncIterable<Buffer>): Promise<Summary> {
   const parser = new BackupParser();
-  for await (const _ of parser.verified(chunks));
-  return parser.summary;
+  let clusterVersion: ClusterVersion = V1_0;
+  for await (const record of parser.records(chunks))
+    if (versionFor(record) > clusterVersion) clusterVersion = versionFor(record);
+  return { ...parser.summary, clusterVersion };
 }
 
 /** A request has either counters or entries, because the outcome of a counter determines how its holds are restored. */
@@ -174,8 +185,10 @@ class Restore {
     return this.#hasLostResults || hasWritten;
   }
 
-  async begin(horizon: number): Promise<void> {
-    this.#writesBefore = await this.#raiseHorizon(horizon);
+  async begin({ horizon, clusterVersion }: Summary): Promise<void> {
+    // Nodes of version 1.0 reject the field.
+    const requirement = clusterVersion === V1_0 ? {} : { clusterVersion: VERSION_NAMES[clusterVersion] };
+    this.#writesBefore = await this.#raiseHorizon(horizon, requirement);
   }
 
   async send(records: readonly BackupRecord[]): Promise<void> {
@@ -188,10 +201,15 @@ class Restore {
   }
 
   /** Returns the number of writes that clients have sent to the cluster. */
-  #raiseHorizon(horizon: number): Promise<number> {
+  #raiseHorizon(horizon: number, requirement = {}): Promise<number> {
     const { node, overwrite = false } = this.#options;
     return withRetries(async () => {
-      const response = await requestNode(node, '/import', { horizon, overwrite }, 'application/json');
+      const response = await requestNode(
+        node,
+        '/import',
+        { horizon, overwrite, ...requirement },
+        'application/json',
+      );
       const stored = tryParseJson(HorizonStored, expectOk(node, response).body);
       if (stored === null) throw unexpectedResponse(node);
       return stored.clientWrites;

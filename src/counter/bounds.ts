@@ -1,31 +1,33 @@
 /** Admission: whether an amount fits within a request's bounds and rate limits. Additions and holds share this rule. */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { MAX_LIMITS, MAX_WINDOWS } from '../limits.ts';
+import { MAX_LIMITS, MAX_WINDOWS, MAX_WINDOWS_V1_0 } from '../limits.ts';
 import { periodEnds } from './calendar.ts';
-import { held, heldIn } from './hold-groups.ts';
+import { type Holds, held, heldIn, heldOnlyIn } from './hold-groups.ts';
 import {
   charged,
   decodeLimit,
   encodeLimit,
+  isClosed,
   isMeterOf,
   type Limit,
   type Meter,
   meterFor,
   roomAt,
   usedIn,
+  withHigherRate,
 } from './meters.ts';
 import { type OperationResult, type Rejected, rejected, succeeded } from './result.ts';
 import {
   decodeExpiry,
   type Expiry,
   encodeExpiry,
-  hasTimes,
   isTooLarge,
   type Period,
   periodAfter,
   type Value,
   valueWith,
 } from './value.ts';
+import { type ClusterVersion, V1_1 } from './version.ts';
 
 export interface Bounds {
   readonly min: bigint | null;
@@ -52,6 +54,22 @@ export interface Admitted {
   readonly type: 'admitted';
   readonly meters: readonly Meter[];
   readonly others: readonly Meter[];
+  /** The counter's holds, without their amounts in any meters that were dropped to make room. */
+  readonly holds: Holds | null;
+}
+
+/** What the unreserved part of a commit is exempt from. */
+export interface Exemptions {
+  /** Admits the amount even if it exceeds a bound or a limit. */
+  readonly force: boolean;
+  /** The part of the amount that was already taken from the token buckets. */
+  readonly prepaid: bigint;
+}
+
+const NO_EXEMPTIONS: Exemptions = { force: false, prepaid: 0n };
+
+function costIn({ type }: Meter, amount: bigint, { prepaid }: Exemptions): bigint {
+  return type === 'bucket' ? amount - prepaid : amount;
 }
 
 /** The most that can be added under `max`, which may be negative. */
@@ -80,45 +98,71 @@ function isWithinBounds(value: Value, amount: bigint, { min, max }: Bounds): boo
     : min === null || amount >= roomAbove(value, min);
 }
 
-/** Admits `amount`, or returns the rejection. With `force`, it is admitted even if it exceeds a bound or a limit. */
+/** Admits `amount`, or returns the rejection. */
 export function admit(
   value: Value,
   amount: bigint,
   bounds: Bounds,
   now: number,
-  force = false,
+  version: ClusterVersion,
+  exemptions = NO_EXEMPTIONS,
 ): Admitted | Rejected {
+  const { limits, expiry } = bounds;
+  const { force } = exemptions;
   if (!force && isTooLarge(value.total)) return rejected('too large', value);
   if (!force && !isWithinBounds(value, amount, bounds)) {
-    const after = afterRejection(value, amount, bounds, now);
+    const after = withHigherRates(afterRejection(value, amount, bounds, now), limits, version);
     return rejected('out of bounds', after, periodAfter(after.period, null, now)?.ends ?? null);
   }
-  const { limits, expiry } = bounds;
-  if (limits.length === 0) return { type: 'admitted', meters: NO_METERS, others: value.meters };
+  if (limits.length === 0)
+    return { type: 'admitted', meters: NO_METERS, others: value.meters, holds: value.holds };
   const meters: Meter[] = [];
   let retryAt: number | null = null;
   for (const limit of limits) {
     const meter = meterFor(value.meters, limit, now);
     if (meter === null) return rejected('period ended', value);
     meters.push(meter);
-    if (!force && amount > 0n && amount > roomIn(value, meter, limit))
-      retryAt = Math.max(retryAt ?? 0, roomAt(meter, limit.max, amount + heldIn(value.holds, meter.tag)));
+    const cost = costIn(meter, amount, exemptions);
+    if (!force && cost > 0n && cost > roomIn(value, meter, limit))
+      retryAt = Math.max(retryAt ?? 0, roomAt(meter, limit.max, cost + heldIn(value.holds, meter.tag)));
   }
   if (retryAt !== null) {
     // A limit resets by itself, so it needs no `window`. But a counter that is only ever rejected must expire too.
     const after = expiry?.type === 'idle' ? afterRejection(value, amount, bounds, now) : value;
-    return rejected('out of bounds', after, retryAt);
+    return rejected('out of bounds', withHigherRates(after, limits, version), retryAt);
   }
   const others = value.meters.filter((meter) => !limits.some((limit) => isMeterOf(meter, limit)));
-  if (others.length + meters.length <= MAX_WINDOWS) return { type: 'admitted', meters, others };
+  const admitted: Admitted = { type: 'admitted', meters, others, holds: value.holds };
+  if (version >= V1_1) return withinMaxWindows(admitted);
+  if (others.length + meters.length <= MAX_WINDOWS_V1_0) return admitted;
   // Work that is already done must count, so it is charged to the meters that the counter has.
-  if (force) return { type: 'admitted', meters: value.meters.filter((one) => !others.includes(one)), others };
+  if (force) return { ...admitted, meters: value.meters.filter((one) => !others.includes(one)) };
   return rejected('too many windows', value, Math.min(...others.map(({ ends }) => ends)));
 }
 
+/** Makes room for the request's meters, by dropping those of the others that end first. */
+function withinMaxWindows(admitted: Admitted): Admitted {
+  const { meters, holds } = admitted;
+  const excess = admitted.others.length + meters.length - MAX_WINDOWS;
+  if (excess <= 0) return admitted;
+  const others = admitted.others.toSorted((a, b) => a.ends - b.ends).slice(excess);
+  return { type: 'admitted', meters, others, holds: heldOnlyIn(holds, [...others, ...meters]) };
+}
+
+/**
+ * A rejected request still raises the rate of its bucket, which would otherwise stay empty for as long as the old rate
+ * takes. It never lowers a rate, so a caller with an outdated plan can't delay the others.
+ */
+function withHigherRates(value: Value, limits: readonly Limit[], version: ClusterVersion): Value {
+  if (version < V1_1 || !limits.some(({ type }) => type === 'bucket')) return value;
+  const meters = value.meters.map((meter) => withHigherRate(meter, limits));
+  return valueWith(value.total, value.exists, value.period, meters, value.holds);
+}
+
 /** Whether even a fresh window would reject `amount`, in which case retrying is pointless. */
-export function fitsNoWindow(amount: bigint, { max, limits }: Bounds, { total }: Value): boolean {
-  return (max !== null && amount > max && total + amount > max) || limits.some((limit) => amount > limit.max);
+export function fitsNoWindow(amount: bigint, { min, max, limits }: Bounds, { total }: Value): boolean {
+  const isOutside = (sum: bigint) => (max !== null && sum > max) || (min !== null && sum < min);
+  return (isOutside(amount) && isOutside(total + amount)) || limits.some((limit) => amount > limit.max);
 }
 
 const NO_METERS: readonly Meter[] = [];
@@ -129,16 +173,17 @@ export function addWithin(
   amount: bigint,
   bounds: Bounds,
   now: number,
-  force = false,
+  version: ClusterVersion,
+  exemptions = NO_EXEMPTIONS,
 ): OperationResult {
-  const admitted = admit(value, amount, bounds, now, force);
+  const admitted = admit(value, amount, bounds, now, version, exemptions);
   if (admitted.type !== 'admitted') return admitted;
-  const { meters: own, others } = admitted;
-  const meters = own.length === 0 ? others : [...others, ...own.map((meter) => charged(meter, amount))];
-  return succeeded(
-    value,
-    valueWith(value.total + amount, true, ttlAfter(value, bounds, now), meters, value.holds),
-  );
+  const { meters: own, others, holds } = admitted;
+  const meters =
+    own.length === 0
+      ? others
+      : [...others, ...own.map((meter) => charged(meter, costIn(meter, amount, exemptions)))];
+  return succeeded(value, valueWith(value.total + amount, true, ttlAfter(value, bounds, now), meters, holds));
 }
 
 /** The TTL after a request with these bounds is admitted. Pass it to `valueWith`, which sets the end of a `bucket` TTL. */
@@ -150,8 +195,12 @@ export function ttlAfter(value: Value, bounds: Bounds, now: number): Period | nu
     max === null &&
     expiry === null &&
     limits.every(({ type }) => type === 'bucket');
-  const staysBucket = isOnlyRate && (value.period?.kind === 'bucket' || !(value.exists || hasTimes(value)));
+  const staysBucket = isOnlyRate && (value.period?.kind === 'bucket' || isUnused(value));
   return staysBucket ? { from: now, ends: now, kind: 'bucket' } : periodAfter(value.period, expiry, now);
+}
+
+function isUnused({ exists, period, meters, holds }: Value): boolean {
+  return !exists && period === null && holds === null && meters.every(isClosed);
 }
 
 /** Gives a TTL to a counter that was filled without one, and could otherwise reject this request forever. */

@@ -45,6 +45,18 @@ export function partsOf(calendar: Calendar): CalendarParts {
   return { unit: unit as CalendarUnit, anchor: Number(anchor), zone: zone.join('/') };
 }
 
+/**
+ * By how many milliseconds two versions of the time zone data may disagree about the end of one period. It is at most half
+ * a period, so two ends belong to the period with the same local start exactly if they are this close. That identifies a
+ * stored period without knowing which data computed it.
+ *
+ * UTC never changes, and a new offset of whole hours doesn't move the end of an hour.
+ */
+export function leewayOf(calendar: Calendar): number {
+  if (calendar.endsWith('/UTC') || calendar.startsWith('hour/')) return 0;
+  return (calendar.startsWith('day/') ? 10 : 24) * HOUR_MS;
+}
+
 /** Time zone arithmetic takes tens of microseconds, and its result is the same for a whole period. */
 const cache = new Map<Calendar, { readonly from: number; readonly ends: PeriodEnds }>();
 const MAX_CACHED = 16_384;

@@ -54,6 +54,8 @@ export interface Hold {
   readonly generation: number;
   readonly group: number;
   readonly meters: readonly number[];
+  /** The token buckets among them from which it took its amount, each with its `overflow` at the time. Omitted if none. */
+  readonly prepaid?: readonly { readonly tag: number; readonly overflow: bigint }[];
   /** Once a commit was rejected, a delayed duplicate of it must not count. */
   readonly hasRejectedCommit: boolean;
 }
@@ -63,7 +65,7 @@ export type Content = Response | Hold;
 export const STORED_STATUSES = ['held', 'committed', 'voided', 'rejected'] as const;
 
 /** A hold starts with 1, plus these flags, plus ONE_STATUS times the index of its status. A response starts with 0. */
-const [HAS_DIGEST, HAS_REJECTED_COMMIT, ONE_STATUS] = [1, 2, 4];
+const [HAS_DIGEST, HAS_REJECTED_COMMIT, ONE_STATUS, HAS_PREPAID, HOLD_HEADS] = [1, 2, 4, 16, 32];
 
 const writer = new ByteWriter();
 
@@ -78,8 +80,11 @@ export function encodeContent(content: Content): string {
     encodeResult(to, content.result);
     return to.toString();
   }
-  const { digest, status, hasRejectedCommit } = content;
-  const flags = (digest === null ? 0 : HAS_DIGEST) + (hasRejectedCommit ? HAS_REJECTED_COMMIT : 0);
+  const { digest, status, hasRejectedCommit, prepaid } = content;
+  const flags =
+    (digest === null ? 0 : HAS_DIGEST) +
+    (hasRejectedCommit ? HAS_REJECTED_COMMIT : 0) +
+    (prepaid === undefined ? 0 : HAS_PREPAID);
   to.natural(1 + flags + ONE_STATUS * STORED_STATUSES.indexOf(status));
   if (digest !== null) to.characters(digest);
   to.integer(content.amount);
@@ -89,6 +94,11 @@ export function encodeContent(content: Content): string {
   to.natural(content.generation);
   to.natural(content.group);
   to.list(content.meters, (tag) => to.natural(tag));
+  if (prepaid !== undefined)
+    to.list(prepaid, ({ tag, overflow }) => {
+      to.natural(tag);
+      to.integer(overflow);
+    });
   return to.toString();
 }
 
@@ -98,7 +108,7 @@ export function decodeContent(encoded: string): Content {
 }
 
 export function readContent(from: ByteReader): Content {
-  const head = from.choice(1 + ONE_STATUS * STORED_STATUSES.length, 'entry type') - 1;
+  const head = from.choice(1 + HOLD_HEADS, 'entry type') - 1;
   const digest = head < 0 || head & HAS_DIGEST ? decodeDigest(from) : null;
   if (head < 0) {
     const number = from.natural('sequence number');
@@ -108,7 +118,7 @@ export function readContent(from: ByteReader): Content {
   return {
     type: 'hold',
     digest,
-    status: STORED_STATUSES[Math.floor(head / ONE_STATUS)] as Hold['status'],
+    status: STORED_STATUSES[Math.floor(head / ONE_STATUS) % STORED_STATUSES.length] as Hold['status'],
     amount: from.integer('hold amount'),
     committed: from.integer('committed amount'),
     bounds: decodeBounds(from),
@@ -117,6 +127,12 @@ export function readContent(from: ByteReader): Content {
     group: from.natural('group tag'),
     meters: from.list('meter tags', () => readTag(from)),
     hasRejectedCommit: (head & HAS_REJECTED_COMMIT) !== 0,
+    ...((head & HAS_PREPAID) !== 0 && {
+      prepaid: from.list('prepaid buckets', () => ({
+        tag: readTag(from),
+        overflow: from.integer('overflow'),
+      })),
+    }),
   };
 }
 

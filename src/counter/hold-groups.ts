@@ -15,12 +15,22 @@ export interface HoldGroup {
   /** The totals of the positive and of the negative holds that were placed in the current generation. */
   readonly up: bigint;
   readonly down: bigint;
-  /** The amount that is held in each of the counter's meters, by the meter's tag. */
+  /** The amounts that are held in the counter's meters. */
   readonly metered: readonly Metered[];
 }
 
-interface Metered {
+/** How a hold uses the meter with this tag. */
+interface Share {
   readonly tag: number;
+  /** A prepaid amount is already part of a bucket's debt. Any other is only reserved, and is charged by its commit. */
+  readonly isPrepaid: boolean;
+}
+
+function isSameShare(a: Share, b: Share): boolean {
+  return a.tag === b.tag && a.isPrepaid === b.isPrepaid;
+}
+
+interface Metered extends Share {
   readonly amount: bigint;
 }
 
@@ -43,11 +53,20 @@ export function held(holds: Holds | null, direction: 'up' | 'down'): bigint {
   return total;
 }
 
-/** The amount that is held in the meter with this tag. */
+/** The amount that holds reserve in the meter with this tag, on top of its usage. */
 export function heldIn(holds: Holds | null, tag: number): bigint {
+  return holds === null || tag === 0 ? 0n : totalOf(holds.groups, { tag, isPrepaid: false });
+}
+
+/** The tokens that holds have taken from the bucket with this tag. */
+export function prepaidIn(holds: Pick<Holds, 'groups'> | null, tag: number): bigint {
+  return holds === null || tag === 0 ? 0n : totalOf(holds.groups, { tag, isPrepaid: true });
+}
+
+function totalOf(groups: readonly HoldGroup[], share: Share): bigint {
   let total = 0n;
-  if (holds === null || tag === 0) return total;
-  for (const { metered } of holds.groups) for (const one of metered) if (one.tag === tag) total += one.amount;
+  for (const { metered } of groups)
+    for (const one of metered) if (isSameShare(one, share)) total += one.amount;
   return total;
 }
 
@@ -80,13 +99,13 @@ export function summarized(holds: Holds | null): Holds | null {
   if (holds === null || holds.groups.length === 1) return holds;
   const { groups } = holds;
   let count = 0;
-  const tags: number[] = [];
+  const shares: Share[] = [];
   for (const group of groups) {
     count += group.count;
-    for (const { tag } of group.metered) if (!tags.includes(tag)) tags.push(tag);
+    for (const one of group.metered) if (!shares.some((share) => isSameShare(one, share))) shares.push(one);
   }
   const { ends } = groups.at(-1) as HoldGroup;
-  const metered = tags.map((tag) => ({ tag, amount: heldIn(holds, tag) }));
+  const metered = shares.map((share) => ({ ...share, amount: totalOf(groups, share) }));
   const all = { tag: 0, ends, count, up: held(holds, 'up'), down: held(holds, 'down'), metered };
   return { generation: holds.generation, groups: [all] };
 }
@@ -114,8 +133,8 @@ export interface Reservation {
   readonly amount: bigint;
   /** Whether it is from the current generation. */
   readonly affectsTotal: boolean;
-  /** The tags of its meters that are still open. */
-  readonly meters: readonly number[];
+  /** Its meters that are still open. */
+  readonly meters: readonly Share[];
 }
 
 /** Adds a hold to `group` (1) or removes it (-1). The group is inserted or dropped as needed. */
@@ -124,10 +143,11 @@ export function moved(holds: Holds | null, group: HoldGroup, hold: Reservation, 
   let { up, down, metered } = group;
   if (hold.affectsTotal && hold.amount > 0n) up += amount;
   else if (hold.affectsTotal) down += amount;
-  for (const tag of hold.meters) {
-    const before = metered.find((one) => one.tag === tag)?.amount ?? 0n;
-    metered = metered.filter((one) => one.tag !== tag);
-    if (before + amount > 0n) metered = [...metered, { tag, amount: before + amount }];
+  for (const share of hold.meters) {
+    const { tag, isPrepaid } = share;
+    const before = metered.find((one) => isSameShare(one, share))?.amount ?? 0n;
+    metered = metered.filter((one) => !isSameShare(one, share));
+    if (before + amount > 0n) metered = [...metered, { tag, isPrepaid, amount: before + amount }];
   }
   // An edited backup can have a hold that reserves more than its group does. Releasing it must not create capacity.
   if (up < 0n) up = 0n;
@@ -145,6 +165,9 @@ export function moved(holds: Holds | null, group: HoldGroup, hold: Reservation, 
 
 type Tagged = readonly { readonly tag: number }[];
 
+/** Added to a meter's position for a prepaid amount. */
+const PREPAID = 64;
+
 /** A group refers to a meter by its position in `meters`, which is shorter than its tag. */
 export function encodeHolds(to: ByteWriter, { generation, groups }: Holds, meters: Tagged): void {
   to.natural(generation);
@@ -159,7 +182,7 @@ export function encodeHolds(to: ByteWriter, { generation, groups }: Holds, meter
     to.integer(-down);
     to.natural(metered.length);
     for (const one of metered) {
-      to.natural(meters.findIndex((meter) => meter.tag === one.tag));
+      to.natural(meters.findIndex((meter) => meter.tag === one.tag) + (one.isPrepaid ? PREPAID : 0));
       to.integer(one.amount);
     }
   }
@@ -179,10 +202,11 @@ export function decodeHolds(from: ByteReader, meters: Tagged): Holds {
     const up = from.integer('held amount');
     const down = -from.integer('held amount');
     const metered: Metered[] = [];
-    for (let amounts = from.choice(MAX_WINDOWS + 1, 'meters of a group'); amounts > 0; amounts -= 1) {
-      const meter = from.oneOf(meters, 'meter of a group');
-      if (meter.tag === 0) throw new MalformedError('meter of a group', 'a tag', null);
-      metered.push({ tag: meter.tag, amount: from.integer('held amount') });
+    for (let amounts = from.choice(2 * MAX_WINDOWS + 1, 'meters of a group'); amounts > 0; amounts -= 1) {
+      const position = from.choice(2 * PREPAID, 'meter of a group');
+      const { tag = 0 } = meters[position % PREPAID] ?? {};
+      if (tag === 0) throw new MalformedError('meter of a group', 'a tag', null);
+      metered.push({ tag, isPrepaid: position >= PREPAID, amount: from.integer('held amount') });
     }
     groups.push({ tag, ends, count, up, down, metered });
   }

@@ -2,6 +2,7 @@
 import type { Content, Hold } from './entry.ts';
 import { type HoldGroup, moved, type Reservation } from './hold-groups.ts';
 import type { EntryOutcome } from './kind.ts';
+import { charged, type Meter, refunded } from './meters.ts';
 import { type HoldReport, type OperationResult, rejected, withHold } from './result.ts';
 import { type Value, valueWith } from './value.ts';
 
@@ -18,20 +19,29 @@ export function groupOf({ holds }: Value, hold: Hold): HoldGroup | null {
   return holds?.groups.find(({ tag }) => tag === hold.group) ?? null;
 }
 
-export function reservationOf({ holds, meters }: Value, hold: Hold): Reservation {
+export function reservationOf({ holds, meters }: Pick<Value, 'holds' | 'meters'>, hold: Hold): Reservation {
   return {
     amount: hold.amount,
     affectsTotal: hold.generation === (holds?.generation ?? 0),
-    meters: hold.meters.filter((tag) => meters.some((meter) => meter.tag === tag)),
+    meters: hold.meters
+      .filter((tag) => meters.some((meter) => meter.tag === tag))
+      .map((tag) => ({ tag, isPrepaid: hold.prepaid?.some((one) => one.tag === tag) ?? false })),
   };
 }
 
-/** The value without the hold, if it is live. */
-export function released(value: Value, hold: Hold): Value {
+/** The value without the hold, if it is live. Those of its meters that are still open keep `used` of its amount. */
+export function released(value: Value, hold: Hold, used = 0n): Value {
   const group = groupOf(value, hold);
   if (group === null) return value;
   const holds = moved(value.holds, group, reservationOf(value, hold), -1);
-  return valueWith(value.total, value.exists, value.period, value.meters, holds);
+  const meters = value.meters.map((meter) => settled(meter, hold, used));
+  return valueWith(value.total, value.exists, value.period, meters, holds);
+}
+
+function settled(meter: Meter, hold: Hold, used: bigint): Meter {
+  if (!hold.meters.includes(meter.tag)) return meter;
+  const prepaid = hold.prepaid?.find(({ tag }) => tag === meter.tag);
+  return prepaid === undefined ? charged(meter, used) : refunded(meter, hold.amount - used, prepaid.overflow);
 }
 
 /** Adds the status of `hold`, as of the result's value, to the result. */

@@ -5,7 +5,7 @@
 import type { ByteReader, ByteWriter } from '../bytes.ts';
 import { MalformedError } from '../bytes.ts';
 import { CLOCK_SET_BACK_MS, MAX_CALENDAR_BYTES, MAX_TIME_MS, MAX_WINDOW_MS } from '../limits.ts';
-import type { Calendar, PeriodEnds } from './calendar.ts';
+import { type Calendar, leewayOf, type PeriodEnds } from './calendar.ts';
 
 export type Limit =
   /** At most `max` per window of `length` milliseconds. The first request starts a window. */
@@ -36,16 +36,23 @@ export interface Meter {
   readonly used: bigint;
   /** The bucket's latest `count`. It is 0 for a window. */
   readonly count: bigint;
+  /**
+   * A running sum, in the unit of `used`, of the refill that the bucket had room for only because prepaid holds had taken
+   * tokens. It is deducted from their refunds. It is 0 for a window.
+   */
+  readonly overflow: bigint;
   /** What holds refer to, since a later window has the same `id`. It is 0 until a hold uses the meter. */
   readonly tag: number;
 }
 
 function meter(
-  { type, id, count, tag }: Pick<Meter, 'type' | 'id' | 'count' | 'tag'>,
+  one: Pick<Meter, 'type' | 'id' | 'count' | 'overflow' | 'tag'>,
   from: number,
   ends: number,
   used: bigint,
+  overflow = one.overflow,
 ): Meter {
+  const { type, id, count, tag } = one;
   return {
     type,
     id,
@@ -53,6 +60,7 @@ function meter(
     ends: type === 'bucket' ? from + refillTime(used, count) : ends,
     used,
     count,
+    overflow,
     tag,
   };
 }
@@ -79,27 +87,68 @@ export function isMeterOf({ type, id }: Meter, limit: Limit): boolean {
  */
 export function meterFor(meters: readonly Meter[], limit: Limit, now: number): Meter | null {
   const count = limit.type === 'bucket' ? limit.count : 0n;
-  const open = meters.find((one) => isMeterOf(one, limit));
-  if (open !== undefined)
-    return open.count === count ? open : meter({ ...open, count }, open.from, open.ends, open.used);
-  const ends = limit.type === 'calendar' ? limit.ends.find((end) => end > now) : now + limit.length;
+  const stored = meters.find((one) => isMeterOf(one, limit));
+  if (stored !== undefined && !isClosed(stored)) return withCount(stored, count);
+  // By the origin's time zone data, a closed period may not have ended yet. The rest of it counts toward the next one.
+  const after = stored === undefined ? now : Math.max(now, forgottenAt(stored));
+  const ends = limit.type === 'calendar' ? limit.ends.find((end) => end > after) : now + limit.length;
   return ends === undefined
     ? null
-    : meter({ type: limit.type, id: idOf(limit), count, tag: 0 }, now, ends, 0n);
+    : meter({ type: limit.type, id: idOf(limit), count, overflow: 0n, tag: 0 }, now, ends, 0n);
+}
+
+function withCount(one: Meter, count: bigint): Meter {
+  return one.count === count ? one : meter({ ...one, count }, one.from, one.ends, one.used);
+}
+
+/** The meter with the rate that `limits` have for it, if that is higher. */
+export function withHigherRate(one: Meter, limits: readonly Limit[]): Meter {
+  const limit = limits.find((limit) => isMeterOf(one, limit));
+  return limit?.type === 'bucket' && limit.count > one.count ? withCount(one, limit.count) : one;
+}
+
+/** Like `meterFor`, to report times after a request that may not have stored its higher rate, such as a read. */
+export function reportedMeter(meters: readonly Meter[], limit: Limit, now: number): Meter | null {
+  const isSlower = (one: Meter) =>
+    limit.type === 'bucket' && isMeterOf(one, limit) && one.count < limit.count;
+  return meters.find(isSlower) ?? meterFor(meters, limit, now);
+}
+
+/** A closed meter is a calendar window of length 0. It only records where its period ended, so that it can't start again. */
+export function isClosed({ type, from, ends }: Meter): boolean {
+  return type === 'calendar' && from === ends;
+}
+
+/** From when on all time zone data agrees that the meter's period has ended. It is 0 if that is never in doubt. */
+export function forgottenAt({ id, ends }: Meter): number {
+  const leeway = typeof id === 'string' ? leewayOf(id) : 0;
+  return leeway === 0 ? 0 : ends + leeway;
+}
+
+/** The closed form of a meter that has ended, or null if it isn't needed at `now`. */
+export function closedAt(one: Meter, now: number): Meter | null {
+  if (now >= forgottenAt(one) || now < one.ends - CLOCK_SET_BACK_MS) return null;
+  return isClosed(one) ? one : meter({ ...one, tag: 0 }, one.ends, one.ends, 0n);
 }
 
 /**
  * The meter as of `now`. It is idle if it ends at or before `now`. A window that starts in the future is restarted, so that
  * it doesn't last too long after a majority of the clocks is set back. A calendar window ignores small steps, which would
  * move its end off the period's boundary.
+ *
+ * @param prepaid The total of the prepaid holds in the meter, from its last update until `now`.
  */
-export function meterAt(one: Meter, now: number): Meter {
+export function meterAt(one: Meter, now: number, prepaid: bigint): Meter {
   const { type, from, ends, used, count } = one;
   if (type === 'bucket') {
     if (now === from) return one;
-    const debt = used - BigInt(Math.max(0, now - from)) * count;
-    return meter(one, now, now, debt > 0n ? debt : 0n);
+    const debt = atLeastZero(used - BigInt(Math.max(0, now - from)) * count);
+    if (prepaid === 0n) return meter(one, now, now, debt, 0n);
+    // The refill pays off all other debt first. Without the holds, the bucket would then have been full.
+    const other = atLeastZero(used - prepaid * unitOf(one));
+    return meter(one, now, now, debt, one.overflow + atLeastZero(used - debt - other));
   }
+  if (isClosed(one)) return one;
   const tolerance = type === 'calendar' ? CLOCK_SET_BACK_MS : 0;
   return now < from - tolerance ? meter(one, now, now + ends - from, used) : one;
 }
@@ -107,8 +156,22 @@ export function meterAt(one: Meter, now: number): Meter {
 /** Adds `amount`. A negative one is subtracted from a window, down to 0, but a bucket has no refunds. */
 export function charged(one: Meter, amount: bigint): Meter {
   if (amount < 0n && one.type === 'bucket') return one;
-  const used = one.used + amount * unitOf(one);
-  return meter(one, one.from, one.ends, used > 0n ? used : 0n);
+  return meter(one, one.from, one.ends, atLeastZero(one.used + amount * unitOf(one)));
+}
+
+/**
+ * Returns tokens that a prepaid hold took from a bucket, less those that would have overflowed in the meantime. A full
+ * refund would let a client bank tokens in holds, and deducting all refill would charge it once for each concurrent hold.
+ *
+ * @param overflow The meter's `overflow` when the hold was placed.
+ */
+export function refunded(one: Meter, amount: bigint, overflow: bigint): Meter {
+  const refund = atLeastZero(amount * unitOf(one) - atLeastZero(one.overflow - overflow));
+  return meter(one, one.from, one.ends, atLeastZero(one.used - refund));
+}
+
+function atLeastZero(amount: bigint): bigint {
+  return amount > 0n ? amount : 0n;
 }
 
 export function tagged(one: Meter, tag: number): Meter {
@@ -130,7 +193,7 @@ export function usedIn(one: Meter): bigint {
 export function roomAt(one: Meter, max: bigint, amount: bigint): number {
   if (one.type !== 'bucket') return one.ends;
   const excess = one.used + (amount - max) * unitOf(one);
-  return one.from + refillTime(excess > 0n ? excess : 0n, one.count);
+  return one.from + refillTime(atLeastZero(excess), one.count);
 }
 
 const TYPES = ['window', 'calendar', 'bucket'] as const;
@@ -156,8 +219,14 @@ export function decodeLimit(from: ByteReader): Limit {
   return type === 'window' ? { type, max, length } : { type, max, length, count: decodeCount(from) };
 }
 
-export function encodeMeter(to: ByteWriter, { type, id, from, ends, used, count, tag }: Meter): void {
-  to.natural(2 * TYPES.indexOf(type) + (tag === 0 ? 0 : 1));
+/** Follows the indexes of TYPES: a bucket whose `overflow` isn't 0. */
+const WITH_OVERFLOW = TYPES.length;
+
+export function encodeMeter(
+  to: ByteWriter,
+  { type, id, from, ends, used, count, overflow, tag }: Meter,
+): void {
+  to.natural(2 * (overflow === 0n ? TYPES.indexOf(type) : WITH_OVERFLOW) + (tag === 0 ? 0 : 1));
   if (tag !== 0) to.natural(tag);
   if (typeof id === 'string') to.text(id);
   else to.natural(id);
@@ -165,11 +234,12 @@ export function encodeMeter(to: ByteWriter, { type, id, from, ends, used, count,
   if (type === 'calendar') to.natural(ends - from);
   else if (type === 'bucket') to.integer(count);
   to.integer(used);
+  if (overflow !== 0n) to.integer(overflow);
 }
 
 export function decodeMeter(reader: ByteReader): Meter {
-  const head = reader.choice(2 * TYPES.length, 'meter type');
-  const type = TYPES[head >> 1] as Meter['type'];
+  const head = reader.choice(2 * (WITH_OVERFLOW + 1), 'meter type');
+  const type = TYPES[head >> 1] ?? 'bucket';
   const tag = head & 1 ? reader.natural('meter tag') : 0;
   const id = type === 'calendar' ? reader.text('calendar', MAX_CALENDAR_BYTES) : decodeLength(reader);
   const from = reader.choice(MAX_TIME_MS, 'start of a window');
@@ -177,7 +247,9 @@ export function decodeMeter(reader: ByteReader): Meter {
   const count = type === 'bucket' ? decodeCount(reader) : 0n;
   const used = reader.integer('usage of a limit');
   if (used < 0n) throw new MalformedError('usage of a limit', 'at least 0', used);
-  return meter({ type, id, count, tag }, from, ends, used);
+  const overflow = head >> 1 === WITH_OVERFLOW ? reader.integer('overflow of a bucket') : 0n;
+  if (overflow < 0n) throw new MalformedError('overflow of a bucket', 'at least 0', overflow);
+  return meter({ type, id, count, overflow, tag }, from, ends, used);
 }
 
 /** Builds a meter from a backup. A bucket's `ends` is ignored, because its other fields determine it. */

@@ -71,7 +71,7 @@ export function applyEntryOperation(
   input: EntryInput,
 ): EntryOutcome {
   const kind: EntryKind<EntryOperation> = entryKindsByType[operation.type];
-  return kind.apply(valueAt(value, input.now), operation, input);
+  return kind.apply(valueAt(value, input.now, input.version), operation, input);
 }
 
 /** Applies `operation` to `value` as of the Unix time `now`, in milliseconds, by the rules of `version`. */
@@ -81,7 +81,7 @@ export function applyOperation(
   now: number,
   version: ClusterVersion = LATEST_VERSION,
 ): OperationResult {
-  return kindOf(operation).apply(valueAt(value, now), operation, now, version);
+  return kindOf(operation).apply(valueAt(value, now, version), operation, now, version);
 }
 
 /** The permission that a client needs for `operation`. */

@@ -13,9 +13,11 @@ import {
   heldOnlyIn,
   holdsAt,
   nextGeneration,
+  prepaidIn,
   summarized,
 } from './hold-groups.ts';
-import { decodeMeter, encodeMeter, type Meter, meterAt } from './meters.ts';
+import { closedAt, decodeMeter, encodeMeter, isClosed, type Meter, meterAt } from './meters.ts';
+import { type ClusterVersion, V1_0, V1_1 } from './version.ts';
 
 /** A counter's TTL: the half-open interval [from, ends). */
 export interface Period {
@@ -60,20 +62,46 @@ export function hasTimes({ period, meters, holds }: Metadata): boolean {
   return period !== null || meters.length > 0 || holds !== null;
 }
 
-/** The value at `now`, without the windows, full buckets and holds that have ended. An expired counter keeps only holds. */
-export function valueAt(value: Value, now: number): Value {
+/**
+ * The value at `now`, without the windows, full buckets and holds that have ended. An expired counter keeps only holds
+ * and closed meters.
+ *
+ * @param version Pass it if the result is stored or charged. Closed meters, which clients don't see, are kept from 1.1 on.
+ */
+export function valueAt(value: Value, now: number, version: ClusterVersion = V1_0): Value {
   if (!hasTimes(value)) return value;
   const period = value.period === null ? null : shifted(value.period, now);
   const live = holdsAt(value.holds, now);
   if (period !== null && period.kind === undefined && now >= period.ends)
     return live === null ? NOTHING : { ...NOTHING, holds: nextGeneration(live) };
-  const meters = value.meters
-    .map((one) => meterAt(one, now))
-    .filter(({ type, ends, tag }) => now < ends || (type === 'bucket' && heldIn(live, tag) > 0n));
-  const holds = meters.length === value.meters.length ? live : heldOnlyIn(live, meters);
+  const meters: Meter[] = [];
+  let open = 0;
+  for (const stored of value.meters) {
+    const one = advanced(stored, value.holds, now);
+    const isOpen =
+      (now < one.ends && !isClosed(one)) || (one.type === 'bucket' && heldIn(live, one.tag) > 0n);
+    const kept = isOpen ? one : version >= V1_1 ? closedAt(one, now) : null;
+    if (kept !== null) meters.push(kept);
+    if (isOpen) open += 1;
+  }
+  const holds = open === value.meters.length ? live : heldOnlyIn(live, meters);
   // After a clock went back, a TTL, meters and holds move by different amounts, so an `idle` or `bucket` TTL is computed again.
   const current = valueWith(value.total, value.exists, period, meters, holds);
-  return current.period !== null && now >= current.period.ends ? NOTHING : current;
+  if (current.period === null || now < current.period.ends) return current;
+  return meters.length === 0 ? NOTHING : { ...NOTHING, meters };
+}
+
+/** The meter as of `now`. A prepaid hold affects a bucket's overflow only until it expires. */
+function advanced(stored: Meter, holds: Holds | null, now: number): Meter {
+  let prepaid = stored.type === 'bucket' ? prepaidIn(holds, stored.tag) : 0n;
+  if (holds === null || prepaid === 0n) return meterAt(stored, now, 0n);
+  let meter = stored;
+  for (const group of holds.groups) {
+    if (now < group.ends) break;
+    if (meter.from < group.ends) meter = meterAt(meter, group.ends, prepaid);
+    prepaid -= prepaidIn({ groups: [group] }, meter.tag);
+  }
+  return meterAt(meter, now, prepaid);
 }
 
 /**
@@ -97,7 +125,7 @@ function shifted(period: Period, now: number): Period {
 /** When the last meter and the last hold end, or 0 if there are none. */
 export function idleAt({ meters, holds }: Pick<Value, 'meters' | 'holds'>): number {
   let time = holds?.groups.at(-1)?.ends ?? 0;
-  for (const { ends } of meters) time = Math.max(time, ends);
+  for (const meter of meters) if (!isClosed(meter)) time = Math.max(time, meter.ends);
   return time;
 }
 

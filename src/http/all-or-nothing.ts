@@ -168,7 +168,7 @@ function rejectedAnswer(cause: PartResult, { id }: Call, here: Here): Answer {
   if (!isEnded && result.type !== 'out of bounds')
     return blaming(name, rejectionAnswer(name, part, result, time));
   // A stored decision doesn't have its reason, so a retry explains it by the current value, if that still rejects the amount.
-  const current = admit(result.value, part.amount, part, time);
+  const current = admit(result.value, part.amount, part, time, here.clusterVersion);
   if (!isEnded && current.type !== 'admitted')
     return blaming(name, rejectionAnswer(name, part, { ...result, type: current.type }, time));
   const key = id === null ? 'Idempotency-Key' : 'hold ID';

@@ -144,7 +144,7 @@ const RETRY_AFTER = '1';
 export type Consistency = 'local' | 'linearizable';
 
 /** The responding node. */
-export type Here = Pick<NodeService, 'self' | 'now' | 'keyTime' | 'keyRetention'>;
+export type Here = Pick<NodeService, 'self' | 'now' | 'keyTime' | 'keyRetention' | 'clusterVersion'>;
 
 /** Distinguishes a counter that doesn't exist from one whose value is 0. */
 export const MISSING: Headers = { 'Counter-Exists': 'false' };

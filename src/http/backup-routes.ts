@@ -3,12 +3,21 @@ import { pipeline } from 'node:stream/promises';
 import type Router from '@koa/router';
 import type { Context } from 'koa';
 import * as z from 'zod';
-import { arrayOfAtMost, CounterRecord, describeIssue, EntryRecord, jsonLine, Time } from '../api/backup.ts';
+import {
+  arrayOfAtMost,
+  CounterRecord,
+  describeIssue,
+  EntryRecord,
+  jsonLine,
+  Time,
+  versionFor,
+} from '../api/backup.ts';
 import { writeBackup } from '../api/backup-file.ts';
 import type { Export, Result } from '../api/execute.ts';
 import { quote } from '../api/quote.ts';
 import { type Restored, restoreCounter, restoreEntry } from '../api/restore.ts';
 import type { Api, NodeService } from '../api/service.ts';
+import { VERSION_NAMES } from '../counter/version.ts';
 import {
   COUNTERS_PER_IMPORT,
   MAX_CLOCK_SKEW_MS,
@@ -30,6 +39,7 @@ const Import = z
     counters: arrayOfAtMost(COUNTERS_PER_IMPORT, CounterRecord).optional(),
     entries: arrayOfAtMost(COUNTERS_PER_IMPORT, EntryRecord).optional(),
     horizon: Time.optional(),
+    clusterVersion: z.enum(VERSION_NAMES).optional(),
     overwrite: z.boolean().default(false),
   })
   .refine(
@@ -82,6 +92,22 @@ function checkHorizon({ horizon = 0, overwrite }: Import, service: NodeService):
     "horizon: it is ahead of the cluster's time, so the cluster would forget its own idempotency keys and holds " +
       'early; check the clocks, or restore with overwrite; nothing was changed',
   );
+}
+
+/** Null if every node can store the request's records. */
+function versionProblem(
+  { counters = [], entries = [], clusterVersion = '1.0' }: Import,
+  service: NodeService,
+): Answer | null {
+  const needed = Math.max(
+    VERSION_NAMES.indexOf(clusterVersion),
+    ...[...counters, ...entries].map(versionFor),
+  );
+  if (needed <= service.clusterVersion) return null;
+  const detail =
+    `the backup needs cluster version ${VERSION_NAMES[needed]}, but the cluster is at ` +
+    `${VERSION_NAMES[service.clusterVersion]} until all of its nodes are upgraded; nothing was changed`;
+  return problem('unavailable', detail, { 'Retry-After': '1' });
 }
 
 async function importRecords(api: Api, { counters, entries, horizon, overwrite }: Import): Promise<Answer> {
@@ -171,6 +197,6 @@ export function mountBackups(router: Router, { api, authenticator, bodyTimeoutMs
     await importTurns.next(ctx.req.socket);
     const request = parseImport(body, api.service);
     const own = { ...api, execute: authenticator.clientFrom(ctx.req).limit(api) };
-    respond(ctx, await importRecords(own, request));
+    respond(ctx, versionProblem(request, api.service) ?? (await importRecords(own, request)));
   });
 }

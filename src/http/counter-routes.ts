@@ -152,7 +152,11 @@ function serveQuota(api: Api, client: Client, counter: string, { query }: Counte
   const bounds = quotaBoundsOf(query, service);
   client.limit(api)({ type: 'linearizable read', counter, all: false }, (result) => {
     const { self } = service;
-    done(result.type === 'read' ? quotaAnswer(counter, self, bounds, result) : failureAnswer(self, result));
+    done(
+      result.type === 'read'
+        ? quotaAnswer(counter, self, bounds, result, api.service.clusterVersion)
+        : failureAnswer(self, result),
+    );
   });
 }
 

@@ -3,13 +3,14 @@ import type { Read } from '../api/execute.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { admit, type Bounds, boundsAt, fitsNoWindow, roomBelow } from '../counter/bounds.ts';
 import { partsOf } from '../counter/calendar.ts';
-import { held, heldIn } from '../counter/hold-groups.ts';
-import { isMeterOf, type Limit, meterFor, roomAt, usedIn } from '../counter/meters.ts';
+import { held, heldIn, prepaidIn } from '../counter/hold-groups.ts';
+import { isMeterOf, type Limit, reportedMeter, roomAt, usedIn } from '../counter/meters.ts';
 import { saturated } from '../counter/ops/add.ts';
 import type { Rejected } from '../counter/result.ts';
 import { NOTHING, type Value, valueAt } from '../counter/value.ts';
+import type { ClusterVersion } from '../counter/version.ts';
 import type { ErrorCode } from '../error-codes.ts';
-import { MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS } from '../limits.ts';
+import { MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS_V1_0 } from '../limits.ts';
 import { type Answer, type Headers, heldOf, NO_HEADERS, problem, readAnswer } from './answer.ts';
 import { CALENDAR_MS, spanOf } from './parameters.ts';
 
@@ -49,7 +50,7 @@ export function quotaOf(limit: Limit, { meters, holds }: Value, now: number): Qu
   const { max } = limit;
   // A calendar period runs whether or not a request has opened its meter.
   const isOpen = limit.type === 'calendar' || meters.some((one) => isMeterOf(one, limit));
-  const meter = isOpen ? meterFor(meters, limit, now) : null;
+  const meter = isOpen ? reportedMeter(meters, limit, now) : null;
   const used = meter === null ? 0n : usedIn(meter);
   const held = meter === null ? 0n : heldIn(holds, meter.tag);
   const ends = meter === null || meter.ends <= now ? null : meter.ends;
@@ -69,7 +70,10 @@ export function quotaOf(limit: Limit, { meters, holds }: Value, now: number): Qu
   }
   const length = Math.min(Number((max * BigInt(limit.length)) / limit.count), MAX_WINDOW_MS);
   const growsAt = meter === null || ends === null ? null : roomAt(meter, used < max ? used : max, 1n);
-  return { policy: 'rate', max, length, used, held, resetsAt: ends, growsAt };
+  // The tokens that holds took count as held until they are refilled.
+  const prepaid = prepaidIn(holds, meter?.tag ?? 0);
+  const taken = prepaid < used ? prepaid : used;
+  return { policy: 'rate', max, length, used: used - taken, held: held + taken, resetsAt: ends, growsAt };
 }
 
 /** The largest integer that a structured field can hold (RFC 9651, section 3.3.1). */
@@ -128,14 +132,21 @@ export function allowanceOf(bounds: Bounds, value: Value, now: number): Allowanc
 }
 
 /** The response of the quota route. `bounds` must have `max` or a limit. */
-export function quotaAnswer(name: string, self: Address | null, requested: Bounds, read: Read): Answer {
+export function quotaAnswer(
+  name: string,
+  self: Address | null,
+  requested: Bounds,
+  read: Read,
+  version: ClusterVersion,
+): Answer {
   const { time: now } = read;
   const bounds = boundsAt(requested, now);
-  const value = valueAt(read.vote?.state ?? NOTHING, now);
+  const value = valueAt(read.vote?.state ?? NOTHING, now, version);
   const allowance = allowanceOf(bounds, value, now) as Allowance;
   const room = BigInt(allowance.json.remaining);
-  // Admission has more rules than these, such as the number of windows that a counter may have.
-  const remaining = room > 0n && admit(value, room, bounds, now).type === 'admitted' ? `${room}` : '0';
+  // Admission has more rules than these, such as the lower bound.
+  const remaining =
+    room > 0n && admit(value, room, bounds, now, version).type === 'admitted' ? `${room}` : '0';
   const { headers, json } = readAnswer(name, self, read, 'linearizable');
   return {
     status: 200,
@@ -159,7 +170,8 @@ export interface Charge extends Bounds {
 export function rejectionAnswer(name: string, charge: Charge, result: Rejected, now: number): Answer {
   const { min, max } = charge;
   const { type, value } = result;
-  const retryAt = !charge.saturates && fitsNoWindow(charge.amount, charge, value) ? null : result.retryAt;
+  const amount = charge.saturates ? saturated(value, charge.amount, charge) : charge.amount;
+  const retryAt = fitsNoWindow(amount, charge, value) ? null : result.retryAt;
   const [code, reason] = admissionFailure(result) ?? [
     retryAt === null ? 'out-of-bounds' : 'quota-exceeded',
     describeViolation(charge, value, now),
@@ -169,14 +181,12 @@ export function rejectionAnswer(name: string, charge: Charge, result: Rejected, 
   const headers = { 'Counter-Outcome': 'refused', ...wait, ...rateLimitHeaders(quotas, now) };
   const bounds = { ...(min === null ? {} : { min: `${min}` }), ...(max === null ? {} : { max: `${max}` }) };
   const known = type === 'too large' ? {} : { value: `${value.total}`, held: heldOf(value) };
-  const violated =
-    code === 'quota-exceeded' ? { 'violated-policies': violatedBy(charge, value, quotas) } : {};
+  const violated = code === 'quota-exceeded' ? { 'violated-policies': violatedBy(amount, quotas) } : {};
   return problem(code, `${reason}; nothing was changed`, headers, { name, ...known, ...bounds, ...violated });
 }
 
-/** The names of the policies that have no room for the charge. */
-function violatedBy(charge: Charge, value: Value, quotas: readonly Quota[]): string[] {
-  const amount = charge.saturates ? saturated(value, charge.amount, charge) : charge.amount;
+/** The names of the policies that have no room for `amount`. */
+function violatedBy(amount: bigint, quotas: readonly Quota[]): string[] {
   return quotas.filter((one) => amount > remainingIn(one)).map(({ policy }) => policy);
 }
 
@@ -191,7 +201,7 @@ export function admissionFailure({ type, value }: Rejected): readonly [ErrorCode
     case 'too many windows':
       return [
         'too-many-windows',
-        `this counter has ${value.meters.length} active limits with other windows, and the maximum is ${MAX_WINDOWS}`,
+        `this counter has ${value.meters.length} active limits with other windows, and the maximum is ${MAX_WINDOWS_V1_0} until all nodes run version 1.1`,
       ];
     case 'too many holds':
       return ['too-many-holds', "this counter's holds have too many different expiry times"];

@@ -138,6 +138,7 @@ export class Ledger extends History {
       if (vote.state.exists && lineage.length > 0) this.count('re-created after a purge');
     }
     const name = nameOf(counter, vote);
+    proposal.model.version = vote.state.batches.at(-1)?.version ?? model.version;
     for (const command of commands) {
       replay(proposal, command, time);
       if (command.type === 'ops') this.#replayKeyed(proposal, command, time, by);

@@ -10,6 +10,7 @@ import type { CommitHold } from '../../../src/counter/ops/commit-hold.ts';
 import type { PlaceHold } from '../../../src/counter/ops/hold.ts';
 import type { IfUnchanged } from '../../../src/counter/ops/if-unchanged.ts';
 import type { HoldReport, OperationResult } from '../../../src/counter/result.ts';
+import { LATEST_VERSION, V1_1 } from '../../../src/counter/version.ts';
 import { type Admission, Usage, visible } from './usage.ts';
 
 /** A response, as text that is equal if and only if the responses are. */
@@ -33,6 +34,8 @@ export interface Hold {
   readonly amount: bigint;
   readonly ends: number;
   readonly hasRejectedCommit: boolean;
+  /** Whether it took its tokens when it was placed. */
+  readonly isPrepaid?: boolean;
 }
 
 type Content = Response | Hold;
@@ -54,6 +57,8 @@ export const CALENDAR = 'hour/1/Asia/Kathmandu';
 
 export class Model {
   usage = new Usage();
+  /** The cluster version of the proposer whose operations are being applied. */
+  version = LATEST_VERSION;
   /** Includes the entries that have expired. */
   entries = new Map<string, { readonly content: Content; readonly expiresAt: number }>();
   /** Whether an earlier attempt had decided the last operation with a key. */
@@ -151,6 +156,7 @@ export class Model {
   #admit(amount: bigint, bounds: Bounds, now: number): Admission {
     const type = this.usage.judge(amount, bounds, now);
     if (type === 'out of bounds') this.usage.reject(amount, bounds, now);
+    if (type === 'out of bounds' && this.version >= V1_1) this.usage.raiseRates(bounds);
     return type;
   }
 
@@ -189,9 +195,10 @@ export class Model {
     const hold = { ...unplaced(digest), placedBy: operation, amount };
     if (type !== 'counted') return { type, hold, write: isDecision ? hold : undefined };
     const ends = roundedExpiry(now, ttl);
-    const reservation = this.usage.hold(amount, ends, operation, now);
+    const isPrepaid = this.version >= V1_1 && scope !== 'internal';
+    const reservation = this.usage.hold(amount, ends, operation, now, isPrepaid);
     const keepUntil = scope === 'internal' ? ends : ends + retention;
-    return { ...written({ ...hold, status: 'held', reservation, ends }), keepUntil };
+    return { ...written({ ...hold, status: 'held', reservation, ends, isPrepaid }), keepUntil };
   }
 
   /** `digest` is set if a coordinator aborts its request. */
@@ -219,14 +226,18 @@ export class Model {
     if (amount * hold.amount < 0n) return { type: 'hold mismatch', hold };
     const usage = this.usage.copy();
     const isLive = this.#isLive(hold);
-    const reserved = !isLive ? 0n : amount ** 2n < hold.amount ** 2n ? amount : hold.amount;
+    const covered = amount ** 2n < hold.amount ** 2n ? amount : hold.amount;
+    const reserved = isLive ? covered : 0n;
+    const tokens = amount - (hold.isPrepaid ? covered : reserved);
     if (isLive) usage.commit(hold.reservation, reserved, hold.placedBy, now);
     if (amount !== reserved) {
       const bounds = asOf(hold.placedBy, now);
-      const type = hold.hasRejectedCommit ? 'out of bounds' : usage.judge(amount - reserved, bounds, now);
+      const type = hold.hasRejectedCommit
+        ? 'out of bounds'
+        : usage.judge(amount - reserved, bounds, now, tokens);
       if (type !== 'counted') this.#count(force ? 'commit forced' : 'commit rejected');
       if (type !== 'counted' && !force) return { ...written({ ...hold, hasRejectedCommit: true }), type };
-      usage.add(amount - reserved, bounds, now);
+      usage.add(amount - reserved, bounds, now, tokens);
     }
     this.#count(`commit ${!isLive ? 'late' : amount === reserved ? 'within its hold' : 'above its hold'}`);
     this.usage = usage;

@@ -24,7 +24,10 @@ interface Meter {
 export interface Reservation {
   readonly amount: bigint;
   readonly ends: number;
+  /** The accounts in which it reserves its amount. */
   readonly accounts: readonly symbol[];
+  /** The buckets from which it took its amount instead, and how much of their usage it could still get back. */
+  readonly refundable: ReadonlyMap<symbol, bigint>;
 }
 
 interface Ttl {
@@ -78,7 +81,12 @@ export class Usage {
 
   /** Forgets whatever has ended by `now`. A period that starts in the future starts now instead. */
   passTo(now: number): void {
-    for (const [hold, { ends }] of this.holds) if (ends <= now) this.holds.delete(hold);
+    for (const [hold, { ends }] of [...this.holds].sort(([, a], [, b]) => a.ends - b.ends)) {
+      if (now < ends) break;
+      this.#refill(ends);
+      this.holds.delete(hold);
+    }
+    this.#refill(now);
     for (const [id, meter] of this.#meters) {
       const next = meterAt(meter, now);
       if (now < next.ends || (next.type === 'bucket' && this.#held(next.account, 1n) > 0n))
@@ -88,6 +96,25 @@ export class Usage {
     const { ttl } = this;
     if (ttl !== null && now < ttl.from) this.ttl = { ...ttl, from: now, ends: now + ttl.ends - ttl.from };
     if (this.expiresAt <= now) this.clear();
+  }
+
+  /** Refill that arrives while a bucket lacks no more than its holds took is deducted from what each can get back. */
+  #refill(time: number): void {
+    for (const [id, meter] of this.#meters) {
+      const { type, account, from, used, scale, rate } = meter;
+      if (type !== 'bucket' || time <= from) continue;
+      const holds = [...this.holds].filter(([, { refundable }]) => refundable.has(account));
+      const taken = holds.reduce((sum, [, { amount }]) => sum + amount * scale, 0n);
+      const overflow = clamp(rate * BigInt(time - from) - clamp(used - taken, 0n, null), 0n, null);
+      for (const [hold, one] of holds) {
+        const refundable = new Map(one.refundable).set(
+          account,
+          (one.refundable.get(account) ?? 0n) - overflow,
+        );
+        this.holds.set(hold, { ...one, refundable });
+      }
+      this.#meters.set(id, meterAt(meter, time));
+    }
   }
 
   /** The counter expires. Its holds stay live, but no longer affect it. */
@@ -113,13 +140,27 @@ export class Usage {
     return step > 0n ? clamp(room, 0n, step) : clamp(room, step, 0n);
   }
 
-  judge(amount: bigint, bounds: Bounds, now: number): Admission {
+  /** `tokens` is the part of `amount` that has yet to be taken from buckets. */
+  judge(amount: bigint, bounds: Bounds, now: number, tokens = amount): Admission {
     if (!this.#isWithin(amount, bounds)) return 'out of bounds';
     const meters = bounds.limits.map((limit) => this.#meterFor(limit, now));
     if (meters.some(({ ends }) => ends === -Infinity)) return 'period ended';
-    const fits = ({ used, scale, account }: Meter, at: number) =>
-      used + (amount + this.#held(account, 1n)) * scale <= (bounds.limits[at] as Limit).max * scale;
-    return amount <= 0n || meters.every(fits) ? 'counted' : 'out of bounds';
+    const fits = ({ type, used, scale, account }: Meter, at: number) => {
+      const cost = type === 'bucket' ? tokens : amount;
+      return (
+        cost <= 0n ||
+        used + (cost + this.#held(account, 1n)) * scale <= (bounds.limits[at] as Limit).max * scale
+      );
+    };
+    return meters.every(fits) ? 'counted' : 'out of bounds';
+  }
+
+  raiseRates({ limits }: Bounds): void {
+    for (const limit of limits) {
+      const meter = this.#meters.get(idOf(limit));
+      if (limit.type === 'bucket' && meter !== undefined && meter.rate < limit.count)
+        this.#meters.set(idOf(limit), withUsed({ ...meter, rate: limit.count }, 0n));
+    }
   }
 
   /** A rejected request gives a TTL to a counter that has none, unless an empty counter would reject it too. */
@@ -130,15 +171,20 @@ export class Usage {
     if (starts && couldFit && this.exists && this.ttl === null) this.ttl = this.ttlAfter(bounds, now);
   }
 
-  add(amount: bigint, bounds: Bounds, now: number): void {
+  add(amount: bigint, bounds: Bounds, now: number, tokens = amount): void {
     const ttl = this.ttlAfter(bounds, now);
-    this.#charge(this.#open(bounds, now), amount);
+    this.#charge(this.#open(bounds, now), amount, tokens);
     this.ttl = ttl;
   }
 
-  hold(amount: bigint, ends: number, bounds: Bounds, now: number): symbol {
+  hold(amount: bigint, ends: number, bounds: Bounds, now: number, prepays: boolean): symbol {
     const [hold, ttl] = [Symbol('hold'), this.ttlAfter(bounds, now)];
-    this.holds.set(hold, { amount, ends, accounts: this.#open(bounds, now) });
+    const all = this.#open(bounds, now);
+    const refundable = new Map<symbol, bigint>();
+    for (const { type, account, scale } of this.#meters.values())
+      if (prepays && type === 'bucket' && all.includes(account)) refundable.set(account, amount * scale);
+    this.#charge([...refundable.keys()], amount);
+    this.holds.set(hold, { amount, ends, accounts: all.filter((one) => !refundable.has(one)), refundable });
     this.exists ||= bounds.expiry?.type === 'window';
     this.ttl = ttl;
     return hold;
@@ -149,15 +195,25 @@ export class Usage {
     const { accounts } = this.holds.get(hold) as Reservation;
     const renews = accounts.includes(this.#account) && (bounds.expiry?.type ?? 'idle') === 'idle';
     const ttl = renews ? this.ttlAfter(bounds, now) : this.ttl;
-    this.holds.delete(hold);
+    this.#release(hold, amount);
     this.#charge(accounts, amount);
     this.ttl = ttl;
   }
 
   /** Moves the expiry of a live hold, or releases it if `ends` is null. */
   move(hold: symbol, ends: number | null): void {
-    if (ends === null) this.holds.delete(hold);
+    if (ends === null) this.#release(hold, 0n);
     else this.holds.set(hold, { ...(this.holds.get(hold) as Reservation), ends });
+  }
+
+  #release(hold: symbol, used: bigint): void {
+    const { refundable } = this.holds.get(hold) as Reservation;
+    this.holds.delete(hold);
+    for (const [id, meter] of this.#meters) {
+      const paid = refundable.get(meter.account);
+      if (paid !== undefined)
+        this.#meters.set(id, withUsed(meter, clamp(used * meter.scale - paid, null, 0n)));
+    }
   }
 
   ttlAfter({ min, max, limits, expiry }: Bounds, now: number): Ttl | null {
@@ -226,11 +282,10 @@ export class Usage {
   }
 
   /** A token bucket gives no refunds. */
-  #charge(accounts: readonly symbol[], amount: bigint): void {
+  #charge(accounts: readonly symbol[], amount: bigint, tokens = amount): void {
     for (const [id, meter] of this.#meters) {
-      const isRefund = meter.type === 'bucket' && amount < 0n;
-      if (accounts.includes(meter.account) && !isRefund)
-        this.#meters.set(id, withUsed(meter, amount * meter.scale));
+      const cost = meter.type === 'bucket' ? clamp(tokens, 0n, null) : amount;
+      if (accounts.includes(meter.account)) this.#meters.set(id, withUsed(meter, cost * meter.scale));
     }
     if (!accounts.includes(this.#account)) return;
     this.total += amount;

@@ -20,6 +20,7 @@ import {
   setsTtl,
   type Value,
 } from '../value.ts';
+import type { ClusterVersion } from '../version.ts';
 
 /** Adds `amount`, which may be negative, if the result stays within the bounds and rate limits. */
 export interface Add extends Bounds {
@@ -61,12 +62,12 @@ export const add: Kind<Add> = {
   decode,
 };
 
-function apply(value: Value, operation: Add, now: number): OperationResult {
+function apply(value: Value, operation: Add, now: number, version: ClusterVersion): OperationResult {
   const { only, expiry, saturates } = operation;
   if (only.length > 0 && !meets(value, only, periodAfter(value.period, expiry, now)))
     return rejected('not met', value);
   const amount = repeatedAmount(operation, value.total);
-  return addWithin(value, saturates ? saturated(value, amount, operation) : amount, operation, now);
+  return addWithin(value, saturates ? saturated(value, amount, operation) : amount, operation, now, version);
 }
 
 /** The amount that takes the total as far as the bounds allow. Holds reduce it, at most to 0. */

@@ -2,13 +2,13 @@ import { addWithin, boundsAt, ttlAfter } from '../bounds.ts';
 import type { Hold } from '../entry.ts';
 import { groupOf, noHold, rejectedHold, released, reported, reservationOf } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
-import { charged } from '../meters.ts';
 import { type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
 
 /**
  * Counts `amount` and releases the hold. The part that a live hold reserved is never rejected. The rest, which is all of
- * it if the hold has expired, is an addition with the hold's bounds and limits.
+ * it if the hold has expired, is an addition with the hold's bounds and limits, except that prepaid tokens aren't taken
+ * again.
  */
 export interface CommitHold {
   readonly type: 'commit-hold';
@@ -33,7 +33,11 @@ export const commitHold: EntryKind<CommitHold> = {
   }),
 };
 
-function apply(value: Value, operation: CommitHold, { now, content: hold }: EntryInput): EntryOutcome {
+function apply(
+  value: Value,
+  operation: CommitHold,
+  { now, version, content: hold }: EntryInput,
+): EntryOutcome {
   if (hold === null) return { ...noHold(value, hold), write: rejectedHold(null) };
   if (hold.type !== 'hold') return noHold(value, hold);
   const unchanged = (result: OperationResult) => ({ result: reported(result, hold) });
@@ -47,13 +51,18 @@ function apply(value: Value, operation: CommitHold, { now, content: hold }: Entr
 
   const isLive = groupOf(value, hold) !== null;
   const isWithinHold = hold.amount > 0n ? amount <= hold.amount : amount >= hold.amount;
-  const reserved = !isLive ? 0n : isWithinHold ? amount : hold.amount;
+  const covered = isWithinHold ? amount : hold.amount;
+  const reserved = isLive ? covered : 0n;
   let after = isLive ? withReserved(value, hold, reserved, now) : value;
   if (amount !== reserved) {
+    const exemptions = {
+      force: operation.force,
+      prepaid: hold.prepaid === undefined ? 0n : covered - reserved,
+    };
     const rest =
       hold.hasRejectedCommit && !operation.force
         ? rejected('out of bounds', value)
-        : addWithin(after, amount - reserved, boundsAt(hold.bounds, now), now, operation.force);
+        : addWithin(after, amount - reserved, boundsAt(hold.bounds, now), now, version, exemptions);
     if (rest.type !== 'counted') {
       const result = reported(rejected(rest.type, value, rest.retryAt), hold);
       return { result, write: { ...hold, hasRejectedCommit: true } };
@@ -66,9 +75,8 @@ function apply(value: Value, operation: CommitHold, { now, content: hold }: Entr
 
 /** Releases a live hold, and charges `amount` to the total and the meters in which it was placed, if they are still open. */
 function withReserved(value: Value, hold: Hold, amount: bigint, now: number): Value {
-  const { affectsTotal, meters: tags } = reservationOf(value, hold);
-  const meters = value.meters.map((meter) => (tags.includes(meter.tag) ? charged(meter, amount) : meter));
-  const { holds } = released(value, hold);
+  const { affectsTotal } = reservationOf(value, hold);
+  const { meters, holds } = released(value, hold, amount);
   if (!affectsTotal) return valueWith(value.total, value.exists, value.period, meters, holds);
   // A commit renews an idle TTL, but doesn't start a window or remove a TTL.
   const { expiry } = hold.bounds;

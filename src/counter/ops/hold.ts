@@ -3,11 +3,12 @@ import { admit, type Bounds, decodeBounds, encodeBounds, ttlAfter } from '../bou
 import { isPair, isSameRequest } from '../digest.ts';
 import type { Content, Hold } from '../entry.ts';
 import { expiryOf, groupFor, moved } from '../hold-groups.ts';
-import { groupOf, rejectedHold, reported } from '../holds.ts';
+import { groupOf, rejectedHold, reported, reservationOf } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
-import { tagged } from '../meters.ts';
+import { charged, tagged } from '../meters.ts';
 import { type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
+import { V1_1 } from '../version.ts';
 
 const SCOPES = [
   /** A hold on one counter. If it is rejected, nothing is stored, and the ID can be used again. */
@@ -45,7 +46,11 @@ export const hold: EntryKind<PlaceHold> = {
   },
 };
 
-function apply(value: Value, operation: PlaceHold, { now, key, content, tag }: EntryInput): EntryOutcome {
+function apply(
+  value: Value,
+  operation: PlaceHold,
+  { now, version, key, content, tag }: EntryInput,
+): EntryOutcome {
   const { amount, scope, min, max, limits, expiry } = operation;
   if (content !== null) {
     const result = isOwn(content, key.digest, scope)
@@ -58,9 +63,12 @@ function apply(value: Value, operation: PlaceHold, { now, key, content, tag }: E
   const ends = expiryOf(now, operation.ttl);
   const group = groupFor(value.holds, ends, tag);
   if (group === null) return decline(rejected('too many holds', value), operation, key.digest);
-  const admitted = admit(value, amount, operation, now);
+  const admitted = admit(value, amount, operation, now, version);
   if (admitted.type !== 'admitted') return decline(admitted, operation, key.digest);
-  const meters = admitted.meters.map((meter, at) => tagged(meter, tag + at));
+  const own = admitted.meters.map((meter, at) => tagged(meter, tag + at));
+  // A bucket doesn't refill what is only reserved. An internal hold is too brief for that to matter, and its abort must be free.
+  const buckets = version >= V1_1 && scope !== 'internal' ? own.filter(({ type }) => type === 'bucket') : [];
+  const meters = own.map((meter) => (buckets.includes(meter) ? charged(meter, amount) : meter));
   const placed: Hold = {
     type: 'hold',
     digest: key.digest,
@@ -73,8 +81,11 @@ function apply(value: Value, operation: PlaceHold, { now, key, content, tag }: E
     group: group.tag,
     meters: meters.map((meter) => meter.tag),
     hasRejectedCommit: false,
+    ...(buckets.length > 0 && { prepaid: buckets.map(({ tag, overflow }) => ({ tag, overflow })) }),
   };
-  const holds = moved(value.holds, group, { amount, affectsTotal: true, meters: placed.meters }, 1);
+  // Admission may have released some of the group's amounts.
+  const current = groupFor(admitted.holds, ends, tag) ?? group;
+  const holds = moved(admitted.holds, current, reservationOf({ holds: value.holds, meters }, placed), 1);
   const exists = value.exists || expiry?.type === 'window';
   const all = meters.length === 0 ? admitted.others : [...admitted.others, ...meters];
   const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds);

@@ -72,7 +72,8 @@ export const ifUnchanged: Kind<IfUnchanged> = {
   apply(before, { expected, writes }, now, version) {
     if (!isUnchanged(before, expected)) return rejected('not met', before);
     let value = before;
-    for (const write of writes) value = kindOf(write).apply(valueAt(value, now), write, now, version).value;
+    for (const write of writes)
+      value = kindOf(write).apply(valueAt(value, now, version), write, now, version).value;
     return succeeded(before, value);
   },
   isReadOnly: ({ writes, reserves }) => writes.length === 0 && !reserves,

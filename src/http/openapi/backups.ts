@@ -1,6 +1,7 @@
 /** The OpenAPI paths for backups. */
 import * as z from 'zod';
 import { CounterRecord, EntryRecord, RESTORE_OUTCOMES } from '../../api/backup.ts';
+import { VERSION_NAMES } from '../../counter/version.ts';
 import { COUNTERS_PER_IMPORT, MAX_IMPORT_BODY, MAX_SNAPSHOTS } from '../../limits.ts';
 import { answer, errorResponse, headersOf, NAME, object, query, READ, TEXT, WITH_BODY } from './parts.ts';
 
@@ -17,7 +18,7 @@ const IMPORTED_COUNTER = {
 };
 const OUTCOME = { enum: [...RESTORE_OUTCOMES] };
 
-const EXAMPLE = `{"format":"quorate-backup","version":2,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","horizon":0,"size":1}
+const EXAMPLE = `{"format":"quorate-backup","version":3,"createdAt":"2026-12-26T07:00:00.000Z","consistency":"linearizable","source":"10.0.0.1","horizon":0,"size":1}
 {"name":"apples","value":"5"}
 {"counters":1,"entries":0,"sha256":"…"}
 `;
@@ -68,6 +69,11 @@ const importBody = {
           counters: { type: 'array', maxItems: COUNTERS_PER_IMPORT, items: IMPORTED_COUNTER },
           entries: { type: 'array', maxItems: COUNTERS_PER_IMPORT, items: schemaOf(EntryRecord) },
           horizon: { type: 'integer', minimum: 0, description: "The `horizon` in the backup's header." },
+          clusterVersion: {
+            enum: [...VERSION_NAMES],
+            description:
+              'Fail with 503 if the cluster version is lower. Send it first, to avoid a partial restore.',
+          },
           overwrite: {
             type: 'boolean',
             description: 'Replace existing counters and entries.',

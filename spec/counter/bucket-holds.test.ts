@@ -1,0 +1,111 @@
+/** Holds on token buckets (docs/protocol.md, "Holds", rule 6). */
+import test from 'ava';
+import fc from 'fast-check';
+import type { BatchedOperation } from '../../src/counter/operation.ts';
+import { zero } from '../../src/counter/state.ts';
+import { valueAt } from '../../src/counter/value.ts';
+import { V1_0, V1_1 } from '../../src/counter/version.ts';
+import { quotaOf, remainingIn } from '../../src/http/quotas.ts';
+import { FakeRows, runOn } from './batches.ts';
+import { add, commit, hold, rate, voidHold } from './operations.ts';
+
+/** Holds 100 tokens, and gains one every 10 ms. */
+const BUCKET = rate(100n, 1_000);
+const limits = [BUCKET];
+
+function setUp() {
+  const stored = new FakeRows();
+  let state = zero;
+  const send = (now: number, operation: BatchedOperation) => {
+    const next = runOn(stored, state, now, operation);
+    ({ state } = next);
+    return next.results[0]?.type === 'counted';
+  };
+  const tokensAt = (now: number) => remainingIn(quotaOf(BUCKET, valueAt(state, now), now));
+  return { stored, send, tokensAt };
+}
+
+test('long calls get as many tokens with holds as with additions', (t) => {
+  const { send } = setUp();
+  let tokens = 0;
+  for (let now = 0; now <= 15_000; now += 250) {
+    if (now >= 3_000) send(now, commit(`${now - 3_000}`));
+    if (send(now, hold(`${now}`, 50n, { limits }))) tokens += 50;
+  }
+  t.is(tokens, 100 + 1_500);
+});
+
+test('a hold cannot bank tokens', (t) => {
+  const { send, tokensAt } = setUp();
+  send(0, hold('h', 100n, { limits }));
+  t.true(send(900, { ...add(90n), limits }));
+  send(900, voidHold('h'));
+  t.is(tokensAt(900), 10n);
+});
+
+test('concurrent holds get full refunds while the refill pays off other debt', (t) => {
+  const { send, tokensAt } = setUp();
+  send(0, { ...add(60n), limits });
+  for (const id of 'abcd') send(0, hold(id, 10n, { limits }));
+  for (const id of 'abc') send(500, voidHold(id));
+  send(500, commit('d', 3n));
+  t.is(tokensAt(500), 100n - 60n + 50n - 3n);
+});
+
+test('an expired hold returns nothing, and its late commit takes only the excess', (t) => {
+  const { send } = setUp();
+  const slow = [rate(1n, 3_600_000, 10n)];
+  send(0, hold('h', 8n, { limits: slow, ttl: 1_000 }));
+  t.false(send(2_000, { ...add(3n), limits: slow }));
+  t.true(send(2_000, commit('h', 9n)));
+  t.deepEqual(
+    [2n, 1n].map((amount) => send(2_000, { ...add(amount), limits: slow })),
+    [false, true],
+  );
+});
+
+test('a hold from before the upgrade takes its tokens when it is committed', (t) => {
+  const { stored, send, tokensAt } = setUp();
+  stored.version = V1_0;
+  send(0, hold('old', 30n, { limits }));
+  stored.version = V1_1;
+  send(0, hold('new', 50n, { limits }));
+  t.is(tokensAt(100), 30n);
+  send(100, commit('old', 20n));
+  t.is(tokensAt(100), 40n);
+});
+
+test('no interval counts more than the burst and its refill, if holds are dated by their placement', (t) => {
+  const step = fc.record({
+    type: fc.constantFrom('add', 'hold', 'hold', 'commit', 'void'),
+    amount: fc.constantFrom(10n, 20n, 50n, 100n),
+    pause: fc.constantFrom(0, 0, 0, 100, 400),
+    ttl: fc.constantFrom(1_000, 60_000),
+    pick: fc.nat(2),
+  });
+  const property = fc.property(fc.array(step, { minLength: 40 }), (steps) => {
+    const { send } = setUp();
+    const counted: { time: number; amount: bigint }[] = [];
+    const open: { id: string; time: number; amount: bigint }[] = [];
+    let time = 0;
+    for (const [id, { type, amount, pause, ttl, pick }] of Object.entries(steps)) {
+      time += pause;
+      if (type === 'add' && send(time, { ...add(amount), limits })) counted.push({ time, amount });
+      if (type === 'hold' && send(time, hold(id, amount, { limits, ttl }))) open.push({ id, time, amount });
+      for (const one of type === 'commit' || type === 'void' ? open.splice(pick, 1) : []) {
+        const used = type === 'void' ? 0n : (one.amount * amount) / 100n;
+        send(time, type === 'void' ? voidHold(one.id) : commit(one.id, used));
+        counted.push({ time: one.time, amount: used });
+      }
+    }
+    const all = [...counted, ...open].sort((a, b) => a.time - b.time);
+    return all.every((first, from) => {
+      let sum = 0n;
+      return all.slice(from).every((last) => {
+        sum += last.amount;
+        return sum <= 100 + (last.time - first.time) / 10;
+      });
+    });
+  });
+  t.notThrows(() => fc.assert(property));
+});
