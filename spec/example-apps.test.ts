@@ -88,6 +88,13 @@ async function checkWithFaults(t: ExecutionContext, title: string, expected: Rec
   assertFailedOver(t, attempts);
   for (const [name, value] of Object.entries(expected))
     t.like(await cluster.nodes[0]?.request('GET', `/counter/${name}/consistent_value`), { body: value });
+  // A rejected hold needs a void too, because its unanswered attempts could still place it.
+  const writes = [...attempts.keys()];
+  for (const [, path] of writes.join('\n').matchAll(/^PUT ([^?]+)/gm))
+    t.true(
+      writes.some((one) => one.startsWith(`POST ${path}/commit`) || one.startsWith(`DELETE ${path} `)),
+      path,
+    );
 }
 
 pythonTest('the metering job counts each event once (needs python3)', (t) =>

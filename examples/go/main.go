@@ -16,6 +16,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -32,11 +33,19 @@ const (
 // so repeat it with the same key or hold ID.
 var ErrUnknown = errors.New("the outcome is unknown")
 
+// errNotApplied marks an attempt that a node has turned away for now.
+var errNotApplied = errors.New("not applied")
+
+// A redirect would turn a POST into a GET, whose response looks like that of a successful write.
+var httpClient = &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+
 // Rejected is a 4xx response, such as 409 for an exceeded bound. Retrying the same request won't help.
 type Rejected struct {
+	Status     int
 	Code       string // a stable error code, such as "out-of-bounds"
 	HoldStatus string // set if the hold exists
 	Detail     string
+	inDoubt    bool // an earlier attempt may still be on its way
 }
 
 func (r *Rejected) Error() string { return r.Code + ": " + r.Detail }
@@ -55,6 +64,13 @@ func (c Client) Add(ctx context.Context, name string, amount int64, key string) 
 // Hold reserves an amount. A hold's ID makes all of its requests safe to retry, so they need no key.
 func (c Client) Hold(ctx context.Context, name, id string, amount int64, options url.Values) error {
 	_, err := c.call(ctx, "PUT", holdPath(name, id)+"?"+options.Encode(), fmt.Sprint(amount), "")
+	var rejected *Rejected
+	// The rejection of a hold isn't stored, so a delayed attempt could still place it.
+	if errors.As(err, &rejected) && rejected.inDoubt && rejected.Status == 409 && rejected.Code != "hold-ended" {
+		if err := c.Void(ctx, name, id); err != nil {
+			return fmt.Errorf("%w: the hold may be placed, and could not be voided: %v", ErrUnknown, err)
+		}
+	}
 	return err
 }
 
@@ -78,11 +94,23 @@ func (c Client) call(ctx context.Context, method, path, body, key string) (int64
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	backoff := 20 * time.Millisecond
+	inDoubt := false
 	for i := rand.Intn(len(c.Nodes)); ; i++ {
 		value, err := c.attempt(ctx, method, c.Nodes[i%len(c.Nodes)]+path, body, key)
+		if err == nil {
+			return value, nil
+		}
 		var rejected *Rejected
-		if err == nil || errors.As(err, &rejected) {
-			return value, err
+		if errors.As(err, &rejected) {
+			// Only a node's errors have a code.
+			if inDoubt && (rejected.Code == "" || rejected.Status == 401 || rejected.Status == 403) {
+				return 0, fmt.Errorf("%w; last attempt: %v", ErrUnknown, err)
+			}
+			rejected.inDoubt = inDoubt
+			return 0, rejected
+		}
+		if !errors.Is(err, errNotApplied) && !errors.Is(err, syscall.ECONNREFUSED) {
+			inDoubt = true
 		}
 		select {
 		case <-ctx.Done():
@@ -109,7 +137,7 @@ func (c Client) attempt(ctx context.Context, method, target, body, key string) (
 	if c.Token != "" {
 		request.Header.Set("Authorization", "Bearer "+c.Token)
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := httpClient.Do(request)
 	if err != nil {
 		return 0, err // The node may have applied the request before the connection broke.
 	}
@@ -119,14 +147,17 @@ func (c Client) attempt(ctx context.Context, method, target, body, key string) (
 		return 0, err
 	}
 	text := strings.TrimSpace(string(content))
+	code := response.Header.Get("Quorate-Error")
 	switch status := response.StatusCode; {
 	case status == 200:
 		return strconv.ParseInt(text, 10, 64)
+	case status == 503 && code != "":
+		return 0, fmt.Errorf("%w: %s returned 503: %s", errNotApplied, target, text)
 	case status >= 500 || status == 408 || status == 429:
-		// 503 means "not applied" and 520 means "unknown". With a key, both are safe to retry.
+		// The outcome is unknown. With a key, it is safe to retry.
 		return 0, fmt.Errorf("%s returned %d: %s", target, status, text)
 	default:
-		return 0, &Rejected{response.Header.Get("Quorate-Error"), response.Header.Get("Hold-Status"), text}
+		return 0, &Rejected{Status: status, Code: code, HoldStatus: response.Header.Get("Hold-Status"), Detail: text}
 	}
 }
 

@@ -25,6 +25,7 @@ except Rejected as error:
 try:
     answer, tokens = ask_model("What is the capital of France?")
 except Exception:
+    # Nothing was used. If a stream fails halfway, commit the tokens that it has used instead.
     quorate.void(COUNTER, call)
     raise
 

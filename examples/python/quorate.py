@@ -13,10 +13,11 @@ ATTEMPT_TIMEOUT = 2  # seconds
 class Rejected(Exception):
     """A node returned a 4xx, such as 409 for an exceeded limit. Retrying the same request won't help."""
 
-    def __init__(self, status, code, detail):
+    def __init__(self, status, code, detail, in_doubt):
         super().__init__(f"{code}: {detail}")
         self.status = status
         self.code = code
+        self.in_doubt = in_doubt  # An earlier attempt may still be on its way.
 
 
 class Unknown(Exception):
@@ -45,7 +46,16 @@ class Quorate:
 
     def hold(self, name, hold_id, amount, ttl="60s", **bounds):
         """Reserves an amount. A hold's ID makes all of its requests safe to retry, so they need no key."""
-        self._request("PUT", _path(name, "holds", hold_id), {"ttl": ttl, **bounds}, amount)
+        try:
+            self._request("PUT", _path(name, "holds", hold_id), {"ttl": ttl, **bounds}, amount)
+        except Rejected as error:
+            # The rejection of a hold isn't stored, so a delayed attempt could still place it.
+            if error.in_doubt and error.status == 409 and error.code != "hold-ended":
+                try:
+                    self.void(name, hold_id)
+                except Rejected as failure:
+                    raise Unknown(f"the hold may be placed, and could not be voided: {failure}") from error
+            raise
 
     def commit(self, name, hold_id, amount, force=False):
         """Counts the final amount, releases the hold, and returns the new value. `force` ignores the bounds."""
@@ -61,6 +71,7 @@ class Quorate:
         target = f"{path}?{urlencode(query, doseq=True)}" if query else path
         deadline = time.monotonic() + self._timeout
         backoff = 0.02
+        in_doubt = False
         while True:
             connection = self._connections[0]
             try:
@@ -70,13 +81,18 @@ class Quorate:
             except (OSError, http.client.HTTPException) as error:
                 # The node may have applied the request before the connection broke.
                 failure = repr(error)
+                in_doubt |= not isinstance(error, ConnectionRefusedError)
             else:
                 if response.status == 200:
                     return int(body)
+                code, failure = response.getheader("Quorate-Error"), f"{response.status} {body}"
                 # 503 means "not applied" and 520 means "unknown". With a key, both are safe to retry.
                 if response.status < 500 and response.status not in (408, 429):
-                    raise Rejected(response.status, response.getheader("Quorate-Error"), body)
-                failure = f"{response.status} {body}"
+                    # Only a node's errors have a code.
+                    if in_doubt and (code is None or response.status in (401, 403)):
+                        raise Unknown(f"{method} {path} may have been applied, and its retry got {failure}")
+                    raise Rejected(response.status, code, body, in_doubt)
+                in_doubt |= code is None or response.status == 520
             connection.close()
             self._connections.append(self._connections.pop(0))
             if time.monotonic() >= deadline:
