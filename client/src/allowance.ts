@@ -30,15 +30,16 @@ export function allowanceOf(
   max: unknown,
 ): Allowance {
   const policies = [...(headers.get('RateLimit-Policy') ?? '').matchAll(/;q=([0-9]+)/g)];
-  const states = [...(headers.get('RateLimit') ?? '').matchAll(/"([^"]+)";r=([0-9]+)(?:;t=([0-9]+))?/g)];
-  const limits = states.map(([, policy = '', remaining = 0, seconds], at) =>
-    serializable({
+  const states = [...(headers.get('RateLimit') ?? '').matchAll(/"([^"]+)"([^,]*)/g)];
+  const limits = states.map(([, policy = '', parameters = ''], at) => {
+    const seconds = /;t=([0-9]+)/.exec(parameters)?.[1];
+    return serializable({
       policy,
       max: BigInt(policies[at]?.[1] ?? 0),
-      remaining: BigInt(remaining),
+      remaining: BigInt(/;r=([0-9]+)/.exec(parameters)?.[1] ?? 0),
       resetAfter: seconds === undefined ? null : Number(seconds),
-    }),
-  );
+    });
+  });
   const amounts = limits.map(({ remaining }) => remaining);
   if (max !== undefined) {
     // A negative hold frees nothing until it is committed.

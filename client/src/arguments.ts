@@ -142,8 +142,12 @@ export function checkOptions(options: object, known: readonly string[], what = '
     throw invalid(`unknown option ${show(unknown)}; valid options are ${known.join(', ')}`);
 }
 
+export function isExactInteger(value: Integer): boolean {
+  return typeof value === 'bigint' || Number.isSafeInteger(value);
+}
+
 export function integerOf(what: string, value: Integer): bigint {
-  if (typeof value === 'bigint' || Number.isSafeInteger(value)) return BigInt(value);
+  if (isExactInteger(value)) return BigInt(value);
   throw invalid(`${what} must be a bigint or a safe integer; got ${show(value)}`);
 }
 

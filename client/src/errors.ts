@@ -11,8 +11,8 @@ export class QuorateError extends Error {
    */
   readonly code: string;
 
-  constructor(code: string, message: string) {
-    super(message);
+  constructor(code: string, message: string, options?: { readonly cause?: unknown }) {
+    super(message, options);
     this.code = code;
   }
 
@@ -34,6 +34,8 @@ export class OutOfBounds extends QuorateError implements Allowance {
   /** How much would still fit within `max` and all limits; null if the write had neither. */
   readonly remaining: bigint | null;
   readonly limits: Allowance['limits'];
+  /** Whether this is the stored rejection of an earlier attempt with the same key, so the other fields may be out of date. */
+  readonly replayed: boolean;
 
   constructor(
     code: string,
@@ -42,6 +44,7 @@ export class OutOfBounds extends QuorateError implements Allowance {
     value: bigint,
     retryAfter: number | null,
     { remaining, limits }: Allowance = { remaining: null, limits: [] },
+    replayed = false,
   ) {
     super(code, message);
     this.counter = counter;
@@ -49,6 +52,7 @@ export class OutOfBounds extends QuorateError implements Allowance {
     this.retryAfter = retryAfter;
     this.remaining = remaining;
     this.limits = limits;
+    this.replayed = replayed;
   }
 }
 
@@ -57,9 +61,17 @@ export class NotCounted extends QuorateError {
   override name = 'NotCounted';
 }
 
+/**
+ * The key or the hold's ID belongs to a different operation or amount. This call changed nothing, but that other write may
+ * have been counted. The code is `key-reused` or `hold-mismatch`, and a retry gets the same error.
+ */
+export class Mismatch extends QuorateError {
+  override name = 'Mismatch';
+}
+
 export type HoldStatus = 'held' | 'expired' | 'committed' | 'voided' | 'rejected';
 
-/** The hold's status doesn't allow the operation. Nothing was changed. */
+/** The hold's status doesn't allow the operation. The status reflects all attempts, including this call's earlier ones. */
 export class HoldEnded extends QuorateError {
   override name = 'HoldEnded';
   readonly status: HoldStatus;
@@ -70,14 +82,17 @@ export class HoldEnded extends QuorateError {
   }
 }
 
-/** The write is applied once or not at all, possibly later. Only a retry with the same `key` can't apply it twice. */
+/**
+ * The write is applied once or not at all, possibly later. Only a retry with the same `key` can't apply it twice.
+ * If the client gave up because of an error that a retry would get too, such as `token-needed`, that error is the `cause`.
+ */
 export class Unknown extends QuorateError {
   override name = 'Unknown';
   /** The idempotency key or hold ID that makes a retry safe; null if there is none. */
   readonly key: string | null;
 
-  constructor(message: string, key: string | null = null) {
-    super('outcome-unknown', message);
+  constructor(message: string, key: string | null = null, cause?: QuorateError) {
+    super('outcome-unknown', message, cause && { cause });
     this.key = key;
   }
 }

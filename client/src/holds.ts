@@ -17,10 +17,11 @@ import {
   retentionHeaders,
   show,
 } from './arguments.ts';
-import { type HoldStatus, QuorateError } from './errors.ts';
+import { HoldEnded, type HoldStatus, NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
+import { HoldSet } from './hold-set.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
-import { integerIn, type Reply } from './nodes.ts';
+import { integerIn, isReplayed, type Reply } from './nodes.ts';
 import type { Reads } from './reads.ts';
 import type { Target } from './write.ts';
 import type { Writes } from './writes.ts';
@@ -61,11 +62,15 @@ export interface Hold extends HoldRef {
   readonly value: bigint;
   /** The sum of the counter's live holds. */
   readonly held: bigint;
+  /** Whether an earlier attempt had already made this change. */
+  readonly replayed: boolean;
 }
 
 export class Holds {
   readonly #writes: Writes;
   readonly #reads: Reads;
+  /** The holds that the client has tried to withdraw, without a confirmation. */
+  readonly #withdrawing = new HoldSet();
 
   constructor(writes: Writes, reads: Reads) {
     this.#writes = writes;
@@ -77,9 +82,45 @@ export class Holds {
     const { id = randomId(), ttl, retention } = options;
     const query = queryOf({ ...parametersOf(options), ttl: durationOf(ttl) });
     const hold = { name, id, retention };
-    const target = { ...targetOf(hold, 'PUT', query), mayRepeat: options.id !== undefined };
-    const reply = await this.#writes.one(target, `${integerOf('the amount', amount)}`);
-    return Object.assign(holdOf(hold, reply), allowanceOf(reply, options.max));
+    const target = {
+      ...targetOf(hold, 'PUT', query),
+      mayRepeat: options.id !== undefined,
+      forgetsRejection: true,
+    };
+    const body = `${integerOf('the amount', amount)}`;
+    const since = performance.now();
+    // If this call placed the hold, the delayed void would take it away.
+    if (this.#withdrawing.has(name, id)) {
+      const ended = `the hold ${show(id)} was rejected in an earlier call`;
+      throw new HoldEnded(ended, await this.#withdraw(hold, ended, since));
+    }
+    try {
+      const reply = await this.#writes.place(target, body);
+      return Object.assign(holdOf(hold, reply), allowanceOf(reply, options.max));
+    } catch (error) {
+      const rejection = error instanceof Unknown ? error.cause : null;
+      if (!(rejection instanceof OutOfBounds || rejection instanceof NotCounted)) throw error;
+      // An unanswered attempt could still place the hold once there is room.
+      await this.#withdraw(hold, rejection.message, since);
+      throw rejection;
+    }
+  }
+
+  /**
+   * Makes a rejection true for all attempts by voiding the hold, and returns its status. Throws `HoldEnded` if it is
+   * committed, and `Unknown` if the void fails.
+   */
+  async #withdraw(hold: HoldRef, rejection: string, since: number): Promise<HoldStatus> {
+    this.#withdrawing.add(hold.name, hold.id);
+    try {
+      const { json } = await this.#writes.one(targetOf(hold, 'DELETE', ''), '', since);
+      this.#withdrawing.delete(hold.name, hold.id);
+      return json.status as HoldStatus;
+    } catch (error) {
+      if (error instanceof HoldEnded) throw error;
+      const reasons = `a retry was rejected (${rejection}), and the void failed (${(error as Error).message})`;
+      throw new Unknown(`an unanswered attempt may place the hold: ${reasons}`, hold.id);
+    }
   }
 
   async placeAll(counters: readonly Charge[], options: HoldOptions): Promise<Hold[]> {
@@ -94,7 +135,15 @@ export class Holds {
       key: id,
       mayRepeat: options.id !== undefined,
     };
-    const reply = await this.#writes.all(counters, target, body);
+    const since = performance.now();
+    const reply = await this.#writes.all(counters, target, body).catch(async (error: unknown) => {
+      // One hold has ended since an earlier attempt placed it. The caller doesn't have the ID to release the others.
+      if (error instanceof HoldEnded && !target.mayRepeat)
+        await Promise.all(
+          counters.map(({ name }) => this.#withdraw({ name, id, retention }, error.message, since)),
+        );
+      throw error;
+    });
     const results = reply.json.counters as readonly Reply['json'][];
     return results.map((json) => holdOf({ name: String(json.name), id, retention }, { ...reply, json }));
   }
@@ -110,7 +159,8 @@ export class Holds {
   }
 
   async extend(hold: HoldRef, ttl: Duration | undefined): Promise<Hold> {
-    return this.#send(hold, 'POST', `/extend${queryOf({ ttl: durationOf(ttl) })}`);
+    const target = targetOf(hold, 'POST', `/extend${queryOf({ ttl: durationOf(ttl) })}`);
+    return holdOf(hold, await this.#writes.one({ ...target, forgetsRejection: true }));
   }
 
   async get(hold: HoldRef): Promise<Hold | null> {
@@ -128,7 +178,11 @@ export class Holds {
   }
 }
 
-function targetOf(hold: HoldRef, method: Target['method'], suffix: string): Target {
+function targetOf(
+  hold: HoldRef,
+  method: Target['method'],
+  suffix: string,
+): Target & { readonly key: string } {
   const path = `${pathOf(hold)}${suffix}`;
   const { name, id, retention } = hold;
   return { name, method, path, headers: retentionHeaders(retention), key: id, mayRepeat: true };
@@ -151,5 +205,6 @@ function holdOf({ name, id, retention }: HoldRef, reply: Reply): Hold {
     expiresAt: typeof expiresAt === 'string' ? new Date(expiresAt) : null,
     value: integerIn(value, reply),
     held: integerIn(held, reply),
+    replayed: isReplayed(reply),
   });
 }

@@ -269,6 +269,11 @@ export function isMissing(headers: Headers): boolean {
   return headers.get('Counter-Exists') === 'false';
 }
 
+/** Whether an earlier attempt with the same key decided the outcome. */
+export function isReplayed({ headers, json }: Reply): boolean {
+  return json.replayed === true || headers.get('Idempotent-Replayed') === 'true';
+}
+
 /** Whether the value comes from a node without a majority. */
 export function isStale(headers: Headers): boolean {
   return headers.has('Counter-Stale');

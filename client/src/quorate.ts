@@ -33,8 +33,8 @@ import {
 } from './holds.ts';
 import { serializable } from './json.ts';
 import { randomId } from './keys.ts';
-import { ATTEMPT_TIMEOUT_MS, MAX_TIMEOUT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
-import { integerIn, isMissing, Nodes, type Reply, ttlOf } from './nodes.ts';
+import { ATTEMPT_TIMEOUT_MS, MAX_TIMEOUT_MS, MIN_ATTEMPT_MS, MIN_TIMEOUT_MS, TIMEOUT_MS } from './limits.ts';
+import { integerIn, isMissing, isReplayed, Nodes, type Reply, ttlOf } from './nodes.ts';
 import { type Counter, type Entry, type ListOptions, type Quota, Reads } from './reads.ts';
 import { type State, watch } from './watch.ts';
 import { type WithHoldOptions, type Work, withHolds } from './with-holds.ts';
@@ -54,14 +54,30 @@ export type {
   SetOptions,
   Weekday,
 } from './arguments.ts';
-export { HoldEnded, type HoldStatus, NotCounted, OutOfBounds, QuorateError, Unknown } from './errors.ts';
+export {
+  HoldEnded,
+  type HoldStatus,
+  Mismatch,
+  NotCounted,
+  OutOfBounds,
+  QuorateError,
+  Unknown,
+} from './errors.ts';
 export type { CommitOptions, Hold, HoldOptions, HoldRef } from './holds.ts';
 export { jsonReplacer } from './json.ts';
 export type { Counter, Entry, LimitQuota, ListOptions, Quota } from './reads.ts';
 export type { State } from './watch.ts';
 export { CommitFailed, type Holding, type WithHoldOptions, type Work } from './with-holds.ts';
 
-export interface Added extends Allowance {
+export interface Replayable {
+  /**
+   * Whether an earlier attempt with the same key had already applied the write, so the counter may have changed since. That
+   * attempt can be this call's own, if its response was lost.
+   */
+  readonly replayed: boolean;
+}
+
+export interface Added extends Allowance, Replayable {
   /** The counter's value immediately after this write. */
   readonly value: bigint;
   /** The amount actually added, which is less than requested if `saturate` hit a bound. */
@@ -148,24 +164,33 @@ export class Quorate {
    * Adds to up to 16 counters, all or nothing, and returns their values in the same order. Without `key`, the client
    * generates one.
    *
-   * Throws `OutOfBounds` or `NotCounted` if nothing was changed. After `Unknown`, some amounts may be counted and others
-   * held: call again with the error's `key` within its retention, which ends in all or none.
+   * Throws `OutOfBounds` or `NotCounted` if nothing was changed. After `Unknown`, the cluster counts all amounts or none
+   * by itself. To learn which, call again with the error's `key` within its retention.
    */
   async addAll(
     counters: readonly Charge[],
     options: KeyOptions & { readonly key?: string | undefined } = {},
-  ): Promise<Counter[]> {
+  ): Promise<(Counter & Replayable)[]> {
     checkOptions(options, KEY_OPTIONS);
-    const { key = randomId(), retention } = options;
-    if (key === null) throw invalid('addAll needs a key to complete a partial result, so key cannot be null');
+    if (options.key === null) throw invalid('addAll always uses a key, so key cannot be null');
     const body = bodyOf(counters);
-    const headers = keyHeaders({ key, retention });
-    const target = { path: '/counters?all', headers, key, mayRepeat: options.key !== undefined };
-    const reply = await this.#writes.all(counters, target, body);
-    const results = reply.json.counters as readonly Reply['json'][];
-    return results.map(({ name, value }) =>
-      serializable({ name: String(name), value: integerIn(value, reply) }),
-    );
+    const mayRepeat = options.key !== undefined;
+    const since = performance.now();
+    for (;;) {
+      const { key = randomId(), retention } = options;
+      const target = { path: '/counters?all', headers: keyHeaders({ key, retention }), key, mayRepeat };
+      try {
+        const reply = await this.#writes.all(counters, target, body, since);
+        return (reply.json.counters as readonly Reply['json'][]).map(({ name, value }) =>
+          serializable({ name: String(name), value: integerIn(value, reply), replayed: isReplayed(reply) }),
+        );
+      } catch (error) {
+        // Nothing is ever counted under an aborted key, so it is safe to start over with a new one.
+        const isAborted = error instanceof QuorateError && error.code === 'request-aborted';
+        const hasTime = since + this.#timeoutMs - performance.now() > MIN_ATTEMPT_MS;
+        if (!isAborted || mayRepeat || !hasTime) throw error;
+      }
+    }
   }
 
   /**
@@ -173,11 +198,15 @@ export class Quorate {
    *
    * Throws `NotCounted` if nothing was changed, and `Unknown` if the outcome could not be determined.
    */
-  async set(name: string, value: Integer, options: SetOptions = {}): Promise<Entry> {
+  async set(name: string, value: Integer, options: SetOptions = {}): Promise<Entry & Replayable> {
     checkOptions(options, ['ttl', ...KEY_OPTIONS]);
     const target = targetOf(name, 'PUT', queryOf({ ttl: durationOf(options.ttl) }), options);
     const reply = await this.#writes.one(target, `${integerOf('the value', value)}`);
-    return serializable({ value: integerIn(reply.json.value, reply), ttlMs: ttlOf(reply.headers) });
+    return serializable({
+      value: integerIn(reply.json.value, reply),
+      ttlMs: ttlOf(reply.headers),
+      replayed: isReplayed(reply),
+    });
   }
 
   /** A counter's value and remaining TTL (linearizable read), or null if it doesn't exist. */
@@ -221,6 +250,7 @@ export class Quorate {
    * Reserves `amount` until the hold is committed or voided, or expires. A call with the ID of a live hold returns that hold.
    *
    * Throws `OutOfBounds` if the amount doesn't fit, and `HoldEnded` if the ID belongs to a hold that is no longer live.
+   * If an attempt went unanswered before the rejection, the client first voids the ID, and throws `Unknown` if it can't.
    */
   hold(name: string, amount: Integer, options: Bounds & HoldOptions = {}): Promise<Hold & Allowance> {
     return this.#holds.place(name, amount, options);
@@ -257,9 +287,10 @@ export class Quorate {
 
   /**
    * Holds `amount`, runs `work` while extending the hold, and returns its result. It then commits the amount that `work`
-   * has reported, or else all of it. If `work` throws, it voids the hold and rethrows.
+   * has reported, or else all of it. If `work` throws, it commits the last report, or voids the hold if there was none,
+   * and rethrows.
    *
-   * Throws like `hold` if `work` was not run, and `CommitFailed` if `work` succeeded but the commit didn't.
+   * Throws like `hold` if `work` was not run, and `CommitFailed` if it was run but the commit failed.
    */
   async withHold<T>(
     name: string,
@@ -299,6 +330,7 @@ function addedOf(reply: Reply, value: bigint, applied: bigint, max?: unknown): A
     applied,
     slot: String(json.slot),
     ttlMs: ttlOf(headers),
+    replayed: isReplayed(reply),
     ...allowanceOf(reply, max),
   });
 }

@@ -2,7 +2,7 @@
 import { RateLimiterMemcache, RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flexible';
 import { counterName } from './counter-name.ts';
 import { MAX_DIGITS } from './limits.ts';
-import { type Entry, type Quorate, QuorateError } from './quorate.ts';
+import { type Entry, NotCounted, type Quorate, QuorateError } from './quorate.ts';
 
 /** The base class of all stores. The package exports only its type. */
 const StoreAbstract: typeof RateLimiterStoreAbstract = Object.getPrototypeOf(RateLimiterMemcache);
@@ -60,6 +60,18 @@ export class RateLimiterQuorate extends StoreAbstract {
     if (replaces) return this.#quorate.set(name, amount, { ttl });
     const min = amount < 0n ? NO_MINIMUM : undefined;
     return this.#quorate.add(name, amount, { window: ttl, min, key: this.#key });
+  }
+
+  /** A `consume` over the limit has counted its points before it blocks the key, so it must not fail with `NotCounted`. */
+  _afterConsume(resolve: unknown, reject: (reason: unknown) => void, ...rest: unknown[]): void {
+    const fail = (cause: unknown) => {
+      if (!(cause instanceof NotCounted)) return reject(cause);
+      reject(
+        new QuorateError(cause.code, 'the points were consumed, but the key was not blocked', { cause }),
+      );
+    };
+    // The package's types omit this method.
+    Reflect.get(StoreAbstract.prototype, '_afterConsume').call(this, resolve, fail, ...rest);
   }
 
   async _get(key: Key): Promise<Entry | null> {

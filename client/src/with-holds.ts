@@ -1,6 +1,6 @@
 /** Runs a function under holds: places them, keeps them live while it runs, and then commits or voids them. */
-import { type Duration, type Integer, integerOf, invalid, show } from './arguments.ts';
-import { HoldEnded, QuorateError } from './errors.ts';
+import { type Duration, type Integer, invalid, isExactInteger, show } from './arguments.ts';
+import { HoldEnded, NotCounted, QuorateError, Unknown } from './errors.ts';
 import type { CommitOptions, Hold, HoldOptions, HoldRef, Holds } from './holds.ts';
 import { serializable } from './json.ts';
 import { EXTENSIONS_PER_TTL, HOLD_TTL_MS } from './limits.ts';
@@ -14,29 +14,41 @@ export interface Holding {
   readonly id: string;
   /** Aborts if a hold has ended, or may have expired because it could not be extended. Its capacity may then be taken. */
   readonly signal: AbortSignal;
-  /** Sets the amount to commit, for one counter or by default for all. The last call wins, and 0 voids the hold. */
+  /**
+   * Sets the amount to commit, even if the function then throws, for one counter or by default for all. The last call wins,
+   * and 0 voids the hold.
+   */
   report(amount: Integer, name?: string): void;
 }
 
 export type Work<T> = (holding: Holding) => T | Promise<T>;
 
-/** The function succeeded, but its amounts are not known to be counted. `cause` is the error of the first failed commit. */
+/** The function has run, but its amounts are not known to be counted. `cause` is the error of the first failed commit. */
 export class CommitFailed extends QuorateError {
   override name = 'CommitFailed';
-  /** What the function returned. */
+  /** What the function returned; undefined if it threw. */
   readonly result: unknown;
+  /** What the function threw; undefined if it returned. */
+  readonly thrown: unknown;
   /** The holds that remain, each with the amount to commit. Commit or void them, or they expire without counting. */
   readonly pending: readonly (HoldRef & { readonly amount: bigint })[];
 
-  constructor(cause: unknown, result: unknown, pending: CommitFailed['pending']) {
+  constructor(cause: unknown, result: unknown, pending: CommitFailed['pending'], thrown?: unknown) {
     const names = pending.map(({ name }) => show(name)).join(', ');
     super(
       'commit-failed',
-      `the function succeeded, but the commit to ${names} failed: ${(cause as Error).message}`,
+      `the function has run, but the commit to ${names} failed: ${(cause as Error).message}`,
     );
     this.cause = cause;
     this.result = result;
+    this.thrown = thrown;
     this.pending = pending.map(serializable);
+  }
+
+  /** The errors of HTTP libraries often have cycles, which `JSON.stringify` rejects. */
+  override toJSON(): Record<string, unknown> {
+    const { thrown } = this;
+    return { ...super.toJSON(), thrown: thrown instanceof Error ? String(thrown) : undefined };
   }
 }
 
@@ -49,35 +61,50 @@ export async function withHolds<T>(
   if (typeof work !== 'function') throw invalid(`the last argument must be a function; got ${show(work)}`);
   const placedAt = performance.now();
   const placed = await place();
-  // With the caller's ID, these may be older holds that are about to expire.
-  if (id !== undefined) await Promise.all(placed.map((hold) => holds.extend(hold, ttl)));
-  const amounts = new Map(placed.map(({ name, amount }) => [name, amount]));
+  if (id !== undefined) await renew(holds, placed, id, ttl);
+  const names = placed.map(({ name }) => name);
+  const reports = new Map<string, bigint>();
   const report: Holding['report'] = (amount, name) => {
-    if (name !== undefined && !amounts.has(name)) throw invalid(`there is no hold on ${show(name)}`);
-    for (const one of name === undefined ? amounts.keys() : [name])
-      amounts.set(one, integerOf('the reported amount', amount));
+    if (name !== undefined && !names.includes(name)) throw misuse(`there is no hold on ${show(name)}`);
+    if (!isExactInteger(amount))
+      throw misuse(`the reported amount must be a bigint or a safe integer; got ${show(amount)}`);
+    for (const one of name === undefined ? names : [name]) reports.set(one, BigInt(amount));
   };
   const keepalive = new Keepalive(holds, placed, ttl, placedAt);
-  let result: T;
+  let ending: { readonly result?: T; readonly thrown?: unknown };
   try {
-    result = await work({ id: placed[0]?.id ?? '', signal: keepalive.signal, report });
-  } catch (error) {
-    keepalive.stop();
-    await voidAll(holds, placed);
-    throw error;
+    ending = { result: await work({ id: placed[0]?.id ?? '', signal: keepalive.signal, report }) };
+  } catch (thrown) {
+    ending = { thrown };
   }
   keepalive.stop();
-  const pending = placed.map(({ name, id, retention }) => ({
+  const pending = placed.map(({ name, id, retention, amount }) => ({
     name,
     id,
     retention,
-    amount: amounts.get(name) ?? 0n,
+    amount: reports.get(name) ?? ('thrown' in ending ? 0n : amount),
   }));
   const unused = pending.filter(({ amount }) => amount === 0n);
   const used = pending.filter(({ amount }) => amount !== 0n);
   const [failure] = await Promise.all([commitAll(holds, used, ttl, force), voidAll(holds, unused)]);
-  if (failure !== null) throw new CommitFailed(failure.cause, result, failure.pending);
-  return result;
+  if (failure !== null) throw new CommitFailed(failure.cause, ending.result, failure.pending, ending.thrown);
+  if ('thrown' in ending) throw ending.thrown;
+  return ending.result as T;
+}
+
+/** An invalid report is not `NotCounted`, because an earlier report is still committed. */
+function misuse(message: string): QuorateError {
+  return new QuorateError('invalid-argument', message);
+}
+
+/** With the caller's ID, the holds may be older ones that are about to expire. */
+async function renew(holds: Holds, all: readonly HoldRef[], id: string, ttl: Duration): Promise<void> {
+  try {
+    await Promise.all(all.map((hold) => holds.extend(hold, ttl)));
+  } catch (error) {
+    if (!(error instanceof NotCounted)) throw error;
+    throw new Unknown(`the hold was placed, but could not be extended: ${error.message}`, id, error);
+  }
 }
 
 /** Ignores errors, because a hold that isn't voided expires. */

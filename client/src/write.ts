@@ -1,5 +1,5 @@
 /** One write request, and the calls that are waiting for it. */
-import { NotCounted, Unknown } from './errors.ts';
+import { NotCounted, type QuorateError, Unknown } from './errors.ts';
 import type { Reply, Request } from './nodes.ts';
 
 /** A write request without its body. */
@@ -13,6 +13,8 @@ export interface Target extends Omit<Request, 'body'> {
   readonly key: string | null | undefined;
   /** The caller chose the key, so an earlier call may have sent the same request. */
   readonly mayRepeat: boolean;
+  /** The counter doesn't store a rejection of this request, so a delayed attempt can still succeed after one. */
+  readonly forgetsRejection?: boolean;
 }
 
 /** A call's part in a successful request. */
@@ -31,8 +33,9 @@ export class Write {
   readonly target: Target;
   readonly #timeoutMs: number;
   readonly #calls = new Set<Call>();
-  /** The calls that were still waiting when the request was sealed, in the order in which their amounts apply. */
+  /** The calls that the request includes, in the order in which their amounts apply. */
   #sent: readonly Call[] = [];
+  /** The sum of the calls that the request includes or, before `seal`, of all that have joined. */
   sum = 0n;
   /** When the last call times out, on the `performance.now()` clock. */
   deadline = 0;
@@ -48,10 +51,12 @@ export class Write {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Adds a call. Must not be used after `seal`. */
-  join(amount: bigint): Promise<Share> {
+  /** Adds a call that began at `since`, on the `performance.now()` clock. Must not be used after `seal`. */
+  join(amount: bigint, since?: number): Promise<Share> {
     this.sum += amount;
-    this.deadline = performance.now() + this.#timeoutMs;
+    const now = performance.now();
+    const left = Math.max(0, this.#timeoutMs - Math.floor(now - (since ?? now)));
+    this.deadline = now + left;
     return new Promise((resolve, reject) => {
       const settle: Call['settle'] = (outcome) => {
         clearTimeout(timer);
@@ -60,15 +65,25 @@ export class Write {
         else resolve(outcome);
       };
       const call = { amount, settle };
-      const timer = setTimeout(() => this.#timeOut(call), this.#timeoutMs);
+      const timer = setTimeout(() => this.#timeOut(call), left);
       this.#calls.add(call);
     });
   }
 
-  /** Freezes the set of calls, because every retry must be identical. Returns false if all calls have timed out. */
+  /** Whether any call is still waiting for the outcome. */
+  get isAwaited(): boolean {
+    return this.#calls.size > 0;
+  }
+
+  /**
+   * Decides which calls the next attempt includes, and returns whether they have changed. A call that has timed out may have
+   * thrown `NotCounted`, so it is dropped. While the write is in doubt, retries must be identical, and calls throw `Unknown`.
+   */
   seal(): boolean {
+    if (this.#sent.length > 0 && (this.isInDoubt || this.#sent.length === this.#calls.size)) return false;
     this.#sent = [...this.#calls];
-    return this.#sent.length > 0;
+    this.sum = this.#sent.reduce((sum, { amount }) => sum + amount, 0n);
+    return true;
   }
 
   succeeded(reply: Reply): void {
@@ -80,22 +95,28 @@ export class Write {
   }
 
   failed(error: Error): void {
-    for (const { settle } of this.#sent) settle(error);
+    for (const { settle } of this.#calls) settle(error);
   }
 
   /**
-   * The error for a failed write: `Unknown` if it may have been applied, and otherwise `NotCounted`. A caller that retries
-   * after `Unknown` must not take an outage for a rejection, so a request that `mayRepeat` stays in doubt until it is rejected.
+   * The error for a write that no counter has decided. A caller that retries after `Unknown` must not take an outage for a
+   * rejection, so a request that `mayRepeat` stays unknown.
    */
-  failure(reason: string, isRejected = false): Error {
-    return this.isInDoubt || (this.target.mayRepeat && !isRejected)
-      ? new Unknown(`the write may or may not be applied; last attempt: ${reason}`, this.target.key)
-      : new NotCounted(this.code, `the write was not applied: ${reason}`);
+  failure(reason: string, cause?: QuorateError): Error {
+    return this.isInDoubt || this.target.mayRepeat
+      ? unknown(this.target, reason, cause)
+      : notCounted(this.code, reason);
   }
 
   #timeOut(call: Call): void {
-    // A sealed request keeps its amount, and is retried for the calls that are still waiting.
-    if (this.#sent.length === 0) this.sum -= call.amount;
     call.settle(this.failure(`${this.reason}; timed out after ${this.#timeoutMs} ms`));
   }
+}
+
+export function unknown({ key }: Target, reason: string, cause?: QuorateError): Unknown {
+  return new Unknown(`the write may or may not be applied; last attempt: ${reason}`, key, cause);
+}
+
+export function notCounted(code: string, reason: string): NotCounted {
+  return new NotCounted(code, `the write was not applied: ${reason}`);
 }

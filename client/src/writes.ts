@@ -1,12 +1,13 @@
 /** Batches and sends writes, retrying each across the nodes until its outcome is known. */
 
 import { allowanceOf } from './allowance.ts';
-import { HoldEnded, type HoldStatus, NotCounted, OutOfBounds } from './errors.ts';
+import { HoldEnded, type HoldStatus, Mismatch, OutOfBounds, QuorateError, Unknown } from './errors.ts';
+import { HoldSet } from './hold-set.ts';
 import { type Key, Keys } from './keys.ts';
 import { MAX_CALLS, MAX_DIGITS, MAX_REQUESTS } from './limits.ts';
-import { isFinal, isInteger, type Nodes, type Reply, type Request } from './nodes.ts';
+import { isFinal, isInteger, isReplayed, type Nodes, type Reply, type Request } from './nodes.ts';
 import { Queue } from './queue.ts';
-import { type Share, type Target, Write } from './write.ts';
+import { notCounted, type Share, type Target, unknown, Write } from './write.ts';
 
 const LARGEST_SUM = 10n ** BigInt(MAX_DIGITS) - 1n;
 
@@ -19,6 +20,8 @@ export class Writes {
   /** Each target has one sum in flight at a time. */
   readonly #sums = new Map<string, Queue>();
   readonly #requests = new Queue(MAX_REQUESTS);
+  /** The holds for which an earlier call has left an attempt that may still place them. */
+  readonly #holdsInDoubt = new HoldSet();
   #calls = 0;
 
   constructor(nodes: Nodes, timeoutMs: number) {
@@ -29,7 +32,7 @@ export class Writes {
   /** Adds an amount that cannot be rejected. While one request is in flight, later amounts with the same target are summed. */
   sum(target: Target, amount: bigint): Promise<Share> {
     const id = `${target.key} ${target.path}`;
-    return this.#call(() => {
+    return this.#call(target, () => {
       const open = this.#open.get(id);
       if (open !== undefined && open.sum + amount <= LARGEST_SUM) return open.join(amount);
       const write = new Write(target, this.#timeoutMs);
@@ -40,29 +43,57 @@ export class Writes {
     });
   }
 
-  /** Sends a write in its own request, and returns the successful response. */
-  async one(target: Target, body?: string): Promise<Reply> {
-    const { reply } = await this.#call(() => {
-      const write = new Write(target, this.#timeoutMs);
-      const share = write.join(0n);
-      void this.#requests.run(() => this.#send(write, body));
+  /**
+   * Sends a write in its own request, and returns the successful response.
+   *
+   * @param since When the call began, if this is not its first request. They all share one timeout.
+   */
+  one(target: Target, body = '', since?: number): Promise<Reply> {
+    return this.#one(new Write(target, this.#timeoutMs), body, since);
+  }
+
+  /** Places a hold. The advice after `Unknown` is to call again with the same ID, so that call inherits the doubt. */
+  async place(target: Target & { readonly key: string }, body: string): Promise<Reply> {
+    const { name, key } = target;
+    const write = new Write(target, this.#timeoutMs);
+    write.isInDoubt = this.#holdsInDoubt.has(name, key);
+    try {
+      const reply = await this.#one(write, body);
+      this.#holdsInDoubt.delete(name, key);
+      return reply;
+    } catch (error) {
+      if (error instanceof Unknown && write.isInDoubt) this.#holdsInDoubt.add(name, key);
+      throw error;
+    }
+  }
+
+  /** Sends an all-or-nothing request. */
+  all(
+    counters: readonly { readonly name: string }[],
+    target: Omit<Target, 'name' | 'method'>,
+    body: string,
+    since?: number,
+  ) {
+    const headers = { ...target.headers, 'Content-Type': 'application/json' };
+    return this.one({ ...target, name: counters[0]?.name ?? '', method: 'POST', headers }, body, since);
+  }
+
+  async #one(write: Write, body: string, since?: number): Promise<Reply> {
+    const { reply } = await this.#call(write.target, () => {
+      const share = write.join(0n, since);
+      void this.#requests.run(() => this.#send(write, () => body));
       return share;
     });
     return reply;
   }
 
-  /** Sends an all-or-nothing request. */
-  all(counters: readonly { readonly name: string }[], target: Omit<Target, 'name' | 'method'>, body: string) {
-    const headers = { ...target.headers, 'Content-Type': 'application/json' };
-    return this.one({ ...target, name: counters[0]?.name ?? '', method: 'POST', headers }, body);
-  }
-
-  async #call(begin: () => Promise<Share>): Promise<Share> {
-    if (this.#calls >= MAX_CALLS)
-      throw new NotCounted(
-        'too-many-calls',
-        `the write was not applied: ${MAX_CALLS} writes are already pending`,
-      );
+  async #call(target: Target, begin: () => Promise<Share>): Promise<Share> {
+    if (this.#calls >= MAX_CALLS) {
+      const [code, reason] = ['too-many-calls', `${MAX_CALLS} writes are already pending`];
+      throw target.mayRepeat
+        ? unknown(target, reason, new QuorateError(code, reason))
+        : notCounted(code, reason);
+    }
     this.#calls += 1;
     try {
       return await begin();
@@ -80,26 +111,28 @@ export class Writes {
         // Yield once, so that calls made in the same tick share this request.
         await null;
         if (this.#open.get(id) === write) this.#open.delete(id);
-        await this.#send(write, `${write.sum}`, startNext);
+        await this.#send(write, () => `${write.sum}`, startNext);
         startNext();
       });
     await queue.run(() => new Promise<void>(send));
     if (queue.size === 0) this.#sums.delete(id);
   }
 
-  async #send(write: Write, body: string | undefined, onSlow = () => {}): Promise<void> {
-    if (!write.seal()) return;
+  async #send(write: Write, body: () => string, onSlow = () => {}): Promise<void> {
     const { target, deadline } = write;
     const { name } = target;
     const isSingleShot = target.key === null;
-    let sequence = target.key === undefined ? this.#keys.acquire(name) : null;
+    let sequence: Key | null = null;
     let result: Reply | Error | null = null;
     for await (const attempt of this.#nodes.attempts(name, deadline, { isSingleShot })) {
+      if (!write.isAwaited) break;
+      // A different sum is a different request, so it needs its own key.
+      if (write.seal() && target.key === undefined) sequence = this.#nextKey(name, sequence);
       const wasInDoubt = write.isInDoubt;
       write.isInDoubt = true;
-      const request = requestOf(target, body, sequence);
+      const request = requestOf(target, body(), sequence);
       const reply = await this.#nodes.request(attempt, request, isSingleShot ? onSlow : undefined);
-      result = resultOf(name, reply);
+      result = resultOf(target, reply, wasInDoubt);
       if (result !== null) break;
       write.reason = reply.reason;
       write.code = reply.code;
@@ -108,46 +141,58 @@ export class Writes {
         write.isInDoubt = wasInDoubt;
         this.#keys.synchronize(sequence, String(reply.json.time));
         if (wasInDoubt) break;
-        this.#keys.release(name, sequence);
-        sequence = this.#keys.acquire(name);
+        sequence = this.#nextKey(name, sequence);
         continue;
       }
       write.isInDoubt = wasInDoubt || mayBeApplied(reply);
-      if (isFinal(reply.status)) result = write.failure(write.reason, true);
+      if (isFinal(reply.status)) result = permanentFailure(write, reply);
       if (result !== null || (isSingleShot && write.isInDoubt)) break;
     }
     if (sequence !== null) this.#keys.release(name, sequence);
     if (result === null || result instanceof Error) write.failed(result ?? write.failure(write.reason));
     else write.succeeded(result);
   }
+
+  #nextKey(name: string, previous: Key | null): Key {
+    if (previous !== null) this.#keys.release(name, previous);
+    return this.#keys.acquire(name);
+  }
 }
 
 const SEQUENCE_REJECTED = ['key-ahead', 'key-too-old', 'key-superseded'];
 
-function requestOf({ method, path, headers }: Target, body: string | undefined, key: Key | null): Request {
+function requestOf({ method, path, headers }: Target, body: string, key: Key | null): Request {
   const sequence = key === null ? {} : { 'Idempotency-Key': `"${key.id}/${key.number}"` };
   const request = { method, path, headers: { Accept: 'application/json', ...headers, ...sequence } };
-  return body === undefined ? request : { ...request, body };
+  return body === '' ? request : { ...request, body };
 }
 
-/** These errors mean that a counter has decided against the request, which also settles all of its earlier attempts. */
-const DECIDED = ['key-reused', 'hold-mismatch', 'hold-not-found', 'too-many-holds'];
+const MISMATCHES = ['key-reused', 'hold-mismatch'];
+/** Rejections that no bound or limit has caused. */
+const NOT_BOUNDS = ['hold-not-found', 'too-many-holds', 'request-aborted'];
 
 /**
  * Returns the response if the write succeeded, an error if the cluster rejected it, or null if neither is certain.
  * Responses from a proxy have no Counter-Outcome header.
  */
-function resultOf(name: string, reply: Reply): Reply | Error | null {
+function resultOf(target: Target, reply: Reply, wasInDoubt: boolean): Reply | Error | null {
   const { status, code, headers, json, reason } = reply;
   const outcome = headers.get('Counter-Outcome');
   if (status === 200)
     return outcome !== null && (isInteger(json.value) || Array.isArray(json.counters)) ? reply : null;
   const detail = String(json.detail ?? reason);
   if (code === 'hold-ended') return new HoldEnded(detail, json.holdStatus as HoldStatus);
-  if (outcome !== 'refused' && !DECIDED.includes(code)) return null;
+  if (MISMATCHES.includes(code)) return new Mismatch(code, detail);
+  if (outcome !== 'refused' && !NOT_BOUNDS.includes(code)) return null;
+  const rejection = rejectionOf(target.name, reply, detail);
+  // Only a stored rejection settles the earlier attempts too.
+  return wasInDoubt && target.forgetsRejection ? unknown(target, reason, rejection) : rejection;
+}
+
+function rejectionOf(name: string, reply: Reply, detail: string): QuorateError {
+  const { code, headers, json, reason } = reply;
   // A rejection without a value means that the counter is too large for bounds and keys.
-  if (DECIDED.includes(code) || !isInteger(json.value))
-    return new NotCounted(code, `the write was not applied: ${reason}`);
+  if (NOT_BOUNDS.includes(code) || !isInteger(json.value)) return notCounted(code, reason);
   const seconds = headers.get('Retry-After');
   const retryAfter = seconds === null ? null : Number(seconds);
   return new OutOfBounds(
@@ -157,16 +202,25 @@ function resultOf(name: string, reply: Reply): Reply | Error | null {
     BigInt(String(json.value)),
     retryAfter,
     allowanceOf(reply, json.max),
+    isReplayed(reply),
   );
 }
 
-/** Whether an attempt without a result may have been applied. A 4xx from a proxy means that it didn't forward the request. */
+/** An invalid request was just as invalid in an earlier call. A missing token or a proxy's 429 says nothing about that call. */
+function permanentFailure(write: Write, { code, reason, headers }: Reply): Error {
+  if (!write.isInDoubt && headers.get('Counter-Outcome') === 'not-counted') return notCounted(code, reason);
+  return write.failure(reason, new QuorateError(code, reason));
+}
+
+/** Whether an attempt without a result may have been applied. With most 4xx, a proxy didn't forward the request. */
 function mayBeApplied({ status, isSent, headers }: Reply): boolean {
   const outcome = headers.get('Counter-Outcome');
   if (!isSent || outcome === 'not-counted') return false;
   // "Unknown" covers all requests with this key, but with these statuses, this particular one was never attempted.
   if (outcome === 'unknown') return !NOT_TRIED.includes(status);
-  return outcome !== null || status < 300 || status >= 500 || status === 409;
+  return outcome !== null || status < 300 || status >= 500 || MAY_BE_FORWARDED.includes(status);
 }
 
 const NOT_TRIED = [401, 403, 408, 503];
+/** A proxy can time out or cancel a request that it has forwarded, or strip the headers of a node's response. */
+const MAY_BE_FORWARDED = [408, 409, 499];

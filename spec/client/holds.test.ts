@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import {
   CommitFailed,
   HoldEnded,
+  Mismatch,
   NotCounted,
   OutOfBounds,
   Quorate,
@@ -38,7 +39,7 @@ test('a hold reserves its amount until it is committed, for less, the same or mo
 
   const sameHold = { name: 'c', id: 'job/7 ä' };
   t.like(await quorate.commit(sameHold, 32), { value: 50n });
-  await t.throwsAsync(quorate.commit(sameHold, 33), { instanceOf: NotCounted, code: 'hold-mismatch' });
+  await t.throwsAsync(quorate.commit(sameHold, 33), { instanceOf: Mismatch, code: 'hold-mismatch' });
   t.like(await t.throwsAsync(quorate.void(sameHold), { instanceOf: HoldEnded }), { status: 'committed' });
 });
 
@@ -101,16 +102,107 @@ test('withHold returns the result, and commits the reported amount or else the w
   );
 });
 
-test('withHold voids the hold if the function throws or reports 0', async (t) => {
+test('withHold voids the hold if the function reports 0, or throws without a report', async (t) => {
   const { quorate, usage } = await start(t);
   const error = new Error('the model is down');
-  const work = quorate.withHold('c', 40, {}, ({ report }) => {
-    report(5);
+  const work = quorate.withHold('c', 40, {}, () => {
     throw error;
   });
   await t.throwsAsync(work, { is: error });
   await quorate.withHold('c', 40, {}, ({ report }) => report(0));
   t.deepEqual([await usage('c'), await quorate.get('c')], [[0n, 0n], null]);
+});
+
+test('if the function throws, the last report for each counter is committed', async (t) => {
+  const { quorate, usage } = await start(t);
+  const error = new Error('the stream was canceled');
+  const one = quorate.withHold('c', 40, {}, ({ report }) => {
+    report(5);
+    report(7);
+    throw error;
+  });
+  await t.throwsAsync(one, { is: error });
+  t.deepEqual(await usage('c'), [7n, 0n]);
+  const several = quorate.withHolds(BOTH, {}, ({ report }) => {
+    report(3, 'org');
+    report(Number.NaN);
+  });
+  await t.throwsAsync(several, { name: 'QuorateError', code: 'invalid-argument' });
+  t.deepEqual(await usage('org'), [3n, 0n]);
+  t.deepEqual(await usage('user'), [0n, 0n]);
+});
+
+test('if the function throws and its report is not committed, the error has both failures', async (t) => {
+  const { quorate } = await start(t);
+  const thrown = new Error('canceled');
+  Object.assign(thrown, { request: { thrown } });
+  const work = quorate.withHold('c', 5, { max: 5 }, ({ report }) => {
+    report(7);
+    throw thrown;
+  });
+  const error = await t.throwsAsync(work, { instanceOf: CommitFailed });
+  t.like(error, { thrown, cause: { name: 'OutOfBounds' }, pending: [{ amount: 7n }] });
+  t.like(JSON.parse(JSON.stringify(error)), { thrown: 'Error: canceled' });
+});
+
+/** A counter that is full, and a client whose first requests are delayed, get a proxy's 429, or arrive. */
+async function startFull(t: ExecutionContext, fates: ('delayed' | 'throttled' | 'sent')[]) {
+  const { cluster, quorate, usage } = await start(t);
+  await quorate.set('c', 5);
+  const delayed: Parameters<typeof fetch>[] = [];
+  const network: typeof fetch = async (...request) => {
+    const fate = fates.shift() ?? 'sent';
+    if (fate === 'sent') return fetch(...request);
+    if (fate === 'throttled') return new Response('', { status: 429 });
+    delayed.push(request);
+    throw new Error('connection reset');
+  };
+  const client = new Quorate({
+    nodes: cluster.urls,
+    timeout: 60_000,
+    attemptTimeout: 60_000,
+    fetch: network,
+  });
+  return {
+    hold: () => client.hold('c', 3, { max: 5, id: 'job' }),
+    makeRoom: () => quorate.set('c', 0),
+    /** Delivers the delayed requests, and returns the amount that is then held. */
+    async deliver() {
+      for (const request of delayed) await fetch(...request);
+      return (await usage('c'))[1];
+    },
+  };
+}
+
+test('a delayed attempt cannot place a hold after the call threw OutOfBounds', async (t) => {
+  const { hold, makeRoom, deliver } = await startFull(t, ['delayed']);
+  await t.throwsAsync(hold(), { instanceOf: OutOfBounds });
+  await makeRoom();
+  t.is(await deliver(), 0n);
+});
+
+test('OutOfBounds also covers the delayed attempt of an earlier call with the same ID', async (t) => {
+  const { hold, makeRoom, deliver } = await startFull(t, ['delayed', 'throttled']);
+  await t.throwsAsync(hold(), { instanceOf: Unknown });
+  await t.throwsAsync(hold(), { instanceOf: OutOfBounds });
+  await makeRoom();
+  t.is(await deliver(), 0n);
+});
+
+test('the ID of a rejected hold stays usable if every attempt got a response', async (t) => {
+  const { hold, makeRoom } = await startFull(t, ['throttled']);
+  await t.throwsAsync(hold());
+  await t.throwsAsync(hold(), { instanceOf: OutOfBounds });
+  await makeRoom();
+  t.like(await hold(), { status: 'held' });
+});
+
+test('if a rejected hold cannot be voided, the outcome is unknown, and the next call finishes the void', async (t) => {
+  const { hold, makeRoom, deliver } = await startFull(t, ['delayed', 'sent', 'delayed', 'throttled']);
+  t.like(await t.throwsAsync(hold()), { name: 'Unknown', key: 'job' });
+  await makeRoom();
+  await t.throwsAsync(hold(), { instanceOf: HoldEnded });
+  t.is(await deliver(), 0n);
 });
 
 test('withHold does not run the function again for an ID that is already committed', async (t) => {
@@ -152,7 +244,7 @@ const BOTH = [
 
 test('addAll counts all amounts or none, and names the counter that rejected them', async (t) => {
   const { quorate, usage } = await start(t);
-  t.deepEqual(await quorate.addAll(BOTH), [
+  t.like(await quorate.addAll(BOTH), [
     { name: 'user', value: 4n },
     { name: 'org', value: 6n },
   ]);
@@ -170,7 +262,7 @@ test("addAll with a caller's key gets the same outcome from every retry", async 
       counter: 'org',
     });
   }
-  await t.throwsAsync(quorate.addAll(BOTH.slice(1), { key: 'première' }), { instanceOf: NotCounted });
+  await t.throwsAsync(quorate.addAll(BOTH.slice(1), { key: 'première' }), { instanceOf: Mismatch });
   t.deepEqual(await usage('user'), [4n, 0n]);
 });
 

@@ -1,20 +1,15 @@
 import { mock } from 'node:test';
 import test from 'ava';
 import { Keys } from '../../client/src/keys.ts';
-import { NotCounted, OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
+import { Mismatch, NotCounted, OutOfBounds, Quorate, Unknown } from '../../client/src/quorate.ts';
 import { ask } from '../http/harness.ts';
 import { FakeCluster } from './fake-cluster.ts';
-import { counted, failed, type Responder, scripted } from './scripted.ts';
+import { failed, respondingWith } from './scripted.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 
 const patient = (nodes: string[]) => new Quorate({ nodes, timeout: 60_000, attemptTimeout: 60_000 });
-
-/** Returns each response once, and 200 after that. */
-function respondingWith(...responses: Responder[]) {
-  return scripted((sent) => (responses.shift() ?? counted)(sent), { timeout: 60_000 });
-}
 
 /** A key rejection from a node whose clock is `ahead` milliseconds ahead of the client's. */
 const rejected = (type: string, status: number, outcome: string, ahead: number) => () =>
@@ -107,7 +102,7 @@ test("every write with a caller's key is applied once, whichever client sends it
     await quorate.add('c', -1, { min: 0 });
   }
   t.is(cluster.value('c'), 7n);
-  await t.throwsAsync(other.add('c', 6, { key: 'a' }), { instanceOf: NotCounted, code: 'key-reused' });
+  await t.throwsAsync(other.add('c', 6, { key: 'a' }), { instanceOf: Mismatch, code: 'key-reused' });
 });
 
 test("a caller's key is forgotten after its retention", async (t) => {

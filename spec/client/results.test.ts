@@ -24,7 +24,7 @@ const limits = [{ max: 10, window: '1m' }];
 test('every result can be serialized as JSON, with exact integers', async (t) => {
   const quorate = await start(t);
   const large = { value: '9007199254740993', ttlMs: null };
-  t.deepEqual(roundTrip(await quorate.set('large', 2n ** 53n + 1n)), large);
+  t.deepEqual(roundTrip(await quorate.set('large', 2n ** 53n + 1n)), { ...large, replayed: false });
   t.deepEqual(roundTrip({ nested: await quorate.get('large') }), { nested: large });
   t.like(roundTrip(await quorate.add('plain', 2)), { value: '2', applied: '2', remaining: null });
   t.like(roundTrip(await quorate.add('c', 2, { limits })), { remaining: '8', limits: [{ max: '10' }] });
@@ -33,7 +33,7 @@ test('every result can be serialized as JSON, with exact integers', async (t) =>
   const hold = await quorate.hold('c', 3, { limits });
   t.like(roundTrip(hold), { amount: '3', remaining: '5', expiresAt: hold.expiresAt?.toISOString() });
   t.like(roundTrip(await quorate.commit(roundTrip(hold))), { value: '5' });
-  t.deepEqual(roundTrip(await quorate.addAll([{ name: 'a', amount: 1 }])), [{ name: 'a', value: '1' }]);
+  t.like(roundTrip(await quorate.addAll([{ name: 'a', amount: 1 }])), [{ name: 'a', value: '1' }]);
   t.like(roundTrip(await quorate.holdAll([{ name: 'a', amount: 1 }])), [{ held: '1' }]);
 
   const watch = quorate.watch('plain');

@@ -3,7 +3,10 @@ import { Quorate, type QuorateOptions } from '../../client/src/quorate.ts';
 
 export interface Sent {
   readonly url: string;
+  readonly method: string | undefined;
   readonly body: string;
+  /** The whole Idempotency-Key. The next three fields are the parts of a sequence. */
+  readonly key: string;
   readonly id: string;
   readonly number: number;
   /** The timestamp embedded in the key, in Unix milliseconds. */
@@ -21,11 +24,19 @@ export function scripted(
   const quorate = new Quorate({
     nodes: ['http://a', 'http://b', 'http://c'],
     ...options,
-    fetch: (url, { headers, body, signal } = {}) => {
+    fetch: (url, { method, headers, body, signal } = {}) => {
       const key = new Headers(headers).get('Idempotency-Key') ?? '';
       const [, id = '', number] = /^"([0-9a-f-]{36})\/([0-9]+)"$/.exec(key) ?? [];
       const timestamp = Number.parseInt(id.replace('-', '').slice(0, 12), 16);
-      const one = { url: String(url), body: String(body), id, number: Number(number), timestamp };
+      const one = {
+        url: String(url),
+        method,
+        key,
+        body: String(body),
+        id,
+        number: Number(number),
+        timestamp,
+      };
       sent.push(one);
       return new Promise((resolve, reject) => {
         signal?.addEventListener('abort', () => reject(signal.reason));
@@ -41,6 +52,20 @@ export const counted: Responder = () =>
 
 export const rejected: Responder = () =>
   Response.json({ detail: 'no majority' }, { status: 503, headers: { 'Counter-Outcome': 'not-counted' } });
+
+/** An error response from a node. */
+export const problem =
+  (status: number, code: string, outcome: string, fields: object = {}): Responder =>
+  () =>
+    Response.json(
+      { value: '7', ...fields },
+      { status, headers: { 'Counter-Outcome': outcome, 'Quorate-Error': code } },
+    );
+
+/** Returns each response once, and 200 after that. */
+export function respondingWith(...responses: Responder[]) {
+  return scripted((sent) => (responses.shift() ?? counted)(sent), { timeout: 60_000 });
+}
 
 export const silent: Responder = () => new Promise(() => {});
 

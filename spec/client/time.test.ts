@@ -4,7 +4,7 @@ import test from 'ava';
 import type { Reply } from '../../client/src/nodes.ts';
 import { HoldEnded, NotCounted, Unknown } from '../../client/src/quorate.ts';
 import { Write } from '../../client/src/write.ts';
-import { counted, failed, type Responder, rejected, scripted, silent } from './scripted.ts';
+import { counted, failed, problem, type Responder, rejected, scripted, silent } from './scripted.ts';
 
 let now = 0;
 mock.timers.enable({ apis: ['setTimeout'] });
@@ -157,6 +157,56 @@ test.serial('a call that times out before the request is sent is left out of the
   t.is(write.sum, 10n);
   write.succeeded({} as Reply);
   t.is((await response).later, 0n);
+});
+
+/** Adds 1, 10 and 100 during an outage. The last two share a request, and only the last call outlasts the outage. */
+async function acrossOutage(during: Responder, key?: null) {
+  const from = now;
+  const total: Responder = ({ body }) =>
+    Response.json({ value: body }, { headers: { 'Counter-Outcome': 'counted' } });
+  const respond: Responder = (one) => (now - from < 1_150 ? during : total)(one);
+  const { quorate, sent } = scripted(respond, { timeout: 1_000 });
+  const calls = [0, 100, 700].map(async (time, at) => {
+    await new Promise((resolve) => setTimeout(resolve, time));
+    return quorate.add('seats', 10 ** at, { key }).then(
+      ({ value }) => value,
+      ({ name }) => name,
+    );
+  });
+  return { outcomes: await later(Promise.all(calls)), counted: sent.at(-1)?.body };
+}
+
+test.serial('a call that throws NotCounted is left out of the later attempts of its sum', async (t) => {
+  for (const key of [undefined, null])
+    t.deepEqual(await acrossOutage(rejected, key), {
+      outcomes: ['NotCounted', 'NotCounted', 100n],
+      counted: '100',
+    });
+});
+
+test.serial(
+  'a sum that may have been applied stays the same, and a call that leaves it throws Unknown',
+  async (t) => {
+    t.deepEqual(await acrossOutage(failed('ECONNRESET')), {
+      outcomes: ['Unknown', 'Unknown', 110n],
+      counted: '110',
+    });
+  },
+);
+
+test.serial('all requests of a call share its timeout', async (t) => {
+  const slowly =
+    (code: string): Responder =>
+    (one) =>
+      new Promise((resolve) => setTimeout(() => resolve(problem(409, code, 'refused')(one)), 200));
+  const responses = [failed('ECONNRESET'), slowly('out-of-bounds')];
+  const holding = scripted((one) => (responses.shift() ?? silent)(one), { timeout: 500 }).quorate;
+  const aborting = scripted(slowly('request-aborted'), { timeout: 500 }).quorate;
+  for (const call of [() => holding.hold('c', 1), () => aborting.addAll([{ name: 'c', amount: 1 }])]) {
+    const from = now;
+    await t.throwsAsync(later<unknown>(call()), { instanceOf: Unknown });
+    t.is(now - from, 500);
+  }
 });
 
 test.serial('a read that gets no response times out with no-response', async (t) => {

@@ -105,7 +105,7 @@ test('a set whose response is lost is retried without overwriting a later write'
     throw new Error('connection reset');
   };
   const quorate = new Quorate({ nodes: cluster.urls, timeout: 60_000, fetch: loseFirstResponse });
-  t.deepEqual(await quorate.set('c', -5), { value: -5n, ttlMs: null });
+  t.like(await quorate.set('c', -5), { value: -5n, ttlMs: null });
   t.deepEqual(await quorate.get('c'), { value: -4n, ttlMs: null });
 });
 

@@ -171,7 +171,8 @@ async function whyNotReady(node: Address): Promise<{ code: string; detail: strin
 async function failureOf(error: unknown, node: Address): Promise<Failure> {
   const message = explain(error).trim();
   if (error instanceof OutOfBounds || error instanceof HoldEnded) return new Failure(message, 'refused');
-  const code = error instanceof QuorateError ? error.code : '';
+  const source = error instanceof Unknown ? (error.cause ?? error) : error;
+  const code = source instanceof QuorateError ? source.code : '';
   const why = ['unavailable', 'no-response', 'outcome-unknown'].includes(code)
     ? await whyNotReady(node)
     : null;
