@@ -11,7 +11,7 @@ const EXTENDED = [
   'spec/bench/*.test.ts',
   'spec/challenge/artifact.test.ts',
   'spec/cli/{counters,export,import,members,quotas,tokens}.test.ts',
-  'spec/client/{adapters,cluster,package}.test.ts',
+  'spec/client/{adapters,checker,cluster,package}.test.ts',
   'spec/cluster/!(configuration|many|stock).test.ts',
   'spec/counter/chosen.test.ts',
   'spec/engine/overload.test.ts',
