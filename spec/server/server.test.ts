@@ -1,10 +1,12 @@
 /** `quorate/server`, from the sources. spec/package.test.ts runs it from the npm package. */
 import { createHook } from 'node:async_hooks';
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { readdir, symlink, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { type LogEntry, type ServerOptions, startNode } from '../../src/server/index.ts';
 import { eventually, freePorts } from '../cluster/processes.ts';
@@ -150,4 +152,15 @@ test('invalid options are rejected with a message that names them', async (t) =>
   ];
   for (const [options, message] of cases)
     await t.throwsAsync(startNode(options as ServerOptions), { code: 'invalid-argument', message });
+});
+
+async function startInWorkers(options: ServerOptions): Promise<string[]> {
+  const args = [join(import.meta.dirname, 'cluster-workers.ts'), JSON.stringify(options)];
+  return JSON.parse((await promisify(execFile)(process.execPath, args)).stdout);
+}
+
+test('workers of node:cluster never share a port, which would put two databases behind one URL', async (t) => {
+  t.is(new Set(await startInWorkers({})).size, 4);
+  const [port = 0] = await freePorts(1);
+  t.true((await startInWorkers({ port })).includes('start-failed'));
 });

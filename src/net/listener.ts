@@ -108,7 +108,8 @@ export async function bind(
   host?: string,
   action = 'listen',
 ): Promise<AddressInfo> {
-  await once(server.listen({ port, host }), 'listening').catch((cause: Error) => {
+  // Otherwise the workers of node:cluster would share the port, even port 0, although each has its own database.
+  await once(server.listen({ port, host, exclusive: true }), 'listening').catch((cause: Error) => {
     throw new Error(`cannot ${action} on ${host ?? 'all addresses'}, port ${port}: ${cause.message}`, {
       cause,
     });

@@ -83,7 +83,7 @@ export async function probe(ports: readonly number[]): Promise<number[]> {
   try {
     const bound: number[] = [];
     for (const port of ports) {
-      const server = createServer().listen(port, LOOPBACK);
+      const server = createServer().listen({ port, host: LOOPBACK, exclusive: true });
       servers.push(server);
       await once(server, 'listening');
       bound.push((server.address() as AddressInfo).port);
