@@ -15,6 +15,7 @@ import {
 import { UNLIMITED } from '../../src/net/connection-limits.ts';
 import { OPEN } from '../../src/net/security.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
+import { eventually } from '../cluster/processes.ts';
 import type { Handlers } from '../http/harness.ts';
 import { plain, rawClient, readOutcome, stubService } from '../http/harness.ts';
 import { command, replies, serveResp } from './harness.ts';
@@ -241,3 +242,27 @@ test('script replies that wait for an earlier reply count toward the memory limi
   await client.closed();
   t.like(evictions, [{ limit: 'total' }]);
 });
+
+for (const ending of ['reset', 'evicted'] as const)
+  test(`a token can't queue more scripts while its ${ending} connections have left too many behind`, async (t) => {
+    const commits: (() => void)[] = [];
+    const transact: Handlers['transact'] = (_, done) => void commits.push(() => done({ type: 'unknown' }));
+    const handlers = { transact, peek: () => ({ value: plain(1n), time: 0 }) };
+    const { port, connect } = await serveResp(t, handlers, UNLIMITED, OPEN, tokensOf(ALL), 300_000);
+    const evaluate = async (token: string) => {
+      const client = await connect();
+      client.write([`AUTH ${token}`, 'EVAL return(7) 0', 'QUIT'].map(command).join(''));
+      return replies(await client.closed());
+    };
+    const until = (reply: RegExp) => eventually(`${reply}`, async () => reply.exec(await evaluate('shop')));
+    const socket = await connectPaused(t, port);
+    socket.write(['AUTH shop', `EVAL redis.call('incr',KEYS[1]) 1 shop/a ${PAYLOAD}`].map(command).join(''));
+    const commit = await eventually('the script has run', async () => commits[0] ?? null);
+    t.is(await evaluate('shop'), '+OK :7 +OK');
+    if (ending === 'reset') socket.resetAndDestroy();
+    else socket.write(command(`ECHO ${PAYLOAD}`).repeat(5));
+    await until(/-NOREPLICAS .* closed connections/);
+    t.is(await evaluate('reader'), '+OK :7 +OK');
+    commit();
+    await until(/:7/);
+  });

@@ -15,6 +15,7 @@ import { receive } from '../net/sockets.ts';
 import {
   type Action,
   type ActionResult,
+  hasNoScript,
   type Prepared,
   replyTo,
   runActions,
@@ -23,7 +24,7 @@ import {
 } from './actions.ts';
 import { prepare } from './commands.ts';
 import type { Caller, Increments } from './increments.ts';
-import { type Consumer, type MemoryBudget, OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
+import { type Consumer, OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
 import { Output } from './output.ts';
 import { CommandReader, ProtocolError } from './parser.ts';
 import { error, type Progress } from './reply.ts';
@@ -54,7 +55,6 @@ interface ConnectionOptions extends CommandContext {
   readonly increments: Increments;
   readonly runner: ScriptRunner;
   readonly scheduler: Scheduler;
-  readonly memory: MemoryBudget;
   /** Called when the connection gets its first command in flight, and when it has none left. */
   readonly busy: (socket: Socket) => void;
   readonly idle: (socket: Socket) => void;
@@ -114,6 +114,9 @@ export class Connection implements Consumer {
   #position = 0;
   /** The kind of the commands in flight. */
   #kind: Kind = 'read';
+  /** The token of the scripts in flight, if any, and the bytes that were reported as orphaned for it. */
+  #scriptToken: string | null = null;
+  #orphanedBytes = 0;
   #replies = '';
   /** Whether a microtask is about to write `#replies` or to start `#timer`. */
   #isWriteScheduled = false;
@@ -143,6 +146,7 @@ export class Connection implements Consumer {
     });
     socket.on('close', () => {
       this.#output.discard();
+      for (const waiting of this.#waiting) waiting.reply &&= '';
       // A DEL or EXEC that has started still submits its remaining actions.
       if (this.#kind === 'read') this.#dropJob();
       this.end();
@@ -259,9 +263,17 @@ export class Connection implements Consumer {
   #checkMemory(): void {
     const { memory } = this.#options;
     const limit = this.client === null ? MAX_UNAUTHENTICATED_OUTPUT_BYTES : MAX_OUTPUT_BYTES;
-    if (this.#socket.destroyed && this.#job === null) memory.delete(this);
+    const isFinished = this.#job === null && this.#actionsInFlight === 0;
+    if (this.#socket.destroyed) this.#reportOrphaned(isFinished ? 0 : this.#inFlightBytes);
+    if (this.#socket.destroyed && isFinished) memory.delete(this);
     else if (this.#output.bytes > limit) this.evict('output');
     else memory.report(this, this.#bytes);
+  }
+
+  #reportOrphaned(bytes: number): void {
+    if (this.#scriptToken === null) return;
+    this.#options.memory.addOrphaned(this.#scriptToken, bytes - this.#orphanedBytes);
+    this.#orphanedBytes = bytes;
   }
 
   #startNext(): void {
@@ -292,6 +304,9 @@ export class Connection implements Consumer {
       return;
     }
     this.#kind = kind;
+    if (!this.isBusy) this.#scriptToken = null;
+    if (prepared.lookUp !== undefined || !hasNoScript(prepared.actions))
+      this.#scriptToken = (this.#session.client as Client).name;
     if (first?.type === 'increment') {
       this.#add(first);
       return;
@@ -356,8 +371,9 @@ export class Connection implements Consumer {
       const slice = indexes.map((index) => actions[index] as Action);
       runActions(this.#target(), slice, this.#session.readsLocally, (results) => {
         for (const [at, result] of results.entries()) {
-          all[indexes[at] as number] = result;
-          this.#hold(waiting, result.reply.length);
+          const isUnwanted = this.#socket.destroyed && slice[at]?.type === 'script';
+          all[indexes[at] as number] = isUnwanted ? { ...result, reply: '' } : result;
+          if (!isUnwanted) this.#hold(waiting, result.reply.length);
         }
         missing -= indexes.length;
         if (missing === 0 && work === undefined) waiting.reply = replyTo(prepared, all);
@@ -393,6 +409,7 @@ export class Connection implements Consumer {
 
   #onActionsDone(count: number): void {
     this.#actionsInFlight -= count;
+    if (this.#socket.destroyed) this.#checkMemory();
     if (this.#isJobWaiting && this.#actionsInFlight === 0) {
       this.#isJobWaiting = false;
       queueMicrotask(() => this.#serve());

@@ -17,10 +17,14 @@ export interface Consumer {
 
 /** Eviction frees a tenth of the budget, so that the connections aren't sorted again for every packet. */
 const LOW_WATERMARK = 0.9;
+/** The share of the budget that one token's orphaned scripts may hold before its new scripts are rejected. */
+const ORPHANED_SHARE = 1 / 8;
 
 export class MemoryBudget {
   readonly #limit: number;
   readonly #consumers = new Set<Consumer>();
+  /** Bytes by token name. */
+  readonly #orphaned = new Map<string, number>();
   #total = 0;
 
   /** `limit` is in bytes. */
@@ -42,6 +46,20 @@ export class MemoryBudget {
     this.#total += bytes - consumer.reportedBytes;
     consumer.reportedBytes = bytes;
     if (this.#total > this.#limit) this.#evict();
+  }
+
+  /**
+   * Records a change in the size of a token's orphaned scripts, which are still in flight after their connection has closed.
+   * Eviction can't bound them, because it can't take a script back from its thread, and the client can simply reconnect.
+   */
+  addOrphaned(token: string, bytes: number): void {
+    const total = (this.#orphaned.get(token) ?? 0) + bytes;
+    if (total === 0) this.#orphaned.delete(token);
+    else this.#orphaned.set(token, total);
+  }
+
+  admitsScripts(token: string): boolean {
+    return (this.#orphaned.get(token) ?? 0) <= ORPHANED_SHARE * this.#limit;
   }
 
   /**

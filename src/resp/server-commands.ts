@@ -9,6 +9,7 @@ import { CLUSTER_COMMANDS } from './cluster-commands.ts';
 import { command } from './command-info.ts';
 import { Glob } from './glob.ts';
 import { type Cursors, dbsize, type Keyspace, keys, keysForInfo, scan } from './keyspace.ts';
+import type { MemoryBudget } from './memory.ts';
 import { role, wait, waitaof } from './replication-commands.ts';
 import { array, bulk, bulkOfBytes, integer, map, OK, simple, verbatim, type Work } from './reply.ts';
 import type { ScriptCache } from './scripts/cache.ts';
@@ -21,6 +22,7 @@ export interface CommandContext extends Api {
   readonly cursors: Cursors;
   readonly scripts: ScriptCache;
   readonly interpreter: Interpreter;
+  readonly memory: MemoryBudget;
   readonly port: number;
   readonly durability: Settings['durability'];
   readonly clients: () => number;

@@ -27,6 +27,13 @@ function tokenFor(command: string, session: Session): string {
   return client.name;
 }
 
+function checkBacklog(token: string, { memory }: CommandContext): void {
+  if (!memory.admitsScripts(token))
+    throw new CommandError(
+      'NOREPLICAS too many scripts of closed connections are still queued; nothing was changed',
+    );
+}
+
 function keyCountOf(args: readonly string[]): number {
   const count = Number(integerIn(args[2]));
   if (count > args.length - 3)
@@ -78,6 +85,7 @@ function evaluate(isSha: boolean, isReadOnly: boolean): Prepare {
   return (args, session, context) => {
     const [command = '', text = ''] = args;
     const token = tokenFor(command, session);
+    checkBacklog(token, context);
     if (isSha && text.length !== 40) return immediate(NO_SCRIPT);
     const end = 3 + keyCountOf(args);
     return withScript(isSha ? bySha(text, token, context) : bySource(text, context), (script) => {
@@ -105,6 +113,7 @@ async function findKey(call: ScriptCall, target: Target): Promise<Prepared> {
 /** In a transaction, the script is cached while it is queued, so that a later EVALSHA in it finds the script. */
 function load(source: string, session: Session, context: CommandContext): Prepared {
   const token = tokenFor('script|load', session);
+  checkBacklog(token, context);
   return withScript(bySource(source, context), (script) => ({
     actions: [],
     async lookUp() {
