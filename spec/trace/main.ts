@@ -1,4 +1,4 @@
-/** `npm run trace -- FILE… [--history FILE]`: checks the traces of nodes against the specification. */
+/** `npm run trace -- FILE… [--history FILE]`: checks the traces of nodes against the rules of the protocol. */
 import { Command } from 'commander';
 import { check, describe } from './check.ts';
 import { Client, readHistory } from './client.ts';
@@ -10,7 +10,7 @@ interface Options {
 }
 
 const program = new Command('trace')
-  .description('Check the traces of all nodes in a cluster against the specification.')
+  .description('Check the traces of all nodes in a cluster against the rules of the protocol.')
   .argument('<files...>', 'trace files written by `quorate start --trace FILE`, one per node')
   .option('--history <files...>', 'client histories recorded by the harness or the benchmarks', [])
   .option('--killed', 'allow traces that end abruptly because the node was killed', false)
