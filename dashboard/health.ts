@@ -24,11 +24,18 @@ const AVAILABLE = 'A majority is available, and writes are being committed.';
 /** Everything that needs attention, the most serious first. If nothing does, the only finding says so. */
 export function diagnose(view: View): readonly [Finding, ...Finding[]] {
   const { nodes } = view;
+  const { rejectedBy, reason } = view.cluster.own;
+  if (rejectedBy !== undefined) {
+    const detail = 'It cannot serve reads or writes.';
+    return [{ severity: 'critical', headline: 'This node was rejected', detail, advice: reason }];
+  }
   if (nodes.length === 0) return [warning('This node is not configured yet', '', null)];
   const [first, ...rest] = [
     outage(view) ?? unreachable(view),
+    ...rejected(view),
     brokenLinks(view),
     ...nodes.flatMap(nodeFindings),
+    ...replaced(view),
   ].filter((finding) => finding !== null);
   if (first !== undefined) return [first, ...rest];
   const headline = nodes.length === 1 ? 'One node, ready' : `All ${nodes.length} nodes are connected`;
@@ -44,7 +51,7 @@ const sentence = (text: string) => `${text.charAt(0).toUpperCase()}${text.slice(
 const listOf = (nodes: readonly { readonly address: string }[]) =>
   new Intl.ListFormat('en').format(nodes.map(({ address }) => address));
 
-function outage({ cluster: { own } }: View): Finding | null {
+function outage({ cluster: { own }, nodes }: View): Finding | null {
   if (!own.ready && !own.nodes.some(({ address }) => address === own.node)) {
     const advice = 'Send clients to one of the current members.';
     return {
@@ -54,35 +61,65 @@ function outage({ cluster: { own } }: View): Finding | null {
       advice,
     };
   }
-  const lost = own.nodes.filter(({ reachableSince }) => reachableSince === undefined);
+  const lost = nodes.filter(({ isLinked }) => !isLinked);
   const missing = majorityOf(own.nodes.length) - (own.nodes.length - lost.length);
   if (missing <= 0) return null;
   const isOne = lost.length === 1;
+  const silent = lost.filter(({ rejection }) => rejection === null);
+  const remedy =
+    silent.length < missing
+      ? 'Restarting is not enough, because too many nodes are rejected, and replacing a node requires a majority.'
+      : `Restart or reconnect ${silent.length === 1 ? '' : `at least ${missing} of `}${listOf(silent)}. ` +
+        'If they are running, check whether they have a majority without this node.';
   return {
     severity: 'critical',
     headline: `No majority: ${lost.length} of ${own.nodes.length} nodes ${isOne ? 'is' : 'are'} unreachable`,
     detail:
       'This node cannot commit writes. By default, it stores plain increments as pending and applies them when a majority is back. ' +
       'Limits, holds and linearizable reads fail.',
-    advice:
-      `Restart or reconnect ${isOne ? '' : `at least ${missing} of `}${listOf(lost)}. ` +
-      'If they are running, check whether they have a majority without this node. ' +
-      'If their data is gone, see “Recover from a lost majority” in docs/backup.md.',
+    advice: `${remedy} If their data is gone, see “Recover from a lost majority” in docs/backup.md.`,
   };
 }
 
-function unreachable({ cluster: { own }, nodes }: View): Finding | null {
-  const down = nodes.filter(({ state }) => state === 'down');
-  if (down.length === 0) return null;
-  const spare = nodes.length - down.length - majorityOf(nodes.length);
+/** What the nodes that are down mean for clients. */
+function availability({ cluster: { own }, nodes }: View): string {
+  const spare = nodes.filter(({ state }) => state !== 'down').length - majorityOf(nodes.length);
   const margin = spare > 0 ? `The cluster can lose ${spare} more.` : 'One more failure would stop them.';
+  return own.ready ? `${AVAILABLE} ${margin}` : sentence(own.reason);
+}
+
+function unreachable(view: View): Finding | null {
+  const { nodes } = view;
+  const down = nodes.filter(({ state, rejection }) => state === 'down' && rejection === null);
+  if (down.length === 0) return null;
   return warning(
     down.length === 1
       ? `Node ${down[0]?.number} is unreachable`
       : `${down.length} of ${nodes.length} nodes are unreachable`,
-    own.ready ? `${AVAILABLE} ${margin}` : sentence(own.reason),
+    availability(view),
     `Restart or reconnect ${listOf(down)}. If a node's data is gone, see “A lost disk” in docs/operations.md.`,
   );
+}
+
+function rejected(view: View): Finding[] {
+  return view.nodes
+    .filter(({ rejection }) => rejection !== null)
+    .map(({ number, rejection }) =>
+      warning(`Node ${number} is running, but rejected`, availability(view), rejection),
+    );
+}
+
+/** A removed node whose address now belongs to a member isn't running there, so waiting for it to drain won't help. */
+function replaced({ cluster: { own } }: View): Finding[] {
+  return own.leavers
+    .filter(({ address, drained }) => !drained && own.actors.includes(address))
+    .map(({ address, id }) =>
+      warning(
+        `The node at ${address} was replaced`,
+        'The cluster is still waiting for any increments that were pending (status 202) on its old disk.',
+        `If its old disk is permanently lost, run: quorate members forget ${id} --node ${own.node}`,
+      ),
+    );
 }
 
 function brokenLinks({ cluster: { own }, nodes, links }: View): Finding | null {

@@ -19,6 +19,8 @@ export interface NodeView {
   readonly state: 'up' | 'cut off' | 'down';
   /** Whether the serving node's link to it is up. */
   readonly isLinked: boolean;
+  /** Why its links are down although it is running, according to any node. */
+  readonly rejection: string | null;
   /** When it became unreachable, as a Unix time in milliseconds. */
   readonly since: number | null;
   readonly carriedOver: number;
@@ -109,6 +111,7 @@ export class Model {
         isOwn: address === own.node,
         state,
         isLinked: reachableSince !== undefined,
+        rejection: state === 'down' ? rejectionOf([own, ...statuses.values()], address) : null,
         since: state === 'up' || unreachableSince === undefined ? null : Date.parse(unreachableSince),
         carriedOver,
         status,
@@ -144,6 +147,11 @@ export class Model {
 function reaches({ nodes }: Status, address: string): boolean | undefined {
   const node = nodes.find((one) => one.address === address);
   return node === undefined ? undefined : node.reachableSince !== undefined;
+}
+
+function rejectionOf(statuses: readonly Status[], address: string): string | null {
+  const reports = statuses.flatMap(({ nodes }) => nodes);
+  return reports.find((one) => one.address === address && one.rejection !== undefined)?.rejection ?? null;
 }
 
 function linksOf(nodes: readonly NodeView[]): LinkView[] {

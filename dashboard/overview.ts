@@ -26,8 +26,8 @@ function banner(
 
 const whatToDo = (advice: Child) => h('p', { class: 'advice' }, h('b', {}, 'What to do: '), advice);
 
-export function health({ nodes }: View, [first, ...rest]: readonly [Finding, ...Finding[]]): Child {
-  if (nodes.length === 0) {
+export function health({ cluster, nodes }: View, [first, ...rest]: readonly [Finding, ...Finding[]]): Child {
+  if (nodes.length === 0 && cluster.own.rejectedBy === undefined) {
     const command = `curl -d '{"actors": ["10.0.0.1", "10.0.0.2", "10.0.0.3"]}' ${location.origin}/config`;
     return banner(
       first,
@@ -184,7 +184,8 @@ function row(node: NodeView, view: View): Child {
   );
 }
 
-function reach({ number, state, since }: NodeView, { links, nodes }: View): Child {
+function reach({ number, state, since, rejection }: NodeView, { links, nodes }: View): Child {
+  if (rejection !== null) return 'rejected';
   if (state === 'down') return `unreachable${since === null ? '' : ` for ${ago(since)}`}`;
   if (nodes.length === 1) return 'itself';
   const down = links.filter((link) => link.state === 'down' && (link.from === number || link.to === number));
@@ -198,7 +199,8 @@ function reach({ number, state, since }: NodeView, { links, nodes }: View): Chil
 /** The progress of a membership change, or null if none is in progress. */
 export function membership({ cluster: { own }, nodes }: View): Child {
   const behind = nodes.filter(({ carriedOver }) => carriedOver < 1);
-  const leaving = own.leavers.filter(({ drained }) => !drained);
+  // `diagnose` reports the nodes that were replaced at the same address.
+  const leaving = own.leavers.filter(({ address, drained }) => !drained && !own.actors.includes(address));
   if (behind.length === 0 && leaving.length === 0) return null;
   return h(
     'section',

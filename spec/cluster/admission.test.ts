@@ -1,5 +1,8 @@
 import { cp, rm } from 'node:fs/promises';
 import test, { type ExecutionContext } from 'ava';
+import { diagnose } from '../../dashboard/health.ts';
+import { Model } from '../../dashboard/model.ts';
+import { quorate } from '../cli/quorate.ts';
 import { slowTest } from '../extent.ts';
 import { configOf, eventually, freePorts, type NodeProcess, ProcessCluster } from './processes.ts';
 
@@ -212,3 +215,28 @@ async function freePort(): Promise<number> {
   if (port === undefined) throw new RangeError('no port');
   return port;
 }
+
+test.serial('the advice after a lost disk leads back to a healthy cluster', async (t) => {
+  const [cluster, a, , c] = await three(t);
+  const finding = (headline: RegExp) =>
+    eventually(`${headline}`, async () => {
+      const [first] = diagnose(
+        new Model().update(JSON.parse((await a.request('GET', '/dashboard/nodes')).body), 0),
+      );
+      return headline.test(first.headline) ? first : null;
+    });
+  const follow = async (advice: string | null) => {
+    const [, args = ''] = /run: quorate (.*)/.exec(`${advice}`) ?? [];
+    t.like(await quorate(...args.split(' ')), { code: 0 }, `${advice}`);
+  };
+  await finding(/^All 3/);
+  await wipe(cluster, c);
+  await finding(/is running, but rejected/);
+  t.regex((await quorate('status', '--node', c.node)).output, /^This node was rejected.*\n.*members replace/);
+  await c.stop('SIGKILL');
+  await finding(/is unreachable/);
+  await c.start();
+  await follow((await finding(/is running, but rejected/)).advice);
+  await follow((await finding(/was replaced/)).advice);
+  await finding(/^All 3/);
+});

@@ -194,3 +194,15 @@ test('a name is shown with its invisible characters escaped', (t) => {
     ],
   );
 });
+
+test('without a majority, the advice is never to restart or replace a rejected node', (t) => {
+  const advice = (...rejected: readonly string[]) => {
+    const own = status(1, [2, 3]);
+    const nodes = own.nodes.map((node) =>
+      rejected.includes(node.address) ? { ...node, rejection: 'run: quorate members replace' } : node,
+    );
+    return `${diagnose(new Model().update({ own: { ...own, nodes }, others: {} }, 0))[0].advice}`;
+  };
+  t.regex(advice('10.0.0.3'), /^Restart or reconnect 10.0.0.2\. /);
+  t.regex(advice('10.0.0.2', '10.0.0.3'), /^Restarting is not enough.*Recover from a lost majority/);
+});

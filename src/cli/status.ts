@@ -63,13 +63,14 @@ async function countLive({ cluster: { own } }: View, node: Address): Promise<num
 
 function formatStatus(view: View, node: Address, live: number | null): string {
   const findings = diagnose(view);
-  const [{ headline }] = findings;
+  const [{ headline, detail, advice }] = findings;
+  if (view.cluster.own.rejectedBy !== undefined) return `${headline}. ${detail}\n${advice}`;
   if (view.nodes.length === 0)
     return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}`;
   const { records, keys } = view.cluster.own;
-  const rows = view.nodes.map(({ address, state, since, status, rates }: NodeView) => [
+  const rows = view.nodes.map(({ address, state, since, rejection, status, rates }: NodeView) => [
     address,
-    state === 'up' || since === null ? state : `${state} for ${ago(since)}`,
+    rejection !== null ? 'rejected' : state === 'up' || since === null ? state : `${state} for ${ago(since)}`,
     status === null ? '–' : roleOf(status),
     ...[rates?.increments, rates?.reads].map((rate) => (rate === undefined ? '–' : count(rate))),
     time(rates?.p99 ?? null).join(' '),

@@ -7,6 +7,9 @@ import { BUILD } from '../observe/build.ts';
 import type { Histogram, Labels, Metric } from '../observe/prometheus.ts';
 import { maxDescriptors } from '../observe/ulimit.ts';
 
+/** The version of the time zone data in use, such as `2026e`. */
+export const TZDATA = process.versions.tz ?? 'unknown';
+
 export function metricsOf(service: NodeService, metrics: Metrics): readonly Metric[] {
   const stats = service.stats();
   return [
@@ -164,6 +167,9 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
     counter('quorate_journal_written_bytes_total', 'Bytes written to the journal.', metrics.journalBytes),
     gauge('quorate_build_info', 'Always 1, labeled with the Quorate version and commit.', [
       [{ version: BUILD.release, commit: BUILD.commit ?? 'unknown' }, 1],
+    ]),
+    gauge('quorate_tzdata_info', 'Always 1, labeled with the version of the time zone data.', [
+      [{ version: TZDATA }, 1],
     ]),
   ];
 }

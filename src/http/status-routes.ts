@@ -5,23 +5,25 @@ import type { NodeService } from '../api/service.ts';
 import { BUILD } from '../observe/build.ts';
 import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../observe/prometheus.ts';
 import { type Answer, readinessAnswer, respond } from './answer.ts';
-import { metricsOf, tlsMetrics } from './metrics.ts';
+import { metricsOf, TZDATA, tlsMetrics } from './metrics.ts';
 
 /** The node's status. Counts are cumulative since it started. */
 export function statusOf(service: NodeService, { http, redis, flushTimes, journalBytes, disk }: Metrics) {
   const sum = (of: (served: ProtocolMetrics) => number) => of(http) + of(redis);
   const times = (of: (served: ProtocolMetrics) => Histogram) =>
     of(http).counts.map((count, bucket) => count + (of(redis).counts[bucket] ?? 0));
-  const { ready, reason, claimedBy } = service.readiness();
+  const { ready, reason, claimedBy, rejectedBy } = service.readiness();
   return {
     node: service.self,
     version: BUILD.version,
+    tzdata: TZDATA,
     started: new Date(performance.timeOrigin).toISOString(),
     /** In seconds. */
     uptime: performance.now() / 1_000,
     ready,
     reason,
     claimedBy,
+    rejectedBy,
     ...service.configuration(),
     ...service.stats(),
     clock: service.clockStatus(),

@@ -36,6 +36,7 @@ export function reportOf(
   membership: Membership | null,
   core: LocalNode | null,
   reachability: Reachability,
+  rejectionOf: (peer: Address) => string | null,
 ): ConfigReport {
   if (membership === null) return { actors: [], epoch: 0, nodes: [], leavers: [] };
   const { voters, leavers } = membersOf(membership);
@@ -49,7 +50,9 @@ export function reportOf(
       const isReached = core?.alive.has(id) ?? false;
       const redis = reachability.redis(id);
       if (isReached && redis !== undefined) return { ...node, reachableSince: since, redis };
-      return isReached ? { ...node, reachableSince: since } : { ...node, unreachableSince: since };
+      if (isReached) return { ...node, reachableSince: since };
+      const rejection = rejectionOf(address);
+      return { ...node, unreachableSince: since, ...(rejection === null ? {} : { rejection }) };
     }),
     leavers: leavers.map(({ address, name: id }) => ({ address, id, drained: drained.includes(id) })),
   };

@@ -205,8 +205,8 @@ export class Service implements NodeService {
   }
 
   configuration(): ConfigReport {
-    const { membership, core, reachability } = this.node;
-    return reportOf(membership, core, reachability);
+    const { membership, core, reachability, links } = this.node;
+    return reportOf(membership, core, reachability, links.rejectionOf);
   }
 
   readiness(): Readiness {

@@ -35,6 +35,8 @@ export class Peer {
   /** Null if the peer is the side that dials. */
   readonly #dialer: Dialer | null;
   link: Link | null = null;
+  /** Why the peer rejected the latest hello. Null if it didn't respond, or if waiting will resolve it. */
+  rejection: string | null = null;
   /** Logs each reason for a failure once per outage. */
   #throttledLog: Log;
   /** A peer that once had a link has the configuration, and needs it again only if it loses its disk. */
@@ -56,6 +58,7 @@ export class Peer {
 
   linkUp(link: Link): void {
     this.link = link;
+    this.rejection = null;
     this.#throttledLog = failureLog(this.#options.log);
   }
 
@@ -98,6 +101,7 @@ export class Peer {
     const { sendHello, clusterState } = this.#options;
     this.#isGossiping = true;
     const result = await sendHello();
+    this.rejection = this.link === null ? lastingRejection(result) : null;
     if (result === 'unconfigured') {
       // An empty node at the address of a removed one is not a member.
       const isVoter = membersOf(clusterState()).voters.some(({ address }) => address === this.address);
@@ -129,6 +133,14 @@ export class Peer {
     const advice = AUTH_FAILURES.includes(status) ? { advice: AUTH_ADVICE } : {};
     this.#throttledLog(isExpected ? 'info' : 'warn', 'link rejected', { peer, status, reason, ...advice });
   }
+}
+
+function lastingRejection(result: HelloResult | null): string | null {
+  if (result === null || typeof result === 'string') return null;
+  // A 5xx may come from a proxy in front of a node that is down.
+  if (result.status === TOO_EARLY || result.status >= 500) return null;
+  // The peer chooses this text, and it ends up on the operator's terminal.
+  return result.reason.replace(/\p{C}+/gu, ' ').trim();
 }
 
 function failureLog(log: Log): Log {

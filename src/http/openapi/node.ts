@@ -128,6 +128,7 @@ const TIMES_EXAMPLE = BOUNDS.map(() => 0);
 const STATUS = {
   node: '10.0.0.1',
   version: manifest.version,
+  tzdata: '2026e',
   started: '2026-12-01T12:00:00.000Z',
   uptime: 61.5,
   ready: true,
@@ -171,6 +172,7 @@ const status = {
             description: 'The node address, or null until the node is configured.',
           },
           version: TEXT,
+          tzdata: { ...TEXT, description: 'The version of the time zone data that calendar limits use.' },
           started: { type: 'string', format: 'date-time' },
           uptime: { type: 'number', description: 'Seconds since the node started.' },
           ready: { type: 'boolean' },
@@ -238,6 +240,7 @@ const status = {
           },
         },
         {
+          rejectedBy: { ...TEXT, description: 'The member that has rejected this node.' },
           claimedBy: { ...TEXT, description: 'A node of another cluster that lists this node as a member.' },
         },
       ),

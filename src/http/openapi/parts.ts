@@ -272,6 +272,10 @@ export const CONFIG = {
       {
         reachableSince: { type: 'string', format: 'date-time' },
         unreachableSince: { type: 'string', format: 'date-time' },
+        rejection: {
+          type: 'string',
+          description: 'Why the link is down, if the node is running but the handshake with it is rejected.',
+        },
         redis: { type: 'string', description: "The address of the node's Redis listener." },
       },
     ),
