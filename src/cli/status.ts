@@ -67,13 +67,15 @@ function formatStatus(view: View, node: Address, live: number | null): string {
   if (view.cluster.own.rejectedBy !== undefined) return `${headline}. ${detail}\n${advice}`;
   if (view.nodes.length === 0)
     return `${headline}. To create a cluster, run: quorate members add ADDRESS… --node ${node}`;
-  const { records, keys } = view.cluster.own;
+  // A node of release 1.0 doesn't report the cluster version.
+  const { records, keys, clusterVersion = '1.0' } = view.cluster.own;
   const rows = view.nodes.map(({ address, state, since, rejection, status, rates }: NodeView) => [
     address,
     rejection !== null ? 'rejected' : state === 'up' || since === null ? state : `${state} for ${ago(since)}`,
     status === null ? '–' : roleOf(status),
     ...[rates?.increments, rates?.reads].map((rate) => (rate === undefined ? '–' : count(rate))),
     time(rates?.p99 ?? null).join(' '),
+    status?.version ?? '–',
   ]);
   return [
     ...findings.flatMap((one) => [
@@ -81,9 +83,10 @@ function formatStatus(view: View, node: Address, live: number | null): string {
       ...(one.advice === null ? [] : [one.advice]),
     ]),
     '',
-    table([['NODE', 'STATE', 'ROLE', 'INCREMENTS/S', 'READS/S', 'P99'], ...rows]),
+    table([['NODE', 'STATE', 'ROLE', 'INCREMENTS/S', 'READS/S', 'P99', 'VERSION'], ...rows]),
     '',
     `${live === null ? '' : `Counters: ${count(live)}. `}Records on disk: ${count(records)}. Keys and holds: ${count(keys.stored)} of ${count(keys.max)}.`,
+    `Cluster version: ${clusterVersion}`,
     `Dashboard: ${urlOf(node, '/')}`,
   ].join('\n');
 }

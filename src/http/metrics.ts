@@ -3,6 +3,7 @@ import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import type { Metrics, Outcomes, ProtocolMetrics, ScriptMetrics } from '../api/metrics.ts';
 import type { NodeService, NodeStats } from '../api/service.ts';
+import { VERSION_NAMES } from '../counter/version.ts';
 import { BUILD } from '../observe/build.ts';
 import type { Histogram, Labels, Metric } from '../observe/prometheus.ts';
 import { maxDescriptors } from '../observe/ulimit.ts';
@@ -150,6 +151,9 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
         seconds(reachableSince ?? unreachableSince),
       ]),
     ),
+    gauge('quorate_cluster_version_info', 'Always 1, labeled with the cluster version.', [
+      [{ version: VERSION_NAMES[service.clusterVersion] }, 1],
+    ]),
     gauge('quorate_epoch', 'Current configuration number, incremented by each membership change.', epoch),
     gauge(
       'quorate_carried_over_ratio',

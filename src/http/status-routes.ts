@@ -2,6 +2,7 @@
 import type Router from '@koa/router';
 import type { Metrics, ProtocolMetrics } from '../api/metrics.ts';
 import type { NodeService } from '../api/service.ts';
+import { VERSION_NAMES } from '../counter/version.ts';
 import { BUILD } from '../observe/build.ts';
 import { BOUNDS, EXPOSITION, exposition, type Histogram } from '../observe/prometheus.ts';
 import { type Answer, readinessAnswer, respond } from './answer.ts';
@@ -16,6 +17,7 @@ export function statusOf(service: NodeService, { http, redis, flushTimes, journa
   return {
     node: service.self,
     version: BUILD.version,
+    clusterVersion: VERSION_NAMES[service.clusterVersion],
     tzdata: TZDATA,
     started: new Date(performance.timeOrigin).toISOString(),
     /** In seconds. */

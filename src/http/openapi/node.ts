@@ -128,6 +128,7 @@ const TIMES_EXAMPLE = BOUNDS.map(() => 0);
 const STATUS = {
   node: '10.0.0.1',
   version: manifest.version,
+  clusterVersion: '1.1',
   tzdata: '2026e',
   started: '2026-12-01T12:00:00.000Z',
   uptime: 61.5,
@@ -172,6 +173,11 @@ const status = {
             description: 'The node address, or null until the node is configured.',
           },
           version: TEXT,
+          clusterVersion: {
+            ...TEXT,
+            description:
+              'The version of the formats in use, which rises once every member supports a higher one.',
+          },
           tzdata: { ...TEXT, description: 'The version of the time zone data that calendar limits use.' },
           started: { type: 'string', format: 'date-time' },
           uptime: { type: 'number', description: 'Seconds since the node started.' },
