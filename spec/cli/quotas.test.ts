@@ -34,7 +34,9 @@ test.serial('--key makes add, set and reset safe to run again', async (t) => {
   t.is(await post('a', '5', { 'Idempotency-Key': 'k1' }), '5', 'HTTP shares the keys');
   const [message, code] = await run('add a 6 --key k1');
   t.regex(message, /already used for a different request/);
-  t.is(code, 1);
+  t.is(code, 3);
+  t.like(await json('add a 5 --key k1 --limit 99/month'), { value: '5', replayed: true });
+  t.like(await json('set a 7 --key k2 --ttl 1h'), { replayed: true });
 });
 
 test.serial('add enforces limits, and quota reports them without spending any', async (t) => {

@@ -4,6 +4,7 @@ import {
   HoldEnded,
   jsonReplacer,
   type Limit,
+  Mismatch,
   OutOfBounds,
   Quorate,
   QuorateError,
@@ -78,21 +79,21 @@ const SHOW_WAITING_AFTER_MS = 500;
 export function add(name: string, amount: bigint, options: AddOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     const { saturate, key, retention } = options;
-    const { value, applied } = await quorate.add(name, amount, {
+    const { value, applied, replayed } = await quorate.add(name, amount, {
       ...boundsOf(options),
       saturate,
       key,
       retention,
     });
-    print(`${value}`, { name, value, applied });
+    print(`${value}`, { name, value, applied, ...(replayed && { replayed }) });
   });
 }
 
 export function set(name: string, value: bigint, options: SetOptions): Promise<void> {
   return withClient(options, async (quorate, print) => {
     const { ttl, key, retention } = options;
-    await quorate.set(name, value, { ttl, key, retention });
-    print(`${value}`, { name, value });
+    const { replayed } = await quorate.set(name, value, { ttl, key, retention });
+    print(`${value}`, { name, value, ...(replayed && { replayed }) });
   });
 }
 
@@ -180,7 +181,7 @@ async function failureOf(error: unknown, node: Address): Promise<Failure> {
   const report = why === null || code === 'unavailable' ? '' : `; the node reports: ${why.detail}`;
   const hint = HINTS[why?.code ?? code];
   const text = `${message}${report}${hint === undefined ? '' : `\n${hint}`}`;
-  return new Failure(text, error instanceof Unknown ? 'unknown' : 'not changed');
+  return new Failure(text, error instanceof Unknown || error instanceof Mismatch ? 'unknown' : 'not changed');
 }
 
 type Print = (text: string, content: object) => void;

@@ -50,9 +50,9 @@ export function show(name: string, id: string, options: RequestOptions): Promise
 
 function printHold(options: RequestOptions, request: (quorate: Quorate) => Promise<Hold>): Promise<void> {
   return withClient(options, async (quorate, print) => {
-    const { name, id, status, amount, expiresAt, value, held } = await request(quorate);
+    const { name, id, status, amount, expiresAt, value, held, replayed } = await request(quorate);
     const until = status === 'held' ? ` until ${expiresAt?.toISOString()}` : '';
     const text = `${status} ${amount}${until} (counter: value ${value}, held ${held})`;
-    print(text, { name, value, held, id, status, amount, expiresAt });
+    print(text, { name, value, held, id, status, amount, expiresAt, ...(replayed && { replayed }) });
   });
 }
