@@ -16,7 +16,7 @@ function large(distinct: number, generated: number, depth: number): Model {
   return { isSmall: false, distinct, generated, depth };
 }
 
-/** Keyed by file name in models/, terms/models/, entries/models/ or scripts/models/. Each file starts with a description. */
+/** Keyed by file name in models/, or in the models/ of a subdirectory. Each file starts with a description. */
 export const models = {
   alone: small(43, 79, 11),
   'alone-with-learners': small(87, 208, 13),
@@ -86,6 +86,15 @@ export const models = {
   'scripts/contention': small(716, 1_177, 16),
   'scripts/timeouts': large(6_212, 8_981, 23),
   'scripts/four-nodes': large(329_276, 571_559, 22),
+  'recovery/race': small(289, 2_927, 10),
+  'recovery/expiry': small(577, 4_063, 15),
+  'recovery/reuse': large(7_477, 71_976, 19),
+  'recovery/late': large(6_559, 96_128, 18),
+  'recovery/clocks': large(1_577, 19_405, 17),
+  'recovery/three-parts': large(5_153, 51_175, 21),
+  'recovery/overlap': large(817, 10_291, 11),
+  'recovery/upgrade': large(8_787, 125_718, 23),
+  'recovery/upgrade-race': large(55_354, 874_112, 27),
 } as const satisfies Record<string, Model>;
 
 export type ModelName = keyof typeof models;
@@ -97,6 +106,7 @@ export const walks = ['terms/walk-three', 'terms/walk-five', 'terms/walk-epochs'
 export function moduleOf(model: string): string {
   if (model.startsWith('entries/')) return 'entries/Entries';
   if (model.startsWith('scripts/')) return 'scripts/Scripts';
+  if (model.startsWith('recovery/')) return 'recovery/Recovery';
   if (!model.startsWith('terms/')) return 'Quorate';
   return model.includes('acks') ? 'terms/Acks' : 'terms/Scenarios';
 }

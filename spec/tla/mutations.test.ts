@@ -1,5 +1,6 @@
 import test from 'ava';
-import { readModule } from './check.ts';
+import { slowTest } from '../extent.ts';
+import { check, readConfig, readModule } from './check.ts';
 import { moduleOf } from './models.ts';
 import { mutate } from './mutate.ts';
 import { mutations } from './mutations.ts';
@@ -11,6 +12,16 @@ test('every mutation still applies to its module', (t) => {
     t.not(mutate(module, mutation), module, mutation.name);
   }
 });
+
+/** tla-checker catches each mutation of these models in about a second. */
+const CHEAP = ['recovery/race', 'recovery/expiry', 'recovery/overlap'];
+
+for (const mutation of mutations.filter(({ model }) => CHEAP.includes(model))) {
+  const { name, model, caughtBy } = mutation;
+  (model === 'recovery/race' ? test.serial : slowTest)(`model ${model} catches mutation ${name}`, (t) => {
+    t.is(check(mutate(readModule(moduleOf(model)), mutation), readConfig(model)).violation, caughtBy);
+  });
+}
 
 test('a mutation is rejected unless its text occurs exactly once', (t) => {
   const mutation = { name: 'it', model: 'ballots', caughtBy: 'OneChain' } as const;

@@ -1,5 +1,6 @@
 import { entryMutations } from './entries/mutations.ts';
 import type { ModelName } from './models.ts';
+import { recoveryMutations } from './recovery/mutations.ts';
 import { scriptMutations } from './scripts/mutations.ts';
 import { termMutations } from './terms/mutations.ts';
 
@@ -294,4 +295,5 @@ export const mutations: readonly Mutation[] = [
   ...termMutations,
   ...entryMutations,
   ...scriptMutations,
+  ...recoveryMutations,
 ];

@@ -1,0 +1,178 @@
+import type { Mutation } from '../mutations.ts';
+
+/** Each name starts with the number of the rule that the mutation breaks (docs/protocol.md, "Recovery"). */
+export const recoveryMutations: readonly Mutation[] = [
+  {
+    name: '1: a fence or a rejection is not stored',
+    replace: [
+      [
+        "entry' = [entry EXCEPT ![c] = e]\n       /\\ attempt' = [",
+        'entry\' = IF s = "rejected" THEN entry ELSE [entry EXCEPT ![c] = e]\n       /\\ attempt\' = [',
+      ],
+    ],
+    model: 'recovery/race',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '1: a missing reply aborts',
+    replace: [['ELSE seen\n', 'ELSE IF dc = 2 THEN NextRound(seen, "abort") ELSE seen\n']],
+    model: 'recovery/race',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '1: a rejection is reported before the abort round',
+    replace: [[' /\\ ra.replied = Parts', '']],
+    model: 'recovery/race',
+    caughtBy: 'RejectionIsTrue',
+  },
+  {
+    name: '2: a hold on a deleted counter cannot commit',
+    replace: [['IF ce.status # "held"', 'IF ce.status # "held" \\/ ce.isDeleted']],
+    model: 'recovery/late',
+    caughtBy: 'RecoveryFinishes',
+  },
+  {
+    name: '3: an unfinished hold expires by the clock',
+    replace: [
+      ['IF fe.status = "absent"', 'IF fe.status = "absent" \\/ (fe.status = "held" /\\ fe.expiresAt <= ft)'],
+    ],
+    model: 'recovery/expiry',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '3: a deleted hold expires once the horizon reaches its placement',
+    replace: [
+      ['IF pe.expiresAt <= ph', 'IF pe.expiresAt <= ph \\/ (pe.isDeleted /\\ ph > 0 /\\ pe.placedAt <= ph)'],
+    ],
+    model: 'recovery/late',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '4: a decision expires by the clock',
+    replace: [
+      [
+        'IF fe.status = "absent"',
+        'IF fe.status = "absent" \\/ (fe.status = "committed" /\\ fe.expiresAt <= ft)',
+      ],
+    ],
+    model: 'recovery/expiry',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '4: the horizon passes an unfinished hold',
+    replace: [['wt <= entry[wc].placedAt', 'TRUE']],
+    model: 'recovery/expiry',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '4: the horizon passes a hold on a deleted counter',
+    replace: [['wt <= entry[wc].placedAt', '(entry[wc].isDeleted \\/ wt <= entry[wc].placedAt)']],
+    model: 'recovery/late',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '4: the horizon passes the time of its barrier',
+    replace: [['wt <= clock /\\ ', '']],
+    model: 'recovery/late',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '4: a clock lags by more than the retention during a barrier',
+    replace: [['pc + MaxLag', 'pc + Retention + 1']],
+    model: 'recovery/late',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '5: an attempt has no deadline',
+    replace: [['EntryTime(it) < ia.start + Timeout', 'TRUE']],
+    model: 'recovery/expiry',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '5: an attempt starts at its latest reply',
+    replace: [['Min(@, EntryTime(dt))', 'EntryTime(dt)']],
+    model: 'recovery/expiry',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '5: the deadline check ignores the horizon',
+    replace: [['EntryTime(it) <', 'it <']],
+    model: 'recovery/clocks',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '6: the first round renews nothing',
+    replace: [['ELSE Renewed(fe, ft)', 'ELSE fe']],
+    model: 'recovery/expiry',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '6: a mismatch renews nothing',
+    replace: [['ELSE Renewed(fe, ft)', 'ELSE IF Matches(fe, fa) THEN Renewed(fe, ft) ELSE fe']],
+    model: 'recovery/upgrade-race',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '7: a half-expired key is not detected',
+    replace: [['seen.lastHeld > seen.firstCommit', 'FALSE']],
+    model: 'recovery/expiry',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '7: a placement ignores the horizon',
+    replace: [['ELSE EntryTime(nt)', 'ELSE nt']],
+    model: 'recovery/clocks',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '7: the retention of a commit ignores its timestamp',
+    replace: [['Max(ct, ca.timestamp)', 'ct']],
+    model: 'recovery/clocks',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '7: an abort that finds a committed part reports a rejection',
+    replace: [[' /\\ e.status = "rejected"', '']],
+    model: 'recovery/expiry',
+    caughtBy: 'RejectionIsTrue',
+  },
+  {
+    name: '8: the digest omits the other counters',
+    replace: [['IF ir = 3 THEN 3 ELSE 1', '1']],
+    model: 'recovery/overlap',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '9: either digest matches in the first round',
+    replace: [['IF ma.isLegacy THEN', 'IF ma.isLegacy \\/ me.isLegacy THEN']],
+    model: 'recovery/upgrade',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '9: a mismatch aborts by the new digest',
+    replace: [
+      ['~Matches(de, da) /\\ ~da.isLegacy', '~Matches(de, da) /\\ ~da.isLegacy /\\ de.request = da.request'],
+    ],
+    model: 'recovery/upgrade',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '9: an abort that finds a mismatch reports a rejection',
+    replace: [['IsOwn(e, attempt[n]) /\\ e.status', '~IsOwn(e, attempt[n]) \\/ e.status']],
+    model: 'recovery/upgrade',
+    caughtBy: 'RejectionIsTrue',
+  },
+  {
+    name: '9: the repeated round has a new start time',
+    replace: [['!.isLegacy = TRUE]', '!.isLegacy = TRUE, !.start = Never]']],
+    model: 'recovery/upgrade-race',
+    caughtBy: 'AllOrNone',
+  },
+  {
+    name: '9: recovery starts with the 1.0 digest if its hold was placed with that',
+    // A stale replica still shows the hold after it has ended.
+    replace: [['NewAttempt(r, FALSE)', 'NewAttempt(r, entry[1].isLegacy /\\ entry[1].request = r)']],
+    model: 'recovery/upgrade-race',
+    caughtBy: 'AllOrNone',
+  },
+];
