@@ -84,7 +84,7 @@ export interface Added extends Allowance, Replayable {
   readonly applied: bigint;
   /**
    * An opaque token that orders the counter's states: a later state has a greater token, by string comparison. It can also
-   * increase while the counter stays the same.
+   * increase while the counter stays the same. A replay has the lowest token.
    */
   readonly slot: string;
   /** Milliseconds until the counter expires; null if it has no TTL. */
