@@ -99,8 +99,8 @@ const MECHANISM: readonly Rule[] = [
     name: "a peer's horizon is ignored",
     breaks: 'Entries, 7',
     file: 'counter/acks.ts',
-    from: 'received.horizon',
-    to: '0',
+    from: 'acks), horizon)',
+    to: 'acks), 0)',
   },
   {
     name: 'a proposer ignores the horizon',
@@ -537,8 +537,8 @@ export const SCRIPTED_ENTRIES_MUTANTS: readonly TestedMutant[] = [
     name: "a peer's entry floor is ignored",
     breaks: 'Entries, 6',
     file: 'counter/acks.ts',
-    from: 'received.floor',
-    to: 'null',
+    from: 'horizon), floor)',
+    to: 'horizon), null)',
     test: ['sync/entry-histories.test.ts', 'a node that missed the whole life'],
   },
 ];
