@@ -56,6 +56,12 @@ export const ERRORS = {
       'The write would exceed a rate limit, or the maximum for the current window. Nothing was changed. ' +
       'Retry-After says when the window resets or the bucket has enough tokens. A rejection is final for its ' +
       'Idempotency-Key, so retry with a new one.',
+    contention:
+      'The amount would fit, but all-or-nothing requests in flight have reserved the remaining capacity, and may still ' +
+      'release it. Nothing was changed. Retry shortly, with a new Idempotency-Key if there was one.',
+    'request-aborted':
+      'The cluster aborted an earlier attempt of this all-or-nothing request, which did not finish in time or met ' +
+      'contention. Nothing was counted, and no limit was reached. Send it again with a new Idempotency-Key.',
     'too-many-windows':
       'The counter already has the maximum number of rate limit windows. Nothing was changed. This happens only ' +
       'while the cluster version is 1.0, so finish the upgrade, or wait until a window expires.',

@@ -1,31 +1,14 @@
 /** The coordinator of all-or-nothing requests, on an in-process cluster. */
 import test from 'ava';
-import { allOrNothing } from '../../src/api/all-or-nothing.ts';
-import type { Execute, Part, Result } from '../../src/api/execute.ts';
+import type { Part, Result } from '../../src/api/execute.ts';
 import { holdKey, plainKey } from '../../src/api/keys.ts';
 import type { Limit } from '../../src/counter/meters.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { V1_0 } from '../../src/counter/version.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
-import { ApiCluster, all, COMMIT, keyed, keyOf, onHold, part, VOID } from './cluster.ts';
-
-type Fault = 'request lost' | 'reply lost' | 'unavailable';
-
-/** A coordinator on node b whose operations suffer `faults`, which are keyed by operation type and counter. */
-function faulty(api: ApiCluster, faults: Readonly<Record<string, Fault>>): Execute {
-  const execute = api.executeAt('b');
-  const lossy: Execute = (request, done) => {
-    const respond = done as (result: Result) => void;
-    if (request.type === 'all or nothing')
-      return allOrNothing(lossy, () => api.cluster.testNode('b').core.version, request, respond);
-    const fault =
-      request.type === 'operations' ? faults[`${request.operations[0]?.type} ${request.counter}`] : undefined;
-    if (fault === 'unavailable') respond({ type: 'unavailable', reason: 'overloaded' });
-    else if (fault === 'request lost') respond({ type: 'unknown' });
-    else execute(request, fault === undefined ? done : () => respond({ type: 'unknown' }));
-  };
-  return lossy;
-}
+import { TestCluster } from '../engine/test-cluster.ts';
+import { ApiCluster, all, COMMIT, faulty, keyed, keyOf, onHold, part, VOID } from './cluster.ts';
 
 const three = all('order', part('x', 1n), part('y', 2n), part('z', 3n, { max: 3n }));
 const tooMuch = all('order', part('x', 1n), part('y', 2n), part('z', 4n, { max: 3n }));
@@ -135,8 +118,8 @@ test('concurrent coordinators of one request count it once', (t) => {
   t.deepEqual(api.counters('x', 'y', 'z'), ALL);
 });
 
-test('a request is stuck if a counter was deleted and refilled before its commit', (t) => {
-  const api = new ApiCluster();
+test('at version 1.0, a request is stuck if a counter was deleted and refilled before its commit', (t) => {
+  const api = new ApiCluster(TestCluster.led(['a', 'b', 'c'], { supportedVersion: V1_0 }));
   api.run(three, faulty(api, { 'commit-hold z': 'request lost' }));
   api.run({ type: 'operations', counter: 'z', operations: [DELETE, int64Add(1n)] });
   t.deepEqual(api.run(three), { type: 'unfinished', name: 'z', isStuck: true });

@@ -87,6 +87,7 @@ const anyCounter = fc.array(anyStep, { minLength: 1, maxLength: 12 }).map((steps
       now,
       key: KEY,
       content,
+      keyTime: 0,
       version: LATEST_VERSION,
       tag: 1 + 4 * at,
     });
@@ -174,6 +175,7 @@ test('an edited record is either rejected, or yields only states and entries tha
                 now,
                 key: KEY,
                 content,
+                keyTime: 0,
                 version: LATEST_VERSION,
                 tag: 1_000,
               }).result.value,
@@ -194,7 +196,7 @@ test("releasing a hold that exceeds its group's totals creates no capacity", (t)
   const { result } = applyEntryOperation(
     value,
     { type: 'void-hold', isAbort: false },
-    { now: 0, key: KEY, content, version: LATEST_VERSION, tag: 2 },
+    { now: 0, key: KEY, content, keyTime: 0, version: LATEST_VERSION, tag: 2 },
   );
   t.like(result.value.holds?.groups, [{ count: 1, up: 0n }]);
   t.is(heldIn(result.value.holds, 9), 0n);

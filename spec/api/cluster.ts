@@ -1,12 +1,13 @@
 /** `execute` on an in-process cluster, for tests that need real entries and holds. */
-import { allOrNothing } from '../../src/api/all-or-nothing.ts';
+import { allOrNothing, type LocalView } from '../../src/api/all-or-nothing.ts';
 import type { Execute, Part, Request, Result } from '../../src/api/execute.ts';
 import { holdKey, type KeyName, plainKey, withKey } from '../../src/api/keys.ts';
 import { held } from '../../src/counter/hold-groups.ts';
 import type { AnyOperation } from '../../src/counter/operation.ts';
 import type { PlaceHold } from '../../src/counter/ops/hold.ts';
-import { NOTHING, valueAt } from '../../src/counter/value.ts';
+import { latestValue, NOTHING, valueAt } from '../../src/counter/value.ts';
 import { MAX_RETENTION_MS } from '../../src/limits.ts';
+import type { Core } from '../../src/node/core.ts';
 import { submit } from '../../src/node/service.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 
@@ -26,11 +27,15 @@ export class ApiCluster {
       const respond = done as (result: Result) => void;
       if (request.type === 'export' || request.type === 'horizon')
         throw new TypeError('backups are not supported');
-      if (request.type === 'all or nothing')
-        allOrNothing(execute, () => this.cluster.testNode(node).core.version, request, respond);
+      if (request.type === 'all or nothing') allOrNothing(execute, request, respond, this.viewAt(node));
       else submit(this.cluster.testNode(node).core, request, REASONS, respond);
     };
     return execute;
+  }
+
+  viewAt(node: string): LocalView {
+    const testNode = this.cluster.testNode(node);
+    return viewOf(testNode.core, testNode);
   }
 
   /** Runs the cluster until `request` has its result. */
@@ -52,6 +57,32 @@ export class ApiCluster {
       return `${total}+${held(holds, 'up') + held(holds, 'down')}`;
     });
   }
+}
+
+export function viewOf(core: Core, clock: { readonly time: number }): LocalView {
+  return {
+    get clusterVersion() {
+      return core.version;
+    },
+    peek: (counter) => latestValue(core.peek(counter) ?? NOTHING, clock.time),
+  };
+}
+
+type Fault = 'request lost' | 'reply lost' | 'unavailable';
+
+/** A coordinator on node b whose operations suffer `faults`, which are keyed by operation type and counter. */
+export function faulty(api: ApiCluster, faults: Readonly<Record<string, Fault>>): Execute {
+  const execute = api.executeAt('b');
+  const lossy: Execute = (request, done) => {
+    const respond = done as (result: Result) => void;
+    if (request.type === 'all or nothing') return allOrNothing(lossy, request, respond, api.viewAt('b'));
+    const fault =
+      request.type === 'operations' ? faults[`${request.operations[0]?.type} ${request.counter}`] : undefined;
+    if (fault === 'unavailable') respond({ type: 'unavailable', reason: 'overloaded' });
+    else if (fault === 'request lost') respond({ type: 'unknown' });
+    else execute(request, fault === undefined ? done : () => respond({ type: 'unknown' }));
+  };
+  return lossy;
 }
 
 export function part(name: string, amount: bigint, bounds: Partial<Part> = {}): Part {

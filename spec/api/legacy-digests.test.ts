@@ -38,20 +38,21 @@ test('a retry from an origin that is still at version 1.0 matches a key that was
 
 /** Runs a coordinator that begins at `version`, and learns of 1.1 with its first reply. It reaches only `counters`. */
 function attempt(api: ApiCluster, version: ClusterVersion, request: AllOrNothing, counters = 'xy') {
-  let [known, outcome] = [version, ''];
+  const view = { clusterVersion: version, peek: () => null };
+  let outcome = '';
   const lossy: Execute = (one, done) => {
     if (one.type === 'operations' && counters.includes(one.counter)) api.executeAt('b')(one, done);
     else (done as (result: Result) => void)({ type: 'unknown' });
   };
   allOrNothing(
     lossy,
-    () => known,
     request,
     (result) => {
       outcome = result.type === 'none' ? result.cause.result.type : result.type;
     },
+    view,
   );
-  known = V1_1;
+  view.clusterVersion = V1_1;
   api.cluster.settle();
   return outcome;
 }

@@ -11,6 +11,7 @@ import { type Limit, type Meter, restoredMeter } from '../../src/counter/meters.
 import type { AnyOperation, EntryOperation, KeyedOperation, Operation } from '../../src/counter/operation.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { FENCE } from '../../src/counter/ops/fence-hold.ts';
 import { GET } from '../../src/counter/ops/get.ts';
 import { GET_HOLD } from '../../src/counter/ops/get-hold.ts';
 import type { Write } from '../../src/counter/ops/if-unchanged.ts';
@@ -169,7 +170,11 @@ const plainResult: fc.Arbitrary<OperationResult> = fc.oneof(
     .tuple(fc.constantFrom(...REJECTIONS), shortValue, fc.option(time, { nil: null }))
     .map((fields) => rejected(...fields)),
 );
-const report = fc.record({ status: fc.constantFrom(...HOLD_STATUSES), amount, expiresAt: time });
+const report = fc.record(
+  { status: fc.constantFrom(...HOLD_STATUSES), amount, expiresAt: time, placedAt: time },
+  { requiredKeys: ['status', 'amount', 'expiresAt'] },
+);
+const others = fc.array(fc.string({ minLength: 1 }), { maxLength: 3 });
 const result = fc.oneof(
   plainResult,
   fc.tuple(plainResult, report).map((parts) => withHold(...parts)),
@@ -252,7 +257,12 @@ export const content: fc.Arbitrary<Content> = fc.oneof(
       meters: fc.array(tag, { maxLength: 4 }),
       hasRejectedCommit: fc.boolean(),
       prepaid: fc.array(fc.record({ tag, overflow: positive }), { maxLength: 2 }),
+      internal: fc.record(
+        { placedAt: time, request: fc.record({ others, retention: fc.nat(MAX_RETENTION_MS) }) },
+        { requiredKeys: [] },
+      ),
     })
+    .map(({ internal, ...hold }) => ({ ...hold, ...internal }))
     .map(({ prepaid, ...hold }) => (prepaid.length === 0 ? hold : { ...hold, prepaid })),
 );
 
@@ -303,20 +313,28 @@ export const operations: Generators<Operation> = {
 };
 const ttl = fc.nat(MAX_HOLD_TTL_MS);
 const entryOperations: Generators<EntryOperation> = {
-  hold: fc.record({
-    type: fc.constant('hold'),
-    amount,
-    ttl,
-    scope: fc.constantFrom('single', 'part', 'internal'),
-    ...bounds,
-  }),
-  'commit-hold': fc.record({
-    type: fc.constant('commit-hold'),
-    amount: fc.option(amount, { nil: null }),
-    force: fc.boolean(),
-  }),
+  hold: fc.oneof(
+    fc.record({ type: fc.constant('hold'), amount, ttl, scope: fc.constant('internal'), others, ...bounds }),
+    fc.record({
+      type: fc.constant('hold'),
+      amount,
+      ttl,
+      scope: fc.constantFrom('single', 'part', 'internal'),
+      ...bounds,
+    }),
+  ),
+  'commit-hold': fc.record(
+    {
+      type: fc.constant('commit-hold'),
+      amount: fc.option(amount, { nil: null }),
+      force: fc.boolean(),
+      placedAt: time,
+    },
+    { requiredKeys: ['type', 'amount', 'force'] },
+  ),
   'void-hold': fc.record({ type: fc.constant('void-hold'), isAbort: fc.boolean() }),
   'extend-hold': fc.record({ type: fc.constant('extend-hold'), ttl }),
+  'fence-hold': fc.constant(FENCE),
   'get-hold': fc.constant(GET_HOLD),
   'restore-entry': fc.record({
     type: fc.constant('restore-entry'),

@@ -97,7 +97,10 @@ test('an expiry is committed once, and not by an export', (t) => {
   const voteOf = () => cluster.testNode('a').core.rows.chosen('k');
   at(1_000);
   const before = voteOf();
-  cluster.testNode('c').core.awaitSnapshot(({ type }) => t.is(type, 'snapshot'));
+  cluster.testNode('c').core.awaitSnapshot(
+    () => ({ close() {} }),
+    ({ type }) => t.is(type, 'snapshot'),
+  );
   cluster.quiet();
   t.is(voteOf(), before);
   t.deepEqual(read(cluster), [false]);
@@ -164,12 +167,14 @@ test("without cluster time, an export still succeeds and includes each counter's
   node.time = 3_600_000;
   Object.assign(node.clock, { isSet: false, isSynchronized: false, hasFailed: true });
   const replies: unknown[] = [];
-  node.core.awaitSnapshot(({ type }) =>
-    replies.push(
-      type === 'snapshot'
-        ? [...node.disk.counters.values()].map(({ chosen }) => chosen?.state.period?.ends)
-        : type,
-    ),
+  node.core.awaitSnapshot(
+    () => ({ close() {} }),
+    ({ type }) =>
+      replies.push(
+        type === 'snapshot'
+          ? [...node.disk.counters.values()].map(({ chosen }) => chosen?.state.period?.ends)
+          : type,
+      ),
   );
   cluster.tick(300);
   t.deepEqual(replies, [[1_000, 1_000]]);

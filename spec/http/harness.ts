@@ -232,6 +232,7 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = stoppedCl
       records: counters.size,
       purged: 0,
       keys: { stored: 0, max: 1_000, purged: 0 },
+      recovery: { recovered: 0, unfinishedAge: 0 },
       isLeader: true,
       term: 1,
       commitLag: 0,
@@ -242,8 +243,7 @@ export function stubService(overrides: Partial<Handlers> = {}, clock = stoppedCl
   };
   const execute: Execute = (request, done) => {
     const respond = done as (result: Outcome | Result) => void;
-    if (request.type === 'all or nothing')
-      return allOrNothing(execute, () => service.clusterVersion, request, respond);
+    if (request.type === 'all or nothing') return allOrNothing(execute, request, respond, service);
     calls.push(describe(request));
     dispatch(service, request, respond);
   };

@@ -55,6 +55,10 @@ const SCENARIOS = [
       'coordinator: ended',
       'coordinator: unfinished',
       'partial request completed',
+      'recovery finds a part absent',
+      'recovery finds a part committed',
+      'request finished in a backup',
+      'contention',
     ],
   },
   {

@@ -2,14 +2,16 @@
 import type { Value } from '../../src/counter/value.ts';
 import type { Core } from '../../src/node/core.ts';
 import { compareVotes, type NodeId } from '../../src/paxos/ballot.ts';
+import type { Snapshot } from '../../src/store/store.ts';
 import type { SnapshotReply } from '../../src/sync/snapshots.ts';
-import type { MemoryDisk } from '../store/memory-store.ts';
+import { type MemoryDisk, snapshotOf } from '../store/memory-store.ts';
 import { Violation } from './violation.ts';
 
 export interface Snapshotted {
   readonly type: 'snapshot';
   /** The stored value of each counter that exists, even if it has expired. */
   readonly values: ReadonlyMap<string, Value>;
+  readonly snapshot: Snapshot;
   readonly unresponsive: readonly NodeId[];
 }
 
@@ -17,17 +19,27 @@ export type SnapshotResult = Snapshotted | Exclude<SnapshotReply, { readonly typ
 
 /** The commit point invariants cover everything up to the commit point, so this checks that there is nothing above it. */
 export function readSnapshot(core: Core, disk: MemoryDisk, done: (result: SnapshotResult) => void): void {
-  core.awaitSnapshot((reply) => {
+  let snapshot: Snapshot;
+  const open = () => {
+    snapshot = snapshotOf(disk);
+    return snapshot;
+  };
+  core.awaitSnapshot(open, (reply) => {
     if (reply.type !== 'snapshot') return done(reply);
     const values = new Map<string, Value>();
-    for (const [counter, { chosen }] of disk.counters) {
-      if (compareVotes(chosen, disk.shared.commitPoint) > 0)
+    for (const [
+      counter,
+      {
+        register: { chosen },
+      },
+    ] of snapshot.counters()) {
+      if (compareVotes(chosen, snapshot.shared.commitPoint) > 0)
         throw new Violation('shown', `a snapshot has a chosen vote of ${counter} above its commit point`);
       if (chosen?.state.exists) values.set(counter, chosen.state);
     }
-    for (const { counter, stamp } of disk.entries.values())
-      if (compareVotes(stamp, disk.shared.commitPoint) > 0)
+    for (const { counter, stamp } of snapshot.entries())
+      if (compareVotes(stamp, snapshot.shared.commitPoint) > 0)
         throw new Violation('shown', `a snapshot has a row of ${counter} above its commit point`);
-    done({ ...reply, values });
+    done({ ...reply, values, snapshot });
   });
 }

@@ -1,5 +1,6 @@
 /** An in-memory store for tests and the simulation. Its MemoryDisk outlives it. */
 import type { Membership } from '../../src/cluster/membership.ts';
+import { isUnfinished } from '../../src/counter/entry.ts';
 import type { EntryRow } from '../../src/counter/recent-entries.ts';
 import { dueAt } from '../../src/counter/vote.ts';
 import { compareVotes, higherVote, type VoteId, voteId } from '../../src/paxos/ballot.ts';
@@ -164,6 +165,10 @@ export class MemoryStore implements Store {
     return keys.map((key) => this.entry(key) as EntryRow);
   }
 
+  unfinished(): ReadonlyMap<string, EntryRow> {
+    return new Map(this.#disk.entries.entries().filter(([, { content }]) => isUnfinished(content)));
+  }
+
   entryCount(): number {
     return this.#disk.entries.size;
   }
@@ -266,11 +271,15 @@ export function snapshotOf({ shared, counters, allPending, entries }: MemoryDisk
       ] as const,
   );
   const rows = [...entries].sort(([a], [b]) => compareBytes(a, b)).map(([, row]) => row);
+  const frozen = { counters: new Map(counters), entries: new Map(entries) };
   return {
     shared,
     size: counters.size + entries.size,
     counters: () => stored,
     entries: () => rows,
+    register: (counter) => frozen.counters.get(counter) ?? null,
+    entry: (key) => frozen.entries.get(key) ?? null,
+    unfinished: rows.filter(({ content }) => isUnfinished(content)),
     close() {},
   };
 }

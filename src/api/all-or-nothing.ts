@@ -1,89 +1,126 @@
 /**
- * Adds to several counters, all or nothing (docs/protocol.md, "Several counters"). The coordinator decides nothing: each
- * counter stores its own decision under the request's key, and the coordinator acts on what it finds. So it keeps no
- * state, may crash at any point, and any number of coordinators can run the same request concurrently.
+ * The coordinator of a request that adds to several counters, all or nothing (docs/protocol.md, "Several counters"). If it
+ * crashes or times out, recovery.ts finishes the request.
  */
-
-import { fitsNoWindow } from '../counter/bounds.ts';
+import { admit, fitsNoWindow } from '../counter/bounds.ts';
 import { legacyDigest } from '../counter/digest.ts';
-import type { EntryOperation } from '../counter/operation.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
-import { type ClusterVersion, V1_1 } from '../counter/version.ts';
-import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Result } from './execute.ts';
-import { digestOfParts, withKey } from './keys.ts';
+import { LATEST_VERSION, V1_1 } from '../counter/version.ts';
+import { Attempt, type Send } from './attempt.ts';
+import type { AllOrNothing, AllOrNothingResult, Execute, Part, PartResult, Unavailable } from './execute.ts';
+import { digestOfParts } from './keys.ts';
 import { lacksKey } from './reasons.ts';
+import type { NodeService } from './service.ts';
 
-const ABORT = { type: 'void-hold', isAbort: true } as const;
-const COMMIT = { type: 'commit-hold', amount: null, force: false } as const;
+/** What the coordinator's node knows without asking its peers. */
+export type LocalView = Pick<NodeService, 'clusterVersion' | 'peek'>;
 
-/**
- * Calls `done` exactly once, normally after two rounds of one operation per counter.
- *
- * @param version Returns the current cluster version.
- */
-export function allOrNothing(
-  execute: Execute,
-  version: () => ClusterVersion,
-  request: AllOrNothing,
-  done: (result: AllOrNothingResult) => void,
-): void {
-  const { parts, key, holdTtl } = request;
-  const pair = digestOfRequest(request);
-  const legacy = legacyDigest(pair);
-  // An internal hold must outlast every retry, or its capacity could be gone after another counter has committed.
-  const place = (part: Part) => holdOf(part, holdTtl ?? key.retention, holdTtl === null);
+const NO_VIEW: LocalView = { clusterVersion: LATEST_VERSION, peek: () => null };
 
-  // All coordinators must compare digests the same way, or one could commit a hold that another aborts. They use the
-  // identity if every entry has it, and else the legacy hash. So a mismatch is final only once both have failed, in that order.
-  const attempt = (digest: string, hasTriedPair: boolean): void =>
-    executeEach(execute, request, digest, place, (replies) => {
-      const mismatch = resultsIn(parts, replies).some(isMismatch);
-      if (mismatch && digest === pair) return attempt(legacy, true);
-      if (mismatch && !hasTriedPair && version() >= V1_1) return attempt(pair, true);
-      const failure = hasTriedPair ? null : notStarted(replies);
-      if (failure === null) finish(execute, request, digest, resultsIn(parts, replies), done);
-      else done(failure);
-    });
-  attempt(version() >= V1_1 ? pair : legacy, false);
+type Done = (result: AllOrNothingResult) => void;
+
+/** Calls `done` exactly once, normally after two rounds of one operation per counter. */
+export function allOrNothing(execute: Execute, request: AllOrNothing, done: Done, view = NO_VIEW): void {
+  new Coordinator(execute, request, view, done).start();
 }
 
-/** Acts on the `decisions` that the counters have stored. */
-function finish(
-  execute: Execute,
-  request: AllOrNothing,
-  digest: string,
-  decisions: readonly PartResult[],
-  done: (result: AllOrNothingResult) => void,
-): void {
-  const { parts, holdTtl } = request;
+class Coordinator {
+  readonly #execute: Execute;
+  readonly #request: AllOrNothing;
+  readonly #view: LocalView;
+  readonly #done: Done;
+  readonly #names: readonly string[];
+  readonly #digest: string;
+  /** False while it is certain that no operation of this coordinator was applied or ever will be. */
+  #hasStarted = false;
+  #unavailable: Unavailable | null = null;
 
-  /** Continues with `next` only if every counter replied. */
-  const round = (operation: EntryOperation, next: (results: PartResult[]) => AllOrNothingResult) =>
-    executeEach(
-      execute,
-      request,
-      digest,
-      () => operation,
-      (replies) => {
-        const results = resultsIn(parts, replies);
-        done(results.length < parts.length ? unanswered(parts, results) : next(results));
-      },
-    );
+  constructor(execute: Execute, request: AllOrNothing, view: LocalView, done: Done) {
+    this.#execute = execute;
+    this.#request = request;
+    this.#view = view;
+    this.#done = done;
+    this.#names = request.parts.map(({ name }) => name);
+    this.#digest = digestOfRequest(request);
+  }
 
-  const cause = causeOfRejection(decisions);
-  if (cause !== undefined) round(ABORT, () => ({ type: 'none', cause }));
-  // A missing reply is never a reason to abort: another coordinator may have seen all holds, and be committing them.
-  else if (decisions.length < parts.length) done(unanswered(parts, decisions));
-  else if (holdTtl !== null) {
-    const ended = decisions.find(isRejection);
-    done(ended === undefined ? { type: 'all', results: decisions } : { type: 'ended', cause: ended });
-  } else {
-    round(COMMIT, (results) => {
-      const stuck = results.find(isRejection);
-      return stuck === undefined
-        ? { type: 'all', results }
-        : { type: 'unfinished', name: stuck.part.name, isStuck: true };
+  start(): void {
+    const isUpgraded = this.#view.clusterVersion >= V1_1;
+    this.#prepare(isUpgraded ? this.#digest : legacyDigest(this.#digest), (attempt) => {
+      // The version may have risen since, and the entries may have the identity of this request.
+      if (!isUpgraded && attempt.hasOtherDigest && this.#view.clusterVersion >= V1_1) this.start();
+      else if (attempt.fallbackDigest === null) this.#finish(attempt);
+      else this.#prepare(attempt.fallbackDigest, (next) => this.#finish(next));
     });
+  }
+
+  /** The parts that look full go first. Otherwise a request that is bound to fail would take capacity from others. */
+  #prepare(digest: string, done: (attempt: Attempt<PartResult>) => void): void {
+    const attempt = new Attempt(this.#send, this.#names, this.#request.key, digest);
+    const first = this.#names.filter((name) => this.#looksFull(name));
+    const rest = this.#names.filter((name) => !first.includes(name));
+    attempt.prepare(first, this.#holdOn, () => {
+      const decisions = [...attempt.decisions.values()];
+      if (decisions.length < first.length || decisions.some(isDeclined)) done(attempt);
+      else attempt.prepare(rest, this.#holdOn, () => done(attempt));
+    });
+  }
+
+  #finish(attempt: Attempt<PartResult>): void {
+    const { fate } = attempt;
+    const decisions = this.#inOrder(attempt.decisions);
+    if (!this.#hasStarted) this.#done(this.#unavailable ?? { type: 'too many keys' });
+    else if (fate === 'unknown') this.#done(this.#unfinished(attempt.decisions));
+    else if (fate === 'commit' && this.#request.holdTtl !== null) {
+      const ended = decisions.find(isRejection);
+      this.#done(ended === undefined ? { type: 'all', results: decisions } : { type: 'ended', cause: ended });
+    } else {
+      attempt.finish((replies) => {
+        const results = this.#inOrder(replies);
+        if (results.length < this.#names.length) this.#done(this.#unfinished(replies));
+        else this.#done(fate === 'commit' ? committed(results) : aborted(decisions, results));
+      });
+    }
+  }
+
+  readonly #send: Send<PartResult> = (counter, operation, done) =>
+    this.#execute({ type: 'operations', counter, operations: [operation] }, (reply) => {
+      if (reply.type === 'unavailable') this.#unavailable ??= reply;
+      else if (!lacksKey(reply)) this.#hasStarted = true;
+      const one = reply.type === 'applied' ? reply.replies[0] : undefined;
+      if (one?.type !== 'applied') return done(null);
+      const { result, vote, time, isReplay = false } = one;
+      done({ part: this.#partOf(counter), result, vote, time, isReplay });
+    });
+
+  readonly #holdOn = (name: string): PlaceHold => {
+    const { key, holdTtl } = this.#request;
+    // Without recovery, an internal hold must outlast every retry, or its capacity could be gone after another has committed.
+    const hold = holdOf(this.#partOf(name), holdTtl ?? key.retention, holdTtl === null);
+    if (holdTtl !== null || this.#view.clusterVersion < V1_1) return hold;
+    return { ...hold, others: this.#names.filter((other) => other !== name) };
+  };
+
+  #looksFull(name: string): boolean {
+    const [part, local] = [this.#partOf(name), this.#view.peek(name)];
+    if (local === null) return false;
+    return admit(local.value, part.amount, part, local.time, this.#view.clusterVersion).type !== 'admitted';
+  }
+
+  #partOf(name: string): Part {
+    return this.#request.parts[this.#names.indexOf(name)] as Part;
+  }
+
+  #inOrder(replies: ReadonlyMap<string, PartResult>): PartResult[] {
+    return this.#names.flatMap((name) => replies.get(name) ?? []);
+  }
+
+  #unfinished(replies: ReadonlyMap<string, PartResult>): AllOrNothingResult {
+    return {
+      type: 'unfinished',
+      name: this.#names.find((name) => !replies.has(name)) as string,
+      isStuck: false,
+    };
   }
 }
 
@@ -100,72 +137,37 @@ function digestOfRequest({ parts, holdTtl }: AllOrNothing): string {
   );
 }
 
-type Reply = Result<'operations'>;
-
-/** Runs one operation on each counter concurrently, and passes the replies in the order of `parts`. */
-function executeEach(
-  execute: Execute,
-  { parts, key }: AllOrNothing,
-  digest: string,
-  operationFor: (part: Part) => EntryOperation,
-  done: (replies: readonly Reply[]) => void,
-): void {
-  const replies = new Array<Reply>(parts.length);
-  let waiting = parts.length;
-  parts.forEach((part, at) => {
-    const operations = [withKey(operationFor(part), key, digest)];
-    execute({ type: 'operations', counter: part.name, operations }, (reply) => {
-      replies[at] = reply;
-      waiting -= 1;
-      if (waiting === 0) done(replies);
-    });
-  });
-}
-
-/** Leaves out the counters whose operation was not applied, or may not have been. */
-function resultsIn(parts: readonly Part[], replies: readonly Reply[]): PartResult[] {
-  const results: PartResult[] = [];
-  replies.forEach((reply, at) => {
-    const one = reply.type === 'applied' ? reply.replies[0] : undefined;
-    if (one?.type !== 'applied') return;
-    const { result, vote, time, isReplay = false } = one;
-    results.push({ part: parts[at] as Part, result, vote, time, isReplay });
-  });
-  return results;
-}
-
 function isRejection({ result }: PartResult): boolean {
   return result.type !== 'counted';
 }
 
-function isMismatch({ result }: PartResult): boolean {
-  return result.type === 'hold mismatch';
+/** Whether the counter itself rejected its part, as opposed to the part being aborted. */
+function isDeclined({ result }: PartResult): boolean {
+  return result.hold?.status === 'rejected' && result.type !== 'hold ended';
 }
 
-/** The decision to report if any of them dooms the request. */
-function causeOfRejection(decisions: readonly PartResult[]): PartResult | undefined {
-  const mismatch = decisions.find(isMismatch);
-  if (mismatch !== undefined) return mismatch;
-  let cause: PartResult | undefined;
-  for (const one of decisions)
-    if (one.result.hold?.status === 'rejected' && (cause === undefined || endOfWait(one) > endOfWait(cause)))
-      cause = one;
-  return cause;
+function committed(results: readonly PartResult[]): AllOrNothingResult {
+  const stuck = results.find(isRejection);
+  return stuck === undefined
+    ? { type: 'all', results }
+    : { type: 'unfinished', name: stuck.part.name, isStuck: true };
 }
 
-/** A bound that never resets has the longest wait. A hold that was only aborted because of another counter has none. */
+/** `aborts` can reveal an earlier use of the key on a counter that the first round didn't reach. */
+function aborted(decisions: readonly PartResult[], aborts: readonly PartResult[]): AllOrNothingResult {
+  const reused = [...decisions, ...aborts].find(
+    ({ result }) => result.type === 'hold mismatch' || result.hold?.status === 'committed',
+  );
+  if (reused !== undefined) {
+    const result = { ...reused.result, type: 'hold mismatch', retryAt: null } as const;
+    return { type: 'none', cause: { ...reused, result } };
+  }
+  const rejections = decisions.filter(({ result }) => result.hold?.status === 'rejected');
+  return { type: 'none', cause: rejections.reduce((a, b) => (endOfWait(b) > endOfWait(a) ? b : a)) };
+}
+
+/** A bound that never resets has the longest wait. A hold that was only aborted has none. */
 function endOfWait({ part, result }: PartResult): number {
   if (result.type === 'counted' || result.type === 'hold ended') return -1;
   return result.retryAt === null || fitsNoWindow(part.amount, part, result.value) ? Infinity : result.retryAt;
-}
-
-function unanswered(parts: readonly Part[], results: readonly PartResult[]): AllOrNothingResult {
-  const { name } = parts.find((part, at) => results[at]?.part !== part) as Part;
-  return { type: 'unfinished', name, isStuck: false };
-}
-
-/** The result if it is certain that no counter has applied its operation or ever will, or else null. */
-function notStarted(replies: readonly Reply[]): AllOrNothingResult | null {
-  if (!replies.every((reply) => reply.type === 'unavailable' || lacksKey(reply))) return null;
-  return replies.find((reply) => reply.type === 'unavailable') ?? { type: 'too many keys' };
 }

@@ -118,7 +118,7 @@ const ShareRecord = z.strictObject({
 });
 
 const GroupRecord = z.strictObject({
-  /** 0 only in a response, which merges all groups into one. */
+  /** 0 only in a response, which merges the groups. */
   tag: z.int().min(0),
   expiresAt: Time.min(1),
   count: z
@@ -192,7 +192,7 @@ const ResponseRecord = z.strictObject({
   after: z
     .strictObject(VALUE_FIELDS)
     .superRefine(checkValue)
-    .refine(({ holds }) => (holds?.groups.length ?? 1) === 1, 'expected one group of holds'),
+    .refine(({ holds }) => (holds?.groups.length ?? 1) <= 2, 'expected at most two groups of holds'),
   retryAt: Time.optional(),
 });
 
@@ -221,6 +221,8 @@ const HoldRecord = z
     tags: arrayOfAtMost(MAX_LIMITS, Tag).refine(areDistinct, 'expected no duplicate tags'),
     prepaid: arrayOfAtMost(MAX_LIMITS, z.strictObject({ tag: Tag, overflow: Sum })).optional(),
     hasRejectedCommit: z.boolean(),
+    /** For a committed part of an all-or-nothing request: when the request's last hold was placed. */
+    placedAt: Time.optional(),
     min: Amount.nullable(),
     max: Amount.nullable(),
     limits: arrayOfAtMost(MAX_LIMITS, LimitRecord).refine(
@@ -257,7 +259,7 @@ export function isEntry(record: object): record is EntryRecord {
 
 /** The lowest cluster version that can store the record. */
 export function versionFor(record: BackupRecord): ClusterVersion {
-  if (isEntry(record) && record.hold?.prepaid !== undefined) return V1_1;
+  if (isEntry(record) && (record.hold?.prepaid ?? record.hold?.placedAt) !== undefined) return V1_1;
   const { limits = [], holds } = (isEntry(record) ? record.response?.after : record) ?? {};
   const isNew = (one: MeterRecord) =>
     'overflow' in one || ('calendar' in one && one.startedAt === one.resetsAt);
@@ -413,6 +415,7 @@ function holdRecordOf(hold: Hold): z.infer<typeof HoldRecord> {
       prepaid: hold.prepaid.map(({ tag, overflow }) => ({ tag, overflow: `${overflow}` })),
     }),
     hasRejectedCommit,
+    ...(hold.placedAt !== undefined && { placedAt: hold.placedAt }),
     min: textOf(min),
     max: textOf(max),
     limits: limits.map(limitRecordOf),
@@ -468,6 +471,7 @@ function restoredHold(record: z.infer<typeof HoldRecord>): Hold {
     amount,
     committed,
     bounds,
+    ...(record.placedAt !== undefined && { placedAt: record.placedAt }),
     ends,
     generation,
     group,

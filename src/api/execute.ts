@@ -119,14 +119,14 @@ export type AllOrNothingResult =
   /** All amounts are counted or, with `holdTtl`, all holds are live. `results` is in the order of `parts`. */
   | { readonly type: 'all'; readonly results: readonly PartResult[] }
   /**
-   * No amount is counted or ever will be, and nothing is held. `cause` is a counter that has the key for a different
-   * request (`hold mismatch`), or else the rejection with the longest wait.
+   * No amount is counted or ever will be, and nothing is held. `cause` is a counter that has the key for a different or
+   * earlier request (`hold mismatch`), or else the rejection with the longest wait.
    */
   | { readonly type: 'none'; readonly cause: PartResult }
   /** Only with `holdTtl`: all holds were placed earlier, and this one has ended since. The others are left as they are. */
   | { readonly type: 'ended'; readonly cause: PartResult }
   /**
-   * Some amounts may be counted and others held, until a retry with the same key finishes the request. If `isStuck`, the
+   * Some amounts may be counted and others held, until recovery or a retry finishes the request. If `isStuck`, a 1.0
    * hold on `name` is gone and its amount no longer fits. Otherwise `name` is a counter that didn't reply.
    */
   | { readonly type: 'unfinished'; readonly name: string; readonly isStuck: boolean }

@@ -1,14 +1,15 @@
 /** Turns a snapshot of one node's store into the records of a backup. */
 import { compareNames } from '../counter/name-order.ts';
 import { type EntryRow, rowsAbove } from '../counter/recent-entries.ts';
-import { counts, valueIn, zero } from '../counter/state.ts';
+import { counts, zero } from '../counter/state.ts';
 import { periodAfter, type Value, valueAt } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import { MAX_CLOCK_SKEW_MS } from '../limits.ts';
 import { compareVotes, type NodeId } from '../paxos/ballot.ts';
 import { openVote } from '../paxos/learner.ts';
-import { entryKey, type Snapshot, type StoredCounter } from '../store/store.ts';
+import { type CounterRegister, entryKey, type Snapshot, type StoredCounter } from '../store/store.ts';
 import { type BackupRecord, entryRecordOf, recordOf } from './backup.ts';
+import { FinishedRequests } from './finished-requests.ts';
 
 export interface Backup {
   /** No record needs a higher one. */
@@ -55,20 +56,33 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup['records
   const { self, now, isSynchronized } = options;
   /** The recent entries of votes that aren't known to be chosen have no rows yet. */
   const unstored: EntryRow[] = [];
+  const openVoteOf = (register: CounterRegister) => (self === null ? null : openVote(register, commitPoint));
+  const stateOf = (register: CounterRegister | null) =>
+    (register && (openVoteOf(register) ?? register.chosen)?.state) ?? zero;
+  const requests = new FinishedRequests(snapshot, (name) => stateOf(snapshot.register(name)));
+  const time = isSynchronized ? now : null;
+  for (const row of snapshot.unfinished) {
+    requests.finish(row, time);
+    yield null;
+  }
   let incomplete = 0;
   for (const [name, { register, pending }] of snapshot.counters()) {
-    const open = self === null ? null : openVote(register, commitPoint);
-    const state = (open ?? register.chosen)?.state ?? zero;
-    if (open !== null) unstored.push(...rowsAbove(state.entries, name, commitPoint));
+    const state = stateOf(register);
+    const rows = openVoteOf(register) === null ? [] : rowsAbove(state.entries, name, commitPoint);
+    for (const row of rows) requests.finish(row, time);
+    unstored.push(...rows);
     if (compareVotes(state.entries.floor, commitPoint) > 0) incomplete += 1;
-    let value = isSynchronized ? currentValue(valueIn(state), now, acks.version) : valueIn(state);
+    let value = requests.valueOf(name, state);
+    if (isSynchronized) value = currentValue(value, now, acks.version);
     for (const { number, amount } of self === null ? [] : batchesOf(pending))
       if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now);
     yield value.exists || value.holds !== null ? recordOf(name, value) : null;
   }
   unstored.sort(compareRows);
-  for (const row of merged(snapshot.entries(), unstored))
-    yield row.expiresAt > acks.horizon ? entryRecordOf(row) : null;
+  for (const stored of merged(snapshot.entries(), unstored)) {
+    const row = requests.rowOf(stored);
+    yield row !== null && row.expiresAt > acks.horizon ? entryRecordOf(row) : null;
+  }
   return incomplete;
 }
 

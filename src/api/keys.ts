@@ -3,7 +3,7 @@
 import { hash } from 'node:crypto';
 import { ByteWriter } from '../bytes.ts';
 import { digestFrom, HASH_LENGTH } from '../counter/digest.ts';
-import { ID_LENGTH, type Key } from '../counter/entry.ts';
+import { ID_LENGTH, type Key, NAMESPACES } from '../counter/entry.ts';
 import { type AnyOperation, encodeOperation, type KeyedOperation } from '../counter/operation.ts';
 import { int64Add } from '../counter/ops/add.ts';
 import type { PlaceHold } from '../counter/ops/hold.ts';
@@ -11,9 +11,6 @@ import { MAX_KEY_BYTES, MAX_SEQUENCE_LEAD_MS, SEQUENCE_RETENTION_MS } from '../l
 
 /** A key that isn't attached to a request yet. */
 export type KeyName = Omit<Key, 'digest'>;
-
-/** The first character of an entry's ID. */
-const NAMESPACES = { key: 'k', sequence: 's', hold: 'h' } as const;
 
 function idOf(namespace: keyof typeof NAMESPACES, text: string): string {
   return NAMESPACES[namespace] + hash('sha256', text, 'base64url').slice(0, ID_LENGTH - 1);

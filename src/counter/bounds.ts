@@ -1,6 +1,6 @@
 /** Admission: whether an amount fits within a request's bounds and rate limits. Additions and holds share this rule. */
 import type { ByteReader, ByteWriter } from '../bytes.ts';
-import { MAX_LIMITS, MAX_WINDOWS, MAX_WINDOWS_V1_0 } from '../limits.ts';
+import { CONTENTION_RETRY_MS, MAX_LIMITS, MAX_WINDOWS, MAX_WINDOWS_V1_0 } from '../limits.ts';
 import { periodEnds } from './calendar.ts';
 import { type Holds, held, heldIn, heldOnlyIn } from './hold-groups.ts';
 import {
@@ -26,6 +26,7 @@ import {
   periodAfter,
   type Value,
   valueWith,
+  withoutUnfinished,
 } from './value.ts';
 import { type ClusterVersion, V1_1 } from './version.ts';
 
@@ -106,6 +107,38 @@ export function admit(
   now: number,
   version: ClusterVersion,
   exemptions = NO_EXEMPTIONS,
+): Admitted | Rejected {
+  const result = check(value, amount, bounds, now, version, exemptions);
+  const settled = result.type === 'out of bounds' ? withoutUnfinished(value) : value;
+  if (result.type === 'admitted' || settled === value) return result;
+  // Unfinished holds may be aborted within milliseconds, so they must not make a client wait for the end of a window.
+  const without = check(settled, amount, bounds, now, version, exemptions);
+  const soon = Math.min(result.retryAt ?? Infinity, now + CONTENTION_RETRY_MS);
+  return {
+    ...result,
+    retryAt: without.type === 'admitted' ? soon : without.retryAt && Math.max(soon, without.retryAt),
+  };
+}
+
+/** Whether `amount` was rejected only because of unfinished holds. */
+export function isContention(
+  { type, value }: Rejected,
+  amount: bigint,
+  bounds: Bounds,
+  now: number,
+): boolean {
+  const settled = withoutUnfinished(value);
+  const fits = (one: Value) => check(one, amount, bounds, now, V1_1, NO_EXEMPTIONS).type === 'admitted';
+  return type === 'out of bounds' && settled !== value && fits(settled) && !fits(value);
+}
+
+function check(
+  value: Value,
+  amount: bigint,
+  bounds: Bounds,
+  now: number,
+  version: ClusterVersion,
+  exemptions: Exemptions,
 ): Admitted | Rejected {
   const { limits, expiry } = bounds;
   const { force } = exemptions;

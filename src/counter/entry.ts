@@ -4,12 +4,14 @@
  */
 
 import { ByteReader, ByteWriter, MalformedError } from '../bytes.ts';
+import { MAX_ALL_OR_NOTHING, MAX_NAME_BYTES, MAX_RETENTION_MS, MAX_TIME_MS } from '../limits.ts';
 import { type Bounds, decodeBounds, encodeBounds } from './bounds.ts';
 import { decodeDigest } from './digest.ts';
 import { decodeResult, encodeResult, type HoldStatus, type OperationResult } from './result.ts';
 
 /** An entry's ID has one character for its namespace, and 132 bits of a SHA-256 hash in base64url. */
 export const ID_LENGTH = 23;
+export const NAMESPACES = { key: 'k', sequence: 's', hold: 'h' } as const;
 
 /** Names the entry that an operation reads and writes. The origin computes it (src/api/keys.ts). */
 export interface Key {
@@ -20,6 +22,8 @@ export interface Key {
   readonly retention: number;
   /** Set if the key is a UUIDv7 with a sequence number. All numbers of a UUID share one entry. */
   readonly sequence: { readonly createdAt: number; readonly number: number } | null;
+  /** Dates the operation back to this Unix time in milliseconds, so that it times out earlier. Only its origin sees it. */
+  readonly startedAt?: number;
   /** Forbids creating the entry, as if the node were full. It is set when the client has used up its quota of new keys. */
   readonly mustExist?: boolean;
   /** Also forbids replacing the entry with that of a new request, which could create the counter. Since version 1.1. */
@@ -58,14 +62,23 @@ export interface Hold {
   readonly prepaid?: readonly { readonly tag: number; readonly overflow: bigint }[];
   /** Once a commit was rejected, a delayed duplicate of it must not count. */
   readonly hasRejectedCommit: boolean;
+  /** When an unfinished hold was placed. Once it is committed: when the last hold of its request was. */
+  readonly placedAt?: number;
+  /** What recovery needs to know about an all-or-nothing request. Only an unfinished hold has it. */
+  readonly request?: { readonly others: readonly string[]; readonly retention: number };
 }
+
+/** A part of an all-or-nothing request that is neither committed nor aborted yet (docs/protocol.md, "Recovery"). */
+export type UnfinishedHold = Hold &
+  Required<Pick<Hold, 'placedAt' | 'request'>> & { readonly digest: string };
 
 export type Content = Response | Hold;
 
 export const STORED_STATUSES = ['held', 'committed', 'voided', 'rejected'] as const;
 
 /** A hold starts with 1, plus these flags, plus ONE_STATUS times the index of its status. A response starts with 0. */
-const [HAS_DIGEST, HAS_REJECTED_COMMIT, ONE_STATUS, HAS_PREPAID, HOLD_HEADS] = [1, 2, 4, 16, 32];
+const [HAS_DIGEST, HAS_REJECTED_COMMIT, ONE_STATUS, HAS_PREPAID] = [1, 2, 4, 16];
+const [HAS_PLACEMENT, HAS_REQUEST, HOLD_HEADS] = [32, 64, 128];
 
 const writer = new ByteWriter();
 
@@ -80,11 +93,13 @@ export function encodeContent(content: Content): string {
     encodeResult(to, content.result);
     return to.toString();
   }
-  const { digest, status, hasRejectedCommit, prepaid } = content;
+  const { digest, status, hasRejectedCommit, prepaid, placedAt, request } = content;
   const flags =
     (digest === null ? 0 : HAS_DIGEST) +
     (hasRejectedCommit ? HAS_REJECTED_COMMIT : 0) +
-    (prepaid === undefined ? 0 : HAS_PREPAID);
+    (prepaid === undefined ? 0 : HAS_PREPAID) +
+    (placedAt === undefined ? 0 : HAS_PLACEMENT) +
+    (request === undefined ? 0 : HAS_REQUEST);
   to.natural(1 + flags + ONE_STATUS * STORED_STATUSES.indexOf(status));
   if (digest !== null) to.characters(digest);
   to.integer(content.amount);
@@ -99,7 +114,46 @@ export function encodeContent(content: Content): string {
       to.natural(tag);
       to.integer(overflow);
     });
+  if (placedAt !== undefined) to.natural(placedAt);
+  if (request !== undefined) {
+    to.list(request.others, (name) => to.text(name));
+    to.natural(request.retention);
+  }
   return to.toString();
+}
+
+/** Whether an encoded entry is an unfinished hold. */
+export function isUnfinished(encoded: string): boolean {
+  return encoded.charCodeAt(0) > HAS_REQUEST;
+}
+
+/** Null if the encoded entry is anything else, or is malformed. */
+export function unfinishedHold(encoded: string): UnfinishedHold | null {
+  const hold = isUnfinished(encoded) ? unlessMalformed(decodeContent, encoded) : undefined;
+  const isComplete = hold?.type === 'hold' && hold.digest !== null && hold.placedAt !== undefined;
+  return isComplete && hold.request !== undefined ? (hold as UnfinishedHold) : null;
+}
+
+/**
+ * The contents of entries and verdicts are not validated on arrival, which would cost every node more than the rest of the
+ * vote. Instead, the one node that decodes them must get by without them. Returns undefined if they are malformed.
+ */
+export function unlessMalformed<T>(decode: (encoded: string) => T, encoded: string): T | undefined {
+  try {
+    return decode(encoded);
+  } catch (error) {
+    if (error instanceof MalformedError) return undefined;
+    throw error;
+  }
+}
+
+/** Reads the names of a request's other counters. */
+export function decodeOthers(from: ByteReader): string[] {
+  return Array.from({ length: from.choice(MAX_ALL_OR_NOTHING, 'other counters') }, () => {
+    const name = from.text('counter', MAX_NAME_BYTES);
+    if (name === '') throw new MalformedError('counter', 'at least 1 byte', name);
+    return name;
+  });
 }
 
 /** Throws a MalformedError. */
@@ -132,6 +186,10 @@ export function readContent(from: ByteReader): Content {
         tag: readTag(from),
         overflow: from.integer('overflow'),
       })),
+    }),
+    ...((head & HAS_PLACEMENT) !== 0 && { placedAt: from.choice(MAX_TIME_MS, 'time of a hold') }),
+    ...((head & HAS_REQUEST) !== 0 && {
+      request: { others: decodeOthers(from), retention: from.choice(MAX_RETENTION_MS + 1, 'retention') },
     }),
   };
 }

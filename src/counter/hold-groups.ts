@@ -3,7 +3,7 @@
  * details are in its entry. A hold is live exactly as long as the value contains its group.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import { MAX_HOLD_GROUPS, MAX_TIME_MS, MAX_WINDOWS } from '../limits.ts';
+import { MAX_HOLD_GROUPS, MAX_TIME_MS, MAX_WINDOWS, MIN_RETENTION_MS } from '../limits.ts';
 
 export interface HoldGroup {
   /** Identifies the group. Its expiry can't, because a clock that is behind may create it again. */
@@ -94,9 +94,34 @@ export function nextGeneration(holds: Holds | null): Holds | null {
   return { generation: holds.generation + 1, groups };
 }
 
-/** Merges all groups into the last one. That is all that a response needs, or an operation that doesn't touch a hold. */
+/** The groups of unfinished holds expire after this time, which no clock reaches. */
+const NEVER = MAX_TIME_MS / 2;
+
+/**
+ * The `ends` of an unfinished hold that is placed at `time`. Each minute has its own group, so the group is gone before any
+ * outcome of its holds is purged. That is how a node that missed an outcome recognizes its row as obsolete.
+ */
+export function unfinishedExpiry(time: number): number {
+  return NEVER + Math.floor(time / (MIN_RETENTION_MS / 2));
+}
+
+export function isUnfinishedGroup({ ends }: HoldGroup): boolean {
+  return ends >= NEVER;
+}
+
+/**
+ * Merges the groups into at most two: one of unfinished holds, and one of all others. That is all that a response needs, or
+ * an operation that doesn't touch a hold.
+ */
 export function summarized(holds: Holds | null): Holds | null {
   if (holds === null || holds.groups.length === 1) return holds;
+  const { generation, groups } = holds;
+  const at = groups.findIndex(isUnfinishedGroup);
+  const parts = at <= 0 ? [groups] : [groups.slice(0, at), groups.slice(at)];
+  return { generation, groups: parts.map((part, tag) => mergedGroup({ generation, groups: part }, tag)) };
+}
+
+function mergedGroup(holds: Holds, tag: number): HoldGroup {
   const { groups } = holds;
   let count = 0;
   const shares: Share[] = [];
@@ -106,8 +131,7 @@ export function summarized(holds: Holds | null): Holds | null {
   }
   const { ends } = groups.at(-1) as HoldGroup;
   const metered = shares.map((share) => ({ ...share, amount: totalOf(groups, share) }));
-  const all = { tag: 0, ends, count, up: held(holds, 'up'), down: held(holds, 'down'), metered };
-  return { generation: holds.generation, groups: [all] };
+  return { tag, ends, count, up: held(holds, 'up'), down: held(holds, 'down'), metered };
 }
 
 /**

@@ -1,4 +1,6 @@
 /** What the operations on holds share: finding a hold's group, moving it, and reporting its status. */
+
+import { isPair, isSameRequest } from './digest.ts';
 import type { Content, Hold } from './entry.ts';
 import { type HoldGroup, moved, type Reservation } from './hold-groups.ts';
 import type { EntryOutcome } from './kind.ts';
@@ -11,6 +13,19 @@ export function rejectedHold(digest: string | null): Hold {
   const bounds = { min: null, max: null, limits: [], expiry: null };
   const unplaced = { ends: 0, generation: 0, group: 0, meters: [], hasRejectedCommit: false };
   return { type: 'hold', digest, status: 'rejected', amount: 0n, committed: 0n, bounds, ...unplaced };
+}
+
+/** Whether `content` belongs to the request. A part's pair matches only a pair, so that its attempt notices an entry from 1.0. */
+export function isOwnHold(content: Content, digest: string, isPart: boolean): content is Hold {
+  if (content.type !== 'hold') return false;
+  if (content.digest === null) return true;
+  if (isPart && isPair(digest) && !isPair(content.digest)) return false;
+  return isSameRequest(content.digest, digest);
+}
+
+/** The hold without what only recovery needs. */
+export function finished({ request: _request, placedAt: _placedAt, ...hold }: Hold): Hold {
+  return hold;
 }
 
 /** The group of a live hold, or null if the hold isn't live. No clock decides that, because clocks go back. */
@@ -51,6 +66,7 @@ export function reported(result: OperationResult, hold: Hold): OperationResult {
     status: isExpired ? 'expired' : hold.status,
     amount: hold.status === 'committed' ? hold.committed : hold.amount,
     expiresAt: hold.status === 'rejected' ? 0 : hold.ends,
+    ...(hold.placedAt !== undefined && { placedAt: hold.placedAt }),
   };
   return withHold(result, report);
 }

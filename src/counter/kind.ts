@@ -33,12 +33,16 @@ export interface Kind<O extends { readonly type: string }> extends AnyKind<O> {
 
 /** A kind of operation that reads and writes an entry itself. It always has a key, and only the proposer runs it. */
 export interface EntryKind<O extends { readonly type: string }> extends AnyKind<O> {
+  /** Lets the operation create its entry even if the node is full. */
+  readonly ignoresMaxKeys?: true;
   /** `value` has already been expired as of `input.now`. */
   apply(value: Value, operation: O, input: EntryInput): EntryOutcome;
 }
 
 export interface EntryInput {
   readonly now: number;
+  /** `now`, or the horizon if that is later. No entry that has expired outlasted it. */
+  readonly keyTime: number;
   readonly version: ClusterVersion;
   readonly key: Key;
   /** What the key's entry contains, or null if there is none or it has expired. */

@@ -84,7 +84,7 @@ interface KeyedRequest {
   readonly request: number;
   readonly operation: KeyedOperation;
   readonly deadline: number;
-  /** When it arrived, as Unix time in milliseconds. */
+  /** When it arrived or its attempt started, as Unix time in milliseconds. */
   readonly time: number;
   /** The batch that it was last sent in, which may have applied it. */
   sent: Position | null;
@@ -172,11 +172,16 @@ export class OperationBatcher {
   enqueue(request: number, operation: BatchedOperation, isLast: boolean): void {
     const { environment } = this.#context;
     if (operation.key !== undefined) {
+      const time = Math.min(environment.time, operation.key.startedAt ?? Infinity);
       // Once proposers ignore an operation, it would only hold up the ones behind it.
+      if (time + KEYED_COMMAND_TIMEOUT_MS <= environment.time) {
+        this.#context.effects.reply(request, { type: 'operation rejected' });
+        return;
+      }
       const deadline =
         environment.now + Math.min(environment.commitTimeout, KEYED_COMMAND_TIMEOUT_MS / TICK_MS);
       this.#keyed ??= [];
-      this.#keyed.push({ request, operation, deadline, time: environment.time, sent: null });
+      this.#keyed.push({ request, operation, deadline, time, sent: null });
       return;
     }
     const deadline = environment.now + environment.commitTimeout;
@@ -211,7 +216,7 @@ export class OperationBatcher {
       number: environment.openBatch(),
       operations: requests.map(({ operation }) => operation),
       keyed: keyed === NONE ? NONE : keyed.map(({ operation }) => keyedAt(operation, environment.version)),
-      time: keyed === NONE ? 0 : (keyed[0] as KeyedRequest).time,
+      time: keyed === NONE ? 0 : Math.min(...keyed.map(({ time }) => time)),
     };
     this.#inFlight = {
       command,

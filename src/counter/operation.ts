@@ -10,6 +10,7 @@ import { commitHold } from './ops/commit-hold.ts';
 import { remove } from './ops/delete.ts';
 import { expire } from './ops/expire.ts';
 import { extendHold } from './ops/extend-hold.ts';
+import { fenceHold } from './ops/fence-hold.ts';
 import { get } from './ops/get.ts';
 import { getHold } from './ops/get-hold.ts';
 import { hold } from './ops/hold.ts';
@@ -37,6 +38,7 @@ const ENTRY_KINDS = {
   'commit-hold': commitHold,
   'void-hold': voidHold,
   'extend-hold': extendHold,
+  'fence-hold': fenceHold,
   'get-hold': getHold,
   'restore-entry': restoreEntry,
 };
@@ -63,6 +65,10 @@ function kindOf({ type }: Operation): Kind<Operation> {
 
 export function isEntryOperation(operation: AnyOperation): operation is EntryOperation {
   return operation.type in ENTRY_KINDS;
+}
+
+export function ignoresMaxKeys(operation: AnyOperation): boolean {
+  return isEntryOperation(operation) && entryKindsByType[operation.type].ignoresMaxKeys === true;
 }
 
 export function applyEntryOperation(

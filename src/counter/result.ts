@@ -37,6 +37,8 @@ export interface HoldReport {
   readonly amount: bigint;
   /** When the hold expires or would have, as Unix time in milliseconds. It is 0 if the hold was never placed. */
   readonly expiresAt: number;
+  /** See `Hold.placedAt`. */
+  readonly placedAt?: number;
 }
 
 export type OperationResult = {
@@ -82,9 +84,10 @@ export function encodeResult(to: ByteWriter, result: OperationResult): void {
   if (before !== null) to.integer(value.total - before);
   if (retryAt !== null) to.natural(retryAt);
   if (hold === undefined) return;
-  to.natural(HOLD_STATUSES.indexOf(hold.status));
+  to.natural(HOLD_STATUSES.indexOf(hold.status) + (hold.placedAt === undefined ? 0 : HOLD_STATUSES.length));
   to.integer(hold.amount);
   to.natural(hold.expiresAt);
+  if (hold.placedAt !== undefined) to.natural(hold.placedAt);
 }
 
 export function decodeResult(from: ByteReader): OperationResult {
@@ -102,11 +105,12 @@ export function decodeResult(from: ByteReader): OperationResult {
       ? { type, before, value, applied: value.total - (before ?? 0n) }
       : { type, before, value, retryAt };
   if ((head & HAS_HOLD) === 0) return result;
-  const status = from.oneOf(HOLD_STATUSES, 'hold status');
+  const status = from.choice(2 * HOLD_STATUSES.length, 'hold status');
   return withHold(result, {
-    status,
+    status: HOLD_STATUSES[status % HOLD_STATUSES.length] as HoldStatus,
     amount: from.integer('hold amount'),
     expiresAt: from.natural('hold expiry'),
+    ...(status >= HOLD_STATUSES.length && { placedAt: from.natural('time of a hold') }),
   });
 }
 

@@ -12,6 +12,8 @@ import {
   heldIn,
   heldOnlyIn,
   holdsAt,
+  holdsOf,
+  isUnfinishedGroup,
   nextGeneration,
   prepaidIn,
   summarized,
@@ -144,6 +146,19 @@ export function valueWith(
   const next =
     kind === 'idle' && ends > own ? { from, ends, kind, extension: ends - own } : { from, ends, kind };
   return { total, exists, period: next, meters, holds };
+}
+
+/** The value as if all its unfinished holds were aborted. Returns `value` itself if it has none. */
+export function withoutUnfinished(value: Value): Value {
+  const { total, exists, period, meters, holds } = value;
+  const at = holds?.groups.findIndex(isUnfinishedGroup) ?? -1;
+  if (holds === null || at < 0) return value;
+  return valueWith(total, exists, period, meters, holdsOf(holds.generation, holds.groups.slice(0, at)));
+}
+
+/** When the counter expires, as clients see it, or null if it has no TTL. Unfinished holds can delay that briefly. */
+export function expiresAt(value: Value, now: number): number | null {
+  return value.period && Math.max(now, withoutUnfinished(value).period?.ends ?? now);
 }
 
 /** The value with only the totals of its holds, which is much smaller. */

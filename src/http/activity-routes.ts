@@ -6,7 +6,7 @@ import type { Metrics } from '../api/metrics.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { held } from '../counter/hold-groups.ts';
 import { isMeterOf, type Limit, type Meter } from '../counter/meters.ts';
-import { NOTHING, type Value, valueAt } from '../counter/value.ts';
+import { expiresAt, NOTHING, type Value, valueAt } from '../counter/value.ts';
 import { DEFAULT_TOP, HISTORY_INTERVAL_MS, MAX_TOP, TOP_WINDOW_MS } from '../limits.ts';
 import { type Answer, type Headers, heldOf, respond } from './answer.ts';
 import { demand } from './authenticator.ts';
@@ -87,7 +87,7 @@ function detailsOf(name: string, { vote, time }: Read, bounds: UpperBounds | nul
     name,
     value: `${value.total}`,
     exists: value.exists,
-    ttlMs: until(value.period?.ends ?? null),
+    ttlMs: until(expiresAt(value, time)),
     held: heldOf(value),
     holds: { count: value.holds?.groups.reduce((sum, { count }) => sum + count, 0) ?? 0 },
     meters: ofMax === null ? meters : [describe('max', ofMax, true), ...meters],

@@ -8,6 +8,7 @@ import { quote } from '../api/quote.ts';
 import { admit } from '../counter/bounds.ts';
 import { GET_HOLD } from '../counter/ops/get-hold.ts';
 import type { Rejected } from '../counter/result.ts';
+import { V1_1 } from '../counter/version.ts';
 import { GENERATED_KEY_RETENTION_MS, MAX_ALL_OR_NOTHING } from '../limits.ts';
 import {
   type Answer,
@@ -125,7 +126,7 @@ function answerOf(result: AllOrNothingResult, call: Call, here: Here): Answer {
     case 'ended':
       return holdAnswerOf(result.cause, call.id as string, here);
     case 'unfinished':
-      return unfinishedAnswer(result, call);
+      return unfinishedAnswer(result, call, here);
     case 'too many keys':
       return keyProblem(result.type, here.keyTime);
     case 'unavailable':
@@ -158,6 +159,9 @@ function holdAnswerOf(reply: PartResult, id: string, here: Here): Answer {
   return answer.status === 200 ? answer : blaming(reply.part.name, answer);
 }
 
+const ABORTED =
+  'the cluster aborted this request, so nothing was counted; send it again with a new Idempotency-Key';
+
 function rejectedAnswer(cause: PartResult, { id }: Call, here: Here): Answer {
   const { part, time } = cause;
   const { name } = part;
@@ -165,11 +169,11 @@ function rejectedAnswer(cause: PartResult, { id }: Call, here: Here): Answer {
   const isEnded = result.type === 'hold ended';
   if (id !== null && (isEnded || result.type === 'hold mismatch')) return holdAnswerOf(cause, id, here);
   if (result.type === 'hold mismatch') return blaming(name, keyProblem('reused', here.keyTime));
-  if (!isEnded && result.type !== 'out of bounds')
-    return blaming(name, rejectionAnswer(name, part, result, time));
+  if (isEnded) return problem('request-aborted', ABORTED, { 'Counter-Outcome': 'refused' });
+  if (result.type !== 'out of bounds') return blaming(name, rejectionAnswer(name, part, result, time));
   // A stored decision doesn't have its reason, so a retry explains it by the current value, if that still rejects the amount.
   const current = admit(result.value, part.amount, part, time, here.clusterVersion);
-  if (!isEnded && current.type !== 'admitted')
+  if (current.type !== 'admitted')
     return blaming(name, rejectionAnswer(name, part, { ...result, type: current.type }, time));
   const key = id === null ? 'Idempotency-Key' : 'hold ID';
   return blaming(name, rejectedEarlier(rejectionAnswer(name, part, result, time), key));
@@ -186,14 +190,16 @@ function blaming(name: string, answer: Answer): Answer {
 function unfinishedAnswer(
   { name, isStuck }: AllOrNothingResult & { readonly type: 'unfinished' },
   { id, canRetry }: Call,
+  { clusterVersion }: Here,
 ): Answer {
   const cause = isStuck ? 'lost its hold, and the amount no longer fits' : 'did not confirm in time';
   const state = id === null ? 'some amounts may be counted and others held' : 'some holds may be placed';
-  const retry = `retry with the same ${id === null ? 'Idempotency-Key' : 'hold ID'} to end in all or none`;
-  const advice = isStuck
-    ? 'a retry cannot complete the request'
-    : canRetry
-      ? retry
-      : 'without an Idempotency-Key, the request cannot be completed';
+  const retry = `retry with the same ${id === null ? 'Idempotency-Key' : 'hold ID'}`;
+  let advice = canRetry
+    ? `${retry} to end in all or none`
+    : 'without an Idempotency-Key, the request cannot be completed';
+  if (isStuck) advice = 'a retry cannot complete the request';
+  else if (id === null && clusterVersion >= V1_1)
+    advice = `the cluster will count all or none${canRetry ? `; ${retry} to learn which` : ''}`;
   return problem('outcome-unknown', `counter ${quote(name)} ${cause}, so ${state}; ${advice}`, {}, { name });
 }

@@ -6,7 +6,7 @@ import type { Read, Unavailable, Unknown } from '../api/execute.ts';
 import type { ConfigResult, NodeService, Readiness } from '../api/service.ts';
 import type { Address } from '../cluster/configuration.ts';
 import { held } from '../counter/hold-groups.ts';
-import { NOTHING, type Value, valueAt } from '../counter/value.ts';
+import { expiresAt, NOTHING, type Value, valueAt } from '../counter/value.ts';
 import { ERROR_HEADER, ERRORS, type ErrorCode, problemType } from '../error-codes.ts';
 import { LINGER_MS } from '../limits.ts';
 import type { VoteId } from '../paxos/ballot.ts';
@@ -283,11 +283,12 @@ function valueAnswer(
   slot: string,
   headers: Record<string, string>,
 ): ValueAnswer {
-  const { total, period, holds } = value;
+  const { total, holds } = value;
+  const ends = expiresAt(value, now);
   const text = total.toString();
   const json = { name, value: text, held: heldOf(value), slot };
   // The TTL is relative, so the client's clock doesn't matter.
-  if (period !== null) headers['Counter-TTL-Ms'] = `${Math.max(0, Math.ceil(period.ends - now))}`;
+  if (ends !== null) headers['Counter-TTL-Ms'] = `${Math.ceil(ends - now)}`;
   if (holds !== null) headers['Counter-Held'] = json.held;
   return { status: 200, headers, text, json };
 }

@@ -145,7 +145,7 @@ function networkOf(header: string, addresses: string): string {
 /** Translates the response to the addition for a gateway, which forwards the end user's request only after a 200. */
 function verdictOf(answer: Answer, { rejectionStatus: status, failsOpen }: Policy): Answer {
   if (answer.status === 200) return answer;
-  if (answer.json.code === 'quota-exceeded' || answer.json.code === 'out-of-bounds') {
+  if (['quota-exceeded', 'out-of-bounds', 'contention'].includes(`${answer.json.code}`)) {
     const headers = pick(answer.headers, ['RateLimit', 'RateLimit-Policy', 'Retry-After']);
     const members = { status, title: reasonPhrase(status) };
     return { ...problem('rate-limited', 'rate limit exceeded', headers, members), status };

@@ -195,7 +195,7 @@ function replicationMetrics({ isLeader, term, commitLag, catchUps }: NodeStats):
   ];
 }
 
-function storeMetrics({ records, purged, keys }: NodeStats, { disk }: Metrics): readonly Metric[] {
+function storeMetrics({ records, purged, keys, recovery }: NodeStats, { disk }: Metrics): readonly Metric[] {
   // An unknown amount has no sample, because 0 would trigger alerts.
   return [
     gauge(
@@ -211,6 +211,16 @@ function storeMetrics({ records, purged, keys }: NodeStats, { disk }: Metrics): 
       keys.max,
     ),
     counter('quorate_purged_keys_total', 'Total number of expired keys and holds purged.', keys.purged),
+    gauge(
+      'quorate_unfinished_request_age_seconds',
+      'Age of the oldest unfinished all-or-nothing request, or 0.',
+      recovery.unfinishedAge,
+    ),
+    counter(
+      'quorate_recovered_requests_total',
+      'Total number of all-or-nothing requests finished by recovery.',
+      recovery.recovered,
+    ),
     gauge('quorate_store_size_bytes', 'Disk space used by the data directory.', disk.used ?? []),
     gauge('quorate_disk_free_bytes', "Free space on the data directory's file system.", disk.free ?? []),
   ];

@@ -1,13 +1,13 @@
 /** Reports how much of a request's limits is left: in the RateLimit headers, in rejections, and on the quota route. */
 import type { Read } from '../api/execute.ts';
 import type { Address } from '../cluster/configuration.ts';
-import { admit, type Bounds, boundsAt, fitsNoWindow, roomBelow } from '../counter/bounds.ts';
+import { admit, type Bounds, boundsAt, fitsNoWindow, isContention, roomBelow } from '../counter/bounds.ts';
 import { partsOf } from '../counter/calendar.ts';
 import { held, heldIn, prepaidIn } from '../counter/hold-groups.ts';
 import { isMeterOf, type Limit, reportedMeter, roomAt, usedIn } from '../counter/meters.ts';
 import { saturated } from '../counter/ops/add.ts';
 import type { Rejected } from '../counter/result.ts';
-import { NOTHING, type Value, valueAt } from '../counter/value.ts';
+import { expiresAt, NOTHING, type Value, valueAt, withoutUnfinished } from '../counter/value.ts';
 import type { ClusterVersion } from '../counter/version.ts';
 import type { ErrorCode } from '../error-codes.ts';
 import { MAX_OPERATION_DIGITS, MAX_WINDOW_MS, MAX_WINDOWS_V1_0 } from '../limits.ts';
@@ -41,7 +41,7 @@ function quotasOf(bounds: Bounds, value: Value, now: number): Quota[] {
   const quotas = limits.map((limit) => quotaOf(limit, value, now));
   // A quota is never negative.
   if (expiry?.type !== 'window' || max === null || max < 0n) return quotas;
-  const ends = value.period?.ends ?? null;
+  const ends = expiresAt(value, now);
   const usage = { used: value.total, held: held(value.holds, 'up'), resetsAt: ends, growsAt: ends };
   return [{ policy: spanOf(expiry.time), max, length: expiry.time, ...usage }, ...quotas];
 }
@@ -172,18 +172,24 @@ export function rejectionAnswer(name: string, charge: Charge, result: Rejected, 
   const { type, value } = result;
   const amount = charge.saturates ? saturated(value, charge.amount, charge) : charge.amount;
   const retryAt = fitsNoWindow(amount, charge, value) ? null : result.retryAt;
-  const [code, reason] = admissionFailure(result) ?? [
+  const isContended = isContention(result, charge.amount, charge, now);
+  const [code, reason] = (isContended ? CONTENTION : admissionFailure(result)) ?? [
     retryAt === null ? 'out-of-bounds' : 'quota-exceeded',
     describeViolation(charge, value, now),
   ];
   const wait: Headers = retryAt === null ? {} : { 'Retry-After': `${secondsOf(retryAt - now)}` };
-  const quotas = quotasOf(charge, value, now);
+  const quotas = quotasOf(charge, withoutUnfinished(value), now);
   const headers = { 'Counter-Outcome': 'refused', ...wait, ...rateLimitHeaders(quotas, now) };
   const bounds = { ...(min === null ? {} : { min: `${min}` }), ...(max === null ? {} : { max: `${max}` }) };
   const known = type === 'too large' ? {} : { value: `${value.total}`, held: heldOf(value) };
   const violated = code === 'quota-exceeded' ? { 'violated-policies': violatedBy(amount, quotas) } : {};
   return problem(code, `${reason}; nothing was changed`, headers, { name, ...known, ...bounds, ...violated });
 }
+
+const CONTENTION = [
+  'contention',
+  'all-or-nothing requests in flight have reserved the remaining capacity',
+] as const;
 
 /** The names of the policies that have no room for `amount`. */
 function violatedBy(amount: bigint, quotas: readonly Quota[]): string[] {

@@ -1,3 +1,4 @@
+import { Recovery } from '../api/recovery.ts';
 import { type Address, type NodeChange, viewOf } from '../cluster/configuration.ts';
 import { NodeEnvironment, type NodeEnvironmentOptions } from '../cluster/environment.ts';
 import type { Instance } from '../cluster/instance.ts';
@@ -25,8 +26,9 @@ import { withReadErrors } from '../store/store.ts';
 import { CatchUp } from '../sync/catch-up.ts';
 import { Election, type Freshness } from '../sync/election.ts';
 import { Follower } from '../sync/follower.ts';
+import { Horizon } from '../sync/horizon.ts';
 import { Purge } from '../sync/purge.ts';
-import { type SnapshotReply, Snapshots, type SurveyReply } from '../sync/snapshots.ts';
+import { type Opened, type SnapshotReply, Snapshots, type SurveyReply } from '../sync/snapshots.ts';
 import type { TraceRecorder } from '../trace/recorder.ts';
 
 export interface CoreOptions
@@ -51,6 +53,8 @@ export interface CoreOptions
   readonly maxRecentBytes?: number;
   /** Tests lower this to stand in for an older release. */
   readonly supportedVersion?: ClusterVersion;
+  /** Tests lower this to make recovery race with coordinators. The default is RECOVERY_DELAY_TICKS. */
+  readonly recoveryDelay?: number;
   readonly inputsPerTurn?: number;
   readonly pageSize?: number;
   readonly tracing?: TraceRecorder | undefined;
@@ -68,6 +72,10 @@ export interface CoreStats {
   readonly purgedEntries: number;
   readonly catchUps: number;
   readonly fullResyncs: number;
+  /** The all-or-nothing requests that this node has recovered. */
+  readonly recovered: number;
+  /** The age of its oldest unfinished hold in milliseconds, or 0. */
+  readonly unfinishedAge: number;
   /** The number of counters that have work in flight. */
   readonly inFlight: number;
 }
@@ -94,6 +102,8 @@ export class Core implements LocalNode {
   readonly #resubmission: Resubmission;
   readonly #values: Values;
   readonly #snapshots: Snapshots;
+  readonly #horizon: Horizon;
+  readonly #recovery: Recovery;
   readonly #requests = new Requests();
   /** The last tick in which this node saw a write, from a client or from the leader. */
   #usedAt = -Infinity;
@@ -154,7 +164,6 @@ export class Core implements LocalNode {
       isInUse,
     });
     engine.shared.passedTarget = (name) => this.#catchUp.passedTarget(name);
-    this.#purge = new Purge({ ...options, engine, isInUse });
     this.#values = new Values(engine, options.clock, (counter, done) => this.read(counter, false, done));
     this.#snapshots = new Snapshots({
       ...options,
@@ -164,10 +173,29 @@ export class Core implements LocalNode {
         this.#readRound(counter, false, this.#environment.now + options.readTimeout, done),
       clientWrites: () => this.#clientWrites,
     });
+    this.#horizon = new Horizon(engine, this.#snapshots);
+    this.#purge = new Purge({ ...options, engine, horizon: this.#horizon, isInUse });
+    this.#recovery = this.#createRecovery();
     this.#resubmission = new Resubmission(engine);
     options.tracing?.entered(this.#environment);
     options.tracing?.restored(engine);
     this.#upgrade.review();
+  }
+
+  #createRecovery(): Recovery {
+    return new Recovery({
+      horizon: this.#horizon,
+      recoveryDelay: this.#options.recoveryDelay,
+      isLeader: () => this.#election.term !== null,
+      isAble: () => this.hasMajority && this.#environment.isSynchronized,
+      // Recovery frees capacity and limits its own concurrency, so it is exempt from load shedding.
+      send: (counter, operation, done) => {
+        const rejection = this.#rejection();
+        this.#enqueue(counter, operation, rejection?.type === 'overloaded' ? null : rejection, (reply) =>
+          done(reply.type === 'applied' ? reply : null),
+        );
+      },
+    });
   }
 
   /**
@@ -229,6 +257,11 @@ export class Core implements LocalNode {
       purged: this.#purge.purged,
       purgedEntries: this.#purge.purgedEntries,
       ...this.#catchUp.completed,
+      recovered: this.#recovery.recovered,
+      unfinishedAge: Math.max(
+        0,
+        this.#environment.time - (this.#engine.attempt(() => this.#horizon.oldestPlacement) ?? Infinity),
+      ),
       inFlight: rows.inFlight.length,
     };
   }
@@ -243,9 +276,14 @@ export class Core implements LocalNode {
 
   apply(counter: string, operation: BatchedOperation, done: Done): void {
     const lacksTime = this.#options.clock.hasFailed && this.#needsTime(counter, [operation]);
-    const row = this.#admit(counter, lacksTime ? NO_TIME : this.#writeRejection(counter), done);
+    const rejection = lacksTime ? NO_TIME : this.#writeRejection(counter);
+    if (rejection === null && rightFor(operation) === 'add') this.#clientWrites += 1;
+    this.#enqueue(counter, operation, rejection, done);
+  }
+
+  #enqueue(counter: string, operation: BatchedOperation, rejection: CoreReply | null, done: Done): void {
+    const row = this.#admit(counter, rejection, done);
     if (row === null) return;
-    if (rightFor(operation) === 'add') this.#clientWrites += 1;
     row.counter.enqueue(this.#requests.add(done), operation, true);
     this.#engine.stepped(row);
   }
@@ -285,20 +323,18 @@ export class Core implements LocalNode {
     this.#readExpiring(counter, all, this.#environment.now + this.#options.readTimeout, done);
   }
 
-  /** Calls `done` at a moment when the store is a linearizable snapshot of all counters and their entries. */
-  awaitSnapshot(done: (reply: SnapshotReply) => void): void {
+  /** Opens a linearizable snapshot of all counters and their entries. See `Snapshots.take`. */
+  awaitSnapshot(open: () => Opened, done: (reply: SnapshotReply) => void): void {
     const rejection = this.#rejection();
-    if (rejection === null) this.#snapshots.take(done);
+    if (rejection === null) this.#snapshots.take(open, done);
     else done(rejection);
   }
 
   /** Raises the horizon to that of a backup. On success, a majority has stored it. */
   raiseHorizon(horizon: number, done: (reply: SurveyReply) => void): void {
     const rejection = this.#rejection();
-    if (rejection === null) {
-      this.#environment.raiseHorizon(horizon);
-      this.#snapshots.survey('', done);
-    } else done(rejection);
+    if (rejection === null) this.#horizon.raise(horizon, done);
+    else done(rejection);
   }
 
   /** The latest state that this node knows to be chosen, even if it isn't durable yet. Null if the store has failed. */
@@ -404,6 +440,7 @@ export class Core implements LocalNode {
       this.#follower.tick();
       this.#catchUp.review();
       this.#resubmission.tick();
+      this.#recovery.tick();
       this.#purge.tick();
       this.#snapshots.tick();
     });

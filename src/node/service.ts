@@ -58,6 +58,8 @@ const NO_STATS = {
   purgedEntries: 0,
   catchUps: 0,
   fullResyncs: 0,
+  recovered: 0,
+  unfinishedAge: 0,
 };
 
 export class Service implements NodeService {
@@ -128,8 +130,7 @@ export class Service implements NodeService {
     const { core } = this.node;
     if (request.type === 'export') this.#export(request.isLocal, respond);
     else if (core === null) respond(isolated(this.#unavailableReason));
-    else if (request.type === 'all or nothing')
-      allOrNothing(this.execute, () => this.clusterVersion, request, respond);
+    else if (request.type === 'all or nothing') allOrNothing(this.execute, request, respond, this);
     else if (request.type !== 'horizon') submit(core, request, this.#reasons, respond);
     else
       core.raiseHorizon(request.horizon, (reply) =>
@@ -173,19 +174,23 @@ export class Service implements NodeService {
   /** A local export needs no running core, and includes votes and sums that are not known to be committed. */
   #export(isLocal: boolean, done: (result: Result<'export'>) => void): void {
     const { core } = this.node;
-    if (isLocal) done(this.#snapshot(this.node.id, []));
+    if (isLocal) done(this.#snapshot(this.node.id));
     else if (core === null) done(isolated(this.#unavailableReason));
-    else
-      core.awaitSnapshot((reply) =>
-        done(
-          reply.type === 'snapshot'
-            ? this.#snapshot(null, reply.unresponsive.map(this.#reasons.addressOf))
-            : failureOf(reply, this.#reasons),
-        ),
-      );
+    else {
+      let opened: Result<'export'>;
+      const open = () => {
+        opened = this.#snapshot(null);
+        return opened.type === 'export' ? opened : { close() {} };
+      };
+      core.awaitSnapshot(open, (reply) => {
+        if (reply.type !== 'snapshot') done(failureOf(reply, this.#reasons));
+        else if (opened.type !== 'export') done(opened);
+        else done({ ...opened, unresponsive: reply.unresponsive.map(this.#reasons.addressOf) });
+      });
+    }
   }
 
-  #snapshot(self: NodeId | null, unresponsive: readonly Address[]): Result<'export'> {
+  #snapshot(self: NodeId | null): Result<'export'> {
     if (this.#snapshots >= MAX_SNAPSHOTS)
       return unavailable(`this node is already running ${MAX_SNAPSHOTS} exports; retry later`);
     return scanned(() => {
@@ -196,7 +201,12 @@ export class Service implements NodeService {
         this.#snapshots -= 1;
         snapshot.close();
       };
-      return { type: 'export', ...backupOf(snapshot, { self, now, isSynchronized }), unresponsive, close };
+      return {
+        type: 'export',
+        ...backupOf(snapshot, { self, now, isSynchronized }),
+        unresponsive: [],
+        close,
+      };
     });
   }
 
@@ -240,8 +250,17 @@ export class Service implements NodeService {
       this.#pendingAt = now;
       this.#pending = this.#store.allPending(null, MAX_PENDING_SCAN).length;
     }
-    const { isLeader, term, commitLag, purged, purgedEntries, catchUps, fullResyncs } =
-      this.node.core?.stats ?? NO_STATS;
+    const {
+      isLeader,
+      term,
+      commitLag,
+      purged,
+      purgedEntries,
+      catchUps,
+      fullResyncs,
+      recovered,
+      unfinishedAge,
+    } = this.node.core?.stats ?? NO_STATS;
     return {
       records: this.#store.size(),
       purged,
@@ -251,6 +270,7 @@ export class Service implements NodeService {
       commitLag: commitLag / 1_000,
       catchUps: { incremental: catchUps - fullResyncs, full: fullResyncs },
       pending: this.#pending,
+      recovery: { recovered, unfinishedAge: unfinishedAge / 1_000 },
     };
   }
 

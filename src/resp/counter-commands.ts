@@ -11,6 +11,7 @@ import { GET } from '../counter/ops/get.ts';
 import type { SetValue } from '../counter/ops/set.ts';
 import type { OperationResult } from '../counter/result.ts';
 import type { Condition, Expiry } from '../counter/value.ts';
+import { expiresAt } from '../counter/value.ts';
 import { MAX_KEY_BYTES, MAX_OPERATION_DIGITS } from '../limits.ts';
 import { type Action, type CounterAction, OVERFLOW, type Prepared, together } from './actions.ts';
 import {
@@ -67,7 +68,8 @@ function end(reply: (ends: number, now: number) => number): Prepare {
     actions: [
       read(key, ({ value }, now) => {
         if (!value.exists) return integer(-2);
-        return integer(value.period === null ? -1 : reply(value.period.ends, now));
+        const ends = expiresAt(value, now);
+        return integer(ends === null ? -1 : reply(ends, now));
       }),
     ],
   });

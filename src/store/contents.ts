@@ -5,7 +5,7 @@
  */
 import { ByteReader, ByteWriter } from '../bytes.ts';
 import { decodeVoteId, encodeVoteId } from '../codec/protocol.ts';
-import { ID_LENGTH } from '../counter/entry.ts';
+import { ID_LENGTH, isUnfinished } from '../counter/entry.ts';
 import { upperBound } from '../counter/name-order.ts';
 import type { EntryRow } from '../counter/recent-entries.ts';
 import { compareVotes, higherVote, type VoteId, voteId } from '../paxos/ballot.ts';
@@ -20,6 +20,7 @@ import {
   encodeRegister,
   entryRecords,
   generationRecords,
+  keyListRecords,
   NEVER,
   NodeDictionary,
   type NodeRecord,
@@ -34,6 +35,7 @@ import {
 } from './codec.ts';
 import { commit, type Database } from './database.ts';
 import { type Entry, Search } from './due-index.ts';
+import { type CorruptStoreError, unlessDamaged } from './errors.ts';
 import { EncodedKey } from './memtable.ts';
 import {
   assertValidName,
@@ -51,17 +53,23 @@ import {
 } from './store.ts';
 import type { Since, Table } from './table.ts';
 
-/** The keys of `meta`. GENERATION, the first one that isn't fully checkpointed, never goes through the journal. */
-const [NODE, DICTIONARY, SHARED, TOTALS, GENERATION] = [
+/**
+ * The keys of `meta`. The last two never go through the journal: GENERATION is the first one that isn't fully checkpointed,
+ * and UNFINISHED lists the holds that were unfinished when it was stored.
+ */
+const [NODE, DICTIONARY, SHARED, TOTALS, GENERATION, UNFINISHED] = [
   'node',
   'dictionary',
   'shared',
   'totals',
   'generation',
+  'unfinished',
 ];
 
 /** The tags of mutations. EARLIER marks a record whose due time is earlier than that of the record it replaces. */
-const [REGISTER, EARLIER, PENDING, META, ENTRY, EARLIER_ENTRY, TAGS] = [0, 1, 2, 3, 4, 5, 6];
+const [REGISTER, EARLIER, PENDING, META, ENTRY, EARLIER_ENTRY] = [0, 1, 2, 3, 4, 5];
+/** This flag is added to the tag of an unfinished hold. */
+const [IS_UNFINISHED, TAGS] = [2, 8];
 
 /** Building a transaction blocks the main thread, so a checkpoint is split into small ones. */
 export const RECORDS_PER_CHECKPOINT_COMMIT = 2_048;
@@ -108,6 +116,9 @@ class Segments {
 
 export class Contents {
   readonly database: Database;
+  readonly unfinished = new Map<string, EntryRow>();
+  /** The keys of the holds that the replayed journal leaves unfinished. */
+  readonly #replayedUnfinished = new Set<string>();
   readonly #dictionary = new NodeDictionary();
   readonly #registers = registerRecords(this.#dictionary);
   readonly #entries = entryRecords(this.#dictionary);
@@ -174,7 +185,7 @@ export class Contents {
 
   /** Applies a transaction that recovery found in the journal. Throws a MalformedError. */
   replay(transaction: Buffer): void {
-    this.#apply(transaction);
+    this.#apply(transaction, this.#replayedUnfinished);
   }
 
   /** Call this after the replay, before any register is read. */
@@ -183,6 +194,22 @@ export class Contents {
     this.#dictionary.restore(meta.read(DICTIONARY, dictionaryRecords) ?? []);
     this.#shared = meta.read(SHARED, this.#sharedRecords) ?? INITIAL_SHARED_STATE;
     this.#totals = meta.read(TOTALS, this.#totalsRecords) ?? NO_TOTALS;
+  }
+
+  /** Call this after `restore`. A damaged record is passed to `onDamage`, and skipped unless that throws. */
+  findUnfinished(onDamage: (error: CorruptStoreError) => void): void {
+    const stored = unlessDamaged(() => this.database.meta.read(UNFINISHED, keyListRecords), onDamage);
+    for (const key of [...(stored ?? []), ...this.#replayedUnfinished])
+      this.#track(
+        key,
+        unlessDamaged(() => this.entry(key), onDamage),
+      );
+    this.#replayedUnfinished.clear();
+  }
+
+  #track(key: string, row: EntryRow | null): void {
+    if (row !== null && isUnfinished(row.content)) this.unfinished.set(key, row);
+    else if (this.unfinished.size > 0) this.unfinished.delete(key);
   }
 
   load(counter: string): StoredCounter | null {
@@ -277,7 +304,8 @@ export class Contents {
     return {
       bytes,
       apply: () => {
-        this.#apply(bytes);
+        this.#apply(bytes, null);
+        for (const { key, row } of entries) this.#track(key, row);
         this.database.dueEntries.suspect(staleEntries);
         this.database.dueIndex.suspect(stale);
         this.#totals = totals;
@@ -320,7 +348,12 @@ export class Contents {
   /** Resolves once it is durable that LMDB has everything before `generation`, the current one. */
   async finishCheckpoint(generation: number, timed: Timed): Promise<void> {
     const { root, registers, entries, allPending, meta, dueIndex, dueEntries } = this.database;
-    await timed(commit(root, () => this.#putDirectly(GENERATION, generationRecords, generation)));
+    await timed(
+      commit(root, () => {
+        this.#putDirectly(GENERATION, generationRecords, generation);
+        this.#putDirectly(UNFINISHED, keyListRecords, [...this.unfinished.keys()]);
+      }),
+    );
     for (const part of [registers, entries, allPending, meta, dueIndex, dueEntries]) part.checkpointed();
   }
 
@@ -369,7 +402,8 @@ export class Contents {
       if (row !== null) highestStamp = higherVote(highestStamp, row.stamp);
       else if (replaces !== null && !this.database.dueEntries.isUnindexed(key)) stale.push([replaces, key]);
       const isEarlier = row !== null && row.expiresAt < (replaces ?? NEVER);
-      this.#put(isEarlier ? EARLIER_ENTRY : ENTRY, key, this.#entries, row);
+      const flag = row !== null && isUnfinished(row.content) ? IS_UNFINISHED : 0;
+      this.#put((isEarlier ? EARLIER_ENTRY : ENTRY) + flag, key, this.#entries, row);
     }
     return { ...totals, highest: higherVote(totals.highest, highestStamp), entries, highestStamp };
   }
@@ -405,7 +439,8 @@ export class Contents {
     this.database.meta.putDirectly(key, to.written);
   }
 
-  #apply(transaction: Buffer): void {
+  /** Keeps `unfinished` up to date, if it is given. */
+  #apply(transaction: Buffer, unfinished: Set<string> | null): void {
     const { registers, entries, allPending, meta, dueIndex, dueEntries } = this.database;
     const from = new ByteReader(transaction);
     const segment = this.#segments.current.add(from, transaction.length);
@@ -418,8 +453,11 @@ export class Contents {
       const row = table.current.set(key, transaction, start, length, segment);
       if (tag === META || tag === PENDING) continue;
       const due = length === 0 ? NEVER : decodeDueTime(from.seek(start));
-      (table === entries ? dueEntries : dueIndex).written(row, due, tag === EARLIER || tag === EARLIER_ENTRY);
+      (table === entries ? dueEntries : dueIndex).written(row, due, (tag & EARLIER) !== 0);
       from.seek(start + length);
+      if (unfinished === null || table !== entries) continue;
+      if (tag & IS_UNFINISHED) unfinished.add(key.toString());
+      else if (unfinished.size > 0) unfinished.delete(key.toString());
     }
   }
 

@@ -41,3 +41,17 @@ export class StoreInUseError extends StoreError {
     this.directory = directory;
   }
 }
+
+/** Passes the error of a damaged record to `onDamage`, and returns null for that record. */
+export function unlessDamaged<V>(
+  read: () => V | null,
+  onDamage: (error: CorruptStoreError) => void,
+): V | null {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof CorruptStoreError)) throw error;
+    onDamage(error);
+    return null;
+  }
+}

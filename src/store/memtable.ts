@@ -45,6 +45,10 @@ export class EncodedKey {
     return key.#finish(length);
   }
 
+  toString(): string {
+    return this.bytes.toString('utf8', 0, this.length);
+  }
+
   /** Pads the key and hashes it word by word, with the mixing step of MurmurHash3's finalizer. */
   #finish(length: number): this {
     const { bytes, words } = this;

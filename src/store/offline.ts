@@ -65,6 +65,7 @@ async function openReadOnly(path: string, onDamage: OnDamage): Promise<ReadOnlyS
     });
     if (recovered === null) contents.restore();
     else restore(contents, journal, recovered);
+    contents.findUnfinished(onDamage);
     return { identification, contents, close: () => opened.disposeAsync() };
   } catch (error) {
     await opened.disposeAsync();

@@ -3,7 +3,7 @@ import { compareNames } from '../counter/name-order.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
 import { pendingRecords } from './codec.ts';
 import { type Contents, rowOf } from './contents.ts';
-import { StoreError } from './errors.ts';
+import { StoreError, unlessDamaged } from './errors.ts';
 import type { CounterRegister, Pending, Snapshot, StoredCounter } from './store.ts';
 
 /** A damaged record is passed to `onDamage`, and skipped unless that throws. */
@@ -23,6 +23,10 @@ export function takeSnapshot(contents: Contents, onDamage: (error: StoreError) =
     // Ending normally would pass a part of the records off as all of them.
     if (isClosed) throw new StoreError('the snapshot is closed');
   }
+  function lookUp<V>(get: () => V | null): V | null {
+    if (isClosed) throw new StoreError('the snapshot is closed');
+    return unlessDamaged(get, onDamage);
+  }
   return {
     shared: contents.shared,
     size: contents.totals.size + contents.totals.entries,
@@ -39,6 +43,13 @@ export function takeSnapshot(contents: Contents, onDamage: (error: StoreError) =
           .intact(contents.entryRecords, onDamage, frozen.entries)
           .map(([key, record]) => rowOf(key, record)),
       ),
+    register: (counter) =>
+      lookUp(() => registers.readFrozen(counter, contents.registerRecords, frozen.registers)),
+    entry(key) {
+      const record = lookUp(() => entries.readFrozen(key, contents.entryRecords, frozen.entries));
+      return record && rowOf(key, record);
+    },
+    unfinished: [...contents.unfinished.values()],
     close() {
       if (isClosed) return;
       isClosed = true;

@@ -153,6 +153,8 @@ export interface Store {
   entriesAbove(id: VoteId | null, after: string | null, limit: number): EntryPage;
   /** Like `due`, for the entries that expire at or before `time`. */
   dueEntries(time: number, limit: number): EntryRow[];
+  /** The rows of unfinished holds (docs/protocol.md, "Recovery"), by `entryKey`. They are few, and kept in memory. */
+  unfinished(): ReadonlyMap<string, EntryRow>;
   /** The number of entries, whether they have expired or not. */
   entryCount(): number;
   /** The highest stamp of any entry that was ever stored. */
@@ -174,6 +176,10 @@ export interface Snapshot {
   counters(): Iterable<readonly [string, StoredCounter]>;
   /** In byte order of their `entryKey`. */
   entries(): Iterable<EntryRow>;
+  /** Like the methods of `Store`. */
+  register(counter: string): CounterRegister | null;
+  entry(key: string): EntryRow | null;
+  readonly unfinished: readonly EntryRow[];
   /** An iteration that continues after this throws. */
   close(): void;
 }
@@ -228,6 +234,7 @@ export function wrapStore(
       store.entriesAbove(id, after, limit),
     ),
     dueEntries: around((time: number, limit: number) => store.dueEntries(time, limit)),
+    unfinished: () => store.unfinished(),
     entryCount: () => store.entryCount(),
     highestStamp: () => store.highestStamp(),
     highestVote: () => store.highestVote(),

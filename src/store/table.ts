@@ -118,6 +118,16 @@ export class Table {
     return found === undefined ? this.readStored(key, decoder) : found;
   }
 
+  /** Like `read`, in a view that `freeze` returned. */
+  readFrozen<V>(key: string, decoder: Decoder<V>, { current, previous, ...options }: View): V | null {
+    for (const memtable of previous === null ? [current] : [current, previous]) {
+      const record = memtable.find(EncodedKey.ofText(key));
+      if (record !== 0) return this.#decodeRecent(key, memtable, record, decoder);
+    }
+    const value = this.#query(key, () => this.#database.get(key, options));
+    return value === undefined ? null : this.#decode({ key, value }, decoder);
+  }
+
   /** Reads only the memtables. Undefined if they don't have `key`, and null if they have its tombstone. */
   readRecent<V>(key: string, decoder: Decoder<V>): V | null | undefined {
     const { current, previous } = this;

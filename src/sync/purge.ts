@@ -11,9 +11,11 @@ import {
   PURGE_PAUSE_TICKS,
 } from '../limits.ts';
 import { compareVotes, higherVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
+import type { Horizon } from './horizon.ts';
 
 interface PurgeOptions {
   readonly engine: Engine;
+  readonly horizon: Horizon;
   /** Whether clients have written lately, through any node. */
   readonly isInUse: () => boolean;
   /** Milliseconds after which an unreachable voter no longer holds up purging. */
@@ -52,13 +54,15 @@ export class Purge {
   purged = 0;
   purgedEntries = 0;
   readonly #engine: Engine;
+  readonly #horizon: Horizon;
   readonly #isInUse: () => boolean;
   readonly #timeout: number;
   readonly #heard = new Map<NodeId, Heard>();
   readonly #paces = { records: new Pace(), entries: new Pace() };
 
-  constructor({ engine, isInUse, absentVoterTimeout = ABSENT_VOTER_TIMEOUT_MS }: PurgeOptions) {
+  constructor({ engine, horizon, isInUse, absentVoterTimeout = ABSENT_VOTER_TIMEOUT_MS }: PurgeOptions) {
     this.#engine = engine;
+    this.#horizon = horizon;
     this.#isInUse = isInUse;
     this.#timeout = absentVoterTimeout;
   }
@@ -88,12 +92,12 @@ export class Purge {
     return this.purged - before;
   }
 
-  /** The horizon makes a purged entry expire on every node, so no commit point has to be waited for. */
+  /** The horizon makes a purged entry expire on every node, so this doesn't wait for the peers' commit points. */
   #purgeEntries(budget: number): number {
     const { environment, store, entries } = this.#engine;
     if (!environment.isSynchronized) return 0;
     const due = store.dueEntries(environment.time - PURGE_DELAY_MS, budget);
-    const { length } = due.filter((row) => entries.purge(row));
+    const { length } = due.filter((row) => this.#horizon.mayPurge(row) && entries.purge(row));
     this.purgedEntries += length;
     return length;
   }

@@ -8,10 +8,17 @@ import {
   MAX_SNAPSHOT_PAUSE_TICKS,
   SNAPSHOT_TIMEOUT_TICKS,
 } from '../limits.ts';
-import { compareVotes, higherVote, highestVote, type NodeId, type VoteId } from '../paxos/ballot.ts';
+import {
+  compareBallots,
+  compareVotes,
+  higherVote,
+  highestVote,
+  type NodeId,
+  type VoteId,
+} from '../paxos/ballot.ts';
 import { majority } from '../paxos/environment.ts';
 
-type Failure = Exclude<CoreReply, { readonly type: 'read' }>;
+export type Failure = Exclude<CoreReply, { readonly type: 'read' }>;
 type Answer = PageMessage & { readonly type: 'readPageReply' };
 
 /** `unresponsive` lists the nodes whose pending increments may be missing. */
@@ -49,6 +56,20 @@ interface Round {
   readonly answers: Map<NodeId, Answer>;
 }
 
+/** What a caller has opened on the store. */
+export interface Opened {
+  close(): void;
+}
+
+/** Waits for a condition on the durable state. */
+interface Wait {
+  readonly isOver: () => boolean;
+  readonly deadline: number;
+  readonly done: (failure: Failure | null) => void;
+}
+
+const TIMED_OUT: Failure = { type: 'no majority', unresponsive: [], began: null };
+
 interface Request {
   /** The commit point that the snapshot must reach. */
   target: VoteId | null;
@@ -70,6 +91,7 @@ export class Snapshots {
   #last = 0;
   /** The requests that are waiting for the commit point, with their deadlines. */
   readonly #waiting = new Map<Request, number>();
+  readonly #waits = new Set<Wait>();
   #isFlushing = false;
   #pausedUntil = 0;
 
@@ -87,15 +109,50 @@ export class Snapshots {
     this.#pausedUntil = 0;
   }
 
-  /** On success, the store is a snapshot until `done` returns. */
-  take(done: (reply: SnapshotReply) => void): void {
-    this.#commitPending('', { target: null, unresponsive: new Set(), done });
+  /**
+   * Calls `open` at a moment when the store may be a snapshot, and then checks that it was one. If not, it closes the result
+   * and starts over. On success, the last result of `open` is the snapshot, and the caller must close it.
+   */
+  take(open: () => Opened, done: (reply: SnapshotReply) => void): void {
+    const { environment, shared } = this.#engine;
+    const deadline = environment.now + SNAPSHOT_TIMEOUT_TICKS;
+    const attempt = () => this.#commitPending('', { target: null, unresponsive: new Set(), done: verify });
+    // A vote in a higher ballot is missing from the snapshot, although it may have been chosen before some that are in it.
+    const verify = (reply: SnapshotReply): void => {
+      if (reply.type !== 'snapshot') return void done(reply);
+      const [ballot, opened] = [shared.durable.commitPoint?.ballot ?? null, open()];
+      this.survey('', (survey) => {
+        if (survey.type === 'survey' && compareBallots(survey.highest?.ballot ?? null, ballot) <= 0)
+          return done(reply);
+        opened.close();
+        if (survey.type !== 'survey') done(survey);
+        else if (environment.now < deadline) attempt();
+        else done(TIMED_OUT);
+      });
+    };
+    attempt();
+  }
+
+  /** Calls `done` with null once this node's store has every vote that was chosen before this call. */
+  barrier(done: Wait['done']): void {
+    const { shared } = this.#engine;
+    this.survey('', (survey) => {
+      if (survey.type !== 'survey') done(survey);
+      else this.waitUntil(() => compareVotes(survey.highest, shared.durable.commitPoint) <= 0, done);
+    });
+  }
+
+  /** Checks `isOver` now and on every tick, for at most SNAPSHOT_TIMEOUT_TICKS. */
+  waitUntil(isOver: () => boolean, done: Wait['done']): void {
+    if (isOver()) done(null);
+    else this.#waits.add({ isOver, done, deadline: this.#engine.environment.now + SNAPSHOT_TIMEOUT_TICKS });
   }
 
   /** Lists the counters after `after` that have pending increments. The nodes that respond store this node's horizon first. */
   survey(after: string, done: (reply: SurveyReply) => void): void {
     const deadline = this.#engine.environment.now + this.#options.readTimeout;
-    if (this.#rounds.size + this.#waiting.size >= MAX_CONCURRENT_SURVEYS) done({ type: 'overloaded' });
+    if (this.#rounds.size + this.#waiting.size + this.#waits.size >= MAX_CONCURRENT_SURVEYS)
+      done({ type: 'overloaded' });
     else this.#begin({ after, done, deadline });
   }
 
@@ -140,7 +197,13 @@ export class Snapshots {
     for (const [request, deadline] of this.#waiting) {
       if (now < deadline) continue;
       this.#waiting.delete(request);
-      request.done({ type: 'no majority', unresponsive: [], began: null });
+      request.done(TIMED_OUT);
+    }
+    for (const wait of this.#waits) {
+      const isOver = wait.isOver();
+      if (!isOver && now < wait.deadline) continue;
+      this.#waits.delete(wait);
+      wait.done(isOver ? null : TIMED_OUT);
     }
     for (const [sequence, round] of this.#rounds) {
       if (now >= round.deadline) {
@@ -160,7 +223,8 @@ export class Snapshots {
 
   /** Fails all requests in flight. */
   interrupt(error: Error): void {
-    const requests = [...this.#rounds.values(), ...this.#waiting.keys()];
+    const requests = [...this.#rounds.values(), ...this.#waiting.keys(), ...this.#waits];
+    this.#waits.clear();
     this.#rounds.clear();
     this.#waiting.clear();
     for (const { done } of requests) done({ type: 'failed', error });

@@ -6,6 +6,7 @@ import type { CoreReply } from '../../../src/engine/requests.ts';
 import { MIN_RETENTION_MS } from '../../../src/limits.ts';
 import type { Core } from '../../../src/node/core.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
+import type { Snapshot } from '../../../src/store/store.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host, Process } from '../host.ts';
@@ -88,7 +89,7 @@ export class Clients {
       const kind = random.pick(['read', 'read', 'value', 'list']);
       if (kind === 'read') this.read(host, counter);
       else if (kind === 'value') this.#poll(host, counter);
-      else this.#list(host);
+      else this.list(host);
     } else if (random.chance(exists ? deletes : 0.1)) apply(DELETE);
     else if (random.chance(ttls))
       apply({
@@ -143,7 +144,7 @@ export class Clients {
   }
 
   /** A backup has no vote IDs, so each value is matched with the latest state that could explain it. */
-  #list(host: Host): void {
+  list(host: Host, then?: (snapshot: Snapshot) => void): void {
     const { counters } = this.#workload;
     const checks = counters.map((counter) => [counter, this.#beginRead(host, counter)] as const);
     this.#ask<SnapshotResult>(
@@ -163,6 +164,7 @@ export class Clients {
             throw new Violation('shown', `${host.node} lists a total that ${counter} never had`);
           check(truth.slice(0, length), reply.unresponsive);
         }
+        then?.(reply.snapshot);
       },
     );
   }

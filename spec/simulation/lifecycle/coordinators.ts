@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { allOrNothing } from '../../../src/api/all-or-nothing.ts';
+import { isEntry } from '../../../src/api/backup.ts';
 import type {
   AllOrNothing,
   AllOrNothingResult,
@@ -7,16 +8,19 @@ import type {
   Result,
   WriteRequest,
 } from '../../../src/api/execute.ts';
+import { backupOf } from '../../../src/api/export.ts';
 import { withKey } from '../../../src/api/keys.ts';
 import { type Reasons, resultOf } from '../../../src/api/reasons.ts';
 import type { BatchedOperation } from '../../../src/counter/operation.ts';
-import { V1_0 } from '../../../src/counter/version.ts';
+import type { Snapshot } from '../../../src/store/store.ts';
+import { viewOf } from '../../api/cluster.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Host } from '../host.ts';
 import { Violation } from '../violation.ts';
 import type { Clients, LifecycleWorld } from './clients.ts';
-import { asOf, type Hold } from './model.ts';
+import { asOf, type Hold, isUnfinished } from './model.ts';
+import { DAY_MS } from './plan.ts';
 
 interface Request extends AllOrNothing {
   readonly name: string;
@@ -25,6 +29,8 @@ interface Request extends AllOrNothing {
   isAnswered: boolean;
   /** Whether its attempts differ in their bounds or TTL. If so, a mismatch speaks only for its own attempt. */
   hasVariants: boolean;
+  /** Whether an attempt ran at cluster version 1.0, which has no recovery. */
+  isLegacy: boolean;
 }
 
 /** The most by which an operation arrives after its coordinator has timed out, in milliseconds. */
@@ -63,6 +69,7 @@ export class Coordinators {
       results: new Set(),
       isAnswered: false,
       hasVariants: false,
+      isLegacy: false,
     };
     this.#requests.set(id, request);
     request.hasVariants ||=
@@ -73,6 +80,23 @@ export class Coordinators {
   get unanswered(): string | null {
     const request = [...this.#requests.values()].find(({ isAnswered }) => !isAnswered);
     return request === undefined ? null : `${request.name} ends in neither all nor none`;
+  }
+
+  /** Describes a hold that recovery has yet to finish, if there is one. */
+  get unfinished(): string | null {
+    for (const { name, parts, key } of this.#requests.values())
+      for (const part of parts) {
+        const model = this.#world.history.modelOf(part.name);
+        const hold = model.entries.get(key.id)?.content;
+        // Without a reservation, a hold that was chosen after its expiry needs no recovery.
+        if (
+          hold?.type === 'hold' &&
+          isUnfinished(hold) &&
+          (key.retention === DAY_MS || model.usage.holds.has(hold.reservation))
+        )
+          return `${name} stays unfinished at ${part.name}`;
+      }
+    return null;
   }
 
   /** Retries only a few at a time. Each renews its entries, so all at once could overload a state that has space for one. */
@@ -91,15 +115,19 @@ export class Coordinators {
     const parts = content.parts.map((part) => asOf(part, host.time));
     const statuses = this.#statuses(request);
     const isPartial = request.holdTtl === null && statuses.includes('committed') && statuses.includes('held');
-    const version = () => host.proc?.core.version ?? V1_0;
-    allOrNothing(this.#executeAt(host, request), version, { ...content, parts }, (result) => {
+    const done = (result: AllOrNothingResult) => {
       history.count(`coordinator: ${result.type}`);
       if (isPartial && result.type === 'all') history.count('partial request completed');
       const isMismatch = result.type === 'none' && result.cause.result.type === 'hold mismatch';
       if (!(isMismatch && request.hasVariants)) request.results.add(result.type);
       request.isAnswered ||= result.type === 'all' || result.type === 'none' || result.type === 'ended';
       if (result.type === 'unfinished' && result.isStuck) {
-        if (!history.truth(result.name).some(({ operation }) => operation?.type === 'delete'))
+        if (!request.isLegacy)
+          throw new Violation('all or nothing', `${request.name} is stuck at ${result.name}`);
+        if (
+          request.key.retention === DAY_MS &&
+          !history.truth(result.name).some(({ operation }) => operation?.type === 'delete')
+        )
           throw new Violation(
             'all or nothing',
             `${request.name} is stuck at ${result.name}, which was never deleted`,
@@ -109,7 +137,13 @@ export class Coordinators {
       this.#check(request);
       if (result.type === 'all' && request.holdTtl !== null && this.#random.chance(0.5))
         for (const { name } of parts) this.#clients.apply(host, name, withKey(COMMIT, request.key));
-    });
+    };
+    if (host.proc === null) return;
+    allOrNothing(this.#executeAt(host, request), { ...content, parts }, done, viewOf(host.proc.core, host));
+    if (!this.#cluster.isHealed && this.#random.chance(0.2)) {
+      const exporter = this.#cluster.host(this.#random.pick(this.#cluster.members));
+      this.#clients.list(exporter, (snapshot) => this.#checkBackup(snapshot, exporter.time));
+    }
   }
 
   /** Until the faults stop, a coordinator may die after any operation, and may time out before an operation arrives. */
@@ -122,6 +156,7 @@ export class Coordinators {
       if (life < 0 && !isHealed) return;
       const operation = write.operations[0] as BatchedOperation;
       this.#senders.set(operation, request);
+      request.isLegacy ||= operation.type === 'hold' && operation.others === undefined;
       if (!isHealed && random.chance(0.05)) {
         this.#world.agenda.after(random.between(0, MAX_LATENESS_MS), () =>
           this.#clients.apply(host, write.counter, operation),
@@ -140,6 +175,9 @@ export class Coordinators {
 
   #check(request: Request): void {
     const { name, results, holdTtl } = request;
+    if (!request.isLegacy) this.#checkUses(request);
+    // A response is true only until the key expires.
+    if (request.key.retention < DAY_MS) return;
     const statuses = this.#statuses(request);
     const admitted = statuses.filter((status) => status === 'held' || status === 'committed');
     const isAll =
@@ -152,6 +190,39 @@ export class Coordinators {
       throw new Violation('all or nothing', `${name} got "${broken}", but its parts are ${statuses}`);
     if (statuses.includes('committed') && admitted.length < statuses.length)
       throw new Violation('all or nothing', `${name} can never finish, because its parts are ${statuses}`);
+  }
+
+  /** Each use of the key counts on all counters or on none. */
+  #checkUses(request: Request): void {
+    const count = (...statuses: Hold['status'][]) =>
+      request.parts.map(
+        ({ name }) =>
+          [...this.#world.history.modelOf(name).outcomes].filter(
+            ([hold, status]) => this.#senders.get(hold) === request && statuses.includes(status),
+          ).length,
+      );
+    const commits = count('committed');
+    if (Math.max(...commits) > Math.min(...count('committed', 'held')))
+      throw new Violation('all or nothing', `the parts of ${request.name} count ${commits} times`);
+  }
+
+  #checkBackup(snapshot: Snapshot, now: number): void {
+    const records = [...backupOf(snapshot, { self: null, now, isSynchronized: true }).records];
+    const entries = records.filter((record) => record !== null).filter(isEntry);
+    if (snapshot.unfinished.length > 0) this.#world.history.count('request finished in a backup');
+    for (const request of this.#requests.values()) {
+      const { name, parts, key, isLegacy } = request;
+      const own = this.#statuses(request);
+      if (isLegacy || key.retention < DAY_MS) continue;
+      const statuses = parts.map((part, at) =>
+        own[at] === 'absent'
+          ? undefined
+          : entries.find((one) => one.name === part.name && one.id === key.id)?.hold?.status,
+      );
+      const isAll = statuses.every((status) => status === 'committed');
+      if (statuses.includes('held') || (statuses.includes('committed') && !isAll))
+        throw new Violation('backup', `the parts of ${name} are ${statuses}`);
+    }
   }
 
   /** The status of the request's own hold at each of its counters, according to the model. */

@@ -87,6 +87,10 @@ export class EntryClients {
       : `${operation.type} of ${counter} gets no answer`;
   }
 
+  get unfinished(): string | null {
+    return this.#coordinators.unfinished;
+  }
+
   retryUnanswered(): void {
     for (const keyed of this.#sent) if (!keyed.isAnswered) this.#attempt(this.#anyHost(), keyed);
     this.#coordinators.retryUnanswered(() => this.#anyHost());
@@ -175,7 +179,8 @@ export class EntryClients {
     const parts = counters.filter((name) => name !== spared).map((name) => ({ name, ...this.#charge(name) }));
     const holdTtl = random.chance(0.3) ? random.pick(HOLD_TTLS) : null;
     // The ID of a hold is never shared with a single hold, whose client would commit or void it.
-    const key = holdTtl === null ? this.#plainKey(DAY_MS) : holdKey(`all of ${this.#name()}`, DAY_MS);
+    const key =
+      holdTtl === null ? this.#plainKey(this.#workload.retention) : holdKey(`all of ${this.#name()}`, DAY_MS);
     const attempt = (at: Host) =>
       this.#coordinators.attempt(at, { parts: parts.map((part) => this.#replanned(part)), key, holdTtl });
     attempt(host);

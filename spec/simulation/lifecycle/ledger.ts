@@ -162,6 +162,7 @@ export class Ledger extends History {
     const outcome = outcomeOf(state, batch);
     const verdicts = decodeVerdicts(outcome?.verdicts ?? '');
     const time = Math.max(now, horizon);
+    model.horizon = horizon;
     const [isStale, before] = [batch.time + STALE_AFTER_MS <= now, new Map(model.entries)];
     const fail = (invariant: string, message: string) => {
       proposal.violation ??= new Violation(invariant, message);
@@ -174,7 +175,13 @@ export class Ledger extends History {
       }
       const write = batchWrite(batch.origin, batch.number, batch.operations.length + at);
       if (isStale && sequence === null) fail('stale', `${write} is applied after ${now - batch.time} ms`);
-      const isDeclined = verdict === 'too many keys' && isFull && model.contentOf(id, time) === null;
+      const isDeclined =
+        verdict === 'too many keys' &&
+        isFull &&
+        operation.type !== 'fence-hold' &&
+        model.contentOf(id, time) === null;
+      if ((operation.key.startedAt ?? now) + STALE_AFTER_MS <= now)
+        fail('stale', `${write} outlives its attempt`);
       const answer = isDeclined ? verdict : model.applyKeyed(operation, now, time);
       if (answer !== answerOf(verdict))
         fail('answers', `${write} (${operation.type}) gets "${answerOf(verdict)}" instead of "${answer}"`);

@@ -50,6 +50,8 @@ interface Outcome {
 }
 
 const UNBOUNDED: Bounds = { min: null, max: null, limits: [], expiry: null };
+/** The expiry of unfinished holds. */
+const NEVER = 2 ** 51;
 export const HOUR_MS = 3_600_000;
 
 /** The only calendar that the model knows. Its full hours are at a quarter past in UTC, 100 seconds into a run. */
@@ -61,6 +63,9 @@ export class Model {
   version = LATEST_VERSION;
   /** Includes the entries that have expired. */
   entries = new Map<string, { readonly content: Content; readonly expiresAt: number }>();
+  horizon = 0;
+  /** What became of each hold that was admitted or rejected, even if its key has been used again since. */
+  outcomes = new Map<PlaceHold, Hold['status']>();
   /** Whether an earlier attempt had decided the last operation with a key. */
   wasReplay = false;
   /** Called for the cases that a test suite must cover. */
@@ -74,6 +79,7 @@ export class Model {
     return Object.assign(new Model(this.#count), {
       usage: this.usage.copy(),
       entries: new Map(this.entries),
+      outcomes: new Map(this.outcomes),
     });
   }
 
@@ -145,12 +151,18 @@ export class Model {
 
   contentOf(id: string, time: number): Content | null {
     const entry = this.entries.get(id);
-    return entry !== undefined && time < entry.expiresAt ? entry.content : null;
+    if (entry === undefined) return null;
+    const { content, expiresAt } = entry;
+    if (time < expiresAt) return content;
+    if (this.version < V1_1 || content.type !== 'hold' || !id.startsWith('k')) return null;
+    return this.horizon < expiresAt || (isUnfinished(content) && this.#isLive(content)) ? content : null;
   }
 
   #write({ id, retention }: Key, content: Content, time: number, keepUntil: number): void {
     const expiresAt = Math.max(this.entries.get(id)?.expiresAt ?? 0, time + retention, keepUntil);
     this.entries.set(id, { content, expiresAt });
+    if (content.type === 'hold' && content.placedBy !== null)
+      this.outcomes.set(content.placedBy, content.status);
   }
 
   #admit(amount: bigint, bounds: Bounds, now: number): Admission {
@@ -167,10 +179,15 @@ export class Model {
     this.usage.passTo(now);
     if (operation.type === 'hold') return this.#place(operation, key, content, now);
     if (operation.type === 'void-hold') return this.#void(operation.isAbort ? key.digest : null, content);
+    if (type === 'fence-hold') return this.#fence(key.digest, content);
     if (content?.type === 'response') return { type: 'hold mismatch' };
     if (content === null)
       return { type: 'hold not found', write: type === 'commit-hold' ? unplaced(null) : undefined };
-    if (operation.type === 'commit-hold') return this.#commit(operation, content, now);
+    if (operation.type === 'commit-hold')
+      return {
+        ...this.#commit(operation, content, now),
+        keepUntil: (operation.placedAt ?? 0) + key.retention,
+      };
     if (operation.type !== 'extend-hold') return { type: 'counted', hold: content };
     if (!this.#isLive(content)) return { type: 'hold ended', hold: content };
     const ends = roundedExpiry(now, operation.ttl);
@@ -193,12 +210,30 @@ export class Model {
     }
     const type = this.#admit(amount, operation, now);
     const hold = { ...unplaced(digest), placedBy: operation, amount };
+    if (type === 'out of bounds' && scope === 'internal' && this.#fitsOnceAborted(operation, now)) {
+      this.#count('contention');
+      return { ...written(unplaced(digest)), type };
+    }
     if (type !== 'counted') return { type, hold, write: isDecision ? hold : undefined };
-    const ends = roundedExpiry(now, ttl);
+    const minute = Math.floor(Math.max(now, this.horizon) / 60_000);
+    const ends = operation.others === undefined ? roundedExpiry(now, ttl) : NEVER + minute;
     const isPrepaid = this.version >= V1_1 && scope !== 'internal';
     const reservation = this.usage.hold(amount, ends, operation, now, isPrepaid);
-    const keepUntil = scope === 'internal' ? ends : ends + retention;
+    const keepUntil = ends >= NEVER ? 0 : scope === 'internal' ? ends : ends + retention;
     return { ...written({ ...hold, status: 'held', reservation, ends, isPrepaid }), keepUntil };
+  }
+
+  #fitsOnceAborted(operation: PlaceHold, now: number): boolean {
+    const usage = this.usage.copy();
+    for (const [hold, { ends }] of this.usage.holds) if (ends >= NEVER) usage.move(hold, null);
+    return usage.judge(operation.amount, operation, now) === 'counted';
+  }
+
+  #fence(digest: string, content: Content | null): Outcome {
+    if (content?.type === 'response' || !matches(content?.digest ?? digest, digest, true))
+      return { type: 'hold mismatch', write: content as Content };
+    this.#count(`recovery finds a part ${content?.status ?? 'absent'}`);
+    return written(content ?? unplaced(digest));
   }
 
   /** `digest` is set if a coordinator aborts its request. */
@@ -230,7 +265,7 @@ export class Model {
     const reserved = isLive ? covered : 0n;
     const tokens = amount - (hold.isPrepaid ? covered : reserved);
     if (isLive) usage.commit(hold.reservation, reserved, hold.placedBy, now);
-    if (amount !== reserved) {
+    if (amount !== reserved && !isUnfinished(hold)) {
       const bounds = asOf(hold.placedBy, now);
       const type = hold.hasRejectedCommit
         ? 'out of bounds'
@@ -263,6 +298,10 @@ function matches(stored: string, sent: string, isPart = false): boolean {
   return (
     !(isPart && sent.length > stored.length) && hashesOf(sent).some((one) => hashesOf(stored).includes(one))
   );
+}
+
+export function isUnfinished({ status, placedBy }: Hold): boolean {
+  return status === 'held' && placedBy?.others !== undefined;
 }
 
 function written(hold: Hold): Outcome {

@@ -1,3 +1,4 @@
+import { RECOVERY_DELAY_TICKS } from '../../../src/limits.ts';
 import type { NodeId } from '../../../src/paxos/ballot.ts';
 import type { SeededRandom } from '../../history/random.ts';
 import { changes } from '../changes.ts';
@@ -32,6 +33,8 @@ export interface EntryWorkload {
   readonly pace: number;
   readonly kinds: readonly (typeof ENTRY_REQUESTS)[number][];
   readonly bursts: number;
+  /** The retention of an all-or-nothing request's key, in milliseconds. */
+  readonly retention: number;
 }
 
 /** How the clients with scripts behave. `slow` is the probability that a script needs the slow thread. */
@@ -149,12 +152,15 @@ export function drawEntries(random: SeededRandom): LifecyclePlan {
       pageSize: random.pick([2, 8, 50]),
       maxRecentBytes: random.pick([1, 300, 1_000, 10_000]),
       maxEntries: random.chance(0.1) ? 15 : Infinity,
+      recoveryDelay: random.pick([0, 25, RECOVERY_DELAY_TICKS]),
     },
     entries: {
       counters,
       pace: random.pick([80, 200]),
       kinds: [...kinds, random.pick(['key', 'hold', 'several'] as const)],
       bursts: random.pick([0, 0.2]),
+      // Clocks that go back were all wrong before, which can make a key expire right after its use.
+      retention: leaps.every(({ by }) => by > 0) && random.chance(0.5) ? 120_000 : DAY_MS,
     },
     slowType: random.chance(0.3) ? random.pick(['durable', 'catchUpEntries', 'entriesPage']) : plan.slowType,
   };

@@ -40,6 +40,8 @@ const PURGE_TIMEOUT_MS = 5_000;
 const LAST_LEAP_MS = 3 * DAY_MS;
 /** How long clients wait between retries once the faults have stopped, and for how long they keep trying. */
 const RETRY_INTERVAL_MS = 1_100;
+/** In this time, an all-or-nothing request must finish without a retry (docs/guarantees.md). */
+const RECOVERY_TIMEOUT_MS = 10_000;
 const ANSWER_TIMEOUT_MS = 20_000;
 
 type Report = Omit<RunReport, 'chosen' | 'slowestIncrement'>;
@@ -149,7 +151,9 @@ function play(
     // Links are TCP connections. Every reordered advance costs a follower a catch-up, which evictions may have to wait for.
     // With tiny pages and space for one recent entry, the retries could then take a minute.
     world.faultRates = { ...world.faultRates, isOrdered: true };
+    eventually('recovers', RECOVERY_TIMEOUT_MS, () => entryClients.unfinished);
     must('answered', () => answerAll(world, entryClients));
+    eventually('recovers', RECOVERY_TIMEOUT_MS, () => entryClients.unfinished);
     eventually('converges', COMMIT_TIMEOUT_MS, () => clients.unfinished);
     must('settles', () => settle(world, cluster, COMMIT_TIMEOUT_MS));
     entryClients.check();

@@ -1,6 +1,7 @@
+import { MAX_TIME_MS } from '../../limits.ts';
 import { addWithin, boundsAt, ttlAfter } from '../bounds.ts';
 import type { Hold } from '../entry.ts';
-import { groupOf, noHold, rejectedHold, released, reported, reservationOf } from '../holds.ts';
+import { finished, groupOf, noHold, rejectedHold, released, reported, reservationOf } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import { type OperationResult, rejected, succeeded } from '../result.ts';
 import { type Value, valueWith } from '../value.ts';
@@ -16,27 +17,35 @@ export interface CommitHold {
   readonly amount: bigint | null;
   /** Counts the unreserved part even if it exceeds a bound or a limit. */
   readonly force: boolean;
+  /** For an all-or-nothing request: when its last hold was placed, as Unix time in milliseconds. */
+  readonly placedAt?: number;
 }
+
+const [IS_FORCED, HAS_PLACEMENT] = [1, 2];
 
 export const commitHold: EntryKind<CommitHold> = {
   code: 8,
   right: 'add',
   apply,
-  encode(to, { amount, force }) {
+  encode(to, { amount, force, placedAt }) {
     to.optional(amount, (one) => to.integer(one));
-    to.natural(force ? 1 : 0);
+    to.natural((force ? IS_FORCED : 0) + (placedAt === undefined ? 0 : HAS_PLACEMENT));
+    if (placedAt !== undefined) to.natural(placedAt);
   },
-  decode: (from) => ({
-    type: 'commit-hold',
-    amount: from.optional('amount', () => from.integer('amount')),
-    force: from.choice(2, 'force flag') === 1,
-  }),
+  decode(from) {
+    const amount = from.optional('amount', () => from.integer('amount'));
+    const flags = from.choice(2 * HAS_PLACEMENT, 'flags of a commit');
+    const operation = { type: 'commit-hold', amount, force: (flags & IS_FORCED) !== 0 } as const;
+    return flags & HAS_PLACEMENT
+      ? { ...operation, placedAt: from.choice(MAX_TIME_MS, 'time of a hold') }
+      : operation;
+  },
 };
 
 function apply(
   value: Value,
   operation: CommitHold,
-  { now, version, content: hold }: EntryInput,
+  { now, version, key, content: hold }: EntryInput,
 ): EntryOutcome {
   if (hold === null) return { ...noHold(value, hold), write: rejectedHold(null) };
   if (hold.type !== 'hold') return noHold(value, hold);
@@ -54,7 +63,8 @@ function apply(
   const covered = isWithinHold ? amount : hold.amount;
   const reserved = isLive ? covered : 0n;
   let after = isLive ? withReserved(value, hold, reserved, now) : value;
-  if (amount !== reserved) {
+  // Only a delete releases an unfinished hold. It then commits as if just before that, which leaves nothing to count.
+  if (amount !== reserved && hold.request === undefined) {
     const exemptions = {
       force: operation.force,
       prepaid: hold.prepaid === undefined ? 0n : covered - reserved,
@@ -69,8 +79,15 @@ function apply(
     }
     after = rest.value;
   }
-  const committed: Hold = { ...hold, status: 'committed', committed: amount };
-  return { result: reported(succeeded(value, after), committed), write: committed };
+  const { placedAt } = operation;
+  const committed: Hold = {
+    ...finished(hold),
+    status: 'committed',
+    committed: amount,
+    ...(placedAt !== undefined && { placedAt }),
+  };
+  const keepUntil = placedAt === undefined ? 0 : placedAt + key.retention;
+  return { result: reported(succeeded(value, after), committed), write: committed, keepUntil };
 }
 
 /** Releases a live hold, and charges `amount` to the total and the meters in which it was placed, if they are still open. */

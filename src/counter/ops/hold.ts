@@ -1,9 +1,8 @@
 import { MAX_HOLD_TTL_MS } from '../../limits.ts';
-import { admit, type Bounds, decodeBounds, encodeBounds, ttlAfter } from '../bounds.ts';
-import { isPair, isSameRequest } from '../digest.ts';
-import type { Content, Hold } from '../entry.ts';
-import { expiryOf, groupFor, moved } from '../hold-groups.ts';
-import { groupOf, rejectedHold, reported, reservationOf } from '../holds.ts';
+import { admit, type Bounds, decodeBounds, encodeBounds, isContention, ttlAfter } from '../bounds.ts';
+import { decodeOthers, type Hold } from '../entry.ts';
+import { expiryOf, groupFor, moved, unfinishedExpiry } from '../hold-groups.ts';
+import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
 import { charged, tagged } from '../meters.ts';
 import { type OperationResult, type Rejected, rejected, succeeded } from '../result.ts';
@@ -15,7 +14,7 @@ const SCOPES = [
   'single',
   /** One of several holds that are placed all or nothing. The decision is final, so a rejection is stored too. */
   'part',
-  /** A `part` that its coordinator commits. It is forgotten when it expires, because its TTL is the key's retention. */
+  /** A `part` that the cluster commits or aborts, and that clients never see. */
   'internal',
 ] as const;
 
@@ -25,7 +24,12 @@ export interface PlaceHold extends Bounds {
   readonly amount: bigint;
   readonly ttl: number;
   readonly scope: (typeof SCOPES)[number];
+  /** The request's other counters, which an `internal` hold has from cluster version 1.1 on. It then ignores `ttl`. */
+  readonly others?: readonly string[];
 }
+
+/** Stands for the scope `internal` with `others`. */
+const WITH_OTHERS = SCOPES.length;
 
 export const hold: EntryKind<PlaceHold> = {
   code: 7,
@@ -34,37 +38,40 @@ export const hold: EntryKind<PlaceHold> = {
   encode(to, operation) {
     to.integer(operation.amount);
     to.natural(operation.ttl);
-    to.natural(SCOPES.indexOf(operation.scope));
+    to.natural(operation.others === undefined ? SCOPES.indexOf(operation.scope) : WITH_OTHERS);
     encodeBounds(to, operation);
+    if (operation.others !== undefined) to.list(operation.others, (name) => to.text(name));
   },
   decode(from) {
     const amount = from.integer('amount');
     const ttl = from.choice(MAX_HOLD_TTL_MS + 1, 'hold TTL');
-    const scope = from.oneOf(SCOPES, 'hold scope');
+    const form = from.choice(WITH_OTHERS + 1, 'hold scope');
+    const scope = SCOPES[form] ?? 'internal';
     const { min, max, limits, expiry } = decodeBounds(from);
-    return { type: 'hold', amount, ttl, scope, min, max, limits, expiry };
+    const operation = { type: 'hold', amount, ttl, scope, min, max, limits, expiry } as const;
+    return form === WITH_OTHERS ? { ...operation, others: decodeOthers(from) } : operation;
   },
 };
 
 function apply(
   value: Value,
   operation: PlaceHold,
-  { now, version, key, content, tag }: EntryInput,
+  { now, keyTime, version, key, content, tag }: EntryInput,
 ): EntryOutcome {
-  const { amount, scope, min, max, limits, expiry } = operation;
+  const { amount, scope, min, max, limits, expiry, others } = operation;
   if (content !== null) {
-    const result = isOwn(content, key.digest, scope)
+    const result = isOwnHold(content, key.digest, scope !== 'single')
       ? retried(value, content)
       : rejected('hold mismatch', value);
     const isReplay = result.type === 'counted' || result.type === 'out of bounds';
     // Renewing the entry keeps a decision from expiring while coordinators still act on it.
     return { result, isReplay, write: scope === 'single' ? undefined : content };
   }
-  const ends = expiryOf(now, operation.ttl);
+  const ends = others === undefined ? expiryOf(now, operation.ttl) : unfinishedExpiry(keyTime);
   const group = groupFor(value.holds, ends, tag);
-  if (group === null) return decline(rejected('too many holds', value), operation, key.digest);
+  if (group === null) return decline(rejected('too many holds', value), operation, key.digest, now);
   const admitted = admit(value, amount, operation, now, version);
-  if (admitted.type !== 'admitted') return decline(admitted, operation, key.digest);
+  if (admitted.type !== 'admitted') return decline(admitted, operation, key.digest, now);
   const own = admitted.meters.map((meter, at) => tagged(meter, tag + at));
   // A bucket doesn't refill what is only reserved. An internal hold is too brief for that to matter, and its abort must be free.
   const buckets = version >= V1_1 && scope !== 'internal' ? own.filter(({ type }) => type === 'bucket') : [];
@@ -82,6 +89,7 @@ function apply(
     meters: meters.map((meter) => meter.tag),
     hasRejectedCommit: false,
     ...(buckets.length > 0 && { prepaid: buckets.map(({ tag, overflow }) => ({ tag, overflow })) }),
+    ...(others && { placedAt: keyTime, request: { others, retention: key.retention } }),
   };
   // Admission may have released some of the group's amounts.
   const current = groupFor(admitted.holds, ends, tag) ?? group;
@@ -89,21 +97,18 @@ function apply(
   const exists = value.exists || expiry?.type === 'window';
   const all = meters.length === 0 ? admitted.others : [...admitted.others, ...meters];
   const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds);
-  const keepUntil = scope === 'internal' ? ends : ends + key.retention;
+  const keepUntil = scope !== 'internal' ? ends + key.retention : others === undefined ? ends : 0;
   return { result: reported(succeeded(value, after), placed), write: placed, keepUntil };
 }
 
-function decline(result: Rejected, { amount, scope }: PlaceHold, digest: string): EntryOutcome {
-  const decision = { ...rejectedHold(digest), amount, ends: result.retryAt ?? 0 };
+function decline(result: Rejected, operation: PlaceHold, digest: string, now: number): EntryOutcome {
+  const { amount, scope } = operation;
+  // Contention is stored like an abort, so that a retry doesn't blame a limit.
+  const isAborted = scope === 'internal' && isContention(result, amount, operation, now);
+  const decision = isAborted
+    ? rejectedHold(digest)
+    : { ...rejectedHold(digest), amount, ends: result.retryAt ?? 0 };
   return { result: reported(result, decision), write: scope === 'single' ? undefined : decision };
-}
-
-/** A part's pair matches only another pair, so that its coordinator notices an entry from version 1.0. */
-function isOwn(content: Content, digest: string, scope: PlaceHold['scope']): content is Hold {
-  if (content.type !== 'hold') return false;
-  if (content.digest === null) return true;
-  if (scope !== 'single' && isPair(digest) && !isPair(content.digest)) return false;
-  return isSameRequest(content.digest, digest);
 }
 
 /** An ID is admitted once. A retry succeeds only while the hold is live. */

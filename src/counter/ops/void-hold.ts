@@ -1,6 +1,6 @@
 import { isSameRequest } from '../digest.ts';
 import type { Hold } from '../entry.ts';
-import { rejectedHold, released, reported } from '../holds.ts';
+import { finished, rejectedHold, released, reported } from '../holds.ts';
 import type { EntryKind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
 
@@ -27,7 +27,7 @@ export const voidHold: EntryKind<VoidHold> = {
       hold.status === 'rejected'
         ? hold
         : isAbort
-          ? { ...hold, status: 'rejected', ends: 0 }
+          ? { ...finished(hold), status: 'rejected', ends: 0 }
           : { ...hold, status: 'voided' };
     return {
       result: reported(succeeded(value, released(value, hold)), ended),
