@@ -233,6 +233,17 @@ tests:
           - { labels: '{alertname="QuorateCommitLag", job="quorate", instance="b"}', value: 1 }
           - { labels: '{alertname="QuorateFrequentTerms", job="quorate"}', value: 1 }
 
+  - name: A request stays unfinished on one node, while another recovers its requests in time
+    interval: 1m
+    input_series:
+      - { series: 'quorate_unfinished_request_age_seconds{instance="a"}', values: "0+60x5" }
+      - { series: 'quorate_unfinished_request_age_seconds{instance="b"}', values: "3x5" }
+    promql_expr_test:
+      - eval_time: 4m
+        expr: count by (instance) (ALERTS{alertname="QuorateRequestUnfinished", alertstate="firing"})
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+
   - name: One node approaches its limit of keys, one hovers at it, and one has a higher limit
     interval: 1m
     input_series:

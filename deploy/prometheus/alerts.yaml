@@ -108,6 +108,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within 12 hours"
           description: Look for counters without a TTL. See "A growing store" in docs/operations.md.
+      - alert: QuorateRequestUnfinished
+        expr: quorate_unfinished_request_age_seconds > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has had an unfinished all-or-nothing request for {{ $value | humanizeDuration }}"
+          description: It reserves capacity, and holds up the purging of keys. See "Too many keys" in docs/operations.md.
       - alert: QuorateKeysNearLimit
         expr: quorate_store_keys / quorate_store_keys_max > 0.8
         for: 5m

@@ -70,12 +70,13 @@ export function viewOf(core: Core, clock: { readonly time: number }): LocalView 
 
 type Fault = 'request lost' | 'reply lost' | 'unavailable';
 
-/** A coordinator on node b whose operations suffer `faults`, which are keyed by operation type and counter. */
+/** A coordinator on node b whose operations suffer `faults`, which are keyed by operation type and counter. It sends all parts at once. */
 export function faulty(api: ApiCluster, faults: Readonly<Record<string, Fault>>): Execute {
   const execute = api.executeAt('b');
   const lossy: Execute = (request, done) => {
     const respond = done as (result: Result) => void;
-    if (request.type === 'all or nothing') return allOrNothing(lossy, request, respond, api.viewAt('b'));
+    if (request.type === 'all or nothing')
+      return allOrNothing(lossy, request, respond, { ...api.viewAt('b'), peek: () => null });
     const fault =
       request.type === 'operations' ? faults[`${request.operations[0]?.type} ${request.counter}`] : undefined;
     if (fault === 'unavailable') respond({ type: 'unavailable', reason: 'overloaded' });

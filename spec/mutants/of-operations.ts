@@ -8,8 +8,8 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     name: 'results use a different time than the one the batch was applied at',
     breaks: 'Operations, 2',
     file: 'counter/state.ts',
-    from: '{ origin, number, before, time, verdicts };',
-    to: '{ origin, number, before, time: 0, verdicts };',
+    from: '{ origin, number, before, time, version, verdicts };',
+    to: '{ origin, number, before, time: 0, version, verdicts };',
     isOfOperations,
   },
   {

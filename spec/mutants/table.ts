@@ -4,6 +4,7 @@ import { ENTRIES_MUTANTS, SCRIPTED_ENTRIES_MUTANTS } from './of-entries.ts';
 import { MEMBERS_MUTANTS } from './of-members.ts';
 import { OPERATIONS_MUTANTS } from './of-operations.ts';
 import { PAXOS_MUTANTS } from './of-paxos.ts';
+import { RECOVERY_MUTANTS, SCRIPTED_RECOVERY_MUTANTS } from './of-recovery.ts';
 import { SCRIPTED_SCRIPTS_MUTANTS, SCRIPTS_MUTANTS } from './of-scripts.ts';
 import { SCRIPTED_TERMS_MUTANTS, TERMS_MUTANTS } from './of-terms.ts';
 import { TIME_MUTANTS } from './of-time.ts';
@@ -17,11 +18,13 @@ export const MUTANTS: readonly Mutant[] = [
   ...TERMS_MUTANTS,
   ...TIME_MUTANTS,
   ...ENTRIES_MUTANTS,
+  ...RECOVERY_MUTANTS,
   ...SCRIPTS_MUTANTS,
 ];
 
 export const SCRIPTED_MUTANTS: readonly TestedMutant[] = [
   ...SCRIPTED_TERMS_MUTANTS,
   ...SCRIPTED_ENTRIES_MUTANTS,
+  ...SCRIPTED_RECOVERY_MUTANTS,
   ...SCRIPTED_SCRIPTS_MUTANTS,
 ];

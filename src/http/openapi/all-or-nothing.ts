@@ -4,11 +4,9 @@ import { DURATION, errorResponse, TEXT } from './parts.ts';
 
 const description = `With \`all\`, the request adds to up to ${MAX_ALL_OR_NOTHING} counters with bounds and limits, all or nothing. No bound
 is exceeded. 200 means that all amounts are counted. 409 means that none is or ever will be, and that nothing is held.
-After a 520 or no response, some may be counted and others held. **The client must then retry with the same
-Idempotency-Key within a day** (or the key's shorter retention), which ends in all or none. The one exception is a counter
-that was deleted in the meantime, where the late commit does not fit; the response then remains 520 and names that
-counter. Without a key, a 520 may remain partially counted. This is not a transaction: a reader can see one counter change
-before another, and two requests near a limit can cause each other to be rejected.`;
+After a 520 or no response, **the cluster counts all amounts or none within ten seconds,** given a majority. A retry with the
+same Idempotency-Key tells which: it gets 200, or 409 \`request-aborted\`. This is not a transaction: a reader can see one counter
+change before another, and requests in flight near a limit can cause others to be rejected with \`contention\`.`;
 
 /** They have no `example`, so that tools don't fill them in next to the parameters of a batch. */
 const parameters = [
@@ -76,8 +74,8 @@ const responses = {
     'outcome-unknown',
     'With `all`: some amounts may be counted and others held. Retry with the same Idempotency-Key or hold ID. ' +
       'Without `all`, this is an internal error; please report it.',
-    'counter "org/1" did not confirm in time, so some amounts may be counted and others held; retry with the same ' +
-      'Idempotency-Key to end in all or none',
+    'counter "org/1" did not confirm in time, so some amounts may be counted and others held; the cluster will count ' +
+      'all or none; retry with the same Idempotency-Key to learn which',
     { headers: ['Counter-Outcome?'], fields: { name: 'org/1' } },
   ),
 };
