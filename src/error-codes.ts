@@ -61,7 +61,7 @@ export const ERRORS = {
       'release it. Nothing was changed. Retry shortly, with a new Idempotency-Key if there was one.',
     'request-aborted':
       'The cluster aborted an earlier attempt of this all-or-nothing request, which did not finish in time or met ' +
-      'contention. Nothing was counted, and no limit was reached. Send it again with a new Idempotency-Key.',
+      'contention. Nothing was counted. Send it again with a new Idempotency-Key.',
     'too-many-windows':
       'The counter already has the maximum number of rate limit windows. Nothing was changed. This happens only ' +
       'while the cluster version is 1.0, so finish the upgrade, or wait until a window expires.',

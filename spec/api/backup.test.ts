@@ -26,7 +26,7 @@ import { LATEST_VERSION } from '../../src/counter/version.ts';
 import {
   MAX_BACKUP_LINE_BYTES,
   MAX_ENTRY_BYTES,
-  MAX_HOLD_GROUPS,
+  MAX_EXPIRING_GROUPS,
   MAX_IMPORT_DIGITS,
   MAX_IMPORT_SUM_DIGITS,
   MAX_NAME_BYTES,
@@ -212,8 +212,8 @@ test('the largest valid records fit in a line of a backup and in an entry', (t) 
     resetsAt: time,
     tag,
   }));
-  const groups = Array.from({ length: MAX_HOLD_GROUPS }, (_, at) => ({
-    ...{ tag: time - at, expiresAt: time - MAX_HOLD_GROUPS + at, count: 2 ** 44, up: sum, down: sum },
+  const groups = Array.from({ length: MAX_EXPIRING_GROUPS }, (_, at) => ({
+    ...{ tag: time - at, expiresAt: time - MAX_EXPIRING_GROUPS + at, count: 2 ** 44, up: sum, down: sum },
     limits: tags.flatMap((tag) => [
       { tag, amount: sum },
       { tag, amount: sum, prepaid: true },

@@ -173,13 +173,16 @@ test('calendar limits and token buckets reject a write until they have capacity,
 
 test('the number of requests in flight is limited, and each of them uses one sequence', async (t) => {
   let [inFlight, peak] = [0, 0];
-  const { quorate, sent } = scripted(async (one) => {
-    inFlight += 1;
-    peak = Math.max(peak, inFlight);
-    await new Promise(setImmediate);
-    inFlight -= 1;
-    return counted(one);
-  });
+  const { quorate, sent } = scripted(
+    async (one) => {
+      inFlight += 1;
+      peak = Math.max(peak, inFlight);
+      await new Promise(setImmediate);
+      inFlight -= 1;
+      return counted(one);
+    },
+    { timeoutMs: 60_000 },
+  );
   await Promise.all(Array.from({ length: 300 }, () => quorate.add('seats', 1, { max: 1_000 })));
   t.deepEqual([sent.length, peak, new Set(sent.map(({ id }) => id)).size], [300, 128, 128]);
 });

@@ -258,7 +258,7 @@ export const content: fc.Arbitrary<Content> = fc.oneof(
       hasRejectedCommit: fc.boolean(),
       prepaid: fc.array(fc.record({ tag, overflow: positive }), { maxLength: 2 }),
       internal: fc.record(
-        { placedAt: time, request: fc.record({ others, retention: fc.nat(MAX_RETENTION_MS) }) },
+        { placedAt: time, request: fc.record({ others, digest, retention: fc.nat(MAX_RETENTION_MS) }) },
         { requiredKeys: [] },
       ),
     })
@@ -314,7 +314,14 @@ export const operations: Generators<Operation> = {
 const ttl = fc.nat(MAX_HOLD_TTL_MS);
 const entryOperations: Generators<EntryOperation> = {
   hold: fc.oneof(
-    fc.record({ type: fc.constant('hold'), amount, ttl, scope: fc.constant('internal'), others, ...bounds }),
+    fc.record({
+      type: fc.constant('hold'),
+      amount,
+      ttl,
+      scope: fc.constant('internal'),
+      request: fc.record({ others, digest }),
+      ...bounds,
+    }),
     fc.record({
       type: fc.constant('hold'),
       amount,

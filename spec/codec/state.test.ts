@@ -169,7 +169,7 @@ for (const [what, bytes, message] of [
     fields(2, 0, 17, 0, 9, 0, 5, Buffer.of(0, 1)),
     /^usage of a limit: expected at least 0/,
   ],
-  ['too many hold groups', fields(tagged, MAX_HOLD_GROUPS), /^hold groups: expected an integer below 128/],
+  ['too many hold groups', fields(tagged, MAX_HOLD_GROUPS), /^hold groups: expected an integer below 136/],
   ['an empty hold group', fields(tagged, 0, groupOf(5, 0)), /^holds in a group: expected at least 1/],
   [
     'two hold groups with one expiry',

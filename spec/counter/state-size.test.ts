@@ -12,9 +12,11 @@ import { apply, type Command, type CounterState, zero } from '../../src/counter/
 import { decodeState, encodeState } from '../../src/counter/state-format.ts';
 import { counterVote } from '../../src/counter/vote.ts';
 import {
-  MAX_HOLD_GROUPS,
+  MAX_ALL_OR_NOTHING,
+  MAX_EXPIRING_GROUPS,
   MAX_HOLD_TTL_MS,
   MAX_IMPORT_DIGITS,
+  MAX_NAME_BYTES,
   MAX_RECENT_ENTRIES_BYTES,
   MAX_STATE_BYTES,
   MAX_WINDOW_MS,
@@ -58,9 +60,9 @@ function withAllGroups(holds: (id: string, ttl: number) => BatchedOperation[]) {
   return { stored, state };
 }
 
-test('no mix of TTLs needs more than MAX_HOLD_GROUPS groups, and one needs that many', (t) => {
-  t.is(WORST.groups, MAX_HOLD_GROUPS);
-  t.is(withAllGroups((id, ttl) => [hold(id, 1n, { ttl })]).state.holds?.groups.length, MAX_HOLD_GROUPS);
+test('no mix of TTLs needs more than MAX_EXPIRING_GROUPS groups, and one needs that many', (t) => {
+  t.is(WORST.groups, MAX_EXPIRING_GROUPS);
+  t.is(withAllGroups((id, ttl) => [hold(id, 1n, { ttl })]).state.holds?.groups.length, MAX_EXPIRING_GROUPS);
 });
 
 test('holds with one TTL need at most 17 groups', (t) => {
@@ -75,7 +77,7 @@ test('holds with one TTL need at most 17 groups', (t) => {
 test('after the clock is set back, a hold or an extension that needs one group too many is rejected', (t) => {
   const stored = new FakeRows();
   let [state, now] = [zero, NOW];
-  for (let id = 0; id < MAX_HOLD_GROUPS; id += 1) {
+  for (let id = 0; id < MAX_EXPIRING_GROUPS; id += 1) {
     now -= 2_000;
     ({ state } = runOn(stored, state, now, hold(`${id}`, 1n, { ttl: 1_000 })));
   }
@@ -135,13 +137,15 @@ test('a state stays within MAX_STATE_BYTES when 25 nodes fill every part of it a
   for (let id = 0; bytesOf(adversary.state.entries) < MAX_RECENT_ENTRIES_BYTES - 60; id += 1)
     adversary.send(first, voidHold(`new ${id}`));
   const reads = Array.from({ length: 9 }, () => onHold('0', GET_HOLD));
+  const others = Array.from({ length: MAX_ALL_OR_NOTHING - 1 }, () => 'n'.repeat(MAX_NAME_BYTES));
+  const request = { others, digest: keyed(LIMITED, 'any').key.digest };
+  adversary.send(first, hold('the longest entry', AMOUNT, { ...BOUNDS, scope: 'internal', request }));
   for (const origin of ORIGINS) adversary.apply(sumBatch(origin, 0, origin === first ? LONG : 0n));
-  adversary.send(first, keyed(GET, 'the longest entry'));
   for (const count of [9, 1])
     for (const origin of ORIGINS) adversary.send(origin, LIMITED, ...reads.slice(0, count));
   adversary.send(first, GET, ...reads);
   t.log(`${adversary.largest} bytes`);
-  t.is(adversary.state.holds?.groups.length, MAX_HOLD_GROUPS);
+  t.is(adversary.state.holds?.groups.length, MAX_EXPIRING_GROUPS + 1);
   t.true(
     adversary.largest > 0.9 * MAX_STATE_BYTES && adversary.largest <= MAX_STATE_BYTES,
     `${adversary.largest}`,

@@ -50,8 +50,7 @@ test("a counter's pending increments are resubmitted immediately when a client a
 test('a single-node cluster resubmits without waiting for a link', (t) => {
   const testNode = new TestNode({ disk: diskWithRecords(['x']), nodes: ['a'] });
   t.is(testNode.disk.allPending.size, 1);
-  testNode.tick(1);
-  testNode.quiet();
+  testNode.run(2);
   t.is(testNode.disk.counters.get('x')?.vote?.state.total, 5n);
   testNode.tick(LAZY_FLUSH_TICKS);
   testNode.quiet();

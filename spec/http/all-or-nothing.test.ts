@@ -114,10 +114,9 @@ test('a rejection has the value even if only a counter that was aborted reports 
   const counters = ['free', 'full'].map((name) => ({ name, amount: 2, max: name === 'full' ? 1 : 5 }));
   t.like((await post(counters, KEY)).json, { name: 'full' });
   dropsHold = true;
-  // The npm client throws OutOfBounds only for a rejection with a value.
+  // The 1.0 client takes a rejection as final only if it has a value.
   const { json } = await post(counters, KEY);
-  t.like(json, { status: 409, code: 'out-of-bounds', name: 'free', value: '0', held: '0' });
-  t.regex(json.detail, /an earlier attempt with this Idempotency-Key was rejected/);
+  t.like(json, { status: 409, code: 'request-aborted', name: 'free', value: '0', held: '0' });
 });
 
 test('there is no Retry-After if one counter can never admit its amount', async (t) => {
@@ -188,6 +187,25 @@ test('a missing reply is a 520 that a retry with the key resolves', async (t) =>
   isDown = false;
   t.is((await post(TWO, KEY)).status, 200);
   t.deepEqual(await values('user/é', 'org'), ['5+0', '-7+0']);
+});
+
+test('a write that only a request in flight keeps out is contention, not a spent quota', async (t) => {
+  const real = stubService();
+  const { post, send } = await setUp(t, {
+    apply: (name, operation, key, done) =>
+      name === 'down' ? done({ type: 'unknown' }) : real.apply(name, operation, key, done),
+  });
+  const org = { name: 'org', amount: 6, limit: '10/5d', expire: '1m' };
+  const add = (amount: string) => send('POST', '/counter/org?limit=10/5d', amount);
+  t.is((await post([org, { name: 'down', amount: 1 }])).status, 520);
+  t.like(await add('1'), { status: 200, headers: { 'counter-ttl-ms': '432000000' } });
+  for (const reply of [await post([org], KEY), await add('6')])
+    t.like(reply, { status: 409, json: { code: 'contention' }, headers: { 'retry-after': '1' } });
+  t.like(await add('10'), { json: { code: 'quota-exceeded' }, headers: { 'retry-after': '432000' } });
+  t.like(await post([org], KEY), {
+    json: { code: 'request-aborted' },
+    headers: { 'counter-outcome': 'refused' },
+  });
 });
 
 test('a token needs permission for every counter before any is touched', async (t) => {

@@ -1,12 +1,19 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import type { ConfigResult } from '../../src/api/service.ts';
+import { LATEST_VERSION } from '../../src/counter/version.ts';
 import { configAnswer } from '../../src/http/answer.ts';
 import { Reconfiguration } from '../../src/membership/reconfiguration.ts';
 import { TestCluster } from '../engine/test-cluster.ts';
 import { cut, machines } from './machines.ts';
 
-const UNCONFIGURED = { address: null, obstacle: null, isOldCopy: false, epoch: 0 };
+const UNCONFIGURED = {
+  address: null,
+  obstacle: null,
+  isOldCopy: false,
+  epoch: 0,
+  supportedVersion: LATEST_VERSION,
+};
 
 /** Changes the membership to `addresses`, with `a` as the coordinator. `act` runs once the change is chosen. */
 async function change(

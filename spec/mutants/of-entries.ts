@@ -155,8 +155,8 @@ const MECHANISM: readonly Rule[] = [
     name: 'a key is applied long after its origin received it',
     breaks: 'Entries, 8',
     file: 'counter/state.ts',
-    from: 'batch.time + KEYED_COMMAND_TIMEOUT_MS <= context.now',
-    to: 'false',
+    from: 'batch.time + KEYED_COMMAND_TIMEOUT_MS',
+    to: 'Infinity',
   },
 ];
 

@@ -37,6 +37,7 @@ export function worldOf(self: NodeId, ...nodes: NodeId[]): World {
     adaptiveTimeout: 20,
     hedge: 20,
     minority: 'accept',
+    horizon: 0,
     version: LATEST_VERSION,
     commitTimeout: 100,
     nextRandom: 0,

@@ -1,14 +1,26 @@
 import test, { type ExecutionContext } from 'ava';
+import { encodeContent } from '../../src/counter/entry.ts';
+import { rejectedHold } from '../../src/counter/holds.ts';
 import { openLmdbStore } from '../../src/store/lmdb-store.ts';
 import { entryKey, type Snapshot, type Store } from '../../src/store/store.ts';
 import { MemoryDisk, MemoryStore } from './memory-store.ts';
-import { chosen, counterWrite, deletion, idOf, pending, persist, sharedAt } from './samples.ts';
+import {
+  chosen,
+  counterWrite,
+  deletion,
+  idOf,
+  pending,
+  persist,
+  persistRows,
+  row,
+  sharedAt,
+} from './samples.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 /** The journal is so small that every few writes start a checkpoint. */
-async function open(t: ExecutionContext) {
+async function open(t: ExecutionContext, directory?: string) {
   const store = await openLmdbStore({
-    directory: await temporaryDirectory(t),
+    directory: directory ?? (await temporaryDirectory(t)),
     durability: 'process',
     journalBytes: 2_048,
   });
@@ -16,13 +28,16 @@ async function open(t: ExecutionContext) {
   return store;
 }
 
+const request = { others: [], digest: 'd'.repeat(11), retention: 0 };
+const UNFINISHED = encodeContent({ ...rejectedHold(null), status: 'held', placedAt: 0, request });
+
 /** Each slot overwrites and deletes some of what the earlier ones wrote. */
 function write(store: Store, slot: number): Promise<void> {
   const row = {
     counter: `c${slot % 11}`,
     id: 'k'.repeat(23),
     expiresAt: slot,
-    content: `${slot}`,
+    content: slot % 4 === 0 ? UNFINISHED : `${slot}`,
     stamp: idOf(slot),
   };
   const key = entryKey(row);
@@ -35,11 +50,13 @@ function write(store: Store, slot: number): Promise<void> {
   });
 }
 
-const contentsOf = ({ shared, size, counters, entries }: Snapshot) => [
+const contentsOf = ({ shared, size, counters, entries, register, entry, unfinished }: Snapshot) => [
   shared,
   size,
   [...counters()],
   [...entries()],
+  Array.from({ length: 37 }, (_, at) => [register(`c${at}`), entry(`c${at}${'k'.repeat(23)}`)]),
+  unfinished.map(entryKey).sort(),
 ];
 
 test('a snapshot is unaffected by later writes and checkpoints, even while it is being read', async (t) => {
@@ -63,6 +80,20 @@ test('a snapshot is unaffected by later writes and checkpoints, even while it is
     t.deepEqual([...read.filter(Boolean), ...cursor], [...wanted.counters()]);
     t.deepEqual(contentsOf(snapshot), contentsOf(wanted));
     snapshot.close();
+  }
+});
+
+test('a restart finds the unfinished holds, both in the journal and in checkpoints', async (t) => {
+  const [directory, model] = [await temporaryDirectory(t), new MemoryStore(new MemoryDisk('model'))];
+  let store = await open(t, directory);
+  for (const one of [store, model])
+    await persistRows(one, [{ ...row('old', 'k', 1, 1), content: UNFINISHED }]);
+  for (let slot = 1; slot <= 150; slot += 1) {
+    await Promise.all([write(store, slot), write(model, slot)]);
+    if (slot % 25 > 0) continue;
+    await store.close();
+    store = await open(t, directory);
+    t.deepEqual(Object.fromEntries(store.unfinished()), Object.fromEntries(model.unfinished()));
   }
 });
 

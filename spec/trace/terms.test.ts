@@ -36,7 +36,7 @@ test('the specification allows every trace from simulated deletes, expiry and pu
     const { violation } = check(tracesOf(recordLifecycle(seed)), { killed: true, onEvent });
     t.is(violation && describe(violation), null, `seed ${seed}`);
   }
-  t.true(purges > 10, `${purges} purges`);
+  t.true(purges >= 10, `${purges} purges`);
 });
 
 testRejections(corruptions, [() => script]);

@@ -46,23 +46,27 @@ class Coordinator {
 
   start(): void {
     const isUpgraded = this.#view.clusterVersion >= V1_1;
-    this.#prepare(isUpgraded ? this.#digest : legacyDigest(this.#digest), (attempt) => {
+    const digest = isUpgraded ? this.#digest : legacyDigest(this.#digest);
+    const attempt = new Attempt(this.#send, this.#names, this.#request.key, digest);
+    this.#prepare(attempt, () => {
       // The version may have risen since, and the entries may have the identity of this request.
       if (!isUpgraded && attempt.hasOtherDigest && this.#view.clusterVersion >= V1_1) this.start();
       else if (attempt.fallbackDigest === null) this.#finish(attempt);
-      else this.#prepare(attempt.fallbackDigest, (next) => this.#finish(next));
+      else {
+        attempt.restart(attempt.fallbackDigest);
+        this.#prepare(attempt, () => this.#finish(attempt));
+      }
     });
   }
 
   /** The parts that look full go first. Otherwise a request that is bound to fail would take capacity from others. */
-  #prepare(digest: string, done: (attempt: Attempt<PartResult>) => void): void {
-    const attempt = new Attempt(this.#send, this.#names, this.#request.key, digest);
+  #prepare(attempt: Attempt<PartResult>, done: () => void): void {
     const first = this.#names.filter((name) => this.#looksFull(name));
     const rest = this.#names.filter((name) => !first.includes(name));
     attempt.prepare(first, this.#holdOn, () => {
       const decisions = [...attempt.decisions.values()];
-      if (decisions.length < first.length || decisions.some(isDeclined)) done(attempt);
-      else attempt.prepare(rest, this.#holdOn, () => done(attempt));
+      if (decisions.length < first.length || decisions.some(isDeclined)) done();
+      else attempt.prepare(rest, this.#holdOn, done);
     });
   }
 
@@ -89,8 +93,8 @@ class Coordinator {
       else if (!lacksKey(reply)) this.#hasStarted = true;
       const one = reply.type === 'applied' ? reply.replies[0] : undefined;
       if (one?.type !== 'applied') return done(null);
-      const { result, vote, time, isReplay = false } = one;
-      done({ part: this.#partOf(counter), result, vote, time, isReplay });
+      const { result, vote, time, startedAt, isReplay = false } = one;
+      done({ part: this.#partOf(counter), result, vote, time, startedAt, isReplay });
     });
 
   readonly #holdOn = (name: string): PlaceHold => {
@@ -98,7 +102,10 @@ class Coordinator {
     // Without recovery, an internal hold must outlast every retry, or its capacity could be gone after another has committed.
     const hold = holdOf(this.#partOf(name), holdTtl ?? key.retention, holdTtl === null);
     if (holdTtl !== null || this.#view.clusterVersion < V1_1) return hold;
-    return { ...hold, others: this.#names.filter((other) => other !== name) };
+    return {
+      ...hold,
+      request: { others: this.#names.filter((other) => other !== name), digest: this.#digest },
+    };
   };
 
   #looksFull(name: string): boolean {
@@ -155,7 +162,8 @@ function committed(results: readonly PartResult[]): AllOrNothingResult {
 
 /** `aborts` can reveal an earlier use of the key on a counter that the first round didn't reach. */
 function aborted(decisions: readonly PartResult[], aborts: readonly PartResult[]): AllOrNothingResult {
-  const reused = [...decisions, ...aborts].find(
+  const unreached = aborts.filter(({ part }) => !decisions.some((one) => one.part === part));
+  const reused = [...decisions, ...unreached].find(
     ({ result }) => result.type === 'hold mismatch' || result.hold?.status === 'committed',
   );
   if (reused !== undefined) {

@@ -8,10 +8,11 @@ import type { EntryOperation, KeyedOperation } from '../counter/operation.ts';
 import type { OperationResult } from '../counter/result.ts';
 import type { KeyName } from './keys.ts';
 
-/** What a counter replied. `time` is when it did, as Unix time in milliseconds. */
+/** What a counter replied. */
 export interface Decision {
   readonly result: OperationResult;
-  readonly time: number;
+  /** When the operation's timeout started, as Unix time in milliseconds. */
+  readonly startedAt?: number | undefined;
 }
 
 /** Applies one operation. `done` gets null if it was not applied, or may not have been. */
@@ -30,7 +31,7 @@ const COMMIT = { type: 'commit-hold', amount: null, force: false } as const;
 export class Attempt<D extends Decision> {
   /** The replies of the first round, by counter. */
   readonly decisions = new Map<string, D>();
-  readonly digest: string;
+  #digest: string;
   readonly #send: Send<D>;
   readonly #counters: readonly string[];
   readonly #key: KeyName;
@@ -40,7 +41,7 @@ export class Attempt<D extends Decision> {
     this.#send = send;
     this.#counters = counters;
     this.#key = key;
-    this.digest = digest;
+    this.#digest = digest;
   }
 
   /** Runs the first round on some of the counters. Each operation must store a decision, or renew the one that it finds. */
@@ -69,7 +70,13 @@ export class Attempt<D extends Decision> {
    * another aborts. They use the identity if every entry has it, and else the legacy hash.
    */
   get fallbackDigest(): string | null {
-    return this.hasOtherDigest && isPair(this.digest) ? legacyDigest(this.digest) : null;
+    return this.hasOtherDigest && isPair(this.#digest) ? legacyDigest(this.#digest) : null;
+  }
+
+  /** Starts over with another digest, but keeps the deadline, because the mismatch that called for this can expire. */
+  restart(digest: string): void {
+    this.#digest = digest;
+    this.decisions.clear();
   }
 
   /** Runs the second round on all counters, and passes the replies that arrived. The fate must not be `unknown`. */
@@ -106,13 +113,13 @@ export class Attempt<D extends Decision> {
   ): void {
     const startedAt = this.#startedAt;
     // The decisions that this attempt has seen may expire, so its later operations must not be applied after that.
-    const key = { ...this.#key, digest: this.digest, ...(startedAt < Infinity && { startedAt }) };
+    const key = { ...this.#key, digest: this.#digest, ...(startedAt < Infinity && { startedAt }) };
     let waiting = counters.length;
     if (waiting === 0) done();
     for (const counter of counters) {
       this.#send(counter, { ...operationFor(counter), key }, (decision) => {
         if (decision !== null) replies.set(counter, decision);
-        this.#startedAt = Math.min(this.#startedAt, decision?.time ?? Infinity);
+        this.#startedAt = Math.min(this.#startedAt, decision?.startedAt ?? Infinity);
         waiting -= 1;
         if (waiting === 0) done();
       });

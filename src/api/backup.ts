@@ -23,7 +23,7 @@ import { type Value, valueWith } from '../counter/value.ts';
 import { type ClusterVersion, V1_0, V1_1 } from '../counter/version.ts';
 import {
   MAX_CALENDAR_BYTES,
-  MAX_HOLD_GROUPS,
+  MAX_EXPIRING_GROUPS,
   MAX_IMPORT_DIGITS,
   MAX_IMPORT_SUM_DIGITS,
   MAX_LIMITS,
@@ -124,7 +124,7 @@ const GroupRecord = z.strictObject({
   count: z
     .int()
     .min(1)
-    .lt(MAX_TIME_MS / MAX_HOLD_GROUPS),
+    .lt(MAX_TIME_MS / MAX_EXPIRING_GROUPS),
   /** The totals of the positive and of the negative holds, without a sign. */
   up: Sum,
   down: Sum,
@@ -150,7 +150,7 @@ const VALUE_FIELDS = {
   holds: z
     .strictObject({
       generation: Generation,
-      groups: arrayOfAtMost(MAX_HOLD_GROUPS, GroupRecord)
+      groups: arrayOfAtMost(MAX_EXPIRING_GROUPS, GroupRecord)
         .refine((groups) => groups.length > 0, 'expected at least one group')
         .refine(
           (groups) => groups.every(({ expiresAt }, at) => expiresAt > (groups[at - 1]?.expiresAt ?? -1)),

@@ -111,6 +111,7 @@ export interface PartResult {
   readonly result: OperationResult;
   readonly vote: VoteId | null;
   readonly time: number;
+  readonly startedAt?: number | undefined;
   /** Whether an earlier attempt had already decided this. */
   readonly isReplay: boolean;
 }

@@ -15,19 +15,16 @@ export function recover(send: Send<Decision>, row: EntryRow, done: (isFinished: 
   if (hold === null) return void done(false);
   const counters = [row.counter, ...hold.request.others];
   const key = { id: row.id, retention: hold.request.retention, sequence: null };
-  const run = (digest: string): void => {
-    const attempt = new Attempt(send, counters, key, digest);
-    attempt.prepare(
-      counters,
-      () => FENCE,
-      () => {
-        if (attempt.fallbackDigest !== null) run(attempt.fallbackDigest);
-        else if (attempt.fate === 'unknown') done(false);
-        else attempt.finish(({ size }) => done(size === counters.length));
-      },
-    );
+  const attempt = new Attempt(send, counters, key, hold.request.digest);
+  const fence = () => attempt.prepare(counters, () => FENCE, decide);
+  const decide = (): void => {
+    if (attempt.fallbackDigest !== null) {
+      attempt.restart(attempt.fallbackDigest);
+      fence();
+    } else if (attempt.fate === 'unknown') done(false);
+    else attempt.finish(({ size }) => done(size === counters.length));
   };
-  run(hold.digest);
+  fence();
 }
 
 interface RecoveryOptions {

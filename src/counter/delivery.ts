@@ -7,6 +7,7 @@ import type { ClusterVersion } from './version.ts';
 
 /** What a node needs in order to accept writes from its clients. */
 export interface OriginEnvironment extends Environment, Minority {
+  readonly horizon: number;
   readonly version: ClusterVersion;
   /** Numbers a new batch. This node's ack number stays at or below that number until the batch is closed. */
   openBatch(): BatchNumber;

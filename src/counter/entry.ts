@@ -64,13 +64,20 @@ export interface Hold {
   readonly hasRejectedCommit: boolean;
   /** When an unfinished hold was placed. Once it is committed: when the last hold of its request was. */
   readonly placedAt?: number;
-  /** What recovery needs to know about an all-or-nothing request. Only an unfinished hold has it. */
-  readonly request?: { readonly others: readonly string[]; readonly retention: number };
+  /** Only an unfinished hold has this. `retention` is that of its key. */
+  readonly request?: WholeRequest & { readonly retention: number };
+}
+
+/** What recovery needs to know about an all-or-nothing request. */
+export interface WholeRequest {
+  /** The names of its other counters. */
+  readonly others: readonly string[];
+  /** Always a pair, whereas the hold's own digest may be just the legacy hash. */
+  readonly digest: string;
 }
 
 /** A part of an all-or-nothing request that is neither committed nor aborted yet (docs/protocol.md, "Recovery"). */
-export type UnfinishedHold = Hold &
-  Required<Pick<Hold, 'placedAt' | 'request'>> & { readonly digest: string };
+export type UnfinishedHold = Hold & Required<Pick<Hold, 'placedAt' | 'request'>>;
 
 export type Content = Response | Hold;
 
@@ -116,7 +123,7 @@ export function encodeContent(content: Content): string {
     });
   if (placedAt !== undefined) to.natural(placedAt);
   if (request !== undefined) {
-    to.list(request.others, (name) => to.text(name));
+    encodeRequest(to, request);
     to.natural(request.retention);
   }
   return to.toString();
@@ -130,7 +137,7 @@ export function isUnfinished(encoded: string): boolean {
 /** Null if the encoded entry is anything else, or is malformed. */
 export function unfinishedHold(encoded: string): UnfinishedHold | null {
   const hold = isUnfinished(encoded) ? unlessMalformed(decodeContent, encoded) : undefined;
-  const isComplete = hold?.type === 'hold' && hold.digest !== null && hold.placedAt !== undefined;
+  const isComplete = hold?.type === 'hold' && hold.placedAt !== undefined;
   return isComplete && hold.request !== undefined ? (hold as UnfinishedHold) : null;
 }
 
@@ -147,13 +154,18 @@ export function unlessMalformed<T>(decode: (encoded: string) => T, encoded: stri
   }
 }
 
-/** Reads the names of a request's other counters. */
-export function decodeOthers(from: ByteReader): string[] {
-  return Array.from({ length: from.choice(MAX_ALL_OR_NOTHING, 'other counters') }, () => {
+export function encodeRequest(to: ByteWriter, { others, digest }: WholeRequest): void {
+  to.list(others, (name) => to.text(name));
+  to.characters(digest);
+}
+
+export function decodeRequest(from: ByteReader): WholeRequest {
+  const others = Array.from({ length: from.choice(MAX_ALL_OR_NOTHING, 'other counters') }, () => {
     const name = from.text('counter', MAX_NAME_BYTES);
     if (name === '') throw new MalformedError('counter', 'at least 1 byte', name);
     return name;
   });
+  return { others, digest: decodeDigest(from) };
 }
 
 /** Throws a MalformedError. */
@@ -189,7 +201,7 @@ export function readContent(from: ByteReader): Content {
     }),
     ...((head & HAS_PLACEMENT) !== 0 && { placedAt: from.choice(MAX_TIME_MS, 'time of a hold') }),
     ...((head & HAS_REQUEST) !== 0 && {
-      request: { others: decodeOthers(from), retention: from.choice(MAX_RETENTION_MS + 1, 'retention') },
+      request: { ...decodeRequest(from), retention: from.choice(MAX_RETENTION_MS + 1, 'retention') },
     }),
   };
 }

@@ -3,7 +3,13 @@
  * details are in its entry. A hold is live exactly as long as the value contains its group.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from '../bytes.ts';
-import { MAX_HOLD_GROUPS, MAX_TIME_MS, MAX_WINDOWS, MIN_RETENTION_MS } from '../limits.ts';
+import {
+  MAX_EXPIRING_GROUPS,
+  MAX_HOLD_GROUPS,
+  MAX_TIME_MS,
+  MAX_WINDOWS,
+  MIN_RETENTION_MS,
+} from '../limits.ts';
 
 export interface HoldGroup {
   /** Identifies the group. Its expiry can't, because a clock that is behind may create it again. */
@@ -136,7 +142,7 @@ function mergedGroup(holds: Holds, tag: number): HoldGroup {
 
 /**
  * Rounds the expiry up to a grid of 1, 2, 4, … seconds: the largest that is at most an eighth of the TTL. Holds then
- * share at most 17 groups if they have the same TTL, and MAX_HOLD_GROUPS otherwise.
+ * share at most 17 groups if they have the same TTL, and MAX_EXPIRING_GROUPS otherwise.
  */
 export function expiryOf(now: number, ttl: number): number {
   let grid = 1_000;
@@ -148,7 +154,9 @@ export function expiryOf(now: number, ttl: number): number {
 export function groupFor(holds: Holds | null, ends: number, tag: number): HoldGroup | null {
   const groups = holds?.groups ?? [];
   const found = groups.find((group) => group.ends === ends);
-  if (found !== undefined || groups.length >= MAX_HOLD_GROUPS) return found ?? null;
+  if (found !== undefined) return found;
+  const max = ends >= NEVER ? MAX_HOLD_GROUPS : MAX_EXPIRING_GROUPS + groups.filter(isUnfinishedGroup).length;
+  if (groups.length >= Math.min(max, MAX_HOLD_GROUPS)) return null;
   return { tag, ends, count: 0, up: 0n, down: 0n, metered: [] };
 }
 

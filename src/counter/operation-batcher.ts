@@ -43,6 +43,8 @@ interface Applied {
   readonly vote: VoteId | null;
   /** The Unix time in milliseconds at which `result` was produced. For a retry, that of the original request. */
   readonly time: number;
+  /** For an operation with a key: when its timeout started. See `Key.startedAt`. */
+  readonly startedAt?: number | undefined;
   /** Whether an earlier attempt with the same key decided `result`. Unless it is about a hold, it is older than `vote`. */
   readonly isReplay?: boolean;
 }
@@ -172,9 +174,10 @@ export class OperationBatcher {
   enqueue(request: number, operation: BatchedOperation, isLast: boolean): void {
     const { environment } = this.#context;
     if (operation.key !== undefined) {
-      const time = Math.min(environment.time, operation.key.startedAt ?? Infinity);
+      const keyTime = Math.max(environment.time, environment.horizon);
+      const time = Math.min(keyTime, operation.key.startedAt ?? Infinity);
       // Once proposers ignore an operation, it would only hold up the ones behind it.
-      if (time + KEYED_COMMAND_TIMEOUT_MS <= environment.time) {
+      if (time + KEYED_COMMAND_TIMEOUT_MS <= keyTime) {
         this.#context.effects.reply(request, { type: 'operation rejected' });
         return;
       }
@@ -360,10 +363,19 @@ export class OperationBatcher {
       } else if (typeof verdict === 'string')
         effects.reply(keyed.request, { type: 'key error', error: verdict, number, position });
       else {
-        const { result, time } = verdict;
+        const [{ result, time }, { time: startedAt }] = [verdict, keyed];
         // At version 1.0, only its time reveals a stored response.
         const isReplay = verdict.isReplay || time !== appliedAt;
-        effects.reply(keyed.request, { type: 'applied', result, vote, time, isReplay, number, position });
+        effects.reply(keyed.request, {
+          type: 'applied',
+          result,
+          vote,
+          time,
+          startedAt,
+          isReplay,
+          number,
+          position,
+        });
       }
     }
     if (unanswered.length > 0) this.#keyed = [...unanswered, ...(this.#keyed ?? NONE)];

@@ -14,6 +14,7 @@ import {
   type Answer,
   failureAnswer,
   type Here,
+  heldOf,
   operationAnswer,
   problem,
   respond,
@@ -169,7 +170,13 @@ function rejectedAnswer(cause: PartResult, { id }: Call, here: Here): Answer {
   const isEnded = result.type === 'hold ended';
   if (id !== null && (isEnded || result.type === 'hold mismatch')) return holdAnswerOf(cause, id, here);
   if (result.type === 'hold mismatch') return blaming(name, keyProblem('reused', here.keyTime));
-  if (isEnded) return problem('request-aborted', ABORTED, { 'Counter-Outcome': 'refused' });
+  if (isEnded)
+    return problem(
+      'request-aborted',
+      ABORTED,
+      { 'Counter-Outcome': 'refused' },
+      { name, value: `${result.value.total}`, held: heldOf(result.value) },
+    );
   if (result.type !== 'out of bounds') return blaming(name, rejectionAnswer(name, part, result, time));
   // A stored decision doesn't have its reason, so a retry explains it by the current value, if that still rejects the amount.
   const current = admit(result.value, part.amount, part, time, here.clusterVersion);

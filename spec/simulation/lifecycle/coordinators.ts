@@ -156,7 +156,7 @@ export class Coordinators {
       if (life < 0 && !isHealed) return;
       const operation = write.operations[0] as BatchedOperation;
       this.#senders.set(operation, request);
-      request.isLegacy ||= operation.type === 'hold' && operation.others === undefined;
+      request.isLegacy ||= operation.type === 'hold' && operation.request === undefined;
       if (!isHealed && random.chance(0.05)) {
         this.#world.agenda.after(random.between(0, MAX_LATENESS_MS), () =>
           this.#clients.apply(host, write.counter, operation),

@@ -216,7 +216,7 @@ export class Model {
     }
     if (type !== 'counted') return { type, hold, write: isDecision ? hold : undefined };
     const minute = Math.floor(Math.max(now, this.horizon) / 60_000);
-    const ends = operation.others === undefined ? roundedExpiry(now, ttl) : NEVER + minute;
+    const ends = operation.request === undefined ? roundedExpiry(now, ttl) : NEVER + minute;
     const isPrepaid = this.version >= V1_1 && scope !== 'internal';
     const reservation = this.usage.hold(amount, ends, operation, now, isPrepaid);
     const keepUntil = ends >= NEVER ? 0 : scope === 'internal' ? ends : ends + retention;
@@ -301,7 +301,7 @@ function matches(stored: string, sent: string, isPart = false): boolean {
 }
 
 export function isUnfinished({ status, placedBy }: Hold): boolean {
-  return status === 'held' && placedBy?.others !== undefined;
+  return status === 'held' && placedBy?.request !== undefined;
 }
 
 function written(hold: Hold): Outcome {

@@ -1,6 +1,6 @@
 import { MAX_HOLD_TTL_MS } from '../../limits.ts';
 import { admit, type Bounds, decodeBounds, encodeBounds, isContention, ttlAfter } from '../bounds.ts';
-import { decodeOthers, type Hold } from '../entry.ts';
+import { decodeRequest, encodeRequest, type Hold, type WholeRequest } from '../entry.ts';
 import { expiryOf, groupFor, moved, unfinishedExpiry } from '../hold-groups.ts';
 import { groupOf, isOwnHold, rejectedHold, reported, reservationOf } from '../holds.ts';
 import type { EntryInput, EntryKind, EntryOutcome } from '../kind.ts';
@@ -24,12 +24,12 @@ export interface PlaceHold extends Bounds {
   readonly amount: bigint;
   readonly ttl: number;
   readonly scope: (typeof SCOPES)[number];
-  /** The request's other counters, which an `internal` hold has from cluster version 1.1 on. It then ignores `ttl`. */
-  readonly others?: readonly string[];
+  /** An `internal` hold has this from cluster version 1.1 on, and then ignores `ttl`. */
+  readonly request?: WholeRequest;
 }
 
-/** Stands for the scope `internal` with `others`. */
-const WITH_OTHERS = SCOPES.length;
+/** Stands for the scope `internal` with `request`. */
+const WITH_REQUEST = SCOPES.length;
 
 export const hold: EntryKind<PlaceHold> = {
   code: 7,
@@ -38,18 +38,18 @@ export const hold: EntryKind<PlaceHold> = {
   encode(to, operation) {
     to.integer(operation.amount);
     to.natural(operation.ttl);
-    to.natural(operation.others === undefined ? SCOPES.indexOf(operation.scope) : WITH_OTHERS);
+    to.natural(operation.request === undefined ? SCOPES.indexOf(operation.scope) : WITH_REQUEST);
     encodeBounds(to, operation);
-    if (operation.others !== undefined) to.list(operation.others, (name) => to.text(name));
+    if (operation.request !== undefined) encodeRequest(to, operation.request);
   },
   decode(from) {
     const amount = from.integer('amount');
     const ttl = from.choice(MAX_HOLD_TTL_MS + 1, 'hold TTL');
-    const form = from.choice(WITH_OTHERS + 1, 'hold scope');
+    const form = from.choice(WITH_REQUEST + 1, 'hold scope');
     const scope = SCOPES[form] ?? 'internal';
     const { min, max, limits, expiry } = decodeBounds(from);
     const operation = { type: 'hold', amount, ttl, scope, min, max, limits, expiry } as const;
-    return form === WITH_OTHERS ? { ...operation, others: decodeOthers(from) } : operation;
+    return form === WITH_REQUEST ? { ...operation, request: decodeRequest(from) } : operation;
   },
 };
 
@@ -58,7 +58,7 @@ function apply(
   operation: PlaceHold,
   { now, keyTime, version, key, content, tag }: EntryInput,
 ): EntryOutcome {
-  const { amount, scope, min, max, limits, expiry, others } = operation;
+  const { amount, scope, min, max, limits, expiry, request } = operation;
   if (content !== null) {
     const result = isOwnHold(content, key.digest, scope !== 'single')
       ? retried(value, content)
@@ -67,7 +67,7 @@ function apply(
     // Renewing the entry keeps a decision from expiring while coordinators still act on it.
     return { result, isReplay, write: scope === 'single' ? undefined : content };
   }
-  const ends = others === undefined ? expiryOf(now, operation.ttl) : unfinishedExpiry(keyTime);
+  const ends = request === undefined ? expiryOf(now, operation.ttl) : unfinishedExpiry(keyTime);
   const group = groupFor(value.holds, ends, tag);
   if (group === null) return decline(rejected('too many holds', value), operation, key.digest, now);
   const admitted = admit(value, amount, operation, now, version);
@@ -89,7 +89,7 @@ function apply(
     meters: meters.map((meter) => meter.tag),
     hasRejectedCommit: false,
     ...(buckets.length > 0 && { prepaid: buckets.map(({ tag, overflow }) => ({ tag, overflow })) }),
-    ...(others && { placedAt: keyTime, request: { others, retention: key.retention } }),
+    ...(request && { placedAt: keyTime, request: { ...request, retention: key.retention } }),
   };
   // Admission may have released some of the group's amounts.
   const current = groupFor(admitted.holds, ends, tag) ?? group;
@@ -97,7 +97,7 @@ function apply(
   const exists = value.exists || expiry?.type === 'window';
   const all = meters.length === 0 ? admitted.others : [...admitted.others, ...meters];
   const after = valueWith(value.total, exists, ttlAfter(value, operation, now), all, holds);
-  const keepUntil = scope !== 'internal' ? ends + key.retention : others === undefined ? ends : 0;
+  const keepUntil = scope !== 'internal' ? ends + key.retention : request === undefined ? ends : 0;
   return { result: reported(succeeded(value, after), placed), write: placed, keepUntil };
 }
 

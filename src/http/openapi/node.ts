@@ -143,6 +143,7 @@ const STATUS = {
   commitLag: 0,
   catchUps: { incremental: 0, full: 0 },
   pending: 0,
+  recovery: { recovered: 0, unfinishedAge: 0 },
   clock: { isSynchronized: true, wallOffset: 0.4 },
   waiting: 1,
   decided: { count: 7, seconds: 0.014 },
@@ -202,6 +203,11 @@ const status = {
             description: "Seconds for which the node's commit point has been behind or stuck.",
           },
           catchUps: object({ incremental: COUNT, full: COUNT }),
+          recovery: {
+            ...object({ recovered: COUNT, unfinishedAge: { type: 'number' } }),
+            description:
+              'The all-or-nothing requests that this node has recovered, and the age in seconds of its oldest unfinished one.',
+          },
           pending: {
             ...COUNT,
             maximum: MAX_PENDING_SCAN,
