@@ -181,7 +181,7 @@ test('the number of requests in flight is limited, and each of them uses one seq
       inFlight -= 1;
       return counted(one);
     },
-    { timeoutMs: 60_000 },
+    { timeout: 60_000 },
   );
   await Promise.all(Array.from({ length: 300 }, () => quorate.add('seats', 1, { max: 1_000 })));
   t.deepEqual([sent.length, peak, new Set(sent.map(({ id }) => id)).size], [300, 128, 128]);

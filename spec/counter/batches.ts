@@ -120,7 +120,7 @@ export function runOn(
 function propose(stored: StoredEntries, before: CounterState, time: number, all: BatchedOperation[]) {
   const sequence =
     1 + Math.max(lastAppliedBatch(before, 'a')?.number.sequence ?? 0, stored.commitPoint?.slot ?? 0);
-  const batch = { ...opsBatch('a', sequence, ...all), time };
+  const batch = { ...opsBatch('a', sequence, ...all), time: Math.max(time, stored.horizon) };
   const machine = counterMachine(stored);
   const built = machine.apply(machine.rebased(before, true), batch, time, 'apples');
   const { state } = machine.vote(BALLOT, sequence, built);
