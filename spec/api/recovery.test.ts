@@ -7,6 +7,8 @@ import { backupOf } from '../../src/api/export.ts';
 import { plainKey } from '../../src/api/keys.ts';
 import { int64Add } from '../../src/counter/ops/add.ts';
 import { DELETE } from '../../src/counter/ops/delete.ts';
+import { isUnchanged, observed } from '../../src/counter/ops/if-unchanged.ts';
+import { NOTHING } from '../../src/counter/value.ts';
 import { V1_0 } from '../../src/counter/version.ts';
 import { MAX_ALL_OR_NOTHING, MAX_NAME_BYTES, ticks } from '../../src/limits.ts';
 import type { Snapshot } from '../../src/store/store.ts';
@@ -102,6 +104,17 @@ test('1: a missing reply decides nothing', (t) => {
   t.deepEqual(api.counters('x'), ['0+1']);
   release();
   t.deepEqual(afterTenSeconds(api), ALL);
+});
+
+test('1: requests that use the same key on different counters are recovered concurrently', (t) => {
+  const api = new ApiCluster();
+  const names = Array.from({ length: 60 }, (_, at) => `x${at}`);
+  for (const name of names) {
+    const request = all('invoice-12', part(name, 1n), part(`${name}/y`, 1n));
+    api.run(request, faulty(api, { [`commit-hold ${name}`]: 'request lost' }));
+  }
+  afterTenSeconds(api);
+  t.deepEqual(new Set(api.counters(...names)), new Set(['1+0']));
 });
 
 test('1: a request with the most and longest names is recovered', (t) => {
@@ -282,4 +295,30 @@ test('a user who is over their own limit takes no capacity from their colleagues
   for (let at = 0; at < 32; at += 1) api.executeAt('a')(call(`retry ${at}`, 'greedy'), () => {});
   t.like(api.run(call('other', 'colleague')), { type: 'all' });
   t.deepEqual(api.counters('org'), ['2+0']);
+});
+
+/** Leaves an unfinished hold on x, which expires after being idle for `time` milliseconds. */
+function withIdleTtl(time: number): ApiCluster {
+  const api = new ApiCluster();
+  const parts = [part('x', 1n, { expiry: { type: 'idle', time } }), part('y', 1n)];
+  api.run(all('earlier', ...parts));
+  return abandon(api, ['hold y'], all('order', ...parts));
+}
+
+test('3: GT and LT compare with the TTL that clients see, although an unfinished hold never expires', (t) => {
+  const expiry = { type: 'in', time: DAY, keepsFirst: false } as const;
+  for (const [condition, type] of [
+    ['sooner', 'counted'],
+    ['later', 'not met'],
+  ] as const) {
+    const operations = [{ type: 'expire', expiry, only: [condition] }] as const;
+    t.like(withIdleTtl(MINUTE).run({ type: 'operations', counter: 'x', operations }), {
+      replies: [{ result: { type } }],
+    });
+  }
+});
+
+test('3: an unfinished hold does not hide a change of the TTL from a script', (t) => {
+  const stateWith = (time: number) => withIdleTtl(time).cluster.testNode('a').core.peek('x') ?? NOTHING;
+  t.false(isUnchanged(stateWith(DAY), observed(stateWith(MINUTE))));
 });

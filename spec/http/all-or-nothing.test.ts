@@ -1,5 +1,6 @@
 /** POST /counters?all. spec/api/all-or-nothing.test.ts covers the coordinator under faults. */
 import test, { type ExecutionContext } from 'ava';
+import { Metrics } from '../../src/api/metrics.ts';
 import { Authenticator } from '../../src/http/authenticator.ts';
 import { MAX_ALL_OR_NOTHING, MAX_ALL_OR_NOTHING_BODY } from '../../src/limits.ts';
 import { ALL, tokensOf } from '../auth/access.ts';
@@ -206,6 +207,21 @@ test('a write that only a request in flight keeps out is contention, not a spent
     json: { code: 'request-aborted' },
     headers: { 'counter-outcome': 'refused' },
   });
+});
+
+test('a request in flight does not change the TTL that details report', async (t) => {
+  const real = stubService();
+  const { post, send } = await setUp(t, {
+    metrics: new Metrics(),
+    value: real.value,
+    consistentValue: real.consistentValue,
+    apply: (name, operation, key, done) =>
+      name === 'down' ? done({ type: 'unknown' }) : real.apply(name, operation, key, done),
+  });
+  await send('POST', '/counter/org?max=9&expire=1m', '1');
+  await post(['org', 'down'].map((name) => ({ name, amount: 1, max: 9, expire: '1m' })));
+  const { json } = await send('GET', '/counter/org/details');
+  t.like(json, { held: '1', ttlMs: 60_000, meters: [{ resetsInMs: 60_000 }] });
 });
 
 test('a token needs permission for every counter before any is touched', async (t) => {

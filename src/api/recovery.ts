@@ -27,6 +27,11 @@ export function recover(send: Send<Decision>, row: EntryRow, done: (isFinished: 
   fence();
 }
 
+/** A key belongs to a counter, so any number of requests can use the same one. */
+function requestIdOf({ id, content }: EntryRow): string {
+  return `${id} ${unfinishedHold(content)?.request.digest}`;
+}
+
 interface RecoveryOptions {
   readonly horizon: Pick<Horizon, 'unfinished'>;
   readonly send: Send<Decision>;
@@ -79,8 +84,9 @@ export class Recovery {
     for (const [key, row] of horizon.unfinished()) {
       const since = before.get(key) ?? this.#now;
       this.#seen.set(key, since);
-      const isHandled = this.#running.has(row.id) || this.#pausedUntil.has(row.id);
-      if (this.#now - since >= delay && !isHandled) this.#overdue.set(row.id, row);
+      if (this.#now - since < delay) continue;
+      const id = requestIdOf(row);
+      if (!this.#running.has(id) && !this.#pausedUntil.has(id)) this.#overdue.set(id, row);
     }
   }
 }

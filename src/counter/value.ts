@@ -223,7 +223,8 @@ export function meets(value: Value, conditions: readonly Condition[], next: Peri
   return true;
 }
 
-function isMet(condition: Condition, { exists, total, period }: Value, next: Period | null): boolean {
+function isMet(condition: Condition, value: Value, next: Period | null): boolean {
+  const { exists, total, period } = withoutUnfinished(value);
   if (typeof condition === 'object')
     return condition.type === 'equal' ? total === condition.total : !exists || total !== condition.total;
   const [ends, after] = [period?.ends ?? Infinity, next?.ends ?? Infinity];

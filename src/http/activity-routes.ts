@@ -82,7 +82,7 @@ function detailsOf(name: string, { vote, time }: Read, bounds: UpperBounds | nul
     const max = bounds?.limits.find((limit) => isMeterOf(meter, limit))?.max;
     return describe(meter.type, quotaOf(limitOf(meter, max ?? 0n), value, time), max !== undefined);
   });
-  const ofMax = bounds === null ? null : usageOfMax(value, bounds);
+  const ofMax = bounds === null ? null : usageOfMax(value, bounds, time);
   return {
     name,
     value: `${value.total}`,
@@ -104,8 +104,9 @@ function limitOf({ type, id, ends, count }: Meter, max: bigint): Limit {
 }
 
 /** A `max` has no meter, because it bounds the value itself. */
-function usageOfMax({ total, exists, period, holds }: Value, { max, expiry }: UpperBounds): Usage | null {
+function usageOfMax(value: Value, { max, expiry }: UpperBounds, now: number): Usage | null {
+  const { total, exists, holds } = value;
   if (max === null || (!exists && holds === null)) return null;
   const policy = expiry?.type === 'window' ? spanOf(expiry.time) : 'total';
-  return { policy, max, used: total, held: held(holds, 'up'), resetsAt: period?.ends ?? null };
+  return { policy, max, used: total, held: held(holds, 'up'), resetsAt: expiresAt(value, now) };
 }

@@ -2,7 +2,7 @@ import { MalformedError } from '../../bytes.ts';
 import { held } from '../hold-groups.ts';
 import type { Kind } from '../kind.ts';
 import { rejected, succeeded } from '../result.ts';
-import { type Value, valueAt } from '../value.ts';
+import { type Value, valueAt, withoutUnfinished } from '../value.ts';
 import { V1_0 } from '../version.ts';
 import { type Add, add } from './add.ts';
 import { type Delete, remove } from './delete.ts';
@@ -25,9 +25,12 @@ export interface Observed {
 const KEEP_TTL: SetValue = { type: 'set', total: 0n, expiry: null, only: [] };
 
 export function observed(value: Value): Observed {
-  const { exists, total, period, holds } = value;
+  const { exists, total, holds } = value;
+  // Unfinished holds extend a TTL indefinitely, but clients don't see that.
+  const visible = withoutUnfinished(value);
+  const { period } = visible;
   const kept =
-    period?.kind === undefined ? period : set.apply(value, KEEP_TTL, period.from, V1_0).value.period;
+    period?.kind === undefined ? period : set.apply(visible, KEEP_TTL, period.from, V1_0).value.period;
   return {
     total: exists ? total : null,
     ends: period?.ends ?? null,
