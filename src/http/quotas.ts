@@ -110,25 +110,32 @@ function rateLimitHeaders(quotas: readonly Quota[], now: number): Headers {
 /** What is left of a request's bounds, as the headers and JSON fields of its response. */
 interface Allowance {
   readonly headers: Headers;
-  readonly json: { readonly remaining: string; readonly limits: readonly object[] };
+  /** `limits` is formatted when it is serialized, which a response in plain text never does. */
+  readonly json: { readonly remaining: string; readonly limits: { toJSON(): readonly object[] } };
 }
 
 /** Null if `bounds` has neither `max` nor a limit. `now` is the time of `value`, as Unix time in milliseconds. */
 export function allowanceOf(bounds: Bounds, value: Value, now: number): Allowance | null {
   if (bounds.max === null && bounds.limits.length === 0) return null;
   const quotas = quotasOf(bounds, value, now);
-  const rooms = quotas.map(remainingIn);
-  if (bounds.max !== null) rooms.push(roomBelow(value, bounds.max));
-  const [room = 0n] = rooms.sort((a, b) => Number(a - b));
-  const limits = quotas.map((one) => ({
+  let room = bounds.max === null ? remainingIn(quotas[0] as Quota) : roomBelow(value, bounds.max);
+  for (const one of quotas) {
+    const remaining = remainingIn(one);
+    if (remaining < room) room = remaining;
+  }
+  const limits = { toJSON: () => quotas.map((one) => quotaJson(one, now)) };
+  return { headers: rateLimitHeaders(quotas, now), json: { remaining: room > 0n ? `${room}` : '0', limits } };
+}
+
+function quotaJson(one: Quota, now: number): object {
+  return {
     policy: one.policy,
     max: `${one.max}`,
     used: `${one.used}`,
     held: `${one.held}`,
     remaining: `${remainingIn(one)}`,
     resetsInMs: one.resetsAt === null ? null : Math.ceil(one.resetsAt - now),
-  }));
-  return { headers: rateLimitHeaders(quotas, now), json: { remaining: room > 0n ? `${room}` : '0', limits } };
+  };
 }
 
 /** The response of the quota route. `bounds` must have `max` or a limit. */
