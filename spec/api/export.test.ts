@@ -5,6 +5,7 @@ import { encodeContent } from '../../src/counter/entry.ts';
 import { rejectedHold } from '../../src/counter/holds.ts';
 import { NO_ENTRIES, stamped, withEntry } from '../../src/counter/recent-entries.ts';
 import { type CounterState, withEntries } from '../../src/counter/state.ts';
+import { V1_1 } from '../../src/counter/version.ts';
 import { counterVote } from '../../src/counter/vote.ts';
 import type { VoteId } from '../../src/paxos/ballot.ts';
 import { entryKey } from '../../src/store/store.ts';
@@ -47,6 +48,18 @@ test('a linearizable export has neither open votes nor pending increments', (t) 
   disk.counters.set('k', { promise: BALLOT, vote: vote(2, 10n), chosen: vote(1, 5n) });
   disk.allPending.set('k', pending(1));
   t.deepEqual(exportOf(disk, idOf(1), { self: null }).counters, [{ name: 'k', value: '5' }]);
+});
+
+test('a pending increment of an expired counter keeps its closed calendar period', (t) => {
+  const calendar = 'day/1/Africa/Casablanca';
+  const meters = [
+    { type: 'calendar', id: calendar, from: 1, ends: 50, used: 1n, count: 0n, overflow: 0n, tag: 0 },
+  ] as const;
+  const disk = diskWith({ ...state(1n), period: { from: 1, ends: 50, kind: 'idle' }, meters });
+  disk.shared = { ...disk.shared, acks: { ...disk.shared.acks, version: V1_1 } };
+  disk.allPending.set('k', pending(1));
+  const [record] = exportOf(disk, null, { now: 60, isSynchronized: false }).counters;
+  t.deepEqual(record?.limits, [{ calendar, used: '0', startedAt: 50, resetsAt: 50 }]);
 });
 
 test("an export without cluster time keeps TTLs and windows as stored, whatever the machine's clock says", (t) => {

@@ -83,6 +83,28 @@ test.serial('a restore keeps spent quota and TTLs, and never adds to an existing
   t.deepEqual(await readdir(dirname(file)), ['counters.ndjson']);
 });
 
+test.serial(
+  'an expired counter keeps its closed calendar period through a restore and an export',
+  async (t) => {
+    const [first, , , second] = await machines(t, 3);
+    await second.configure([second]);
+    await eventually('version 1.1', async () => /"clusterVersion": "1.1"/.exec(await first.ask('/status')));
+    const [calendar, ends] = ['month/1/America/Vancouver', Date.now() - HOUR];
+    const limits = [{ calendar, used: '9', startedAt: ends - HOUR, resetsAt: ends }];
+    const expired = ['a', 'b'].map(
+      (name): CounterRecord => ({ name, value: '9', expiresAt: ends, expiry: 'idle', limits }),
+    );
+    const file = await fileWith(t, await backupOf(expired));
+    t.like(await restore(file, first.address, { overwrite: true }), { expired: 2 });
+    await exportCounters({ node: first.address, output: file });
+    t.like(await restore(file, second.address), { created: 1, expired: 1 });
+    t.deepEqual(await recordsOf(second), [
+      { name: 'a', value: '5' },
+      { name: 'b', value: null, limits: [{ calendar, used: '0', startedAt: ends, resetsAt: ends }] },
+    ]);
+  },
+);
+
 const AWKWARD = [...'\0\r\n"\\ +%&/\u0085\u2028\u2029\ufeff\ufffd\uffff🍎\u{10ffff}'];
 const anyName = fc.oneof(
   fc.string({ unit: 'binary', minLength: 1 }),

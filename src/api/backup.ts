@@ -106,6 +106,10 @@ const MeterRecord = z.union([
 ]);
 type MeterRecord = z.infer<typeof MeterRecord>;
 
+function isClosedRecord(one: MeterRecord): boolean {
+  return 'calendar' in one && one.startedAt === one.resetsAt;
+}
+
 function identityOf(one: MeterRecord): string {
   return 'window' in one ? `window ${one.window}` : 'bucket' in one ? `bucket ${one.bucket}` : one.calendar;
 }
@@ -137,7 +141,7 @@ const GroupRecord = z.strictObject({
 });
 
 const VALUE_FIELDS = {
-  /** Null if the counter doesn't exist, but has holds. */
+  /** Null if the counter doesn't exist, but has holds or a closed meter. */
   value: Total.nullable(),
   expiresAt: Time.optional(),
   expiry: z.enum(['idle', 'bucket']).optional(),
@@ -178,7 +182,10 @@ function checkValue(record: ValueRecord, context: z.RefinementCtx): void {
 export const CounterRecord = z
   .strictObject({ name: Name, ...VALUE_FIELDS })
   .superRefine(checkValue)
-  .refine(({ value, holds }) => value !== null || holds !== undefined, 'expected a value or holds')
+  .refine(
+    ({ value, holds, limits = [] }) => value !== null || holds !== undefined || limits.some(isClosedRecord),
+    'expected a value or holds',
+  )
   .refine(({ holds }) => holds?.groups.every(({ tag }) => tag > 0) ?? true, 'expected positive group tags');
 export type CounterRecord = z.infer<typeof CounterRecord>;
 
@@ -261,8 +268,7 @@ export function isEntry(record: object): record is EntryRecord {
 export function versionFor(record: BackupRecord): ClusterVersion {
   if (isEntry(record) && (record.hold?.prepaid ?? record.hold?.placedAt) !== undefined) return V1_1;
   const { limits = [], holds } = (isEntry(record) ? record.response?.after : record) ?? {};
-  const isNew = (one: MeterRecord) =>
-    'overflow' in one || ('calendar' in one && one.startedAt === one.resetsAt);
+  const isNew = (one: MeterRecord) => 'overflow' in one || isClosedRecord(one);
   const hasPrepaid = holds?.groups.some((group) => group.limits?.some(({ prepaid }) => prepaid));
   return limits.length > MAX_WINDOWS_V1_0 || limits.some(isNew) || hasPrepaid ? V1_1 : V1_0;
 }

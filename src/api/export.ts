@@ -1,4 +1,5 @@
 /** Turns a snapshot of one node's store into the records of a backup. */
+import { isClosed } from '../counter/meters.ts';
 import { compareNames } from '../counter/name-order.ts';
 import { type EntryRow, rowsAbove } from '../counter/recent-entries.ts';
 import { counts, zero } from '../counter/state.ts';
@@ -75,8 +76,8 @@ function* recordsOf(snapshot: Snapshot, options: ExportOptions): Backup['records
     let value = requests.valueOf(name, state);
     if (isSynchronized) value = currentValue(value, now, acks.version);
     for (const { number, amount } of self === null ? [] : batchesOf(pending))
-      if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now);
-    yield value.exists || value.holds !== null ? recordOf(name, value) : null;
+      if (!counts(state, self as NodeId, number)) value = incremented(value, amount, now, acks.version);
+    yield value.exists || value.holds !== null || value.meters.some(isClosed) ? recordOf(name, value) : null;
   }
   unstored.sort(compareRows);
   for (const stored of merged(snapshot.entries(), unstored)) {
@@ -97,9 +98,9 @@ function batchesOf(pending: StoredCounter['pending']) {
 }
 
 /** An increment of an expired counter starts a new one. Only the local clock can decide that here. */
-function incremented(value: Value, amount: bigint, now: number): Value {
+function incremented(value: Value, amount: bigint, now: number, version: ClusterVersion): Value {
   const { total, period, meters, holds } =
-    now >= (value.period?.ends ?? Infinity) ? valueAt(value, now) : value;
+    now >= (value.period?.ends ?? Infinity) ? valueAt(value, now, version) : value;
   return { total: total + amount, exists: true, period: periodAfter(period, null, now), meters, holds };
 }
 

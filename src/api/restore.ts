@@ -1,6 +1,7 @@
 /** Restores the records of a backup. Each restore is an ordinary operation, so it is safe to retry at any node. */
 import { isDeepStrictEqual } from 'node:util';
 import { HASH_LENGTH } from '../counter/digest.ts';
+import { isClosed } from '../counter/meters.ts';
 import type { BatchedOperation } from '../counter/operation.ts';
 import { hasTimes, summaryOf, valueAt } from '../counter/value.ts';
 import {
@@ -29,9 +30,12 @@ export async function restoreCounter(api: Api, record: CounterRecord, overwrite:
   // This also restarts the windows of a cluster whose clock was ahead, so that they lock nobody out for too long.
   const { now, clusterVersion } = api.service;
   const value = valueAt(stored, now, clusterVersion);
-  if (!value.exists && value.holds === null) return { name, outcome: 'expired' };
-  const reply = await apply(api, name, { type: 'restore', value, overwrite });
+  const isExpired = !value.exists && value.holds === null;
+  // Without its closed meters, a node with other time zone data would grant their periods' quotas again.
+  if (isExpired && !value.meters.some(isClosed)) return { name, outcome: 'expired' };
+  const reply = await apply(api, name, { type: 'restore', value, overwrite: overwrite && !isExpired });
   if ('outcome' in reply) return { name, ...reply };
+  if (isExpired) return { name, outcome: 'expired' };
   const { result, time } = reply;
   if (result.type === 'counted') return { name, outcome: result.before === null ? 'created' : 'overwritten' };
   const existing = recordOf(name, summaryOf(result.value));

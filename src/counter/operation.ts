@@ -101,10 +101,14 @@ export function isReadOnly(operation: Operation): boolean {
   return kind.isReadOnly?.(operation) ?? kind.right === 'read';
 }
 
-/** Whether a missing counter is still missing, and without holds, after `operation`, as it is after a delete or a rejected addition. */
+/** Whether a missing counter is still missing, without holds or meters, after `operation`, as after a delete or a rejected addition. */
 export function createsNothing(operation: Operation, now: number): boolean {
-  const { exists, holds } = valueAt(applyOperation(NOTHING, operation, now).value, now);
-  return !exists && holds === null;
+  const { exists, holds, meters } = valueAt(
+    applyOperation(NOTHING, operation, now).value,
+    now,
+    LATEST_VERSION,
+  );
+  return !exists && holds === null && meters.length === 0;
 }
 
 /**
