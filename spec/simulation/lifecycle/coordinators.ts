@@ -87,12 +87,15 @@ export class Coordinators {
     for (const { name, parts, key } of this.#requests.values())
       for (const part of parts) {
         const model = this.#world.history.modelOf(part.name);
-        const hold = model.entries.get(key.id)?.content;
-        // Without a reservation, a hold that was chosen after its expiry needs no recovery.
+        const { content: hold, expiresAt = 0 } = model.entries.get(key.id) ?? {};
+        // Below the horizon, a hold on a deleted counter needs no recovery.
+        const isKept = this.#cluster.members.every(
+          (node) => this.#cluster.host(node).disk.shared.acks.horizon < expiresAt,
+        );
         if (
           hold?.type === 'hold' &&
           isUnfinished(hold) &&
-          (key.retention === DAY_MS || model.usage.holds.has(hold.reservation))
+          (isKept || model.usage.holds.has(hold.reservation))
         )
           return `${name} stays unfinished at ${part.name}`;
       }

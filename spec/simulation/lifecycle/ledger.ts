@@ -322,7 +322,11 @@ function replay({ lineage, model }: Proposal, command: Command, time: number): v
     lineage.push(appliedOf(batchWrite(origin, number), null, '', model));
     return;
   }
+  const { expiresAt } = model.usage;
   model.usage.passTo(time);
+  // A batch moves or ends the TTL even if all of its operations have to wait.
+  if (model.usage.expiresAt !== expiresAt)
+    lineage.push(appliedOf(batchWrite(origin, number, -1), null, '', model));
   for (const [position, operation] of command.operations.entries()) {
     model.usage.passTo(time);
     const before = operation.type === 'if-unchanged' && { before: model.usage.visible };
