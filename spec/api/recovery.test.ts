@@ -162,11 +162,14 @@ test('3: a node that missed the outcome of a hold, and its purge, does not recov
   afterTenSeconds(api);
   purgeAt(api, DAY);
   t.is(cluster.testNode('c').store.unfinished().size, 2);
+  t.is(cluster.testNode('a').disk.entries.size, 0);
+  // Without a restart, the holds would be overdue at once, and the node would fence them before it has caught up.
+  cluster.crash('c');
   cluster.connectAll();
   cluster.settle();
   cluster.isolate('b');
   t.deepEqual(afterTenSeconds(api), ALL);
-  t.is(cluster.testNode('c').store.unfinished().size, 0);
+  t.is(cluster.testNode('c').disk.entries.size, 0);
 });
 
 test('4: a commit outlives its retention while another part is unfinished', (t) => {
