@@ -160,6 +160,8 @@ test('3: a node that missed the outcome of a hold, and its purge, does not recov
   const { cluster } = api;
   cluster.isolate('c');
   afterTenSeconds(api);
+  // This evicts the outcomes from the counters' states, where a catch-up would find them.
+  for (const counter of ['x', 'y']) cluster.testNode('a').core.apply(counter, int64Add(0n), () => {});
   purgeAt(api, DAY);
   t.is(cluster.testNode('c').store.unfinished().size, 2);
   t.is(cluster.testNode('a').disk.entries.size, 0);
