@@ -10,6 +10,7 @@ import type { KeySpaceSize } from './load/key-space.ts';
 import { requireDefaultScheduling } from './report/machine.ts';
 import { Report } from './report/report.ts';
 import { interrupt, stopAll, withTemporaryDirectory } from './resources.ts';
+import { ALL_ROWS, validRow } from './tail/rows.ts';
 
 const INTERRUPTED = 130;
 const USAGE = 2;
@@ -19,8 +20,16 @@ const USAGE = 2;
  */
 const TOGETHER_MS = 1_000;
 const BURN_IN_SECONDS = 15;
+const RATE = 500;
+const LIMIT = 1_000_000;
+/** The benchmarks that take too long for `all`. */
+const LONG = ['tail', 'churn', 'soak'];
 
-interface Options extends Omit<Settings, 'durabilities' | 'isBrief' | 'isTraced' | 'seconds' | 'burnIn'> {
+interface Options
+  extends Omit<Settings, 'durabilities' | 'isBrief' | 'isTraced' | 'seconds' | 'burnIn' | 'rate' | 'limit'> {
+  readonly rate?: number;
+  readonly limit?: number;
+  readonly nodeFlags?: string;
   readonly burnIn?: number;
   readonly seconds?: number;
   readonly hours?: number;
@@ -46,8 +55,8 @@ const program = new Command('bench')
   .description('Benchmark a cluster of real processes against baselines measured in the same run.')
   .argument(
     '[command...]',
-    'benchmarks to run; "all" runs everything except churn and soak',
-    named(names, { all: names.filter((name) => name !== 'churn' && name !== 'soak') }),
+    'benchmarks to run; "all" runs everything except tail, churn and soak',
+    named(names, { all: names.filter((name) => !LONG.includes(name)) }),
   )
   .option(
     '--seconds <count>',
@@ -57,7 +66,7 @@ const program = new Command('bench')
   .option('--hours <count>', 'the same in hours, for soak', number(0.001, 10_000))
   .option(
     '--burn-in <seconds>',
-    'load applied to each freshly started server before measuring (default: 15; keyspace: 20)',
+    'load applied to each freshly started server before measuring (default: 15; keyspace and tail: 20)',
     number(0, 3_600),
   )
   .option('--warm-up <seconds>', 'warm-up before each measurement', number(0, 3_600), 1)
@@ -71,18 +80,24 @@ const program = new Command('bench')
   .option('--brief', 'run only what the targets need', false)
   .option(
     '--limit <count>',
-    'number of counters for capacity and join, or of keys for entries',
+    'number of counters for capacity, join and tail, or of keys for entries (default: 1000000; tail: 3000000)',
     integer(10, 100_000_000),
-    1_000_000,
   )
-  .option('--rate <count>', 'operations per second for soak, 10% of them reads', integer(1, 100_000), 500)
+  .option(
+    '--rate <count>',
+    'operations per second for soak (default: 500) and tail (3000)',
+    integer(1, 100_000),
+  )
   .option(
     '--against <commit>',
-    'commit, or directory of a checkout, for keyspace, failover and pairs to compare with (pairs: HEAD)',
+    'commit, or directory of a checkout, for keyspace, failover, tail and pairs to compare with (pairs: HEAD)',
   )
   .option('--counters <list>', 'rows of keyspace: numbers of counters, or "new"', listOf(keySpaceSize), SIZES)
   .option('--modes <list>', 'columns of keyspace', listOf(oneOf(MODE_NAMES)), MODE_NAMES)
   .option('--peers <list>', 'other databases in keyspace, or "none"', listOf(oneOf(PEER_NAMES)), PEER_NAMES)
+  .option('--rows <list>', 'rows of tail, each as NAME[@RATE][:SECONDS]', listOf(validRow), ALL_ROWS)
+  .option('--every-second', 'print the latency of each second of tail', false)
+  .option('--node-flags <flags>', 'Node.js flags for the nodes, separated by spaces')
   .option('--keyed', 'send a fresh idempotency key with each increment of churn and failover', false)
   .option('--outage', 'keep one node down until the load of churn ends', false)
   .option('--traced', 'check traces and responses against the specification (slow)', false)
@@ -122,6 +137,7 @@ async function main(): Promise<number> {
   }
   const [requested = []] = program.processedArgs as [string[] | undefined];
   const options = program.opts<Options>();
+  NodeProcess.nodeFlags = options.nodeFlags?.match(/\S+/g) ?? [];
   const names = requested.length === 0 ? ['latency', 'throughput'] : requested;
   const chosen = benches.filter(({ name }) => names.includes(name));
   const impossible = chosen.find(({ nodes = options.nodes }) => nodes !== options.nodes);
@@ -149,7 +165,17 @@ async function runBench(bench: Bench, options: Options): Promise<void> {
   const seconds = options.seconds ?? (hours === undefined ? bench.seconds : hours * 3_600);
   const durabilities = durability === 'both' ? (['disk', 'process'] as const) : [durability];
   const burnIn = options.burnIn ?? bench.burnIn ?? BURN_IN_SECONDS;
-  const settings = { ...others, seconds, burnIn, durabilities, isBrief: brief, isTraced: traced };
+  const { rate = bench.rate ?? RATE, limit = bench.limit ?? LIMIT } = options;
+  const settings = {
+    ...others,
+    seconds,
+    burnIn,
+    rate,
+    limit,
+    durabilities,
+    isBrief: brief,
+    isTraced: traced,
+  };
   const report = await Report.create({ command: bench.name, directory: results, settings });
   try {
     await bench.run(settings, report);

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the figures in README.md, docs/performance.md and docs/reliability.md, except for the soak, on one commit.
-# It takes about 90 minutes, and needs root, the harness's tools, redis-benchmark, Redis, Valkey and PostgreSQL.
+# It takes about three hours, and needs root, the harness's tools, redis-benchmark, Redis, Valkey and PostgreSQL.
 #
 #     bench/publish.sh [DIRECTORY]    writes the results there; the default is bench/results/COMMIT
 set -uo pipefail
@@ -21,6 +21,8 @@ bench() {
 
 step fuzz -- --seed 1 >"$results/fuzz.txt"
 step harness -- all --seed 1 --results "$results/harness.jsonl" >"$results/harness.txt"
+# The baseline is 1.0. See "tail" in bench/README.md for how to find this machine's stall rate.
+bench tail --against 09f0bb5e --rate "${STALL_RATE:-3000}"
 bench churn
 bench churn --keyed
 bench capacity --limit 10000000 --brief

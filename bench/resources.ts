@@ -39,8 +39,12 @@ export async function withResource<R, T>(
   }
 }
 
+/** Whether `stopAll` was called. A resource that starts later would be left behind. */
+export let isStopping = false;
+
 /** Stops all resources, newest first. */
 export async function stopAll(): Promise<void> {
+  isStopping = true;
   for (const stop of [...stops].reverse()) await stop().catch(() => {});
 }
 

@@ -1,6 +1,7 @@
 import { chmod, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { NodeProcess } from '../../spec/cluster/processes.ts';
 import { explain } from '../../src/observe/explain.ts';
 import type { ExternalLoad, Load, Verifiable } from '../load/alternate.ts';
 import { burnIn } from '../load/burn-in.ts';
@@ -26,11 +27,11 @@ export interface Settings {
   readonly durabilities: readonly QuorateOptions['durability'][];
   /** Whether to run only the parameter values that the targets need. */
   readonly isBrief: boolean;
-  /** The number of counters in `capacity` and `join`, and of keys in `entries`. */
+  /** The number of counters in `capacity`, `join` and `tail`, and of keys in `entries`. */
   readonly limit: number;
-  /** Operations per second in `soak`. */
+  /** Operations per second in `soak` and `tail`. */
   readonly rate: number;
-  /** The commit or checkout that `pairs`, `keyspace` and `failover` compare against. */
+  /** The commit or checkout that `pairs`, `keyspace`, `failover` and `tail` compare against. */
   readonly against?: string;
   /** The rows, columns and other databases of `keyspace`. */
   readonly counters: readonly KeySpaceSize[];
@@ -40,6 +41,10 @@ export interface Settings {
   readonly keyed: boolean;
   /** Whether `churn` keeps one node down until the load ends. */
   readonly outage: boolean;
+  /** The rows of `tail`, each as NAME[@RATE][:SECONDS]. */
+  readonly rows: readonly string[];
+  /** Whether `tail` prints the latency of each second. */
+  readonly everySecond: boolean;
 }
 
 export interface Bench {
@@ -47,8 +52,10 @@ export interface Bench {
   readonly description: string;
   /** The default duration of a measurement, in seconds. */
   readonly seconds: number;
-  /** The default burn-in in seconds, if it differs from that of the other benchmarks. */
+  /** The default burn-in in seconds, rate and limit, if they differ from those of the other benchmarks. */
   readonly burnIn?: number;
+  readonly rate?: number;
+  readonly limit?: number;
   /** Set if the benchmark supports only this cluster size. */
   readonly nodes?: number;
   run(settings: Settings, report: Report): Promise<void>;
@@ -75,6 +82,9 @@ export async function withQuorate<T>(
       const result = await use(running);
       const violations = await running.examine();
       if (violations.length > 0) throw new Violated(violations.join('\n'));
+      // Node.js writes its profiles only on a clean exit.
+      if (NodeProcess.nodeFlags.length > 0)
+        await Promise.all(running.cluster.nodes.map((node) => node.stop('SIGTERM')));
       return result;
     },
   );

@@ -19,6 +19,7 @@ import { scale } from './scale.ts';
 import { scripts } from './scripts.ts';
 import { secured } from './secured.ts';
 import { soak } from './soak.ts';
+import { tail } from './tail.ts';
 import { throughput } from './throughput.ts';
 
 export const benches: readonly Bench[] = [
@@ -41,6 +42,7 @@ export const benches: readonly Bench[] = [
   pairs,
   dashboard,
   check,
+  tail,
   churn,
   soak,
 ];

@@ -59,7 +59,7 @@ export const scripts: Bench = {
 };
 
 /** Has the library load its own script, and returns the hash. */
-async function loadScript(running: RunningQuorate): Promise<string> {
+export async function loadScript(running: RunningQuorate): Promise<string> {
   const client = await RespClient.open(running.respAddress(0));
   const store = new RedisStore({
     sendCommand: async (...command) => (await client.send([command]))[0] ?? '',

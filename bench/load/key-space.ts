@@ -30,6 +30,7 @@ export class KeySpace implements Totals {
   readonly prefix: string;
   readonly counters: KeySpaceSize;
   #acknowledged = 0;
+  #unknown = 0;
   #recorded = 0;
   #created = 0;
 
@@ -64,8 +65,9 @@ export class KeySpace implements Totals {
     return this.counters === 'new' ? this.newName() : this.name(random.below(this.counters));
   }
 
-  /** Records increments by 1 that were sent without `add`. */
-  acknowledge(count: number): void {
+  /** Records increments by 1 that were sent without `add`. Each of the `unknown` ones may have been applied. */
+  acknowledge(count: number, unknown = 0): void {
+    this.#unknown += unknown;
     this.#acknowledged += count;
   }
 
@@ -101,7 +103,7 @@ export class KeySpace implements Totals {
       await pause(SUM_PAUSE_MS);
       sum = await server.sum(this.prefix);
     }
-    if (sum === this.total) return;
+    if (sum !== null && sum >= this.total && sum <= this.total + BigInt(this.#unknown)) return;
     throw new WrongSum(
       `the sum of ${this.prefix}* is ${sum ?? 'unavailable'}, but ${this.total} were acknowledged`,
     );

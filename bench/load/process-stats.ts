@@ -60,6 +60,17 @@ export function writtenBy(pid: number): number {
   return readNumber(pid, 'io', /^write_bytes: (\d+)/m);
 }
 
+/** The number of bytes that the process has read from disk. */
+export function readBy(pid: number): number {
+  return readNumber(pid, 'io', /^read_bytes: (\d+)/m);
+}
+
+/** The bytes in the write calls of all threads but the main one. Unlike `writtenBy`, it doesn't round up to whole folios. */
+export function writtenInBackground(pid: number): number {
+  const main = readNumber(pid, `task/${pid}/io`, /^wchar: (\d+)/m);
+  return readNumber(pid, 'io', /^wchar: (\d+)/m) - main;
+}
+
 /** Throws if the value cannot be read, because a default of 0 would meet every target. */
 function readNumber(pid: number, file: string, pattern: RegExp): number {
   const [, value] = pattern.exec(readProc(pid, file)) ?? [];

@@ -47,7 +47,7 @@ const WAIT = {
   guarantees: `Flushed to disk on the primary and received by 1 of 2 replicas; ${LOSES}.`,
 };
 
-const WAITAOF = {
+export const WAITAOF = {
   title: 'WAITAOF 1 1',
   replicas: 2,
   since: '7.2',

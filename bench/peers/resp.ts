@@ -116,7 +116,7 @@ export class RespClient {
 }
 
 /** Encodes a RESP array, as client libraries do. Servers take longer to parse inline commands. */
-function encode(command: Command): string {
+export function encode(command: Command): string {
   const words = typeof command === 'string' ? command.split(' ') : command;
   return `*${words.length}${END}${words.map((word) => `$${word.length}${END}${word}${END}`).join('')}`;
 }

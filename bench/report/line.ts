@@ -130,6 +130,16 @@ export const line = z.discriminatedUnion('type', [
     ),
     faults: z.array(z.string()),
   }),
+  /** The latency of one row of `tail` over time. */
+  z.object({
+    type: z.literal('timeline'),
+    command: z.string(),
+    name: z.string(),
+    /** Rows with the same value share a plot. */
+    plot: z.string(),
+    /** Pairs of seconds since the warm-up, and the p99 in milliseconds of that second's responses. */
+    points: z.array(z.tuple([z.number(), z.number()])),
+  }),
   /** The verdict of `soak` or `churn`. */
   z.object({
     type: z.literal('flatness'),

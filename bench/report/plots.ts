@@ -35,6 +35,10 @@ export function plotsOf(lines: readonly Line[]): Plot[] {
       command,
       lines.filter((line) => line.type === 'part'),
     ),
+    ...ofTimelines(
+      command,
+      lines.filter((line) => line.type === 'timeline'),
+    ),
     ...ofPercentiles(
       command,
       measurements.filter(({ params }) => params.series === undefined),
@@ -59,6 +63,19 @@ function ofPercentiles(command: string, measurements: readonly Measurement[]): P
         svg: chart({ title, x: PERCENTILES, y: MS, series }),
       };
     },
+  );
+}
+
+function ofTimelines(command: string, timelines: readonly LineOf<'timeline'>[]): Plot[] {
+  const drawn = timelines.filter(({ points }) => points.length > 0);
+  return [...Map.groupBy(drawn, (one) => one.plot)].flatMap(([group, ones]) =>
+    plot(
+      ['over-time', ...(group.match(/\w+/g) ?? [])].join('-'),
+      `${command}: p99 of each second, ${group}`,
+      { label: 'seconds', scale: 'linear' },
+      MS,
+      ones.map(({ name, points }) => ({ name: name.replace(`: ${group}`, ''), points })),
+    ),
   );
 }
 

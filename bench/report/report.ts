@@ -96,6 +96,10 @@ export class Report {
     this.#add({ type: 'part', command: this.#command, ...part });
   }
 
+  timeline(timeline: Omit<LineOf<'timeline'>, 'type' | 'command'>): void {
+    this.#add({ type: 'timeline', command: this.#command, ...timeline });
+  }
+
   flatness(found: Omit<LineOf<'flatness'>, 'type' | 'command'>): void {
     this.#add({ type: 'flatness', command: this.#command, ...found });
   }
@@ -113,15 +117,20 @@ export class Report {
   }
 
   /** Writes the tables and plots next to the results file. Returns the paths of all of the run's files. */
-  finish(): readonly string[] {
-    this.progress.clear();
+  save(): readonly string[] {
     const { lines } = this;
     const stem = this.file.slice(0, -'.jsonl'.length);
     const plots = plotsOf(lines).map(({ name, svg }) => ({ file: `${stem}-${name}.svg`, text: svg }));
     const files = [{ file: `${stem}.md`, text: toMarkdown(lines) }, ...plots];
     for (const { file, text } of files) writeFileSync(file, text);
-    for (const text of targetsText(lines)) this.print(text);
     return [this.file, ...files.map(({ file }) => file)];
+  }
+
+  /** Like `save`, but also prints which targets were met. */
+  finish(): readonly string[] {
+    this.progress.clear();
+    for (const text of targetsText(this.lines)) this.print(text);
+    return this.save();
   }
 
   #target(

@@ -25,6 +25,8 @@ export function toText(line: Line): string {
       return sumsText(line);
     case 'part':
       return partText(line);
+    case 'timeline':
+      return timelineText(line);
     case 'flatness':
       return flatnessTexts(line).join('\n');
     case 'peer':
@@ -128,6 +130,11 @@ function partText({ at, perSecond, latency, nodes, faults }: LineOf<'part'>): st
     ...of('lag', ' s'),
     ...faults,
   ].join('; ');
+}
+
+function timelineText({ name, points }: LineOf<'timeline'>): string {
+  const worst = points.toSorted(([, a], [, b]) => b - a).slice(0, 5);
+  return `${name}: worst p99s: ${worst.map(([at, ms]) => `${number(ms)} ms at ${at} s`).join(', ')}`;
 }
 
 function flatnessTexts({ seconds, faults, trends, problems, logged }: LineOf<'flatness'>): string[] {

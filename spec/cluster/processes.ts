@@ -76,6 +76,8 @@ export interface Response {
 export class NodeProcess {
   /** A command that execs every node, such as `chrt --batch 0`. */
   static wrapper: readonly string[] = [];
+  /** Additional Node.js flags for every node, such as `--cpu-prof`. */
+  static nodeFlags: readonly string[] = [];
   readonly id: string;
   readonly node: string;
   /** `https:` if the node accepts only TLS. */
@@ -118,7 +120,8 @@ export class NodeProcess {
 
   /** Starts the node and waits until it responds. `before` is a shell command to run first, such as a ulimit. */
   async start(before = 'true'): Promise<void> {
-    const command = [process.execPath, ...NODE_FLAGS, this.#program, 'start', this.id, '--data', this.#data];
+    const node = [process.execPath, ...NODE_FLAGS, ...NodeProcess.nodeFlags];
+    const command = [...node, this.#program, 'start', this.id, '--data', this.#data];
     const shell = [
       '-c',
       `${before} && exec "$@"`,

@@ -1,0 +1,46 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import test from 'ava';
+import { Connection, Responses } from '../../bench/tail/connection.ts';
+import { plan } from '../../bench/tail/rows.ts';
+
+test('responses are the same wherever the stream is split', (t) => {
+  const lines = ['+OK', '*2', ':12', ':1', '$2', '-5', '$-1', '-ERR one', '*1', '-ERR two', '*-1', ':0'];
+  const bytes = Buffer.from(`${lines.join('\r\n')}\r\n`);
+  for (let at = 0; at < bytes.length; at += 1) {
+    const found: unknown[] = [];
+    const responses = new Responses(2, (value, error) => found.push(error ?? value));
+    responses.push(bytes, at);
+    responses.push(bytes.subarray(at), bytes.length - at);
+    t.deepEqual(found, [12, null, 'ERR one', 0]);
+  }
+});
+
+test('each request keeps its due time as a backlog grows, and fails if it gets no reply', async (t) => {
+  const server = createServer((socket) => socket.once('data', () => socket.end(':1\r\n'.repeat(100))));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => void server.close());
+  const address = { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
+  const found: unknown[] = [];
+  const done = Promise.withResolvers<void>();
+  let sent = 0;
+  const connection = new Connection(address, 1, (_, due, __, error) => {
+    found.push([due, error === null]);
+    for (let count = 0; count < 3 && error === null; count += 1) connection.send('x', sent++);
+    if (connection.inFlight === 0) done.resolve();
+  });
+  connection.send('x', sent++);
+  await done.promise;
+  t.deepEqual(
+    found,
+    Array.from({ length: 301 }, (_, due) => [due, due < 100]),
+  );
+});
+
+test('a row has the default rate and duration unless it or the command line sets them', (t) => {
+  const defaults = { rate: 6_000, seconds: 200 };
+  t.like(plan('new', defaults), defaults);
+  t.like(plan('keyed', defaults), { rate: 2_000, seconds: 300 });
+  t.like(plan('keyed@50:2', defaults), { rate: 50, seconds: 2 });
+  for (const text of ['nonsense', 'new@0', 'new:x']) t.throws(() => plan(text, defaults));
+});
