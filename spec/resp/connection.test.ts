@@ -24,20 +24,6 @@ for (const value of [2n ** 53n + 3n, -(2n ** 53n) - 3n]) {
   });
 }
 
-test('a read waits for earlier increments, and later commands wait for the read', async (t) => {
-  const { increment, arrived, release } = heldIncrements();
-  const { client, service } = await serveResp(t, { increment });
-  client.write(['INCR a', 'INCR b', 'GET a', 'INCR c'].map(command).join(''));
-  await arrived(2);
-  t.is(service.calls.length, 2);
-  release(counted(1n));
-  release(counted(1n));
-  await arrived(3);
-  t.deepEqual(service.calls.slice(2), ['consistentValue a', incrCall('c')]);
-  release(counted(5n));
-  t.is(replies(await client.received(':5\r\n')), ':1 :1 $-1 :5');
-});
-
 test('replies stay in order even if a later increment commits first', async (t) => {
   const waiting: ((outcome: Outcome) => void)[] = [];
   const { client } = await serveResp(t, {

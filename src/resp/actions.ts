@@ -67,7 +67,7 @@ export interface Prepared {
   readonly work?: (results: readonly ActionResult[], rewind?: Keyspace['rewind']) => Work;
   /**
    * Set if the command's actions aren't known until a script has been fetched or compiled. It resolves with the command
-   * that takes this one's place. The connection starts nothing else in the meantime.
+   * that takes this one's place. The connection starts no later command in the meantime.
    */
   readonly lookUp?: (target: Target) => Promise<Prepared>;
   /** The memory that it holds besides its arguments, which counts while it is queued in a transaction. */

@@ -13,7 +13,6 @@ import {
   type Action,
   type ActionResult,
   asOperation,
-  hasNoScript,
   immediate,
   type Prepared,
   replyTo,
@@ -276,10 +275,8 @@ const TRANSACTIONS: Readonly<Record<string, (session: Session, args: readonly st
     const actions = commands.flatMap((command) => command.actions).map(asOperation);
     checkBatchSize(actions, 'EXECABORT');
     checkBesideScripts(actions);
-    // Commands like SCAN and AUTH run after the actions have finished, and later commands must wait for them. Scripts
-    // take another path than other actions, so only running alone keeps such a transaction in order.
-    if (commands.some((command) => command.actions.length === 0) || !hasNoScript(actions))
-      return inOrder(commands);
+    // Commands like SCAN and AUTH run after the actions have finished, and later commands must wait for them.
+    if (commands.some((command) => command.actions.length === 0)) return inOrder(commands);
     return {
       actions,
       join(all) {

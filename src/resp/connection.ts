@@ -25,6 +25,7 @@ import {
 import { prepare } from './commands.ts';
 import type { Caller, Increments } from './increments.ts';
 import { type Consumer, OVERHEAD_BYTES, STRING_BYTES } from './memory.ts';
+import { CommandOrder, NO_ACTIONS, type Ordered } from './order.ts';
 import { Output } from './output.ts';
 import { CommandReader, ProtocolError } from './parser.ts';
 import { error, type Progress } from './reply.ts';
@@ -34,8 +35,6 @@ import { createSession, type Session } from './session.ts';
 
 /** Parsing, hashing or formatting this many bytes costs about one unit of work. */
 const BYTES_PER_UNIT = 128;
-/** How long a reply waits to be written together with later ones. A write costs about as much as an increment. */
-const MAX_REPLY_DELAY_MS = 10;
 /** Estimated bytes of one reply to a repeated increment, before the replies are joined. */
 const INTEGER_REPLY_BYTES = 64;
 
@@ -62,28 +61,31 @@ interface ConnectionOptions extends CommandContext {
   readonly onError: (error: unknown) => void;
 }
 
-/** A command in flight. `reply` is null until it is known. */
-interface Waiting extends Caller {
-  /** The idempotency key of the command, with its counter. */
-  readonly key: string | null;
+/** A command whose reply has not been written. `reply` is null until it is known. */
+interface Waiting extends Caller, Ordered {
   /** The command's share of `#inFlightBytes`. */
   bytes: number;
+  /** Set from when its actions are known until it starts. */
+  prepared: Prepared | null;
+  /** The session's settings when the command arrived. Later commands may change them before it starts. */
+  readonly client: Client;
+  readonly readsLocally: boolean;
+  /** Whether it is MULTI, or was queued by it. */
+  readonly isQueued: boolean;
 }
 
-type Kind = 'read' | 'write' | 'keyed write' | 'script';
+/** Yields the same as `Work`, or null to wait until no action is in flight. */
+type Steps = Generator<Progress | null, void, void>;
 
-function kindOf(action: Action): Kind {
-  if (action.type === 'read' || action.type === 'script') return action.type;
-  return action.type === 'operation' && action.operation.key ? 'keyed write' : 'write';
+/** A command that is submitting its actions or doing its work. */
+interface Job {
+  readonly waiting: Waiting;
+  readonly steps: Steps;
 }
-
-/** A command in progress. It yields the same as `Work`, or null to wait until no action is in flight. */
-type Job = Generator<Progress | null, void, void>;
 
 /**
- * One client connection. Replies are sent in command order. Consecutive writes are in flight together, and so are
- * consecutive reads, consecutive writes with idempotency keys, and consecutive scripts. A command of another of these kinds waits for all
- * earlier ones, because a node preserves order only within each kind.
+ * One client connection. A command waits only for earlier ones on its own counters (order.ts), unless it has `work`, like
+ * SCAN, and runs alone. Replies are sent in command order.
  *
  * Unread replies don't pause the connection, because some clients write a whole pipeline before they read. They are
  * buffered up to MAX_OUTPUT_BYTES. All other memory is bounded by pausing the socket.
@@ -99,31 +101,34 @@ export class Connection implements Consumer {
   readonly #caller: ScriptCaller;
   /** A command that starts once all earlier ones have finished. */
   #blocked: readonly string[] | null = null;
-  /** No later command starts until this one has submitted its actions and finished its work. */
+  /** No other command starts until this one has submitted its actions and finished its work. */
   #job: Job | null = null;
   #isJobWaiting = false;
   /** The memory that the job's work last reported. */
   #workBytes = 0;
-  #waiting: Waiting[] = [];
+  readonly #waiting: Waiting[] = [];
+  readonly #order = new CommandOrder(this.#waiting);
   /** How many entries of `#waiting` have been moved to `#replies`. */
   #collected = 0;
   #actionsInFlight = 0;
   /** Estimated memory of `#waiting`. It includes all input since the oldest command, since arguments reference it. */
   #inFlightBytes = 0;
-  /** The parser's position after the last command that was started. */
+  /** The parser's position after the last command that was accepted. */
   #position = 0;
-  /** The kind of the commands in flight. */
-  #kind: Kind = 'read';
+  /** No later command is parsed until this one's script and key are known. */
+  #isLookingUp = false;
+  /** A command whose lookup has finished. */
+  #found: { readonly waiting: Waiting; readonly prepared: Prepared } | null = null;
   /** The token of the scripts in flight, if any, and the bytes that were reported as orphaned for it. */
   #scriptToken: string | null = null;
   #orphanedBytes = 0;
   #replies = '';
-  /** Whether a microtask is about to write `#replies` or to start `#timer`. */
+  /** False while `#replies` only acknowledges queued commands, which no client needs before the reply to its EXEC. */
+  #isReplyDue = false;
   #isWriteScheduled = false;
-  #timer: NodeJS.Timeout | null = null;
   /** The client has half-closed the connection. The commands that it already sent still run. */
   #isHalfClosed = false;
-  /** No more commands will start. */
+  /** No more commands are accepted. */
   #hasEnded = false;
 
   constructor(socket: Socket, options: ConnectionOptions) {
@@ -148,7 +153,7 @@ export class Connection implements Consumer {
       this.#output.discard();
       for (const waiting of this.#waiting) waiting.reply &&= '';
       // A DEL or EXEC that has started still submits its remaining actions.
-      if (this.#kind === 'read') this.#dropJob();
+      if (this.#job?.waiting.actions[0]?.type === 'read') this.#dropJob();
       this.end();
     });
     // Errors need no handling, because `close` always follows.
@@ -159,31 +164,25 @@ export class Connection implements Consumer {
     return isAuthenticated(this.#session) ? this.#session.client : null;
   }
 
-  /** The API with the quotas of this connection's token. */
-  #target(): Target {
-    const { execute, service } = this.#options;
-    return {
-      execute: this.#session.client?.limit(this.#options) ?? execute,
-      service,
-      runScripts: this.#runScripts,
+  /** The API with the quotas of `client`. */
+  #target(client: Client): Target {
+    const { service, runner } = this.#options;
+    const runScripts: Target['runScripts'] = (counter, steps, done) => {
+      const finish: typeof done = (outcome) => {
+        done(outcome);
+        // A script's reply can be large, and may have to wait for an earlier one.
+        this.#checkMemory();
+      };
+      runner.submit({ caller: this.#caller, client, counter, steps, done: finish });
     };
+    return { execute: client.limit(this.#options), service, runScripts };
   }
-
-  readonly #runScripts: Target['runScripts'] = (counter, steps, done) => {
-    const client = this.#session.client as Client;
-    const finish: typeof done = (outcome) => {
-      done(outcome);
-      // A script's reply can be large, and may have to wait for an earlier one.
-      this.#checkMemory();
-    };
-    this.#options.runner.submit({ caller: this.#caller, client, counter, steps, done: finish });
-  };
 
   get isBusy(): boolean {
     return this.#waiting.length > 0;
   }
 
-  /** Starts no more commands, and closes the connection once all replies are written. */
+  /** Accepts no more commands, and closes the connection once all replies are written. */
   readonly end = (): void => {
     this.#stopReading();
     this.#serve();
@@ -211,18 +210,18 @@ export class Connection implements Consumer {
 
   #dropJob(): void {
     this.#job = null;
+    this.#isJobWaiting = false;
     this.#quota.cancel();
   }
 
   /** Does as much work as the limits allow. Called whenever one of them may have been lifted. */
   #serve(): void {
-    try {
-      while (this.#hasWork() && this.#quota.isAvailable()) {
-        if (this.#job === null) this.#startNext();
-        else this.#resume(this.#job);
+    while (this.#hasWork() && this.#quota.isAvailable()) {
+      try {
+        this.#step();
+      } catch (thrown) {
+        this.#fail(this.#job?.waiting ?? this.#expect(), thrown);
       }
-    } catch (thrown) {
-      this.#fail(thrown);
     }
     const reader = this.#reader;
     if (reader.unread > READ_AHEAD_BYTES && reader.hasInput) this.#socket.pause();
@@ -236,18 +235,31 @@ export class Connection implements Consumer {
 
   #hasWork(): boolean {
     if (this.#job !== null) return !this.#isJobWaiting;
-    if (this.#hasEnded) return false;
+    if (this.#order.hasReady || this.#found !== null) return !this.#socket.destroyed;
+    if (this.#hasEnded || this.#isLookingUp) return false;
     if (this.#blocked !== null) return !this.isBusy;
-    const isFull = this.#waiting.length >= MAX_PIPELINED || this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES;
+    const isFull = this.#order.size >= MAX_PIPELINED || this.#inFlightBytes >= MAX_IN_FLIGHT_BYTES;
     return !isFull && this.#reader.hasInput;
   }
 
-  #fail(thrown: unknown): void {
+  #step(): void {
+    if (this.#job !== null) this.#resume(this.#job);
+    else if (this.#order.hasReady) this.#start(this.#order.next());
+    else if (this.#found === null) this.#parseNext();
+    else {
+      const { waiting, prepared } = this.#found;
+      this.#found = null;
+      this.#dispatch(waiting, prepared);
+    }
+  }
+
+  /** Replies to a command with an error, and ends the connection after the commands that it has already accepted. */
+  #fail(waiting: Waiting, thrown: unknown): void {
     if (!(thrown instanceof ProtocolError)) this.#options.onError(thrown);
-    const waiting = (this.#job === null ? undefined : this.#waiting.at(-1)) ?? this.#expect();
     waiting.reply = error(`ERR ${thrown instanceof ProtocolError ? thrown.message : 'internal error'}`);
-    this.#dropJob();
+    if (this.#job?.waiting === waiting) this.#dropJob();
     this.#stopReading();
+    this.#finish(waiting);
   }
 
   get #bytes(): number {
@@ -263,7 +275,7 @@ export class Connection implements Consumer {
   #checkMemory(): void {
     const { memory } = this.#options;
     const limit = this.client === null ? MAX_UNAUTHENTICATED_OUTPUT_BYTES : MAX_OUTPUT_BYTES;
-    const isFinished = this.#job === null && this.#actionsInFlight === 0;
+    const isFinished = this.#job === null && this.#actionsInFlight === 0 && !this.#isLookingUp;
     if (this.#socket.destroyed) this.#reportOrphaned(isFinished ? 0 : this.#inFlightBytes);
     if (this.#socket.destroyed && isFinished) memory.delete(this);
     else if (this.#output.bytes > limit) this.evict('output');
@@ -276,51 +288,54 @@ export class Connection implements Consumer {
     this.#orphanedBytes = bytes;
   }
 
-  #startNext(): void {
+  #parseNext(): void {
     const reader = this.#reader;
     const before = reader.consumed;
     const args = this.#blocked ?? reader.next(isAuthenticated(this.#session));
     this.#blocked = null;
     if (args === null) return;
     this.#quota.spend(1 + (args.length >> 2) + Math.floor((reader.consumed - before) / BYTES_PER_UNIT));
-    if (args.length > 0) this.#start(args);
+    if (args.length > 0) this.#accept(args);
   }
 
-  #start(args: readonly string[]): void {
+  #accept(args: readonly string[]): void {
     const { transaction } = this.#session;
     const prepared = prepare(args, this.#session, this.#options);
-    const [first] = prepared.actions;
-    const key =
-      first?.type === 'operation' && first.operation.key ? first.operation.key.id + first.counter : null;
-    const kind = first === undefined ? this.#kind : kindOf(first);
-    this.#quota.spend(prepared.actions.length >> 2);
-    // A retry needs its stored result, which the key's next number would replace.
-    const isKeyBusy = key !== null && this.#waiting.some((one) => one.key === key);
-    const runsAlone = prepared.work !== undefined || prepared.lookUp !== undefined;
-    if (this.isBusy && (kind !== this.#kind || isKeyBusy || runsAlone)) {
+    const { actions } = prepared;
+    this.#quota.spend(actions.length >> 2);
+    if (this.isBusy && prepared.work !== undefined) {
       // A waiting EXEC is prepared again later, and needs its transaction.
       this.#session.transaction = transaction;
       this.#blocked = args;
       return;
     }
-    this.#kind = kind;
     if (!this.isBusy) this.#scriptToken = null;
-    if (prepared.lookUp !== undefined || !hasNoScript(prepared.actions))
+    if (prepared.lookUp !== undefined || !hasNoScript(actions))
       this.#scriptToken = (this.#session.client as Client).name;
-    if (first?.type === 'increment') {
-      this.#add(first);
-      return;
-    }
+    const isIncrement = actions[0]?.type === 'increment';
+    // An increment is submitted together with any identical ones that directly follow it.
+    const waiting = this.#expect(isIncrement ? 1 + this.#reader.skipRepeats() : 1);
     // EXEC takes over the memory of its transaction.
     const queued = this.#session.transaction === null ? transaction?.bytes : undefined;
-    // If this throws, no empty reply may be queued yet, or the connection would wait for it forever.
-    const reply = first === undefined && !runsAlone ? replyTo(prepared, []) : null;
-    const waiting = this.#expect(key);
-    this.#hold(waiting, queued ?? OVERHEAD_BYTES * prepared.actions.length + STRING_BYTES * args.length);
-    if (reply !== null) this.#replyImmediately(waiting, reply);
-    else if (prepared.lookUp === undefined) this.#job = this.#execute(prepared, waiting);
-    else this.#job = this.#lookUpAndExecute(prepared, waiting);
+    if (isIncrement) this.#hold(waiting, INTEGER_REPLY_BYTES * waiting.count);
+    else this.#hold(waiting, queued ?? OVERHEAD_BYTES * actions.length + STRING_BYTES * args.length);
+    this.#dispatch(waiting, prepared);
     if (this.#session.isOver) this.#stopReading();
+  }
+
+  #dispatch(waiting: Waiting, prepared: Prepared): void {
+    const { actions, lookUp, work } = prepared;
+    try {
+      if (lookUp !== undefined) this.#lookUp(waiting, lookUp(this.#target(waiting.client)));
+      else if (actions.length === 0 && work === undefined)
+        this.#replyImmediately(waiting, replyTo(prepared, []));
+      else {
+        waiting.prepared = prepared;
+        if (work !== undefined || this.#order.add(waiting, actions)) this.#start(waiting);
+      }
+    } catch (thrown) {
+      this.#fail(waiting, thrown);
+    }
   }
 
   #replyImmediately(waiting: Waiting, reply: string): void {
@@ -329,39 +344,33 @@ export class Connection implements Consumer {
     this.#quota.spend(1 + Math.floor(reply.length / BYTES_PER_UNIT));
   }
 
-  /** Submits an increment together with any identical ones that directly follow it. */
-  #add(action: Action & { readonly type: 'increment' }): void {
-    const count = 1 + this.#reader.skipRepeats();
-    const waiting = this.#expect(null, count);
-    this.#hold(waiting, INTEGER_REPLY_BYTES * count);
-    const isMerged = this.#options.increments.add(this.#session.client as Client, action, waiting);
-    this.#quota.spend((count >> 4) + (isMerged ? 0 : WORK_PER_INCREMENT));
+  #lookUp(waiting: Waiting, found: Promise<Prepared>): void {
+    this.#isLookingUp = true;
+    const resume = (prepared: Prepared | null) => {
+      this.#isLookingUp = false;
+      this.#found = prepared && { waiting, prepared };
+      this.#serve();
+    };
+    found.then(resume, (thrown) => {
+      this.#fail(waiting, thrown);
+      resume(null);
+    });
   }
 
-  *#lookUpAndExecute(command: Prepared, waiting: Waiting): Job {
-    let prepared = command;
-    this.#kind = 'script';
-    while (prepared.lookUp !== undefined) {
-      this.#actionsInFlight += 1;
-      void prepared
-        .lookUp(this.#target())
-        .then(
-          (found) => {
-            prepared = found;
-          },
-          (thrown) => this.#fail(thrown),
-        )
-        .then(() => this.#onActionsDone(1));
-      yield null;
-    }
-    if (prepared.actions.length > 0) yield* this.#execute(prepared, waiting);
-    else this.#replyImmediately(waiting, replyTo(prepared, []));
+  #start(waiting: Waiting): void {
+    const prepared = waiting.prepared as Prepared;
+    const first = prepared.actions[0];
+    waiting.prepared = null;
+    if (first?.type === 'increment') {
+      const isMerged = this.#options.increments.add(waiting.client, first, waiting);
+      this.#quota.spend((waiting.count >> 4) + (isMerged ? 0 : WORK_PER_INCREMENT));
+    } else this.#job = { waiting, steps: this.#execute(prepared, waiting) };
   }
 
-  *#execute(prepared: Prepared, waiting: Waiting): Job {
+  *#execute(prepared: Prepared, waiting: Waiting): Steps {
     const { actions, work } = prepared;
     // This connection's earlier increments must reach their counters first.
-    if (this.#kind === 'write') this.#options.increments.flush();
+    if (actions.some(({ type }) => type === 'operation')) this.#options.increments.flush();
     const all = new Array<ActionResult>(actions.length);
     let missing = actions.length;
     for (const indexes of actions.length === 1 ? [[0]] : slicesOf(actions)) {
@@ -369,14 +378,17 @@ export class Connection implements Consumer {
         yield null;
       this.#actionsInFlight += indexes.length;
       const slice = indexes.map((index) => actions[index] as Action);
-      runActions(this.#target(), slice, this.#session.readsLocally, (results) => {
+      runActions(this.#target(waiting.client), slice, waiting.readsLocally, (results) => {
         for (const [at, result] of results.entries()) {
           const isUnwanted = this.#socket.destroyed && slice[at]?.type === 'script';
           all[indexes[at] as number] = isUnwanted ? { ...result, reply: '' } : result;
           if (!isUnwanted) this.#hold(waiting, result.reply.length);
         }
         missing -= indexes.length;
-        if (missing === 0 && work === undefined) waiting.reply = replyTo(prepared, all);
+        if (missing === 0 && work === undefined) {
+          waiting.reply = replyTo(prepared, all);
+          this.#finish(waiting);
+        }
         this.#onActionsDone(indexes.length);
         // A script's reply can be far larger than its command, and may have to wait for earlier replies.
         if (this.#inFlightBytes > 2 * MAX_IN_FLIGHT_BYTES) this.#checkMemory();
@@ -392,8 +404,8 @@ export class Connection implements Consumer {
     waiting.reply = '';
   }
 
-  #resume(job: Job): void {
-    const { done, value } = job.next();
+  #resume({ steps }: Job): void {
+    const { done, value } = steps.next();
     if (done) {
       this.#job = null;
       this.#workBytes = 0;
@@ -403,6 +415,7 @@ export class Connection implements Consumer {
     else {
       // A multi-turn command runs alone, so no earlier reply is outstanding.
       this.#replies += value;
+      this.#isReplyDue = true;
       this.#quota.spend(1 + Math.floor(value.length / BYTES_PER_UNIT));
     }
   }
@@ -414,11 +427,24 @@ export class Connection implements Consumer {
       this.#isJobWaiting = false;
       queueMicrotask(() => this.#serve());
     }
-    this.#reply();
   }
 
-  #expect(key: string | null = null, count = 1): Waiting {
-    const waiting: Waiting = { reply: null, count, onReply: this.#reply, key, bytes: 0 };
+  #expect(count = 1): Waiting {
+    const { client, readsLocally, transaction } = this.#session;
+    const waiting: Waiting = {
+      reply: null,
+      count,
+      onReply: this.#finish,
+      actions: NO_ACTIONS,
+      claims: null,
+      missing: 0,
+      bytes: 0,
+      prepared: null,
+      // A command that needs a client is rejected without one.
+      client: client as Client,
+      readsLocally,
+      isQueued: transaction !== null,
+    };
     const { consumed } = this.#reader;
     this.#hold(waiting, OVERHEAD_BYTES + consumed - this.#position);
     this.#position = consumed;
@@ -431,34 +457,32 @@ export class Connection implements Consumer {
     this.#inFlightBytes += bytes;
   }
 
-  /**
-   * Collects finished replies in order. They are written when all commands have finished, or after
-   * MAX_REPLY_DELAY_MS.
-   */
-  readonly #reply = (): void => {
+  readonly #finish = (caller: Caller): void => {
+    const hadReady = this.#order.hasReady;
+    this.#order.finish(caller as Waiting);
+    // Defer this, because the engine may be in the middle of delivering results.
+    if (!hadReady && this.#order.hasReady) queueMicrotask(() => this.#serve());
+    this.#reply();
+  };
+
+  /** Collects finished replies in order. A microtask writes them, so that those of one batch share a write. */
+  #reply(): void {
     let next = this.#waiting[this.#collected];
     while (next !== undefined && next.reply !== null) {
       this.#replies += next.reply;
       this.#collected += 1;
+      this.#isReplyDue ||= !next.isQueued || this.#collected === this.#waiting.length;
       next = this.#waiting[this.#collected];
     }
-    if ((this.#replies === '' && this.#collected === 0) || this.#isWriteScheduled) return;
-    if (next !== undefined && this.#timer !== null) return;
-    // The remaining replies usually come in the same batch, and then no timer is needed.
+    if (!this.#isReplyDue || this.#isWriteScheduled) return;
     this.#isWriteScheduled = true;
-    queueMicrotask(this.#writeOrWait);
-  };
-
-  readonly #writeOrWait = (): void => {
-    this.#isWriteScheduled = false;
-    if (this.#collected === this.#waiting.length) this.#write();
-    else this.#timer ??= setTimeout(this.#write, MAX_REPLY_DELAY_MS);
-  };
+    queueMicrotask(this.#write);
+  }
 
   readonly #write = (): void => {
     const socket = this.#socket;
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+    this.#isWriteScheduled = false;
+    this.#isReplyDue = false;
     if (this.#replies !== '' && !socket.destroyed) this.#output.write(this.#replies);
     this.#replies = '';
     for (const { bytes } of this.#waiting.splice(0, this.#collected)) this.#inFlightBytes -= bytes;

@@ -20,7 +20,7 @@ export interface Caller {
   readonly count: number;
   /** The replies to all `count` commands, or null until they are known. */
   reply: string | null;
-  readonly onReply: () => void;
+  readonly onReply: (caller: Caller) => void;
 }
 
 interface Run extends Named<Run> {
@@ -118,6 +118,6 @@ function reply({ action, times, callers }: Run, result: Result<'operations'>): v
       else replies += integer(isExact ? last - left * step : value.total - BigInt(left) * amount);
     }
     caller.reply = replies;
-    caller.onReply();
+    caller.onReply(caller);
   }
 }

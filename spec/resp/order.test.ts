@@ -1,0 +1,128 @@
+import { mock } from 'node:test';
+import test, { type ExecutionContext } from 'ava';
+import fc from 'fast-check';
+import { MAX_PIPELINED } from '../../src/limits.ts';
+import { stubService } from '../http/harness.ts';
+import { command, replies, serveResp } from './harness.ts';
+
+const script = (key: string) => `EVAL return(redis.call('INCR',KEYS[1])) 1 ${key}`;
+const pipeline = (lines: readonly string[]) => lines.map(command).join('');
+
+/** Each kind of command on one key. `id` makes idempotency keys unique. */
+const KINDS: Readonly<Record<string, (key: string, id: number) => string[]>> = {
+  'a read': (key) => [`GET ${key}`],
+  'an increment': (key) => [`INCR ${key}`],
+  'a write with IDMP': (key, id) => [`INCREX ${key} IDMP key-${id}`],
+  'a script': (key) => [script(key)],
+  'a script with an undeclared key': (key) => [`EVAL return(redis.call('INCR',ARGV[1])) 0 ${key}`],
+  'a transaction': (key) => ['MULTI', `INCR ${key}`, `GET ${key}`, 'EXEC'],
+  'a transaction with a script': (key) => ['MULTI', script(key), 'INCR c', 'EXEC'],
+  MGET: (key) => [`MGET ${key} c`],
+  MSET: (key) => [`MSET c 100 ${key} 200`],
+};
+
+/** Serves counters whose requests take effect when `schedule` runs them. */
+function serveScheduled(t: ExecutionContext, schedule: (key: string, lane: string, run: () => void) => void) {
+  const counters = stubService();
+  return serveResp(t, {
+    transact(request, done) {
+      const lane = request.operations[0]?.key === undefined ? 'write' : 'keyed write';
+      schedule(request.counter, lane, () => counters.transact(request, done));
+    },
+    consistentValue: (key, ...rest) => schedule(key, 'read', () => counters.consistentValue(key, ...rest)),
+  });
+}
+
+/** Holds the requests for the key `slow` until `release`. `reached` resolves with the first one for `fast`. */
+async function serveWithSlowKey(t: ExecutionContext) {
+  const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const started: string[] = [];
+  const served = await serveScheduled(t, (key, lane, run) => {
+    started.push(`${lane} ${key}`);
+    if (key === 'fast') reached.resolve();
+    if (key === 'slow') void released.promise.then(run);
+    else run();
+  });
+  return { ...served, started, reached: reached.promise, release: released.resolve };
+}
+
+for (const [kind, linesFor] of Object.entries(KINDS)) {
+  test(`${kind} overtakes running and waiting commands on another key`, async (t) => {
+    const { client, started, reached, release } = await serveWithSlowKey(t);
+    client.write(pipeline(['INCR slow', 'GET slow', 'INCR slow', ...linesFor('fast', 1), 'PING']));
+    await reached;
+    t.false(started.includes('read slow'));
+    release();
+    t.regex(replies(await client.received('+PONG')), /^:1 \$1 1 :2 [^A-Z]*(\+OK|\+PONG)/);
+  });
+}
+
+test('a command does not overtake one that shares a key with it and waits for another key', async (t) => {
+  const { client, started, reached, release } = await serveWithSlowKey(t);
+  client.write(pipeline(['GET slow', 'MSET slow 5 a 5', 'INCR a', 'INCR fast', 'QUIT']));
+  await reached;
+  t.deepEqual(started, ['read slow', 'write fast']);
+  release();
+  await client.closed();
+  t.is(replies(await client.received('')), '$-1 +OK :6 :1 +OK');
+});
+
+test('a waiting read is not affected by a later READONLY', async (t) => {
+  const { client, started, reached, release } = await serveWithSlowKey(t);
+  client.write(pipeline(['INCR slow', 'GET slow', 'READONLY', 'INCR fast']));
+  await reached;
+  release();
+  await client.received('+OK');
+  t.is(started.at(-1), 'read slow');
+});
+
+test('waiting commands count toward the pipeline limit', async (t) => {
+  const { client, started, reached, release } = await serveWithSlowKey(t);
+  const reads = new Array<string>(MAX_PIPELINED - 3).fill('GET slow');
+  client.write(pipeline(['INCR slow', ...reads, 'INCR fast', 'GET slow', 'GET slow', 'INCR late', 'PING']));
+  await reached;
+  for (let turn = 0; turn < 10; turn += 1) await new Promise(setImmediate);
+  t.deepEqual(started, ['write slow', 'write fast']);
+  release();
+  t.regex(replies(await client.received('+PONG')), / :1 \+PONG$/);
+});
+
+test.serial('a finished reply is written without waiting for a timer', async (t) => {
+  const { client } = await serveWithSlowKey(t);
+  mock.timers.enable({ apis: ['setTimeout'] });
+  t.teardown(() => mock.timers.reset());
+  client.write(pipeline(['INCR fast', 'INCR slow']));
+  t.is(await client.received('\r\n'), ':1\r\n');
+});
+
+test('a pipeline gets the same replies as one command at a time, however the lanes are delayed', async (t) => {
+  let delays: readonly number[] = [];
+  let requests = 0;
+  const lanes = new Map<string, Promise<void>>();
+  const { connect, errors } = await serveScheduled(t, (key, lane, run) => {
+    const turns = delays[requests++ % delays.length] ?? 0;
+    const runAfter = async (previous: Promise<void> | undefined) => {
+      await previous;
+      for (let turn = 0; turn < turns; turn += 1) await new Promise(setImmediate);
+      run();
+    };
+    lanes.set(lane + key, runAfter(lanes.get(lane + key)));
+  });
+  let ids = 0;
+  const steps = fc.array(fc.tuple(fc.constantFrom(...Object.values(KINDS)), fc.constantFrom('a', 'b', 'c')), {
+    minLength: 20,
+  });
+  const property = fc.asyncProperty(steps, fc.array(fc.nat(20), { minLength: 5 }), async (chosen, turns) => {
+    delays = turns;
+    const repliesWith = async (separator: string) => {
+      const client = await connect();
+      const lines = chosen.flatMap(([linesFor, key]) => [...linesFor(key, ++ids), separator]);
+      client.write(pipeline(['DEL a b c', 'ECHO start', ...lines, 'PING']));
+      return replies(await client.received('+PONG')).split('start')[1];
+    };
+    // Both reply with 0, but only WAIT runs alone.
+    return (await repliesWith('WAIT 0 0')) === (await repliesWith('EXISTS missing'));
+  });
+  await fc.assert(property, { numRuns: 25 });
+  t.deepEqual(errors, []);
+});
