@@ -233,6 +233,22 @@ tests:
           - { labels: '{alertname="QuorateCommitLag", job="quorate", instance="b"}', value: 1 }
           - { labels: '{alertname="QuorateFrequentTerms", job="quorate"}', value: 1 }
 
+  - name: One event loop stalls twice a minute, and another only for a moment
+    interval: 1m
+    input_series:
+      - { series: 'quorate_event_loop_delay_seconds_count{instance="a"}', values: "0+6000x20" }
+      - { series: 'quorate_event_loop_delay_seconds_bucket{instance="a", le="0.1"}', values: "0+5998x20" }
+      - { series: 'quorate_event_loop_delay_seconds_count{instance="b"}', values: "0+6000x20" }
+      - {
+          series: 'quorate_event_loop_delay_seconds_bucket{instance="b", le="0.1"}',
+          values: "0+6000x14 89980+6000x5",
+        }
+    promql_expr_test:
+      - eval_time: 17m
+        expr: count by (instance) (ALERTS{alertname="QuorateEventLoopStalls", alertstate="firing"})
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+
   - name: A request stays unfinished on one node, while another recovers its requests in time
     interval: 1m
     input_series:

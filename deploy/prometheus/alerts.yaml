@@ -153,6 +153,16 @@ groups:
         annotations:
           summary: The cluster keeps starting new terms
           description: Writes are slower than usual. See "An unstable leader" in docs/operations.md.
+      # A stall is one sample however long it lasts, so a quantile would hide it.
+      - alert: QuorateEventLoopStalls
+        expr: |
+          increase(quorate_event_loop_delay_seconds_count[5m])
+            - ignoring (le) increase(quorate_event_loop_delay_seconds_bucket{le="0.1"}[5m]) > 5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The event loop of {{ $labels.instance }} keeps stalling for over 100 ms"
+          description: All requests on the node wait meanwhile. Check for CPU throttling, swapping and overload.
       - alert: QuorateOpenFiles
         expr: process_open_fds{job=~"quorate.*"} / process_max_fds > 0.9
         for: 5m

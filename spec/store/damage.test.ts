@@ -347,3 +347,18 @@ test('a check that skips leaves, as at startup, accepts an intact file and still
   await writeFile(file, content.subarray(0, content.length - PAGE));
   t.throws(() => verifyDataFile(file, 0), { instanceOf: StoreError, message: /truncated/ });
 });
+
+test('startup reads no leaves after its deadline, even if the file lacks its trailing free pages', async (t) => {
+  const file = join(await temporaryDirectory(t), 'small-rows.mdb');
+  const root = open(file, {});
+  await root.openDB('rows', {}).put('the only row', 1);
+  await root.close();
+  const content = await readFile(file);
+  // Only a check that reads this leaf notices its wrong page number.
+  content.writeUInt32LE(0, PAGE * Math.floor(content.indexOf('the only row') / PAGE));
+  const lastPageOffset = 144;
+  for (const meta of [0, PAGE]) content.writeUInt32LE(content.length / PAGE, meta + lastPageOffset);
+  await writeFile(file, content);
+  t.throws(() => verifyDataFile(file), { message: /invalid header/ });
+  t.notThrows(() => verifyDataFile(file, Infinity, 0));
+});

@@ -62,6 +62,8 @@ export class Metrics {
   readonly http = new ProtocolMetrics(this.activity);
   readonly redis = new ProtocolMetrics(this.activity);
   readonly scripts = new ScriptMetrics();
+  /** How late each tick was. */
+  readonly loopDelays = new Histogram();
   /** The latency of journal writes, including the flush. */
   readonly flushTimes = new Histogram();
   journalBytes = 0;

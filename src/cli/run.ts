@@ -34,6 +34,7 @@ export async function runNode(settings: Settings): Promise<Log> {
   });
   const check = `quorate check ${settings.id} --data ${settings.data}`;
   const diskAdvice = `Check that the disk works and has free space, then restart the node. If that fails, run: ${check}`;
+  const loadMs = Math.round(performance.now());
   const node = await startNode(settings, log).catch((cause: unknown) => {
     const isOther = cause instanceof StoreInUseError || cause instanceof FullDiskError;
     if (!(cause instanceof StoreError) || isOther) throw cause;
@@ -43,7 +44,7 @@ export async function runNode(settings: Settings): Promise<Log> {
   if (process.connected) process.send?.({ redisPort: node.redisPort }, () => {});
   superviseNode(node, settings, log, diskAdvice);
   // Log this only after installing the signal handlers, because a reader of the log may send a signal right away.
-  log('info', 'started', node.started);
+  log('info', 'started', { loadMs, ...node.started });
   const notifyError = await notifySystemd();
   if (notifyError !== null)
     log('warn', 'systemd notification failed', { reason: notifyError, advice: SYSTEMD_ADVICE });

@@ -20,7 +20,7 @@ export function metricsOf(service: NodeService, metrics: Metrics): readonly Metr
     ...nodeMetrics(service, metrics),
     ...replicationMetrics(stats),
     ...storeMetrics(stats, metrics),
-    ...processMetrics(),
+    ...processMetrics(metrics),
   ];
 }
 
@@ -233,7 +233,7 @@ export function tlsMetrics(expiresAt: Date | null): readonly Metric[] {
   return [gauge('quorate_tls_certificate_expiry_timestamp_seconds', help, expiresAt.getTime() / 1_000)];
 }
 
-function processMetrics(): readonly Metric[] {
+function processMetrics({ loopDelays }: Metrics): readonly Metric[] {
   const { user, system } = process.cpuUsage();
   const { rss, heapUsed } = process.memoryUsage();
   return [
@@ -251,6 +251,9 @@ function processMetrics(): readonly Metric[] {
       'Total time that the event loop was busy, in seconds.',
       performance.eventLoopUtilization().active / 1_000,
     ),
+    histogram('quorate_event_loop_delay_seconds', 'How late the event loop ran a periodic timer.', [
+      [{}, loopDelays],
+    ]),
   ];
 }
 

@@ -28,6 +28,7 @@ import type { Security } from '../net/security.ts';
 import { explain } from '../observe/explain.ts';
 import type { Log } from '../observe/log.ts';
 import { throttled } from '../observe/throttle.ts';
+import { Phases, recordingDelay } from '../observe/timing.ts';
 import { maxDescriptors } from '../observe/ulimit.ts';
 import { ScriptCache } from '../resp/scripts/cache.ts';
 import { createRespServer, type RespServer } from '../resp/server.ts';
@@ -71,13 +72,15 @@ export interface RunningNode {
 /** Assembles a node and starts it. Rejects with an error whose message is meant for the operator. */
 export async function startNode(settings: Settings, log: Log): Promise<RunningNode> {
   checkPeerAuthentication(settings);
+  const phases = new Phases();
   const directory = join(settings.data, settings.id);
   const credentials = await loadCredentials(settings, log);
   const { security } = credentials;
   const metrics = new Metrics();
   const tokenFile = settings.tokens === undefined ? null : await TokenReloader.start(settings.tokens, log);
   const access = tokenFile?.tokens ?? NO_TOKENS;
-  const store = await openStore(directory, settings.durability, log, metrics);
+  phases.end('credentials');
+  const store = await openStore(directory, settings.durability, log, metrics, phases);
   const trace = openTrace(settings, store.incarnation, log);
   const failed = Promise.withResolvers<Error>();
   const left = Promise.withResolvers<void>();
@@ -110,11 +113,18 @@ export async function startNode(settings: Settings, log: Log): Promise<RunningNo
     await store.close();
     throw error;
   });
+  phases.end('rejoin');
   const checkDisk = diskMonitor(log, directory, () => measureDisk(directory, metrics));
   const timers = startTimers(service, metrics, servers.redis, checkDisk);
   const { identity, incarnation } = store;
   return {
-    started: { listen: hostAndPort(bound.listen), directory, incarnation, store: identity },
+    started: {
+      listen: hostAndPort(bound.listen),
+      directory,
+      incarnation,
+      store: identity,
+      ...phases.durations,
+    },
     port: bound.listen.port,
     redisPort: bound.redis?.port ?? null,
     service,
@@ -189,8 +199,9 @@ function startTimers(
   checkDisk: () => Promise<void>,
 ) {
   void checkDisk();
+  const tick = recordingDelay(metrics.loopDelays, TICK_MS, () => service.tick());
   return [
-    setInterval(() => service.tick(), TICK_MS),
+    setInterval(tick, TICK_MS),
     setInterval(() => redis?.dismiss(), ISOLATION_DISCONNECT_INTERVAL_MS),
     setInterval(checkDisk, DISK_CHECK_INTERVAL_MS),
     setInterval(() => metrics.activity.rotate(), TOP_INTERVAL_MS),
@@ -314,7 +325,13 @@ function openTrace({ trace: file, traceSample: sample }: Settings, incarnation: 
 }
 
 /** Opens the store, waiting for the lock if this node's previous process is still shutting down. */
-async function openStore(directory: string, durability: Settings['durability'], log: Log, metrics: Metrics) {
+async function openStore(
+  directory: string,
+  durability: Settings['durability'],
+  log: Log,
+  metrics: Metrics,
+  phases: Phases,
+) {
   const deadline = performance.now() + LOCK_TIMEOUT_MS;
   const throttledLog = throttled(log);
   const wrote = (milliseconds: number, bytes: number) => {
@@ -327,7 +344,7 @@ async function openStore(directory: string, durability: Settings['durability'], 
   };
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await openLmdbStore({ directory, durability, wrote });
+      return await openLmdbStore({ endPhase: phases.end, directory, durability, wrote });
     } catch (error) {
       if (!(error instanceof StoreInUseError) || performance.now() > deadline) throw error;
       if (attempt === 1) log('warn', 'waiting for another process to exit', { reason: explain(error) });

@@ -39,6 +39,8 @@ interface Pages {
   readonly short: boolean;
   /** How many more leaves of named databases may be read. The others are only checked to be within the file. */
   leavesLeft: number;
+  /** No more of them are read after this time, by `performance.now()`. */
+  readonly deadline: number;
 }
 
 /**
@@ -46,9 +48,11 @@ interface Pages {
  * delay startup by seconds. LMDB rejects a leaf of the wrong kind by itself, and records have checksums.
  */
 export const LEAVES_AT_STARTUP = 8_192;
+/** It stops early after this long. Each uncached leaf is a random read, which takes milliseconds on a busy disk. */
+export const LEAVES_AT_STARTUP_MS = 1_000;
 
 /** Throws a StoreError that names the file. */
-export function verifyDataFile(name: string, maxLeaves = Infinity): void {
+export function verifyDataFile(name: string, maxLeaves = Infinity, deadline = Infinity): void {
   let descriptor: number;
   try {
     descriptor = openSync(name, 'r');
@@ -56,7 +60,7 @@ export function verifyDataFile(name: string, maxLeaves = Infinity): void {
     throw new StoreError(`${name}: the data file cannot be opened`, { cause });
   }
   try {
-    verify({ name, descriptor, bytes: fstatSync(descriptor).size }, maxLeaves);
+    verify({ name, descriptor, bytes: fstatSync(descriptor).size }, maxLeaves, deadline);
   } catch (cause) {
     if (cause instanceof StoreError) throw cause;
     throw corruption(name, 'it cannot be read', { cause });
@@ -65,7 +69,7 @@ export function verifyDataFile(name: string, maxLeaves = Infinity): void {
   }
 }
 
-function verify(file: DataFile, leavesLeft: number): void {
+function verify(file: DataFile, leavesLeft: number, deadline: number): void {
   if (file.bytes === 0) throw corruption(file.name, 'it is empty');
   const first = readMeta(file, 0);
   const second = readMeta(file, first.pageSize);
@@ -73,12 +77,13 @@ function verify(file: DataFile, leavesLeft: number): void {
     throw corruption(file.name, 'its meta pages have different page sizes');
   const latest = second.transaction > first.transaction ? second : first;
   const count = Math.floor(file.bytes / latest.pageSize);
-  const pages = { file, size: latest.pageSize, count, short: count <= latest.lastPage, leavesLeft };
+  const pages = { file, size: latest.pageSize, count, short: count <= latest.lastPage, leavesLeft, deadline };
   visitTree(pages, latest.freePages, (node) => visitOverflow(pages, node));
   visitTree(pages, latest.main, (node) => {
     visitOverflow(pages, node);
-    const named = (node.readUInt16LE(4) & NAMED_DATABASE) !== 0;
-    if (named) visitTree(pages, tree(data(node), 0), visitOverflowIfShort(pages));
+    if ((node.readUInt16LE(4) & NAMED_DATABASE) === 0) return;
+    const named = tree(data(node), 0);
+    visitTree(pages, named, visitOverflowIfShort(pages, named));
   });
 }
 
@@ -122,7 +127,7 @@ function visitPage(pages: Pages, number: number, height: number, visitNode: Visi
   assertInBounds(pages, number);
   // Most leaves need only their header, so they share one buffer.
   const needsOnlyHeader = height === 1 && visitNode === null;
-  if (needsOnlyHeader && pages.leavesLeft <= 0) return Number.NaN;
+  if (needsOnlyHeader && (pages.leavesLeft <= 0 || performance.now() > pages.deadline)) return Number.NaN;
   if (needsOnlyHeader) pages.leavesLeft -= 1;
   const page = needsOnlyHeader ? leafHeader : Buffer.alloc(pages.size);
   readInto(page, pages.file, number * pages.size);
@@ -142,9 +147,9 @@ function visitPage(pages: Pages, number: number, height: number, visitNode: Visi
   return page.readUInt16LE(20) / POINTER_BYTES;
 }
 
-/** Values on overflow pages have checksums. They need a check only if the file may be truncated. */
-function visitOverflowIfShort(pages: Pages): VisitNode | null {
-  return pages.short ? (node) => visitOverflow(pages, node) : null;
+/** Values on overflow pages have checksums. They need a check only if the file may be truncated, and that reads every leaf. */
+function visitOverflowIfShort(pages: Pages, { overflowPages }: Tree): VisitNode | null {
+  return pages.short && overflowPages > 0n ? (node) => visitOverflow(pages, node) : null;
 }
 
 function visitOverflow(pages: Pages, node: Buffer): void {
@@ -161,6 +166,7 @@ function assertInBounds({ file, count }: Pages, number: number): void {
 function tree(bytes: Buffer, offset: number) {
   return {
     depth: bytes.readUInt16LE(offset + 6),
+    overflowPages: bytes.readBigUInt64LE(offset + 24),
     entries: bytes.readBigUInt64LE(offset + 32),
     root: bytes.readBigUInt64LE(offset + 40),
   };
