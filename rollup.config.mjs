@@ -39,8 +39,15 @@ const workers = {
     };
     const build = await rollup({
       input: join(dirname(id), path),
-      plugins: [typescript, packageFiles, nodeResolve({ exportConditions: ['node'], preferBuiltins: true })],
-      treeshake: { moduleSideEffects: false },
+      plugins: [
+        typescript,
+        packageFiles,
+        lmdbAddon('..'),
+        nodeResolve({ exportConditions: ['node'], preferBuiltins: true }),
+        commonjs({ include: '**/node_modules/crc-32/**' }),
+      ],
+      treeshake: { moduleSideEffects: (module) => module.includes('/node_modules/lmdb/') },
+      onwarn,
     });
     const [chunk] = (await build.generate({ format: 'es' })).output;
     const asset = this.emitFile({ type: 'asset', name: `${basename(path, '.ts')}.mjs`, source: chunk.code });
@@ -103,8 +110,9 @@ const addonOf = (platform, arch) =>
   `@lmdb/lmdb-${platform}-${arch}/node.napi${platform === 'linux' ? '.glibc' : ''}.node`;
 
 // lmdb locates its addon in node_modules at run time. The bundle requires the copy next to it instead. The npm package
-// has no such copy, and falls back to the one that npm installed for the platform.
-const lmdbAddon = {
+// has no such copy, and falls back to the one that npm installed for the platform. `directory` leads from the
+// bundle to the copy.
+const lmdbAddon = (directory) => ({
   name: 'lmdb-addon',
   resolveId: (source) => (source === 'node-gyp-build-optional-packages' ? `\0${source}` : null),
   load(id) {
@@ -116,10 +124,10 @@ const lmdbAddon = {
       import { createRequire } from 'node:module';
       import { arch, platform } from 'node:process';
       const addonOf = ${addonOf};
-      const isBeside = existsSync(new URL('lmdb.node', import.meta.url));
+      const isBeside = existsSync(new URL('${directory}/lmdb.node', import.meta.url));
       export default () => {
         try {
-          return createRequire(import.meta.url)(isBeside ? './lmdb.node' : addonOf(platform, arch));
+          return createRequire(import.meta.url)(isBeside ? '${directory}/lmdb.node' : addonOf(platform, arch));
         } catch (error) {
           const needs = 'It needs Linux with glibc or macOS, and the optional packages of npm.';
           const message = 'quorate cannot load LMDB on ' + platform + ' ' + arch + '. ' + needs + ' ' + error.message;
@@ -128,7 +136,7 @@ const lmdbAddon = {
       };`;
     return { code, meta: { workerFiles: [file] } };
   },
-};
+});
 
 // Collects the licenses and the SBOM of all bundled packages, including the native code inside them. A plugin that emits
 // a package's files lists their paths in `meta.workerFiles`.
@@ -159,6 +167,14 @@ const licenses = {
   },
 };
 
+function onwarn(warning, warn) {
+  // Ignore warnings about the internals of packages (eval, circular imports, odd comments), but show all about our
+  // files.
+  const files = [warning.id ?? [], warning.ids ?? []].flat();
+  if (files.length > 0 && files.every((file) => file.includes('node_modules'))) return;
+  warn(warning);
+}
+
 export default {
   input: { quorate: 'src/quorate.mjs', server: 'src/server/index.ts' },
   output: {
@@ -184,17 +200,11 @@ export default {
     moduleAssets,
     httpWithoutFetch,
     buildInfo,
-    lmdbAddon,
+    lmdbAddon('.'),
     nodeResolve({ exportConditions: ['node'], preferBuiltins: true }),
     commonjs({ requireReturnsDefault: (id) => id === '\0http' }),
     json({ preferConst: true }),
     licenses,
   ],
-  onwarn(warning, warn) {
-    // Ignore warnings about the internals of packages (eval, circular imports, odd comments), but show all about our
-    // files.
-    const files = [warning.id ?? [], warning.ids ?? []].flat();
-    if (files.length > 0 && files.every((file) => file.includes('node_modules'))) return;
-    warn(warning);
-  },
+  onwarn,
 };

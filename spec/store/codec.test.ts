@@ -6,13 +6,11 @@ import type { Membership } from '../../src/cluster/membership.ts';
 import { byName } from '../../src/codec/node-table.ts';
 import type { NodeCodec } from '../../src/codec/protocol.ts';
 import {
-  contentOf,
   type Decoder,
   decodeContent,
   dictionaryRecords,
   dueTimeOf,
   dueTimes,
-  encodeRecord,
   encodeRegister,
   entryRecords,
   NodeDictionary,
@@ -30,6 +28,7 @@ import { acks, ballot, batchNumber, integer, natural, node, vote, voteId } from 
 import { fields, written } from '../codec/written.ts';
 import { membershipOf } from '../membership.ts';
 import { chosen, vote as sampleVote } from './samples.ts';
+import { contentOf, encodeRecord } from '../../src/store/lmdb-format.ts';
 
 const TABLE = { file: 'quorate.mdb', name: 'registers' };
 

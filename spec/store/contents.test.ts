@@ -3,9 +3,10 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { EMPTY_REGISTER } from '../../src/paxos/message.ts';
 import { pendingRecords } from '../../src/store/codec.ts';
-import { Contents, RECORDS_PER_CHECKPOINT_COMMIT, type Timed } from '../../src/store/contents.ts';
-import { commit, openDatabase } from '../../src/store/database.ts';
+import { Contents } from '../../src/store/contents.ts';
+import { openDatabase } from '../../src/store/database.ts';
 import { entryKey, type NamedRegister } from '../../src/store/store.ts';
+import { ROWS_PER_TRANSACTION, type Timed } from '../../src/store/writer.ts';
 import {
   allPendingOf,
   chosen,
@@ -26,7 +27,7 @@ const untimed: Timed = (transaction) => transaction;
 
 async function opened(t: ExecutionContext) {
   const database = openDatabase(join(await temporaryDirectory(t), 'data'), 'process');
-  t.teardown(() => database.root.close());
+  t.teardown(() => database.writer.close().then(() => database.root.close()));
   const contents = new Contents(database);
   const index = database.root.openDB<Buffer, Buffer>('due', { encoding: 'binary', keyEncoding: 'binary' });
   return {
@@ -49,34 +50,29 @@ async function opened(t: ExecutionContext) {
 
 const many = (count: number) => Array.from({ length: count }, (_, at) => counterWrite(`c${at}`, chosen(1)));
 
-test('each transaction of a checkpoint has its own timeout, and a timeout aborts the checkpoint', async (t) => {
-  const { database, write, checkpoint } = await opened(t);
-  const counters = many(2 * RECORDS_PER_CHECKPOINT_COMMIT + 1);
-  write(...counters);
-  let transactions = 0;
-  await checkpoint((transaction) => {
-    transactions += 1;
-    return transaction;
-  });
-  t.is(transactions, 5, 'one for the totals, three for the registers, one for the generation');
-  write(counterWrite('new', chosen(1)));
-  await t.throwsAsync(
-    checkpoint(() => Promise.reject(new Error('too late'))),
-    { message: 'too late' },
-  );
-  const names = database.registers.keys({ after: null, limit: Infinity });
-  t.is(names.length, counters.length + 1, 'records stay readable after a failed checkpoint');
-});
+test.serial(
+  'each transaction of a checkpoint has its own timeout, and a timeout aborts the checkpoint',
+  async (t) => {
+    const { database, write, checkpoint } = await opened(t);
+    const counters = many(2 * ROWS_PER_TRANSACTION + 1);
+    write(...counters);
+    let transactions = 0;
+    await checkpoint((transaction) => {
+      transactions += 1;
+      return transaction;
+    });
+    t.is(transactions, 5, 'one for the totals, three for the registers, one for the generation');
+    write(counterWrite('new', chosen(1)));
+    await t.throwsAsync(
+      checkpoint(() => Promise.reject(new Error('too late'))),
+      { message: 'too late' },
+    );
+    const names = database.registers.keys({ after: null, limit: Infinity });
+    t.is(names.length, counters.length + 1, 'records stay readable after a failed checkpoint');
+  },
+);
 
-test('a transaction rejects if building it throws', async (t) => {
-  const { database } = await opened(t);
-  const failed = commit(database.root, () => {
-    throw new Error('a bug');
-  });
-  await t.throwsAsync(failed, { message: 'a bug' });
-});
-
-test('a record stays deleted, whether it was checkpointed or is being checkpointed', async (t) => {
+test.serial('a record stays deleted, whether it was checkpointed or is being checkpointed', async (t) => {
   const { database, write, checkpoint } = await opened(t);
   const names = () => database.registers.keys({ after: null, limit: Infinity });
   write(...many(2));
@@ -93,7 +89,7 @@ test('a record stays deleted, whether it was checkpointed or is being checkpoint
   t.deepEqual(names(), ['c1', 'c3']);
 });
 
-test('LMDB returns keys with any bytes and records of any length unchanged', async (t) => {
+test.serial('LMDB returns keys with any bytes and records of any length unchanged', async (t) => {
   const { database, contents, checkpoint } = await opened(t);
   const { allPending } = database;
   const names = ['\0', '\0\0', '\x04', 'a', 'ä'.repeat(256), '\uffff', '😀'.repeat(128)];
@@ -114,7 +110,7 @@ test('LMDB returns keys with any bytes and records of any length unchanged', asy
   }
 });
 
-test('a register that is only briefly without a chosen vote never gets an index entry', async (t) => {
+test.serial('a register that is only briefly without a chosen vote never gets an index entry', async (t) => {
   const { write, checkpoint, entries } = await opened(t);
   write(...['a', 'b'].map((name) => counterWrite(name, { ...EMPTY_REGISTER, vote: vote(1) })));
   write(counterWrite('a', chosen(1)), counterWrite('b', expiring(1, T + 5)));
@@ -122,7 +118,7 @@ test('a register that is only briefly without a chosen vote never gets an index 
   t.deepEqual(entries(), ['b at 5']);
 });
 
-test('an index entry follows a later due time only once its own time has come', async (t) => {
+test.serial('an index entry follows a later due time only once its own time has come', async (t) => {
   const { write, checkpoint, entries, due } = await opened(t);
   for (const time of [1, 2, 3]) {
     write(counterWrite('a', expiring(time, T + time)));
@@ -133,17 +129,20 @@ test('an index entry follows a later due time only once its own time has come', 
   t.deepEqual([await due(T + 2), await due(T + 3)], [[], ['a']]);
 });
 
-test('an index entry goes away when its register is deleted, loses its TTL or gets an earlier one', async (t) => {
-  const { write, checkpoint, entries, due } = await opened(t);
-  write(...['a', 'b', 'c', 'd'].map((name) => counterWrite(name, expiring(1, T + 9))));
-  await checkpoint();
-  write(deletion('a'), counterWrite('b', chosen(2)), counterWrite('c', expiring(2, T + 4)));
-  t.deepEqual([await due(T), entries()], [[], ['d at 9']]);
-  await checkpoint();
-  t.deepEqual(entries(), ['c at 4', 'd at 9']);
-});
+test.serial(
+  'an index entry goes away when its register is deleted, loses its TTL or gets an earlier one',
+  async (t) => {
+    const { write, checkpoint, entries, due } = await opened(t);
+    write(...['a', 'b', 'c', 'd'].map((name) => counterWrite(name, expiring(1, T + 9))));
+    await checkpoint();
+    write(deletion('a'), counterWrite('b', chosen(2)), counterWrite('c', expiring(2, T + 4)));
+    t.deepEqual([await due(T), entries()], [[], ['d at 9']]);
+    await checkpoint();
+    t.deepEqual(entries(), ['c at 4', 'd at 9']);
+  },
+);
 
-test('a purged entry leaves nothing behind in LMDB, even if its expiry had moved', async (t) => {
+test.serial('a purged entry leaves nothing behind in LMDB, even if its expiry had moved', async (t) => {
   const { database, contents, checkpoint } = await opened(t);
   const tables = ['entries', 'dueEntries'].map((name) =>
     database.root.openDB(name, { encoding: 'binary', keyEncoding: 'binary' }),
@@ -168,7 +167,7 @@ test('a purged entry leaves nothing behind in LMDB, even if its expiry had moved
   ]);
 });
 
-test('due gets past the entries of what was just purged', async (t) => {
+test.serial('due gets past the entries of what was just purged', async (t) => {
   const { contents, write, checkpoint } = await opened(t);
   write(...[1, 2, 3].map((time) => counterWrite(`c${time}`, expiring(time, T + time))));
   await checkpoint();
@@ -176,7 +175,7 @@ test('due gets past the entries of what was just purged', async (t) => {
   t.like(contents.due(T + 3, 1, untimed), [{ counter: 'c3' }]);
 });
 
-test('due returns to an old candidate, even while new ones keep coming due', async (t) => {
+test.serial('due returns to an old candidate, even while new ones keep coming due', async (t) => {
   const { write, checkpoint, due } = await opened(t);
   const times = Array.from({ length: 150 }, (_, time) => time);
   write(...times.map((time) => counterWrite(`c${time}`, expiring(1, T + time))));
@@ -187,7 +186,7 @@ test('due returns to an old candidate, even while new ones keep coming due', asy
   t.is(pages.flat().filter((name) => name === 'c0').length, 2);
 });
 
-test('due does not read LMDB while nothing is due', async (t) => {
+test.serial('due does not read LMDB while nothing is due', async (t) => {
   const { database, write, checkpoint, due } = await opened(t);
   write(counterWrite('purged', expiring(1, T)), counterWrite('later', expiring(1, T + 9)));
   await checkpoint();
@@ -200,19 +199,25 @@ test('due does not read LMDB while nothing is due', async (t) => {
   await t.throwsAsync(due(T + 9), { message: /LMDB cannot read it/ });
 });
 
-test('tombstones ask for a checkpoint once they outnumber the records, or slow down a range read', async (t) => {
-  const { database, contents, write, checkpoint } = await opened(t);
-  const counters = many(40_000).sort((a, b) => (a.counter < b.counter ? -1 : 1));
-  const purge = (count: number) =>
-    write(...counters.splice(0, count).map(({ counter }) => deletion(counter)));
-  write(...counters);
-  purge(17_000);
-  t.false(contents.isCluttered);
-  database.registers.keys({ after: null, limit: 10 });
-  t.true(contents.isCluttered);
-  await checkpoint();
-  database.registers.keys({ after: null, limit: 10 });
-  t.deepEqual([contents.isCluttered, database.registers.skippedTombstones], [false, 0]);
-  purge(12_000);
-  t.true(contents.isCluttered);
-});
+test.serial(
+  'tombstones ask for a checkpoint once they far outnumber the records, or slow down a range read',
+  async (t) => {
+    const { database, contents, write, checkpoint } = await opened(t);
+    const counters = many(40_000).sort((a, b) => (a.counter < b.counter ? -1 : 1));
+    const purge = (count: number) =>
+      write(...counters.splice(0, count).map(({ counter }) => deletion(counter)));
+    write(...counters);
+    await checkpoint();
+    purge(17_000);
+    t.false(contents.isCluttered);
+    database.registers.keys({ after: null, limit: 10 });
+    t.true(contents.isCluttered);
+    await checkpoint();
+    database.registers.keys({ after: null, limit: 10 });
+    t.deepEqual([contents.isCluttered, database.registers.skippedTombstones], [false, 0]);
+    purge(12_000);
+    t.false(contents.isCluttered);
+    purge(7_000);
+    t.true(contents.isCluttered);
+  },
+);

@@ -178,14 +178,14 @@ test('above needs no scan for a recent ID, even right after a checkpoint or a re
   await again.close();
 });
 
-test('purging most counters starts a checkpoint, although the journal is not full', async (t) => {
+test('purging counters that never reached LMDB starts no checkpoint', async (t) => {
   const directory = await temporaryDirectory(t);
   const store = await openLmdbStore({ directory, durability: 'process' });
   const names = Array.from({ length: 2_000 }, (_, at) => `c${at}`);
   await persist(store, writeOf(...names.map((counter) => counterWrite(counter, chosen(1)))));
   await persist(store, writeOf(...names.map(deletion)));
   await store.close();
-  t.is((await readFile(`${directory}/journal-1`)).readUInt32BE(8), 2, 'generation 2 has started');
+  t.is((await readFile(`${directory}/journal-1`)).readUInt32BE(8), 0, 'generation 2 has not started');
 });
 
 slowTest('a generation ends after a number of names, although the journal is not full', async (t) => {

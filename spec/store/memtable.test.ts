@@ -72,7 +72,7 @@ test('a record keeps its row and spares its neighbor when it grows, shrinks or i
 test('a memtable that reuses the memory of another starts empty', (t) => {
   const discarded = new Memtable();
   set(discarded, 'abcd', 'old');
-  const memtable = new Memtable(discarded);
+  const memtable = discarded.recycle();
   t.is(get(memtable, 'abcd'), null);
   set(memtable, 'a', 'new');
   t.deepEqual([get(memtable, 'a'), keysFrom(memtable, null)], ['new', ['a']]);

@@ -1,4 +1,4 @@
-/** The resource limits of this process (`ulimit`). Each call takes milliseconds. */
+/** The resource limits of this process (`ulimit`). They are read once, because a report waits for every thread. */
 import * as z from 'zod';
 
 const report = z.object({
@@ -8,9 +8,11 @@ const report = z.object({
   }),
 });
 
+let found: ReturnType<typeof report.safeParse> | undefined;
+
 /** Null if Node.js does not report them. */
 function userLimits() {
-  const found = report.safeParse(process.report.getReport());
+  found ??= report.safeParse(process.report.getReport());
   return found.success ? found.data.userLimits : null;
 }
 

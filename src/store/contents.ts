@@ -33,9 +33,10 @@ import {
   type Totals,
   totalsRecords,
 } from './codec.ts';
-import { commit, type Database } from './database.ts';
-import { type Entry, Search } from './due-index.ts';
+import type { Database } from './database.ts';
+import { Search } from './due-index.ts';
 import { type CorruptStoreError, unlessDamaged } from './errors.ts';
+import type { Entry } from './lmdb-format.ts';
 import { EncodedKey } from './memtable.ts';
 import {
   assertValidName,
@@ -51,7 +52,9 @@ import {
   type StoredCounter,
   type StoreWrite,
 } from './store.ts';
-import type { Since, Table } from './table.ts';
+import type { Since } from './table.ts';
+import type { Timed } from './writer.ts';
+import type { Committed } from './writer.worker.ts';
 
 /**
  * The keys of `meta`. The last two never go through the journal: GENERATION is the first one that isn't fully checkpointed,
@@ -71,19 +74,16 @@ const [REGISTER, EARLIER, PENDING, META, ENTRY, EARLIER_ENTRY] = [0, 1, 2, 3, 4,
 /** This flag is added to the tag of an unfinished hold. */
 const [IS_UNFINISHED, TAGS] = [2, 8];
 
-/** Building a transaction blocks the main thread, so a checkpoint is split into small ones. */
-export const RECORDS_PER_CHECKPOINT_COMMIT = 2_048;
-
 /** Each name takes about 150 bytes in a memtable, whatever it took in the journal, so names also end a generation. */
 export const NAMES_PER_GENERATION = 240_000;
 
-/** Tombstones that are worth an early checkpoint: once they outnumber the records, or once one read skips them. */
+/** Tombstones that are worth an early checkpoint: once they far outnumber the records, or once one read skips them. */
 const [MANY_TOMBSTONES, MANY_SKIPPED_TOMBSTONES] = [1_024, 16_384];
 
 const NO_TOTALS: Totals = { position: 0, size: 0, highest: null, entries: 0, highestStamp: null };
 
-/** Adds a timeout to an LMDB transaction. */
-export type Timed = (transaction: Promise<void>) => Promise<void>;
+/** Waits for a transaction of a checkpoint, and for any pause after it. `progress` goes from 0 to 1. */
+export type CheckpointStep = (transaction: Promise<Committed>, progress: number) => Promise<Committed>;
 
 /** A write that is encoded but not durable yet. */
 export interface Transaction {
@@ -159,11 +159,20 @@ export class Contents {
   /** Whether range reads are slowed down by tombstones, which only a checkpoint removes. */
   get isCluttered(): boolean {
     const { registers, allPending, entries } = this.database;
-    if (registers.current.tombstones > Math.max(MANY_TOMBSTONES, this.#totals.size)) return true;
+    // Under a steady load of short-lived counters, there are about as many tombstones as records.
+    if (registers.current.tombstones > Math.max(MANY_TOMBSTONES, 4 * this.#totals.size)) return true;
     return [registers, allPending, entries].some(
       ({ current, skippedTombstones }) =>
         Math.min(current.tombstones, skippedTombstones) > MANY_SKIPPED_TOMBSTONES,
     );
+  }
+
+  /** How many rows of both generations are tombstones of any kind. */
+  get deletedRows(): number {
+    const { registers, allPending, entries } = this.database;
+    return [registers, allPending, entries]
+      .flatMap(({ current, previous }) => [current, previous])
+      .reduce((sum, { tombstones, voids }) => sum + tombstones + voids, 0);
   }
 
   node(): NodeRecord | null {
@@ -176,16 +185,13 @@ export class Contents {
   }
 
   /** Writes the records of a new store directly to LMDB. */
-  create(node: NodeRecord, generation: number): Promise<void> {
-    return commit(this.database.root, () => {
-      this.#putDirectly(NODE, nodeRecords, node);
-      this.#putDirectly(GENERATION, generationRecords, generation);
-    });
+  create(node: NodeRecord, generation: number): void {
+    this.#commitAtStartup(this.#checkpointRecords(generation).set(NODE, encoded(nodeRecords, node)));
   }
 
   /** Applies a transaction that recovery found in the journal. Throws a MalformedError. */
   replay(transaction: Buffer): void {
-    this.#apply(transaction, this.#replayedUnfinished);
+    this.#apply(transaction, [], this.#replayedUnfinished);
   }
 
   /** Call this after the replay, before any register is read. */
@@ -236,12 +242,12 @@ export class Contents {
   }
 
   due(time: number, limit: number, timed: Timed): NamedRegister[] {
-    const { root, dueIndex } = this.database;
+    const { dueIndex } = this.database;
     const search = new Search(time, limit, (counter) => {
       const register = this.#register(counter);
       return register !== null && dueTimeOf(register) <= time ? register : null;
     });
-    dueIndex.search(search, (writes) => timed(commit(root, writes)));
+    dueIndex.search(search, timed);
     return Array.from(search.found, ([counter, register]) => ({ counter, register }));
   }
 
@@ -269,12 +275,12 @@ export class Contents {
   }
 
   dueEntries(time: number, limit: number, timed: Timed): EntryRow[] {
-    const { root, dueEntries } = this.database;
+    const { dueEntries } = this.database;
     const search = new Search(time, limit, (key) => {
       const row = this.entry(key);
       return row !== null && row.expiresAt <= time ? row : null;
     });
-    dueEntries.search(search, (writes) => timed(commit(root, writes)));
+    dueEntries.search(search, timed);
     return [...search.found.values()];
   }
 
@@ -288,9 +294,11 @@ export class Contents {
     this.#sized(() => header && encodeVoteId(to, header, this.#dictionary));
     const stale: Entry[] = [];
     const staleEntries: Entry[] = [];
+    const absent: boolean[] = [];
     let totals = this.#totals;
     if (counters.length > 0 || allPending.length > 0 || entries.length > 0) {
-      totals = this.#putRegisters(counters, stale);
+      totals = this.#putRegisters(counters, stale, absent);
+      for (const { replaces } of entries) absent.push(replaces === null);
       if (entries.length > 0) totals = this.#putEntries(entries, totals, staleEntries);
       for (const { counter, pending } of allPending)
         this.#put(PENDING, assertValidName(counter), pendingRecords, pending);
@@ -304,7 +312,7 @@ export class Contents {
     return {
       bytes,
       apply: () => {
-        this.#apply(bytes, null);
+        this.#apply(bytes, absent, null);
         for (const { key, row } of entries) this.#track(key, row);
         this.database.dueEntries.suspect(staleEntries);
         this.database.dueIndex.suspect(stale);
@@ -315,9 +323,10 @@ export class Contents {
   }
 
   /** Starts a generation in memory. The one before the current one must have been checkpointed. */
-  rotate(): void {
-    const { registers, entries, allPending, meta, dueIndex, dueEntries } = this.database;
-    for (const table of [registers, entries, allPending, meta]) table.rotate();
+  rotate(reusesMemory = true): void {
+    const { writer, registers, entries, allPending, meta, dueIndex, dueEntries } = this.database;
+    if (registers.previous.isPinned) writer.freeMemory();
+    for (const table of [registers, entries, allPending, meta]) table.rotate(reusesMemory);
     this.#segments = { previous: this.#segments.current, current: new Segments() };
     dueIndex.rotate();
     dueEntries.rotate();
@@ -326,56 +335,57 @@ export class Contents {
   /**
    * Copies the previous generation to LMDB, in key order, so that each transaction touches few pages. After a crash
    * between two transactions, the checkpoint starts over.
-   *
-   * @param timed Applies to each transaction. A timeout for the whole checkpoint would be too strict on a slow disk.
    */
-  async checkpoint(generation: number, timed: Timed): Promise<void> {
-    const { registers, entries, allPending, meta, dueIndex, dueEntries } = this.database;
-    // The dictionary goes first, so that the registers in LMDB are readable even if the journal is lost.
-    await this.#copy(meta, timed, (row) => meta.checkpoint(row));
-    await this.#copy(registers, timed, (row) => {
-      registers.checkpoint(row);
-      dueIndex.checkpoint(row);
-    });
-    await this.#copy(entries, timed, (row) => {
-      entries.checkpoint(row);
-      dueEntries.checkpoint(row);
-    });
-    await this.#copy(allPending, timed, (row) => allPending.checkpoint(row));
-    await this.finishCheckpoint(generation, timed);
-  }
-
-  /** Resolves once it is durable that LMDB has everything before `generation`, the current one. */
-  async finishCheckpoint(generation: number, timed: Timed): Promise<void> {
-    const { root, registers, entries, allPending, meta, dueIndex, dueEntries } = this.database;
-    await timed(
-      commit(root, () => {
-        this.#putDirectly(GENERATION, generationRecords, generation);
-        this.#putDirectly(UNFINISHED, keyListRecords, [...this.unfinished.keys()]);
-      }),
-    );
-    for (const part of [registers, entries, allPending, meta, dueIndex, dueEntries]) part.checkpointed();
-  }
-
-  async #copy(table: Table, timed: Timed, copy: (row: number) => void): Promise<void> {
-    const rows = table.previous.from(null);
-    let next = rows.next();
-    const copySome = () => {
-      for (let count = 0; next.done !== true && count < RECORDS_PER_CHECKPOINT_COMMIT; count += 1) {
-        copy(next.value);
-        next = rows.next();
+  async checkpoint(generation: number, step: CheckpointStep): Promise<void> {
+    const { writer, meta } = this.database;
+    const total = this.#parts.reduce((sum, part) => sum + part.rowsToCheckpoint, 0);
+    let rows = 0;
+    for (const part of this.#parts) {
+      let writes = part.rowsToCheckpoint === 0 ? null : part.checkpoint();
+      while (writes !== null) {
+        rows += writer.rowsPerTransaction;
+        const { isDone } = await step(writer.commit(writes), Math.min(1, rows / total));
+        writes = isDone ? null : { kind: 'continue' };
       }
-    };
-    while (next.done !== true) await timed(commit(this.database.root, copySome));
+    }
+    await step(
+      writer.commit({ kind: 'put', table: meta.name, records: this.#checkpointRecords(generation) }),
+      1,
+    );
+    for (const part of this.#parts) part.checkpointed();
   }
 
-  /** Encodes the registers and returns the new totals. Adds the due index's entries that they make stale to `stale`. */
-  #putRegisters(counters: readonly RegisterWrite[], stale: Entry[]): Totals {
+  /** Makes it durable that LMDB has everything before `generation`, the current one. Only for startup. */
+  confirmCheckpoint(generation: number): void {
+    this.#commitAtStartup(this.#checkpointRecords(generation));
+    for (const part of this.#parts) part.checkpointed();
+  }
+
+  /** What a checkpoint copies. The dictionary goes first, so that LMDB is readable even if the journal is lost. */
+  get #parts() {
+    const { meta, registers, dueIndex, entries, dueEntries, allPending } = this.database;
+    return [meta, registers, dueIndex, entries, dueEntries, allPending];
+  }
+
+  /** The records of `meta` that complete a checkpoint. */
+  #checkpointRecords(generation: number): Map<string, Buffer> {
+    return new Map([
+      [GENERATION, encoded(generationRecords, generation)],
+      [UNFINISHED, encoded(keyListRecords, [...this.unfinished.keys()])],
+    ]);
+  }
+
+  /**
+   * Encodes the registers and returns the new totals. Adds the due index's entries that they make stale to `stale`, and
+   * whether each had no record to `absent`.
+   */
+  #putRegisters(counters: readonly RegisterWrite[], stale: Entry[], absent: boolean[]): Totals {
     const to = this.#writer;
     let { size, highest } = this.#totals;
     for (const write of counters) {
       const { counter, register } = write;
       const found = this.#dueTime(write);
+      absent.push(found === null);
       const isDeleted = register === EMPTY_REGISTER;
       const before = found ?? NEVER;
       const due = isDeleted ? NEVER : dueTimeOf(register);
@@ -433,24 +443,26 @@ export class Contents {
     this.#writer.endBytes(start);
   }
 
-  #putDirectly<V>(key: string, format: RecordFormat<V>, value: V): void {
-    const to = new ByteWriter();
-    format.encode(to, value);
-    this.database.meta.putDirectly(key, to.written);
+  /** Blocks until the records are durable in `meta`, which spares a store that is just starting the writer thread. */
+  #commitAtStartup(records: ReadonlyMap<string, Buffer>): void {
+    const { root, meta } = this.database;
+    root.transactionSync(() => {
+      for (const [key, content] of records) meta.putDirectly(key, content);
+    });
   }
 
-  /** Keeps `unfinished` up to date, if it is given. */
-  #apply(transaction: Buffer, unfinished: Set<string> | null): void {
+  /** `absent` says which mutations are known to replace no record. Keeps `unfinished` up to date, if it is given. */
+  #apply(transaction: Buffer, absent: readonly boolean[], unfinished: Set<string> | null): void {
     const { registers, entries, allPending, meta, dueIndex, dueEntries } = this.database;
     const from = new ByteReader(transaction);
     const segment = this.#segments.current.add(from, transaction.length);
-    while (!from.isAtEnd) {
+    for (let at = 0; !from.isAtEnd; at += 1) {
       const tag = from.choice(TAGS, 'mutation tag');
       const key = EncodedKey.ofBytes(transaction, from.skip(from.natural('key'), 'key'), from.position);
       const length = from.natural('content length');
       const start = from.skip(length, 'content');
       const table = tag === META ? meta : tag === PENDING ? allPending : tag >= ENTRY ? entries : registers;
-      const row = table.current.set(key, transaction, start, length, segment);
+      const row = table.current.set(key, transaction, start, length, segment, absent[at]);
       if (tag === META || tag === PENDING) continue;
       const due = length === 0 ? NEVER : decodeDueTime(from.seek(start));
       (table === entries ? dueEntries : dueIndex).written(row, due, (tag & EARLIER) !== 0);
@@ -475,6 +487,12 @@ export class Contents {
       one === '' ? null : decodeVoteId(ByteReader.ofLatin1(one), this.#dictionary);
     return upperBound(highest, id, (one) => compareVotes(decoded(one), id)) - 1;
   }
+}
+
+function encoded<V>(format: RecordFormat<V>, value: V): Buffer {
+  const to = new ByteWriter();
+  format.encode(to, value);
+  return to.written;
 }
 
 export function rowOf(key: string, { stamp, expiresAt, content }: EntryRecord): EntryRow {

@@ -1,11 +1,11 @@
-/** Opens the store's LMDB file, and runs its transactions. */
-import { setImmediate } from 'node:timers/promises';
+/** Opens the store's LMDB file. */
 import { type Key, open, type RootDatabase } from 'lmdb';
 import { isAddressSpaceLimited } from '../observe/ulimit.ts';
 import { DueIndex } from './due-index.ts';
 import { StoreError } from './errors.ts';
 import { type Durability, MAX_ENTRY_KEY_BYTES } from './store.ts';
 import { Table } from './table.ts';
+import { Writer } from './writer.ts';
 
 export type Database = Readonly<ReturnType<typeof openDatabase>>;
 
@@ -31,7 +31,7 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
   try {
     const encoding = 'binary';
     // With overlappingSync, a transaction resolves before it is on disk, and the journal would reuse a file too early.
-    root = open<Buffer, Key>(readOnlyLink ?? file, {
+    const options = {
       encoding,
       readOnly: readOnlyLink !== null,
       overlappingSync: false,
@@ -40,15 +40,18 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
       ...FREE_LIST,
       noSync: durability === 'process',
       ...(isAddressSpaceLimited() ? {} : { mapSize: MAP_BYTES }),
-    });
+    } as const;
+    root = open<Buffer, Key>(readOnlyLink ?? file, { ...options });
+    const writer = new Writer(root, file, options);
     const registers = new Table(file, 'registers', root);
     const entries = new Table(file, 'entries', root, MAX_ENTRY_KEY_BYTES);
     return {
       root,
+      writer,
       registers,
-      dueIndex: new DueIndex(root, 'due', registers),
+      dueIndex: new DueIndex(root, writer, 'due', registers),
       entries,
-      dueEntries: new DueIndex(root, 'dueEntries', entries),
+      dueEntries: new DueIndex(root, writer, 'dueEntries', entries),
       allPending: new Table(file, 'allPending', root),
       /** A few records with fixed keys, which contents.ts defines. */
       meta: new Table(file, 'meta', root),
@@ -57,30 +60,4 @@ export function openDatabase(file: string, durability: Durability, readOnlyLink:
     void root?.close();
     throw new StoreError(`${file}: LMDB cannot open it`, { cause });
   }
-}
-
-/** Runs `writes` right away, in one atomic transaction, and resolves once that is durable. */
-export async function commit(root: RootDatabase<Buffer, Key>, writes: () => void): Promise<void> {
-  const thrown: unknown[] = [];
-  try {
-    await root.batch(() => {
-      // lmdb-js would discard the exception, and report success for half a transaction.
-      try {
-        writes();
-      } catch (error) {
-        thrown.push(error);
-      }
-    });
-    await root.flushed;
-  } catch (error) {
-    throw await reasonOf(error);
-  }
-  if (thrown.length > 0) throw thrown[0];
-}
-
-/** lmdb-js puts the cause in a promise on the error. That promise must be handled, and it doesn't always settle. */
-async function reasonOf(error: unknown): Promise<unknown> {
-  if (!(error instanceof Error && 'commitError' in error)) return error;
-  const reason = Promise.resolve(error.commitError).catch((commitError: unknown) => commitError);
-  return Promise.race([reason, setImmediate(error)]);
 }

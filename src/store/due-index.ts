@@ -4,36 +4,21 @@
  * Every record that has a due time is covered by an index entry at or before that time: either in LMDB, keyed by time and
  * name, or in memory until its generation is checkpointed. A write needs a new entry only if it makes the due time
  * earlier. An entry that turns out to be too early is moved when its time comes, and one without a record is removed.
- * Those changes bypass the journal. That is safe because they depend only on durable records, and because LMDB applies
- * writes in the order they were issued.
+ * Those changes bypass the journal. That is safe because they depend only on durable records, and because the writer
+ * applies them in the order they were decided, and before any later generation's checkpoint.
  */
 import type { Database, Key, RootDatabase } from 'lmdb';
 import { dueTimes, NEVER } from './codec.ts';
 import { StoreError } from './errors.ts';
+import { type Entry, entryKeys } from './lmdb-format.ts';
 import { EncodedKey, type Memtable } from './memtable.ts';
-import { nameKeys, type Table, unreadable } from './table.ts';
-
-export type Entry = [time: number, counter: string];
-
-const TIME_BYTES = 8;
-const NO_VALUE = Buffer.alloc(0);
-
-/** Positive doubles in big-endian order sort like their bytes. */
-const entryKeys = {
-  writeKey: ([time, counter]: Entry, to: Buffer, start: number) =>
-    nameKeys.writeKey(counter, to, to.writeDoubleBE(time, start)),
-  readKey: (from: Buffer, start: number, end: number): Entry => [
-    from.readDoubleBE(start),
-    nameKeys.readKey(from, start + TIME_BYTES, end),
-  ],
-};
+import { type Table, unreadable } from './table.ts';
+import type { Timed, Writer } from './writer.ts';
+import type { Move, Writes } from './writer.worker.ts';
 
 /** Beyond these bounds, stale entries are left for a later cycle. */
 const MAX_SUSPECTS = 16_384;
 const MAX_TRANSACTIONS_IN_FLIGHT = 8;
-
-/** While there are candidates, stale entries are handled this many at a time: a transaction takes two fsyncs. */
-const MIN_SUSPECTS = 1_024;
 
 /** How many names a search may examine for each candidate that it may return. */
 const NAMES_PER_CANDIDATE = 4;
@@ -47,18 +32,18 @@ const ROWS_PER_BLOCK = 256;
 export class Search<V = unknown> {
   readonly time: number;
   readonly found = new Map<string, V>();
-  readonly #limit: number;
+  readonly limit: number;
   readonly #loadIfDue: (key: string) => V | null;
   #examined = 0;
 
   constructor(time: number, limit: number, loadIfDue: (key: string) => V | null) {
     this.time = time;
-    this.#limit = limit;
+    this.limit = limit;
     this.#loadIfDue = loadIfDue;
   }
 
   get isOver(): boolean {
-    return this.found.size >= this.#limit || this.#examined >= NAMES_PER_CANDIDATE * this.#limit;
+    return this.found.size >= this.limit || this.#examined >= NAMES_PER_CANDIDATE * this.limit;
   }
 
   /** Returns whether the record is due. */
@@ -73,8 +58,11 @@ export class Search<V = unknown> {
 /** The entries of one memtable that aren't in LMDB yet. */
 class Unindexed {
   readonly memtable: Memtable;
-  /** The time of each row's entry, or NEVER. It ends after the last row that ever had one. */
-  readonly times: number[] = [];
+  /** The time of each row's entry, or NEVER. Only the first `#length` are set. */
+  #times = new Float64Array(0);
+  #length = 0;
+  /** How many rows have an entry. */
+  size = 0;
   /** For each block of rows, a lower bound on their times. */
   readonly #earliest: number[] = [];
   /** The row at which `collect` continues. */
@@ -84,10 +72,24 @@ class Unindexed {
     this.memtable = memtable;
   }
 
+  get times(): Float64Array {
+    return this.#times.subarray(0, this.#length);
+  }
+
+  has(row: number): boolean {
+    return row < this.#length && this.#times[row] !== NEVER;
+  }
+
   set(row: number, time: number): void {
-    if (time === NEVER && row >= this.times.length) return;
-    while (this.times.length < row) this.times.push(NEVER);
-    this.times[row] = time;
+    if (time === NEVER && row >= this.#length) return;
+    this.size += (time === NEVER ? 0 : 1) - (this.has(row) ? 1 : 0);
+    if (row >= this.#times.length) {
+      const { times } = this;
+      this.#times = new Float64Array(Math.max(ROWS_PER_BLOCK, 4 * row));
+      this.#times.set(times);
+    }
+    for (; this.#length <= row; this.#length += 1) this.#times[this.#length] = NEVER;
+    this.#times[row] = time;
     const block = Math.floor(row / ROWS_PER_BLOCK);
     while (this.#earliest.length <= block) this.#earliest.push(NEVER);
     this.#earliest[block] = Math.min(this.#earliest[block] as number, time);
@@ -98,7 +100,7 @@ class Unindexed {
   }
 
   /** Continues `search` in these rows. Returns true, and rewinds, once it has passed the last row. */
-  collect(search: Search): boolean {
+  collect(search: Search, dueTimeOf: (key: string) => number): boolean {
     const { time } = search;
     const { times } = this;
     while (this.#next < times.length) {
@@ -108,9 +110,12 @@ class Unindexed {
       if ((this.#earliest[block] as number) <= time) {
         for (; this.#next < end; this.#next += 1) {
           if (search.isOver) return false;
-          if ((times[this.#next] as number) <= time) search.examine(this.keyOf(this.#next));
+          if ((times[this.#next] as number) > time) continue;
+          const key = this.keyOf(this.#next);
+          // A later generation has changed the record, probably by purging it.
+          if (!search.examine(key)) this.set(this.#next, dueTimeOf(key));
         }
-        this.#earliest[block] = Math.min(...times.slice(start, end));
+        this.#earliest[block] = times.subarray(start, end).reduce((a, b) => Math.min(a, b));
       }
       this.#next = end;
     }
@@ -119,12 +124,10 @@ class Unindexed {
   }
 }
 
-/** Runs writes in one LMDB transaction. */
-type Commit = (writes: () => void) => Promise<void>;
-
 export class DueIndex {
   readonly #name: string;
   readonly #table: Table;
+  readonly #writer: Writer;
   readonly #database: Database<Buffer, Key>;
   #current: Unindexed;
   /** Null once it is checkpointed. */
@@ -140,9 +143,12 @@ export class DueIndex {
   /** The earliest time that a transaction in flight may add. */
   #earliestAdded = NEVER;
   #suspects: Entry[] = [];
-  readonly #inFlight = new Set<Promise<void>>();
+  /** The changes for the next transaction. */
+  readonly #moves: Move[] = [];
+  readonly #inFlight = new Set<Promise<unknown>>();
 
-  constructor(root: RootDatabase, name: string, table: Table) {
+  constructor(root: RootDatabase, writer: Writer, name: string, table: Table) {
+    this.#writer = writer;
     this.#name = name;
     this.#table = table;
     const options = { name, keyEncoder: entryKeys, encoding: 'binary' } as const;
@@ -153,21 +159,23 @@ export class DueIndex {
 
   /** Call this after the table was rotated. */
   rotate(): void {
+    // The coming checkpoint may add one of these entries again, so they have to be decided anew.
+    this.suspect(this.#moves.splice(0).map(([key, time]) => [time, key]));
     this.#previous = this.#current;
     this.#current = new Unindexed(this.#table.current);
   }
 
   /** Notes a write to a row of the current memtable. `isEarlier` says that it made the due time earlier. */
   written(row: number, time: number, isEarlier: boolean): void {
-    const isUnindexed = isEarlier || (this.#current.times[row] ?? NEVER) !== NEVER;
+    const isUnindexed = isEarlier || this.#current.has(row);
     this.#current.set(row, isUnindexed ? time : NEVER);
   }
 
   /** Whether the entry of `counter` is still in memory only. */
   isUnindexed(counter: string): boolean {
-    const { memtable, times } = this.#current;
+    const { memtable } = this.#current;
     const record = memtable.find(EncodedKey.ofText(counter));
-    return record !== 0 && (times[memtable.rowOf(record)] ?? NEVER) !== NEVER;
+    return record !== 0 && this.#current.has(memtable.rowOf(record));
   }
 
   /** Notes entries that a durable write has probably made stale, so that they go before the cycle gets to them. */
@@ -175,11 +183,15 @@ export class DueIndex {
     for (const entry of entries) if (this.#suspects.length < MAX_SUSPECTS) this.#suspects.push(entry);
   }
 
-  /** Adds the entry of a row of the previous memtable, if it has one, to LMDB's current transaction. */
-  checkpoint(row: number): void {
-    const previous = this.#previous;
-    const time = previous?.times[row] ?? NEVER;
-    if (previous !== null && time !== NEVER) void this.#database.put([time, previous.keyOf(row)], NO_VALUE);
+  /** How many entries the previous generation adds to LMDB. */
+  get rowsToCheckpoint(): number {
+    return this.#previous?.size ?? 0;
+  }
+
+  /** The writes that start to add them. */
+  checkpoint(): Writes {
+    const { memtable, times } = this.#previous as Unindexed;
+    return { kind: 'index', table: this.#name, image: memtable.image, times };
   }
 
   checkpointed(): void {
@@ -187,17 +199,23 @@ export class DueIndex {
     this.#earliest = 0;
   }
 
-  /** Continues the cycle through all entries, and removes or moves stale ones with `commit`. */
-  search(search: Search, commit: Commit): void {
+  /** Continues the cycle through all entries, and removes or moves stale ones. */
+  search(search: Search, timed: Timed): void {
     for (let turns = 0; turns < 3 && !search.isOver; turns += 1) {
       const unindexed = this.#source === 1 ? this.#previous : this.#current;
-      const isFinished = this.#source === 0 ? this.#collect(search) : (unindexed?.collect(search) ?? true);
+      const isFinished =
+        this.#source === 0 ? this.#collect(search) : (unindexed?.collect(search, this.#dueTime) ?? true);
       if (!isFinished) break;
       this.#source = (this.#source + 1) % 3;
     }
-    const isWorthIt = this.#suspects.length >= (search.found.size === 0 ? 1 : MIN_SUSPECTS);
-    if (isWorthIt && this.#inFlight.size < MAX_TRANSACTIONS_IN_FLIGHT)
-      this.#tidy(this.#suspects.splice(0, 4 * MIN_SUSPECTS), commit);
+    if (this.#inFlight.size >= MAX_TRANSACTIONS_IN_FLIGHT) return;
+    if (this.#moves.length < MAX_SUSPECTS)
+      this.#judge(this.#suspects.splice(0, NAMES_PER_CANDIDATE * search.limit));
+    // A transaction takes two fsyncs, so it waits until it is full, or until there is nothing else to do.
+    const rows = this.#writer.rowsPerTransaction;
+    const isIdle = search.found.size + this.#suspects.length + this.#inFlight.size === 0;
+    while (this.#moves.length >= (isIdle ? 1 : rows) && this.#inFlight.size < MAX_TRANSACTIONS_IN_FLIGHT)
+      this.#commit(this.#moves.splice(0, rows), timed);
   }
 
   /** Settles when no transaction of `search` is in flight. Rejects if one of them failed. */
@@ -242,19 +260,18 @@ export class DueIndex {
     }
   }
 
-  /** Replaces each entry that doesn't match its record's due time. */
-  #tidy(suspects: readonly Entry[], commit: Commit): void {
-    const stale = suspects
-      .map((entry) => ({ entry, due: this.#dueTime(entry[1]) }))
-      .filter(({ entry, due }) => due !== entry[0]);
-    if (stale.length === 0) return;
-    // If the due time is earlier than the entry, another entry already covers it.
-    const moved = stale.filter(({ entry, due }) => due !== NEVER && due > entry[0]);
-    const transaction = commit(() => {
-      for (const { entry } of stale) void this.#database.remove(entry);
-      for (const { entry, due } of moved) void this.#database.put([due, entry[1]], NO_VALUE);
-    });
-    for (const { due } of moved) this.#earliestAdded = Math.min(this.#earliestAdded, due);
+  /** Plans to replace each entry that doesn't match its record's due time. */
+  #judge(suspects: readonly Entry[]): void {
+    for (const [time, key] of suspects) {
+      const due = this.#dueTime(key);
+      // If the due time is earlier than the entry, another entry already covers it.
+      if (due !== time) this.#moves.push([key, time, due !== NEVER && due > time ? due : null]);
+    }
+  }
+
+  #commit(moves: readonly Move[], timed: Timed): void {
+    const transaction = timed(this.#writer.commit({ kind: 'move', table: this.#name, moves }));
+    for (const [, , to] of moves) this.#earliestAdded = Math.min(this.#earliestAdded, to ?? NEVER);
     this.#earliest = Math.min(this.#earliest, this.#earliestAdded);
     this.#inFlight.add(transaction);
     // A failed transaction changes nothing, so the next cycle finds the same entries again.
@@ -265,7 +282,5 @@ export class DueIndex {
     transaction.then(finished, finished);
   }
 
-  #dueTime(counter: string): number {
-    return this.#table.read(counter, dueTimes) ?? NEVER;
-  }
+  readonly #dueTime = (key: string): number => this.#table.read(key, dueTimes) ?? NEVER;
 }

@@ -11,7 +11,7 @@
  * transactions (see contents.ts), and their CRC-32 is seeded with the store's identity. Otherwise a client could choose
  * a counter name that looks like an entry, and recovery could find it among the leftovers of an older generation.
  */
-import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs';
+import { closeSync, fdatasync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
@@ -29,7 +29,9 @@ import type { Durability } from './store.ts';
 export const JOURNAL_BYTES = 50_331_648;
 /** The files of a new store are this many times smaller, so that creating one is fast. Each grows when it is reused. */
 export const GROWTH = 48;
-const PAGES_PER_TURN = 256;
+const PAGES_PER_TURN = 32;
+/** A file grows by this much per flush, because an append may have to wait for that flush. */
+const GROWTH_STEP_BYTES = 1_048_576;
 const PAGE_BYTES = 4_096;
 const HEADER_BYTES = 16;
 /** Not 0, because a new file is filled with zeros. */
@@ -68,6 +70,8 @@ export class Journal {
   #generation: number;
   #next: number;
   #end: number;
+  /** Starts with what the last page of the file holds before `#end`. */
+  #pages = Buffer.alloc(PAGE_BYTES);
 
   /**
    * Continues the journal at `tail`. Append an entry before relying on anything that was recovered: it overwrites a
@@ -83,6 +87,8 @@ export class Journal {
         const descriptor = openSync(fileOf(location.directory, each), flags, 0o600);
         this.#files.push({ descriptor, size: Math.min(location.bytes, fstatSync(descriptor).size) });
       }
+      const kept = end % PAGE_BYTES;
+      if (kept > 0) readSync(this.#file(0).descriptor, this.#pages, 0, kept, end - kept);
     } catch (error) {
       this.close();
       throw error;
@@ -113,10 +119,19 @@ export class Journal {
   /** Resolves with the bytes written once the entry is durable. Only one append may be in flight. */
   async append(content: Buffer): Promise<number> {
     const { descriptor } = this.#file(0);
-    const bytes = entry(this.#location, this.#generation, this.#next, content);
+    // Only whole pages are written. For part of a page that isn't cached, the kernel would first read it from the disk.
+    const start = this.#end % PAGE_BYTES;
+    const end = start + HEADER_BYTES + content.length;
+    const padded = PAGE_BYTES * Math.ceil(end / PAGE_BYTES);
+    if (padded > this.#pages.length)
+      this.#pages = Buffer.concat([this.#pages.subarray(0, start)], 2 * padded);
+    const pages = this.#pages.subarray(0, padded).fill(0, end);
+    const bytes = pages.subarray(start, end);
+    encodeEntry(bytes, this.#location, this.#generation, this.#next, content);
     // A write only copies into the page cache, which is faster than handing it to the thread pool.
-    writeAll(descriptor, bytes, this.#end);
+    writeAll(descriptor, pages, this.#end - start);
     if (this.#location.durability === 'disk') await flush(descriptor);
+    pages.copyWithin(0, end - (end % PAGE_BYTES), end);
     this.#end += bytes.length;
     this.#next += 1;
     return bytes.length;
@@ -132,9 +147,20 @@ export class Journal {
     await this.#appendPreamble(previousEntries);
   }
 
-  /** Extends the file of the previous generation to its full size. This must finish before `beginNext`. */
+  /** The size of the current generation's file. */
+  get fileBytes(): number {
+    return this.#file(0).size;
+  }
+
+  /** The size of the previous generation's file, as a fraction of the full size. */
+  get otherGrowth(): number {
+    return this.#file(1).size / this.#location.bytes;
+  }
+
+  /** Extends that file by one step toward its full size. This must finish before `beginNext`. */
   growOther(): Promise<void> {
-    return this.#grow(this.#file(1), this.#location.bytes);
+    const file = this.#file(1);
+    return this.#grow(file, Math.min(this.#location.bytes, file.size + GROWTH_STEP_BYTES));
   }
 
   close(): void {
@@ -307,19 +333,18 @@ function endOfWritten(bytes: Buffer): number {
   return end;
 }
 
-let entryBuffer = Buffer.alloc(0);
-
-/** The result is valid until the next call. */
-function entry(location: JournalLocation, generation: number, number: number, content: Buffer): Buffer {
-  const length = HEADER_BYTES + content.length;
-  if (length > entryBuffer.length) entryBuffer = Buffer.allocUnsafeSlow(2 * length);
-  const bytes = entryBuffer.subarray(0, length);
+function encodeEntry(
+  bytes: Buffer,
+  location: JournalLocation,
+  generation: number,
+  number: number,
+  content: Buffer,
+): void {
   bytes.set(content, HEADER_BYTES);
   bytes.writeUInt32BE(bytes.length - HEADER_BYTES, 0);
   bytes.writeUInt32BE(generation, 8);
   bytes.writeUInt32BE(number, 12);
   bytes.writeUInt32BE(checksum(location, number, bytes.subarray(8)), 4);
-  return bytes;
 }
 
 /** Null if the entry is missing or incomplete. */

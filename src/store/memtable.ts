@@ -1,10 +1,11 @@
 /**
  * The latest write of each key of one table in one journal generation. Keys and records stay encoded in a buffer outside the
- * JavaScript heap, so the garbage collector never sees them, and a record is overwritten in place if it fits.
+ * JavaScript heap, so the garbage collector never sees them, and a record is overwritten in place if it fits. The memory is
+ * shared, so the writer thread reads a finished generation without a copy.
  */
 import { randomInt } from 'node:crypto';
 import { ByteReader } from '../bytes.ts';
-import { SortedRows } from './sorted-rows.ts';
+import { insertRow, mergeRuns } from './sorted-rows.ts';
 
 /**
  * A record starts at a multiple of four bytes with these 32-bit words. Then comes its key, padded with zeros to whole words,
@@ -12,7 +13,23 @@ import { SortedRows } from './sorted-rows.ts';
  */
 const [ROW, WRITTEN, KEY_LENGTH, CAPACITY, LENGTH, HEADER_WORDS] = [0, 1, 2, 3, 4, 5];
 
-const INITIAL_BYTES = 4_096;
+/**
+ * The state of a row. SHADOWING: an older generation may have a record with its key. NEW: none has. VOID: none has, and the row
+ * is a tombstone, so neither range reads nor checkpoints need it.
+ */
+const [SHADOWING, NEW, VOID] = [0, 1, 2];
+
+/**
+ * Growing means copying, so a memtable that outgrows the small size gets room for a whole generation at once. Pages take up
+ * memory only once they are written.
+ */
+const BYTES = { initial: 4_096, small: 262_144, full: 67_108_864 };
+const ROWS = { initial: 8, small: 16_384, full: 262_144 };
+
+function grown(needed: number, { small, full }: typeof BYTES): number {
+  return needed < small ? 2 * needed : Math.max(full, 2 * needed);
+}
+
 /** Clients choose the keys, so the hash function must be unpredictable. */
 const SEED = randomInt(2 ** 32) | 0;
 
@@ -78,6 +95,28 @@ function copy(source: Buffer, start: number, length: number, target: Buffer, at:
 /** Identifies a record until the memtable's next write. It is the index of the record's first word, and never 0. */
 export type RecordAt = number;
 
+/** A memtable's memory, which can be sent to another thread. */
+export interface MemtableImage {
+  readonly words: Int32Array;
+  readonly slots: Int32Array;
+  readonly records: Int32Array;
+  readonly states: Uint8Array;
+  readonly runs: Int32Array;
+  readonly size: number;
+}
+
+const sharedWords = (length: number) => new Int32Array(new SharedArrayBuffer(4 * length));
+
+function roomFor(rows: number) {
+  return {
+    slots: sharedWords(4 * rows),
+    records: sharedWords(rows),
+    states: new Uint8Array(new SharedArrayBuffer(rows)),
+    // Moving rows within shared memory is several times slower.
+    runs: new Int32Array(rows),
+  };
+}
+
 /** Rows are numbered in the order in which their keys first appeared. */
 export class Memtable {
   #bytes: Buffer;
@@ -86,64 +125,120 @@ export class Memtable {
   /** The index of the first unused word. */
   #end = 1;
   /** An open-addressing hash table of pairs: a key's hash and its record. It is at most half full. */
-  #slots = new Int32Array(32);
-  /** The record of each row. It grows together with `#slots`. */
-  #records = new Int32Array(8);
-  #size = 0;
+  #slots: Int32Array;
+  /** The record and the state of each row, and the rows in sorted runs. They grow together with `#slots`. */
+  #records: Int32Array;
+  #states: Uint8Array;
+  #runs: Int32Array;
+  #size: number;
   #tombstones = 0;
-  readonly #sorted = new SortedRows((a, b) => {
-    const record = this.recordOf(b);
-    return this.#compare(
-      this.recordOf(a),
-      this.#bytes,
-      this.#words,
-      record + HEADER_WORDS,
-      this.#field(record, KEY_LENGTH),
-    );
-  });
+  #voids = 0;
+  /** How many snapshots read this memory, and the word before which they need it unchanged. */
+  #pins = 0;
+  #pinnedEnd = 0;
 
-  /** @param discarded A memtable that is no longer read, whose memory is reused. */
-  constructor(discarded?: Memtable) {
-    this.#bytes = discarded === undefined ? Buffer.allocUnsafeSlow(INITIAL_BYTES) : discarded.#bytes;
-    this.#words = new Int32Array(this.#bytes.buffer);
+  /** A memtable that is made from an image with rows is read-only. */
+  constructor(
+    image: MemtableImage = { words: sharedWords(BYTES.initial / 4), ...roomFor(ROWS.initial), size: 0 },
+  ) {
+    this.#words = image.words;
+    this.#bytes = Buffer.from(image.words.buffer);
     this.#reader = new ByteReader(this.#bytes);
+    this.#slots = image.slots;
+    this.#records = image.records;
+    this.#states = image.states;
+    this.#runs = image.runs;
+    this.#size = image.size;
   }
 
   get size(): number {
     return this.#size;
   }
 
+  /** The tombstones that may shadow a record of an older generation. */
   get tombstones(): number {
-    return this.#tombstones;
+    return this.#tombstones - this.#voids;
+  }
+
+  /** The other tombstones: those of records that were created in this generation. */
+  get voids(): number {
+    return this.#voids;
   }
 
   get bytes(): Buffer {
     return this.#bytes;
   }
 
-  copy(): Memtable {
-    const copy = new Memtable();
-    copy.#words = this.#words.slice(0, this.#end);
-    copy.#bytes = Buffer.from(copy.#words.buffer);
-    copy.#reader = new ByteReader(copy.#bytes);
-    copy.#end = this.#end;
-    copy.#slots = this.#slots.slice();
-    copy.#records = this.#records.slice();
-    copy.#size = this.#size;
-    copy.#tombstones = this.#tombstones;
-    copy.#sorted.copyFrom(this.#sorted);
-    return copy;
+  /** Valid until the next write. */
+  get image(): MemtableImage {
+    return {
+      words: this.#words,
+      slots: this.#slots,
+      records: this.#records,
+      states: this.#states,
+      runs: this.#runs,
+      size: this.#size,
+    };
   }
 
-  /** Stores `length` bytes of `source` under `key`, or a tombstone if there are none. Returns the row. */
-  set(key: EncodedKey, source: Buffer, start: number, length: number, position: number): number {
+  get isPinned(): boolean {
+    return this.#pins > 0;
+  }
+
+  /** An empty memtable that takes over this one's memory, unless it is pinned. */
+  recycle(): Memtable {
+    if (this.isPinned) return new Memtable();
+    this.#slots.fill(0);
+    return new Memtable({ ...this.image, size: 0 });
+  }
+
+  /** Keeps the existing records from being overwritten until `unpin` is called. */
+  pin(): void {
+    this.#pins += 1;
+    this.#pinnedEnd = this.#end;
+  }
+
+  unpin(): void {
+    this.#pins -= 1;
+    if (this.#pins === 0) this.#pinnedEnd = 0;
+  }
+
+  /** A view that later writes don't affect. It shares the records, so they must be pinned. */
+  view(): Memtable {
+    const { words, slots, records, states, runs, size } = this.image;
+    return new Memtable({
+      words,
+      slots: slots.slice(),
+      records: records.slice(0, size),
+      states: states.slice(0, size),
+      runs: runs.slice(0, size),
+      size,
+    });
+  }
+
+  /**
+   * Stores `length` bytes of `source` under `key`, or a tombstone if there are none. Returns the row.
+   *
+   * @param isAbsent Whether the table is known to have no record with this key before the write.
+   */
+  set(
+    key: EncodedKey,
+    source: Buffer,
+    start: number,
+    length: number,
+    position: number,
+    isAbsent = false,
+  ): number {
     const slot = this.#slotOf(key);
     let record = this.#slots[slot + 1] as number;
     const isNew = record === 0;
     const row = isNew ? this.#size : this.#field(record, ROW);
-    if (!isNew && this.isTombstone(record)) this.#tombstones -= 1;
-    if (length === 0) this.#tombstones += 1;
-    if (isNew || length > this.#field(record, CAPACITY)) {
+    const isShadowing = isNew ? !isAbsent : this.#states[row] === SHADOWING;
+    const addedTombstones = (length === 0 ? 1 : 0) - (!isNew && this.isTombstone(record) ? 1 : 0);
+    this.#tombstones += addedTombstones;
+    if (!isShadowing) this.#voids += addedTombstones;
+    this.#states[row] = isShadowing ? SHADOWING : length === 0 ? VOID : NEW;
+    if (isNew || record < this.#pinnedEnd || length > this.#field(record, CAPACITY)) {
       // The spare capacity keeps a record that grows a little with each write from moving each time.
       record = this.#allocate(key, row, isNew ? length : length + (length >> 3));
       this.#slots[slot] = key.hash;
@@ -155,6 +250,13 @@ export class Memtable {
     if (isNew) this.#added();
     return row;
   }
+
+  /** Orders rows by their keys. */
+  readonly compareRows = (a: number, b: number): number => {
+    const record = this.recordOf(b);
+    const length = this.#field(record, KEY_LENGTH);
+    return this.#compare(this.recordOf(a), this.#bytes, this.#words, record + HEADER_WORDS, length);
+  };
 
   /** Returns 0 if the key isn't here. */
   find(key: EncodedKey): RecordAt {
@@ -192,7 +294,7 @@ export class Memtable {
     return this.#reader.seek(this.startOf(record));
   }
 
-  /** The rows after `after` in key order: all of them, or only the records that were written at or after `since`. */
+  /** The rows after `after` in key order: all but the void ones, or only the records that were written at or after `since`. */
   from(after: string | null, since?: number): Generator<number, void> {
     const text = Buffer.from(after ?? '');
     const bytes = Buffer.alloc(4 * wordsFor(text.length));
@@ -200,9 +302,11 @@ export class Memtable {
     const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length >> 2);
     const isRecent = (record: RecordAt) =>
       this.#field(record, WRITTEN) >= (since ?? 0) && !this.isTombstone(record);
-    return this.#sorted.from(
-      (row) => this.#compare(this.recordOf(row), bytes, words, 0, text.length),
-      since === undefined ? () => true : (row) => isRecent(this.recordOf(row)),
+    return mergeRuns(
+      this.#runs.subarray(0, this.#size),
+      this.compareRows,
+      (row) => this.#compare(this.recordOf(row), bytes, words, 0, text.length) > 0,
+      (row) => this.#states[row] !== VOID && (since === undefined || isRecent(this.recordOf(row))),
     );
   }
 
@@ -241,11 +345,10 @@ export class Memtable {
     const keyWords = wordsFor(key.length);
     this.#end += HEADER_WORDS + keyWords + wordsFor(capacity);
     if (this.#end > this.#words.length) {
-      // Pages take up memory only once they are written, so growing fourfold costs nothing and saves copies.
-      const before = this.#bytes;
-      this.#bytes = Buffer.allocUnsafeSlow(16 * this.#end);
-      before.copy(this.#bytes, 0, 0, 4 * record);
-      this.#words = new Int32Array(this.#bytes.buffer);
+      const before = this.#words;
+      this.#words = sharedWords(grown(4 * this.#end, BYTES) / 4);
+      this.#words.set(before.subarray(0, record));
+      this.#bytes = Buffer.from(this.#words.buffer);
       this.#reader = new ByteReader(this.#bytes);
     }
     const words = this.#words;
@@ -258,11 +361,11 @@ export class Memtable {
   }
 
   #added(): void {
-    this.#sorted.add(this.#size);
+    insertRow(this.#runs, this.#size, this.#size, this.compareRows);
     this.#size += 1;
     if (this.#size < this.#records.length) return;
     const before = this.#slots;
-    const slots = new Int32Array(2 * before.length);
+    const { slots, records, states, runs } = roomFor(grown(this.#size, ROWS));
     const mask = slots.length - 1;
     for (let from = 0; from < before.length; from += 2) {
       if (before[from + 1] === 0) continue;
@@ -272,8 +375,9 @@ export class Memtable {
       slots[slot + 1] = before[from + 1] as number;
     }
     this.#slots = slots;
-    const records = new Int32Array(slots.length / 4);
-    records.set(this.#records.subarray(0, this.#size));
-    this.#records = records;
+    records.set(this.#records);
+    states.set(this.#states);
+    runs.set(this.#runs);
+    [this.#records, this.#states, this.#runs] = [records, states, runs];
   }
 }

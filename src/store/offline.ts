@@ -7,7 +7,7 @@ import type { Membership } from '../cluster/membership.ts';
 import { decodeContent } from '../counter/entry.ts';
 import { explain } from '../observe/explain.ts';
 import type { NodeId } from '../paxos/ballot.ts';
-import { damaged, pendingRecords } from './codec.ts';
+import { pendingRecords } from './codec.ts';
 import { Contents } from './contents.ts';
 import { firstGeneration, restore } from './data-directory.ts';
 import { verifyDataFile } from './data-file.ts';
@@ -19,6 +19,7 @@ import { DATA_FILE } from './lmdb-store.ts';
 import { assertNotFormat7, FORMAT, type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
 import { takeSnapshot } from './snapshot.ts';
 import type { Snapshot } from './store.ts';
+import { damaged } from './lmdb-format.ts';
 
 /** LMDB's lock file goes here if possible, so that a store on a full disk can still be read. */
 const TMPFS = '/dev/shm';

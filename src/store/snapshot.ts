@@ -1,4 +1,4 @@
-/** A snapshot of the store is an LMDB read transaction, plus copies of the memtables that shadow it. */
+/** A snapshot of the store is an LMDB read transaction, plus views of the memtables that shadow it. */
 import { compareNames } from '../counter/name-order.ts';
 import { EMPTY_REGISTER } from '../paxos/message.ts';
 import { pendingRecords } from './codec.ts';
@@ -10,10 +10,11 @@ import type { CounterRegister, Pending, Snapshot, StoredCounter } from './store.
 export function takeSnapshot(contents: Contents, onDamage: (error: StoreError) => void): Snapshot {
   const { root, registers, allPending, entries } = contents.database;
   const transaction = root.useReadTransaction();
+  const pins = new DisposableStack();
   const frozen = {
-    registers: registers.freeze(transaction),
-    allPending: allPending.freeze(transaction),
-    entries: entries.freeze(transaction),
+    registers: registers.freeze(transaction, pins),
+    allPending: allPending.freeze(transaction, pins),
+    entries: entries.freeze(transaction, pins),
   };
   const cursors: Iterator<unknown>[] = [];
   let isClosed = false;
@@ -55,6 +56,7 @@ export function takeSnapshot(contents: Contents, onDamage: (error: StoreError) =
       isClosed = true;
       for (const cursor of cursors) cursor.return?.();
       transaction.done();
+      pins.dispose();
     },
   };
 }

@@ -1,82 +1,77 @@
-import { upperBound } from '../counter/name-order.ts';
+/** Lists row numbers in order. An array holds them in short sorted runs, so adding a row takes constant time. */
 
-/** Sorting this many rows blocks the event loop only briefly. */
 export const ROWS_PER_RUN = 4_096;
 
+type Compare = (a: number, b: number) => number;
+
 interface Cursor {
-  readonly run: readonly number[];
   at: number;
+  readonly end: number;
   row: number;
 }
 
-/** Lists row numbers in the order of their keys. They are kept in short sorted runs, so that no sort stalls the event loop. */
-export class SortedRows {
-  readonly #compare: (a: number, b: number) => number;
-  readonly #runs: number[][] = [];
-  #open: number[] = [];
-  #isOpenSorted = true;
-
-  constructor(compare: (a: number, b: number) => number) {
-    this.#compare = compare;
+/** Adds `row` to the `count` rows in `runs`. */
+export function insertRow(runs: Int32Array, count: number, row: number, compare: Compare): void {
+  const start = count - (count % ROWS_PER_RUN);
+  let at = count;
+  if (count > start && compare(runs[count - 1] as number, row) > 0) {
+    at = firstWhere(runs, start, count - 1, (other) => compare(other, row) > 0);
+    runs.copyWithin(at + 1, at, count);
   }
+  runs[at] = row;
+}
 
-  /** Makes this empty list equal to `other`. A full run never changes, so it can be shared. */
-  copyFrom(other: SortedRows): void {
-    this.#runs.push(...other.#runs);
-    this.#open = [...other.#open];
-    this.#isOpenSorted = other.#isOpenSorted;
+/**
+ * Yields the rows in order, from the first that `isPastStart`, by merging the runs with a binary heap. A row that
+ * `includes` rejects costs no comparison. Don't add rows in the meantime.
+ */
+export function* mergeRuns(
+  runs: Int32Array,
+  compare: Compare,
+  isPastStart: (row: number) => boolean = () => true,
+  includes: (row: number) => boolean = () => true,
+): Generator<number, void> {
+  const advance = (cursor: Cursor): boolean => {
+    do cursor.at += 1;
+    while (cursor.at < cursor.end && !includes(runs[cursor.at] as number));
+    if (cursor.at === cursor.end) return false;
+    cursor.row = runs[cursor.at] as number;
+    return true;
+  };
+  const heap: Cursor[] = [];
+  for (let start = 0; start < runs.length; start += ROWS_PER_RUN) {
+    const end = Math.min(start + ROWS_PER_RUN, runs.length);
+    const cursor = { at: firstWhere(runs, start, end, isPastStart) - 1, end, row: 0 };
+    if (advance(cursor)) heap.push(cursor);
   }
+  heap.sort((a, b) => compare(a.row, b.row));
+  for (let first = heap[0]; first !== undefined; first = heap[0]) {
+    yield first.row;
+    const next = advance(first) ? first : (heap.pop() as Cursor);
+    if (heap.length > 0) siftDown(heap, next, compare);
+  }
+}
 
-  add(row: number): void {
-    this.#isOpenSorted = false;
-    if (this.#open.push(row) < ROWS_PER_RUN) return;
-    this.#runs.push(this.#sortedOpenRun());
-    this.#open = [];
+/** A binary search in one run. Returns `end` if no row matches. */
+function firstWhere(runs: Int32Array, start: number, end: number, matches: (row: number) => boolean): number {
+  let low = start;
+  for (let high = end; low < high; ) {
+    const middle = (low + high) >> 1;
+    if (matches(runs[middle] as number)) high = middle;
+    else low = middle + 1;
   }
+  return low;
+}
 
-  /**
-   * Yields the rows for which `compareWithStart` is positive, by merging the runs with a binary heap. A row that `includes`
-   * rejects costs no comparison. Don't add rows in the meantime.
-   */
-  *from(
-    compareWithStart: (row: number) => number,
-    includes: (row: number) => boolean,
-  ): Generator<number, void> {
-    const advance = (cursor: Cursor): boolean => {
-      const { run } = cursor;
-      do cursor.at += 1;
-      while (cursor.at < run.length && !includes(run[cursor.at] as number));
-      if (cursor.at === run.length) return false;
-      cursor.row = run[cursor.at] as number;
-      return true;
-    };
-    const heap = [...this.#runs, this.#sortedOpenRun()]
-      .map((run) => ({ run, at: upperBound(run, null, compareWithStart) - 1, row: 0 }))
-      .filter(advance)
-      .sort((a, b) => this.#compare(a.row, b.row));
-    for (let first = heap[0]; first !== undefined; first = heap[0]) {
-      yield first.row;
-      const next = advance(first) ? first : (heap.pop() as Cursor);
-      if (heap.length > 0) this.#siftDown(heap, next);
-    }
+/** Replaces the root of `heap` with `cursor`. */
+function siftDown(heap: Cursor[], cursor: Cursor, compare: Compare): void {
+  let at = 0;
+  for (let child = 1; child < heap.length; child = 2 * at + 1) {
+    const right = heap[child + 1];
+    if (right !== undefined && compare(right.row, (heap[child] as Cursor).row) < 0) child += 1;
+    if (compare(cursor.row, (heap[child] as Cursor).row) < 0) break;
+    heap[at] = heap[child] as Cursor;
+    at = child;
   }
-
-  #sortedOpenRun(): number[] {
-    if (!this.#isOpenSorted) this.#open.sort(this.#compare);
-    this.#isOpenSorted = true;
-    return this.#open;
-  }
-
-  /** Replaces the root of `heap` with `cursor`. */
-  #siftDown(heap: Cursor[], cursor: Cursor): void {
-    let at = 0;
-    for (let child = 1; child < heap.length; child = 2 * at + 1) {
-      const right = heap[child + 1];
-      if (right !== undefined && this.#compare(right.row, (heap[child] as Cursor).row) < 0) child += 1;
-      if (this.#compare(cursor.row, (heap[child] as Cursor).row) < 0) break;
-      heap[at] = heap[child] as Cursor;
-      at = child;
-    }
-    heap[at] = cursor;
-  }
+  heap[at] = cursor;
 }

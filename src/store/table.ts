@@ -5,26 +5,12 @@
 import type { Database, RootDatabase, Transaction } from 'lmdb';
 import { ByteReader } from '../bytes.ts';
 import { compareNames } from '../counter/name-order.ts';
-import { contentOf, type Decoder, damaged, decodeContent, encodeRecord } from './codec.ts';
+import { type Decoder, decodeContent } from './codec.ts';
 import { CorruptStoreError, StoreError } from './errors.ts';
+import { contentOf, damaged, encodeRecord, nameKeys } from './lmdb-format.ts';
 import { EncodedKey, Memtable, type RecordAt } from './memtable.ts';
 import { assertValidName } from './store.ts';
-
-/** Names are ordered by their UTF-8 bytes. With `keyEncoding: 'binary'`, lmdb-js would allocate a Buffer for each. */
-export const nameKeys = {
-  writeKey(name: string, to: Buffer, start: number): number {
-    // A RangeError makes lmdb-js retry with a new buffer, as with its own encoders.
-    if (start + 3 * name.length > to.length) throw new RangeError('the key does not fit');
-    // For a short name, this loop is faster than the native call.
-    for (let at = 0; at < name.length; at += 1) {
-      const unit = name.charCodeAt(at);
-      if (unit > 0x7f) return start + to.write(name, start);
-      to[start + at] = unit;
-    }
-    return start + name.length;
-  },
-  readKey: (from: Buffer, start: number, end: number): string => from.toString('utf8', start, end),
-};
+import type { Writes } from './writer.worker.ts';
 
 /** The keys that follow `after`; null starts at the first key. */
 export interface Range {
@@ -86,24 +72,25 @@ export class Table {
   }
 
   /** Starts a generation. `previous` is dropped, so it must have been checkpointed. */
-  rotate(): void {
-    [this.previous, this.current] = [this.current, new Memtable(this.previous)];
+  rotate(reusesMemory: boolean): void {
+    [this.previous, this.current] = [this.current, reusesMemory ? this.previous.recycle() : new Memtable()];
     this.#isCheckpointed = false;
     this.skippedTombstones = 0;
   }
 
-  /** Copies a row of `previous` to LMDB's current transaction. */
-  checkpoint(row: number): void {
-    const { previous } = this;
-    const record = previous.recordOf(row);
-    const start = previous.startOf(record);
-    if (previous.isTombstone(record)) void this.#database.remove(previous.keyOf(record));
-    else this.putDirectly(previous.keyOf(record), previous.bytes, start, start + previous.lengthOf(record));
+  /** How many rows of `previous` change LMDB. */
+  get rowsToCheckpoint(): number {
+    return this.previous.size - this.previous.voids;
   }
 
-  /** Writes to LMDB's current transaction. A memtable that has `key` still shadows it. */
-  putDirectly(key: string, bytes: Buffer, start = 0, end = bytes.length): void {
-    void this.#database.put(key, encodeRecord(this, key, bytes, start, end));
+  /** The writes that start to copy them. */
+  checkpoint(): Writes {
+    return { kind: 'records', table: this.name, image: this.previous.image };
+  }
+
+  /** Writes to the main thread's current transaction. A memtable that has `key` still shadows it. */
+  putDirectly(key: string, bytes: Buffer): void {
+    this.#database.putSync(key, encodeRecord(this, key, bytes, 0, bytes.length));
   }
 
   /** Call this once LMDB has everything in `previous`. */
@@ -172,9 +159,13 @@ export class Table {
   }
 
   /** The table as it is now, regardless of later writes. `transaction` must have begun in the same turn. */
-  freeze(transaction: Transaction): View {
+  freeze(transaction: Transaction, onClose: DisposableStack): View {
     const { current, previous } = this.#view;
-    return { current: current.copy(), previous: previous?.copy() ?? null, transaction };
+    for (const memtable of [current, previous]) {
+      memtable?.pin();
+      onClose.defer(() => memtable?.unpin());
+    }
+    return { current: current.view(), previous, transaction };
   }
 
   get #view(): View {

@@ -1,0 +1,97 @@
+/** How keys and records look in LMDB, for both threads. Each record starts with a CRC-32 of its key and content. */
+import { statSync } from 'node:fs';
+import crc32 from 'crc-32';
+import { CorruptStoreError } from './errors.ts';
+
+/** Identifies a data file and its lock file. */
+export function inodesOf(file: string): string {
+  return [file, `${file}-lock`].map((path) => statSync(path, { throwIfNoEntry: false })?.ino).join();
+}
+
+/** Names are ordered by their UTF-8 bytes. With `keyEncoding: 'binary'`, lmdb-js would allocate a Buffer for each. */
+export const nameKeys = {
+  writeKey(name: string, to: Buffer, start: number): number {
+    // A RangeError makes lmdb-js retry with a new buffer, as with its own encoders.
+    if (start + 3 * name.length > to.length) throw new RangeError('the key does not fit');
+    // For a short name, this loop is faster than the native call.
+    for (let at = 0; at < name.length; at += 1) {
+      const unit = name.charCodeAt(at);
+      if (unit > 0x7f) return start + to.write(name, start);
+      to[start + at] = unit;
+    }
+    return start + name.length;
+  },
+  readKey: (from: Buffer, start: number, end: number): string => from.toString('utf8', start, end),
+};
+
+/** The key of a due index. */
+export type Entry = [time: number, counter: string];
+
+const TIME_BYTES = 8;
+
+/** Positive doubles in big-endian order sort like their bytes. */
+export const entryKeys = {
+  writeKey: ([time, counter]: Entry, to: Buffer, start: number) =>
+    nameKeys.writeKey(counter, to, to.writeDoubleBE(time, start)),
+  readKey: (from: Buffer, start: number, end: number): Entry => [
+    from.readDoubleBE(start),
+    nameKeys.readKey(from, start + TIME_BYTES, end),
+  ],
+};
+
+const CHECKSUM_BYTES = 4;
+
+/** Identifies a table in checksums and error messages. */
+export interface TableLocation {
+  readonly file: string;
+  readonly name: string;
+}
+
+/** The LMDB record for the content in `bytes` from `start` to `end`. */
+export function encodeRecord(
+  table: Pick<TableLocation, 'name'>,
+  key: string,
+  bytes: Buffer,
+  start: number,
+  end: number,
+): Buffer {
+  const content = sliceOf(bytes, start, end);
+  const record = Buffer.allocUnsafe(CHECKSUM_BYTES + content.length);
+  record.writeInt32LE(crc32.buf(content, checksumOfKey(table, key)), 0);
+  record.set(content, CHECKSUM_BYTES);
+  return record;
+}
+
+/**
+ * Verifies an LMDB record and returns its content, which is valid until the next call. The checksum covers the key, so
+ * a record found under the wrong key counts as damaged.
+ */
+export function contentOf(table: TableLocation, key: string, record: Buffer): Buffer {
+  if (record.length <= CHECKSUM_BYTES) throw damaged(table, key, 'it is too short');
+  const content = sliceOf(record, CHECKSUM_BYTES, record.length);
+  if (record.readInt32LE(0) === crc32.buf(content, checksumOfKey(table, key))) return content;
+  throw damaged(table, key, 'its checksum does not match');
+}
+
+let last = { table: '', checksum: crc32.str('/') };
+
+/** Most records are about 50 bytes. At that size, the crc-32 package is faster than two native calls to `node:zlib`. */
+function checksumOfKey({ name }: Pick<TableLocation, 'name'>, key: string): number {
+  if (name !== last.table) last = { table: name, checksum: crc32.str(`${name}/`) };
+  return crc32.str(key, last.checksum);
+}
+
+export function damaged({ file, name }: TableLocation, key: string, what: string, options?: ErrorOptions) {
+  return new CorruptStoreError(file, `${name}/${key}`, what, options);
+}
+
+/** One reusable buffer for each common record length. */
+const buffers = Array.from({ length: 256 }, (_, length) => Buffer.allocUnsafe(length));
+
+/** The result is valid until the next call. */
+function sliceOf(bytes: Buffer, start: number, end: number): Buffer {
+  const slice = buffers[end - start];
+  if (slice === undefined) return bytes.subarray(start, end);
+  for (let at = start; at < end; at += 1) slice[at - start] = bytes[at] as number;
+  return slice;
+}

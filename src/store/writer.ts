@@ -1,0 +1,137 @@
+/** Runs LMDB's write transactions on a worker thread (writer.worker.ts), one at a time and in the order they were issued. */
+import { Worker } from 'node:worker_threads';
+import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
+import { inodesOf } from './lmdb-format.ts';
+import type { Committed, Reply, Request, Target, Writes } from './writer.worker.ts';
+
+const WORKER = new URL('./writer.worker.ts', import.meta.url);
+
+/** Each row may dirty a page, and a journal flush may have to wait until the disk has written all of them. */
+export const ROWS_PER_TRANSACTION = 1_024;
+
+/** Starting a thread costs more than opening a store, so that of a closed store waits this long for another. */
+const SPARE_THREAD_MS = 2_000;
+
+/** Adds a timeout to a transaction. */
+export type Timed = <T>(transaction: Promise<T>) => Promise<T>;
+
+class Thread {
+  static readonly #spares = new Map<Thread, NodeJS.Timeout>();
+  readonly #worker: Worker;
+  readonly #waiting: PromiseWithResolvers<Committed>[] = [];
+  #failure: unknown = null;
+
+  static take(): Thread {
+    for (const [thread, timer] of Thread.#spares) {
+      clearTimeout(timer);
+      Thread.#spares.delete(thread);
+      if (thread.#failure === null) return thread;
+    }
+    return new Thread();
+  }
+
+  constructor() {
+    // By default, V8 reserves hundreds of megabytes for code, which count toward `ulimit -v`.
+    const resourceLimits = { codeRangeSizeMb: 16, maxYoungGenerationSizeMb: 3 };
+    // An embedding application's Node.js flags, such as --input-type or --import, could break the worker.
+    this.#worker = new Worker(WORKER, { name: 'store writer', execArgv: [], resourceLimits })
+      .on('message', (reply: Reply) => this.#receive(reply))
+      .on('error', (error) => this.#fail(error))
+      .on('exit', (code) => this.#fail(new Error(`the writer thread exited with code ${code}`)));
+    this.#worker.unref();
+  }
+
+  send(request: Request): Promise<Committed> {
+    if (this.#failure !== null) return Promise.reject(this.#failure);
+    const reply = Promise.withResolvers<Committed>();
+    this.#worker.postMessage(request);
+    this.#worker.ref();
+    this.#waiting.push(reply);
+    return reply.promise;
+  }
+
+  keepAsSpare(): void {
+    Thread.#spares.set(this, setTimeout(() => this.stop(), SPARE_THREAD_MS).unref());
+  }
+
+  stop(): void {
+    Thread.#spares.delete(this);
+    void this.#worker.terminate();
+  }
+
+  #receive(reply: Reply): void {
+    const waiting = this.#waiting.shift();
+    if (this.#waiting.length === 0) this.#worker.unref();
+    if ('error' in reply) waiting?.reject(Object.assign(new Error(reply.error), { code: reply.code }));
+    else waiting?.resolve(reply);
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= error;
+    for (const { reject } of this.#waiting.splice(0)) reject(this.#failure);
+  }
+}
+
+export class Writer {
+  /** The size of every transaction from the next one on. A smaller one needs less free space. */
+  rowsPerTransaction = ROWS_PER_TRANSACTION;
+  readonly target: Target;
+  readonly #root: RootDatabase;
+  /** Null until it is needed, because many stores never fill a journal file. */
+  #thread: Promise<Thread> | null = null;
+  /** Resolves once the previous thread has closed the file. */
+  #released = Promise.resolve();
+
+  /** `root` is the main thread's handle, which was opened with `file` and `options`. */
+  constructor(root: RootDatabase, file: string, options: RootDatabaseOptions) {
+    this.#root = root;
+    this.target = { file, options, inodes: inodesOf(file) };
+  }
+
+  /** Starts the thread ahead of its first transaction, which reports any failure. */
+  warmUp(): void {
+    if (this.#thread === null) this.#start().catch(() => {});
+  }
+
+  /** Runs one atomic transaction. Resolves once it is durable, and visible to reads. */
+  async commit(writes: Writes): Promise<Committed> {
+    const request = { target: this.target, writes, limit: this.rowsPerTransaction };
+    const committed = await this.#start().then((thread) => thread.send(request));
+    // lmdb-js would keep using a read transaction from before the commit.
+    this.#root.resetReadTxn();
+    return committed;
+  }
+
+  /**
+   * Ends the thread after the transactions in flight. The next one starts another. Only this reliably frees the memtables
+   * that the thread has seen, because shared memory doesn't prompt V8 to collect garbage.
+   */
+  freeMemory(): void {
+    this.#release((thread) => thread.stop());
+  }
+
+  /** Resolves once the transactions in flight have ended, and the thread has closed the file. */
+  close(): Promise<void> {
+    this.#release((thread) => thread.keepAsSpare());
+    return this.#released;
+  }
+
+  #start(): Promise<Thread> {
+    this.#thread ??= this.#released.then(() => Thread.take());
+    return this.#thread;
+  }
+
+  #release(dispose: (thread: Thread) => void): void {
+    if (this.#thread === null) return;
+    this.#released = this.#thread
+      .then((thread) =>
+        thread.send('close').then(
+          () => dispose(thread),
+          () => thread.stop(),
+        ),
+      )
+      // The thread never started, which its transactions have reported.
+      .catch(() => {});
+    this.#thread = null;
+  }
+}

@@ -1,0 +1,176 @@
+/**
+ * The thread that makes all writes to LMDB after startup. Each request is one transaction, so the main thread decides on
+ * their order, pace and timeouts. Keep the imports few: each costs memory and startup time.
+ */
+import { readFileSync } from 'node:fs';
+import { parentPort } from 'node:worker_threads';
+import { type Database, type Key, open, type RootDatabase, type RootDatabaseOptions } from 'lmdb';
+import { type Entry, encodeRecord, entryKeys, inodesOf, nameKeys } from './lmdb-format.ts';
+import { Memtable, type MemtableImage } from './memtable.ts';
+import { insertRow, mergeRuns } from './sorted-rows.ts';
+
+export interface Target {
+  readonly file: string;
+  readonly options: RootDatabaseOptions;
+  readonly inodes: string;
+}
+
+/** Removes the entry of a due index at the time `from`, and adds one at `to` unless that is null. */
+export type Move = readonly [key: string, from: number, to: number | null];
+
+export type Writes =
+  /** Starts to copy a memtable's records to a table. */
+  | { readonly kind: 'records'; readonly table: string; readonly image: MemtableImage }
+  /** Starts to add an entry to a due index for each row that has a finite time. */
+  | {
+      readonly kind: 'index';
+      readonly table: string;
+      readonly image: MemtableImage;
+      readonly times: Float64Array;
+    }
+  /** Continues the copy that was started last. */
+  | { readonly kind: 'continue' }
+  | { readonly kind: 'move'; readonly table: string; readonly moves: readonly Move[] }
+  | { readonly kind: 'put'; readonly table: string; readonly records: ReadonlyMap<string, Uint8Array> };
+
+/** `limit` is the most rows that a copy may write in this transaction. */
+export type Request = { readonly target: Target; readonly writes: Writes; readonly limit: number } | 'close';
+
+export interface Committed {
+  /** False if the copy has to be continued. */
+  readonly isDone: boolean;
+  /** The bytes of the pages that were written. Only Linux reports them. */
+  readonly bytes: number;
+}
+
+export type Reply = Committed | { readonly error: string; readonly code: unknown };
+
+const NO_VALUE = Buffer.alloc(0);
+
+/** Writes up to `limit` rows to the current transaction, and returns whether none are left. */
+type Step = (limit: number) => boolean;
+
+class OpenFile {
+  readonly root: RootDatabase<Buffer, Key>;
+  readonly #tables = new Map<string, Database<Buffer, Key>>();
+  #copy: Step | null = null;
+
+  constructor({ file, options, inodes }: Target) {
+    // Otherwise LMDB would create new files, which the main thread doesn't see.
+    if (inodesOf(file) !== inodes) throw new Error(`${file} or its lock file was deleted or replaced`);
+    this.root = open<Buffer, Key>(file, options);
+  }
+
+  commit(writes: Writes, limit: number): Committed {
+    const step = this.#stepOf(writes);
+    const before = bytesWritten();
+    const isDone = this.root.transactionSync(() => step(limit));
+    // A copy can't continue after a failed transaction, whose rows it has passed.
+    if (!isDone) this.#copy = step;
+    return { isDone, bytes: bytesWritten() - before };
+  }
+
+  #stepOf(writes: Writes): Step {
+    if (writes.kind === 'continue') {
+      const copy = this.#copy;
+      if (copy === null) throw new Error('no copy is in progress');
+      this.#copy = null;
+      return copy;
+    }
+    const { kind, table: name } = writes;
+    const table = this.#table(name, kind === 'index' || kind === 'move' ? entryKeys : nameKeys);
+    if (kind === 'records') return copyRecords(table, name, new Memtable(writes.image));
+    if (kind === 'index') return copyIndex(table, new Memtable(writes.image), writes.times);
+    return () => {
+      if (kind === 'move') move(table, writes.moves);
+      else
+        for (const [key, content] of writes.records)
+          table.putSync(key, encodeRecord({ name }, key, Buffer.from(content), 0, content.length));
+      return true;
+    };
+  }
+
+  #table(name: string, keyEncoder: object): Database<Buffer, Key> {
+    const options = { name, keyEncoder, encoding: 'binary' } as const;
+    const table = this.#tables.get(name) ?? this.root.openDB<Buffer, Key>(options);
+    this.#tables.set(name, table);
+    return table;
+  }
+}
+
+function copyRecords(table: Database<Buffer, Key>, name: string, memtable: Memtable): Step {
+  return inSteps(memtable.from(null), (row) => {
+    const record = memtable.recordOf(row);
+    const key = memtable.keyOf(record);
+    const start = memtable.startOf(record);
+    if (memtable.isTombstone(record)) table.removeSync(key);
+    else
+      table.putSync(
+        key,
+        encodeRecord({ name }, key, memtable.bytes, start, start + memtable.lengthOf(record)),
+      );
+  });
+}
+
+/** Writes in the index's own order. In the order of names, every transaction would dirty pages all over it. */
+function copyIndex(index: Database<Buffer, Key>, memtable: Memtable, times: Float64Array): Step {
+  const compare = (a: number, b: number) =>
+    (times[a] as number) - (times[b] as number) || memtable.compareRows(a, b);
+  const runs = new Int32Array(times.length);
+  let count = 0;
+  for (let row = 0; row < times.length; row += 1) {
+    if (!Number.isFinite(times[row])) continue;
+    insertRow(runs, count, row, compare);
+    count += 1;
+  }
+  return inSteps(mergeRuns(runs.subarray(0, count), compare), (row) => {
+    const entry: Entry = [times[row] as number, memtable.keyOf(memtable.recordOf(row))];
+    index.putSync(entry, NO_VALUE);
+  });
+}
+
+function move(index: Database<Buffer, Key>, moves: readonly Move[]): void {
+  for (const [key, from, to] of moves) {
+    index.removeSync([from, key]);
+    if (to !== null) index.putSync([to, key], NO_VALUE);
+  }
+}
+
+function inSteps(rows: Iterator<number, void>, write: (row: number) => void): Step {
+  let next = rows.next();
+  return (limit) => {
+    for (let count = 0; next.done !== true && count < limit; count += 1) {
+      write(next.value);
+      next = rows.next();
+    }
+    return next.done === true;
+  };
+}
+
+/** What this thread has passed to write calls so far, or 0 if the system doesn't say. LMDB keeps no such count. */
+function bytesWritten(): number {
+  try {
+    return Number(/wchar: (\d+)/.exec(readFileSync('/proc/thread-self/io', 'latin1'))?.[1] ?? 0);
+  } catch {
+    return 0;
+  }
+}
+
+let opened: OpenFile | null = null;
+
+/** No request follows `close` before its reply, so replies are in order. */
+async function handle(request: Request): Promise<Committed> {
+  if (request !== 'close') {
+    opened ??= new OpenFile(request.target);
+    return opened.commit(request.writes, request.limit);
+  }
+  await opened?.root.close();
+  opened = null;
+  return { isDone: true, bytes: 0 };
+}
+
+const reply = (message: Reply) => parentPort?.postMessage(message);
+
+parentPort?.on('message', (request: Request) => {
+  handle(request).then(reply, ({ message, code }: NodeJS.ErrnoException) => reply({ error: message, code }));
+});
