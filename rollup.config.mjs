@@ -63,7 +63,7 @@ const workers = {
 const moduleAssets = {
   name: 'module-assets',
   transform(code, id) {
-    if (id.includes('/node_modules/')) return null;
+    if (id.includes('/node_modules/') || id.startsWith('\0')) return null;
     const emit = (path) => {
       const content = readFileSync(join(dirname(id), path));
       const source = path.endsWith('.ts') ? stripTypeScriptTypes(`${content}`) : content;

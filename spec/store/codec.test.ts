@@ -23,12 +23,12 @@ import {
   totalsRecords,
 } from '../../src/store/codec.ts';
 import { CorruptStoreError } from '../../src/store/errors.ts';
+import { contentOf, encodeRecord } from '../../src/store/lmdb-format.ts';
 import { type CounterRegister, isAbove } from '../../src/store/store.ts';
 import { acks, ballot, batchNumber, integer, natural, node, vote, voteId } from '../codec/arbitraries.ts';
 import { fields, written } from '../codec/written.ts';
 import { membershipOf } from '../membership.ts';
 import { chosen, vote as sampleVote } from './samples.ts';
-import { contentOf, encodeRecord } from '../../src/store/lmdb-format.ts';
 
 const TABLE = { file: 'quorate.mdb', name: 'registers' };
 

@@ -176,7 +176,8 @@ test.serial('a new generation is durable before the previous one is checkpointed
   let [begun, durable, transactions] = [0, 0, 0];
   let preamble: number | null = null;
   for (const event of recorded()) {
-    if (event.type === 'written' && event.write.at === 0) [begun, preamble] = [begun + 1, event.descriptor];
+    if (event.type === 'written' && event.write.at === 0)
+      [begun, preamble] = [event.write.bytes.readUInt32BE(8) - 1, event.descriptor];
     if (event.type === 'flushed' && event.descriptor === preamble) durable = begun;
     if (event.type !== 'LMDB begins') continue;
     transactions += 1;

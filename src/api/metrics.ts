@@ -67,6 +67,8 @@ export class Metrics {
   /** The latency of journal writes, including the flush. */
   readonly flushTimes = new Histogram();
   journalBytes = 0;
+  readonly checkpointTimes = new Histogram();
+  checkpointBytes = 0;
   /** The size of the data directory and the free space on its disk, in bytes, as last measured. Null if unknown. */
   disk: { readonly used: number | null; readonly free: number | null } = { used: null, free: null };
 

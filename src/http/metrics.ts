@@ -169,6 +169,14 @@ function nodeMetrics(service: NodeService, metrics: Metrics): readonly Metric[] 
       [{}, metrics.flushTimes],
     ]),
     counter('quorate_journal_written_bytes_total', 'Bytes written to the journal.', metrics.journalBytes),
+    histogram('quorate_checkpoint_duration_seconds', 'Duration of checkpoints, including their pauses.', [
+      [{}, metrics.checkpointTimes],
+    ]),
+    counter(
+      'quorate_checkpoint_written_bytes_total',
+      'Bytes written by checkpoints.',
+      metrics.checkpointBytes,
+    ),
     gauge('quorate_build_info', 'Always 1, labeled with the Quorate version and commit.', [
       [{ version: BUILD.release, commit: BUILD.commit ?? 'unknown' }, 1],
     ]),

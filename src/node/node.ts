@@ -342,9 +342,13 @@ async function openStore(
     metrics.flushTimes.add(milliseconds / 1_000);
     metrics.journalBytes += bytes;
   };
+  const checkpointed = (milliseconds: number, bytes: number) => {
+    metrics.checkpointTimes.add(milliseconds / 1_000);
+    metrics.checkpointBytes += bytes;
+  };
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await openLmdbStore({ endPhase: phases.end, directory, durability, wrote });
+      return await openLmdbStore({ endPhase: phases.end, directory, durability, wrote, checkpointed });
     } catch (error) {
       if (!(error instanceof StoreInUseError) || performance.now() > deadline) throw error;
       if (attempt === 1) log('warn', 'waiting for another process to exit', { reason: explain(error) });

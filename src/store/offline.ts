@@ -15,11 +15,11 @@ import { openDatabase } from './database.ts';
 import { assertFreeSpace } from './directory.ts';
 import { FullDiskError, NoStoreError, StoreError, StoreInUseError, withoutManifest } from './errors.ts';
 import { JOURNAL_BYTES, recover } from './journal.ts';
+import { damaged } from './lmdb-format.ts';
 import { DATA_FILE } from './lmdb-store.ts';
 import { assertNotFormat7, FORMAT, type Identification, MANIFEST_FILE, Manifest } from './manifest.ts';
 import { takeSnapshot } from './snapshot.ts';
 import type { Snapshot } from './store.ts';
-import { damaged } from './lmdb-format.ts';
 
 /** LMDB's lock file goes here if possible, so that a store on a full disk can still be read. */
 const TMPFS = '/dev/shm';
